@@ -20,6 +20,8 @@ pub struct Doubts {
     /// The name of the status field, or else of the route's, if records with and without it should be reported.
     request_field: Option<String>,
     has_status_field: bool,
+    /// Whether the route of a request comes from an earlier line, so that a request without one should be reported.
+    pub needs_routes: bool,
     /// The field of which several values should be reported.
     kind_field: Option<(KindField, String)>,
 }
@@ -35,6 +37,7 @@ pub struct Seen {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Profile {
     lacks_weight: bool,
+    lacks_route: bool,
     status: Option<OddStatus>,
     has_request_field: bool,
     kind: Vec<u8>,
@@ -58,6 +61,7 @@ impl Doubts {
                 .or(choice.route_name.clone())
                 .filter(|_| may_be_mixed && choice.kind != Some(KindField::SpanKind)),
             has_status_field: choice.status_name.is_some(),
+            needs_routes: false,
             kind_field: choice.kind.filter(|_| may_be_mixed).map(|kind| (kind, choice.names[KIND].clone())),
         }
     }
@@ -79,7 +83,8 @@ impl Doubts {
             false => !optional.route().is_empty(),
         };
         let kind = if self.kind_field.is_some() { cells[KIND].to_vec() } else { Vec::new() };
-        Profile { lacks_weight: optional.lacks_weight(), status, has_request_field, kind }
+        let lacks_route = self.needs_routes && optional.route().is_empty();
+        Profile { lacks_weight: optional.lacks_weight(), lacks_route, status, has_request_field, kind }
     }
 
     /// Adds the warnings about a record.
@@ -89,6 +94,13 @@ impl Doubts {
             warnings.warn("sampled spans are counted without weights", || {
                 let option = OptionStyle::Both.option("weight-field", "tracestate");
                 format!("if your own sampler sets the rate in their tracestate, pass {option}.")
+            });
+        }
+        if profile.lacks_route {
+            warnings.warn("some requests count without a route", || {
+                "the line with their path is missing or ambiguous. Give each line a request ID, in Rails with \
+                 config.log_tags = [:request_id], and send the oldest lines first."
+                    .to_owned()
             });
         }
         if let Some(status) = profile.status {

@@ -6,6 +6,7 @@ use crate::columns::likely_labels;
 use crate::executor::Pool;
 use crate::formats::objects;
 use crate::formats::quoted_lines::BREAK;
+use crate::formats::request_rows::RequestRows;
 use crate::formats::rows::Rows;
 use crate::formats::table::Table;
 use crate::joins::{Joins, Unfinished};
@@ -227,6 +228,12 @@ impl Layout {
     /// The stage that the rows of a table need.
     pub(crate) fn rows(&self) -> Option<Rows> {
         self.outer_table().map(Rows::new)
+    }
+
+    /// The stage that follows [`Layout::rows`] if a request can have several rows.
+    pub(crate) fn request_rows(&self) -> Option<RequestRows> {
+        let reader = self.reader.as_ref().filter(|reader| reader.wrapper.is_none() && reader.main.has_request_rows)?;
+        Some(RequestRows::new(reader.main.table()))
     }
 
     /// Whether the lines are those of a table, whose header says what they mean.

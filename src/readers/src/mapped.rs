@@ -52,6 +52,8 @@ pub struct Mapped {
     may_lack_app: bool,
     /// See [`Tool::omits_failures`](crate::columns::tools::Tool::omits_failures).
     pub omits_failures: bool,
+    /// See [`Choice::has_request_rows`].
+    pub has_request_rows: bool,
     /// See [`Choice::likely_labels`].
     pub likely_labels: Vec<LabelField>,
     requests: Requests,
@@ -179,6 +181,7 @@ impl Mapped {
             may_lack_duration: is_log && !choice.is_value_end,
             may_lack_app: is_log && options.mapping.app.is_none() && choice.names[APP] != Field::AppId.name(),
             omits_failures: choice.omits_failures,
+            has_request_rows: choice.has_request_rows,
             likely_labels: choice.likely_labels.clone(),
             requests: Requests::new(choice, options),
             statuses: Statuses::Unknown,
@@ -195,7 +198,8 @@ impl Mapped {
         }
         let table = mapped.table().map(|table| (table.is_w3c, table.separator));
         mapped.rules.times.may_be_rounded = table.is_some();
-        mapped.requests.has_other_rows = table.is_some() && is_log && mapped.request_fields.iter().all(Option::is_some);
+        mapped.requests.has_other_rows =
+            (table.is_some() || choice.has_request_rows) && is_log && mapped.request_fields.iter().all(Option::is_some);
         if matches!(table, Some((true, _))) {
             mapped.rules.times.zone.get_or_insert_with(Zone::utc);
         }
@@ -228,7 +232,7 @@ impl Mapped {
             mapped.notes.push_str("; host has the addresses of clients, so the app is the first path segment");
         }
         if matches!(&mapped.shape, Shape::Log(log) if log.has_halves()) {
-            mapped.notes.push_str("; a route needs an earlier line with the same request ID");
+            mapped.doubts.needs_routes = true;
         }
         let has_group = |optional: &Optional<'_>| optional.route().contains(gatling::GROUP_SEPARATOR);
         if choice.tool == Some(gatling::NAME) && options.mapping.app.is_none() && optionals.iter().any(has_group) {

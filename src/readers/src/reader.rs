@@ -1,5 +1,6 @@
 //! Reads a line of any format but the native one: unwraps it, tries the main layout, and then asks what else it could be.
 
+use crate::formats::request_rows::is_placeholder;
 use crate::formats::wrappers::{OuterFields, Wrapper};
 use crate::kinds::{Forms, Kinds, Verdict};
 use crate::left_out::LeftOut;
@@ -38,6 +39,9 @@ impl Reader {
         let reject =
             |sink: &mut Sink<'_>, why: String| sink.rejections.add_explained(number, Reason::InvalidRow, "", why);
         let Some(mut text) = trimmed(line) else { return };
+        if self.main.has_request_rows && is_placeholder(text) {
+            return sink.leave_out(LeftOut::SameRequest);
+        }
         let mut outer = OuterFields::default();
         if let Some(wrapper) = &self.wrapper {
             outer = wrapper.fields(text);

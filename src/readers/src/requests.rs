@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`LeftOut::Filtered`] | it does not meet the user's condition |
 //! | [`LeftOut::Message`] | it has no response time, in a log with messages, and is not a failed request |
-//! | [`LeftOut::Message`] | in a table of a server's requests, its response time is -1, or it has none of a request's cells |
+//! | [`LeftOut::Message`] | in an export of a server's requests, its response time is -1, or it has none of a request's cells |
 //! | [`LeftOut::Connection`] | a proxy has logged neither a method, a path nor a response |
 //! | [`LeftOut::OtherTimer`] | its logger is one of [`OTHER_TIMERS`] |
 //! | [`LeftOut::InnerSpan`] and the other kinds of spans | see [`spans`](crate::spans) |
@@ -43,7 +43,7 @@ pub struct Requests {
     kind: Option<KindField>,
     is_load_test: bool,
     pub has_messages: bool,
-    /// Whether the input is a table that a log was exported to.
+    /// Whether the input is the export of a log, in which all rows have the fields of a request.
     pub has_other_rows: bool,
     has_connections: bool,
     /// The apps whose own sidecar logs their requests. `None` if the format has checked that already.

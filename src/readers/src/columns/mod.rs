@@ -7,6 +7,7 @@ pub mod tools;
 use crate::cells::number::{Marks, has_unit, response_time};
 use crate::cells::record::{APP, CELLS, CLOCK, FILTER, KIND, KindField, TIME, VALUE, shown};
 use crate::cells::time::looks_like_time;
+use crate::formats::request_rows;
 use crate::mapping::{Mapping, OptionStyle, Unit};
 use crate::optional::OptionalField;
 use crate::options::{LabelField, Options};
@@ -82,6 +83,8 @@ pub struct Choice {
     pub unread_weight: Option<String>,
     /// See [`Tool::has_messages`].
     pub has_messages: bool,
+    /// Whether a request can have several records, with the fields of [`request_rows`](crate::formats::request_rows).
+    pub has_request_rows: bool,
     /// Whether `unit` holds only if some value has a fraction.
     pub needs_fractions: bool,
     /// See [`Tool::is_load_test`].
@@ -181,6 +184,7 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
         needs_fractions: is_unit_of_tool && tool.is_some_and(|tool| tool.numbers == Numbers::Fractions),
         is_load_test: tool.is_some_and(|tool| tool.is_load_test),
         has_messages: tool.is_some_and(|tool| tool.has_messages) || fields.has_messages(),
+        has_request_rows: request_rows::has_fields(|name| of_tool(name).is_some()),
         offset_unit: chosen[TIME].map_or(Ok(None), |time| fields.offset_unit(time, tool, options))?,
         unit,
         ..Choice::default()
@@ -399,15 +403,20 @@ impl Fields<'_> {
         if let Some(time) = self.likeliest(TIME_NAMES, chosen, is_time) {
             return (Some(time), None);
         }
-        let is_pair = |date: &usize| {
-            !chosen.contains(&Some(date + 1))
-                && sample(*date).contains(|letter: char| letter.is_ascii_digit())
-                && self.columns.get(date + 1).is_some_and(|clock| clock.sample.contains(':'))
-                && !is_time(date + 1)
-                && looks_like_time(&format!("{} {}", sample(*date), sample(date + 1)))
+        let is_pair = |&(date, clock): &(usize, usize)| {
+            !chosen.contains(&Some(clock))
+                && sample(date).contains(|letter: char| letter.is_ascii_digit())
+                && self.columns.get(clock).is_some_and(|clock| clock.sample.contains(':'))
+                && !is_time(clock)
+                && looks_like_time(&format!("{} {}", sample(date), sample(clock)))
         };
-        if let Some(date) = only(self.free(chosen).filter(is_pair)) {
-            return (Some(date), Some(date + 1));
+        let named = |name: &str| self.free(chosen).find(|column| self.keys[*column].whole == name);
+        let beside = |offset: isize| self.free(chosen).map(move |date| (date, date.wrapping_add_signed(offset)));
+        let pair = only(beside(1).filter(is_pair))
+            .or_else(|| only(beside(-1).filter(is_pair)))
+            .or_else(|| named("date").zip(named("time")).filter(is_pair));
+        if let Some((date, clock)) = pair {
+            return (Some(date), Some(clock));
         }
         // A large number alone may be anything. A matching name is accepted even with an invalid value, so that the error names the problem.
         let spelled = only(self.free(chosen).filter(|column| sample(*column).contains(':') && is_time(*column)));
@@ -473,7 +482,9 @@ impl Fields<'_> {
         let is_text = |column: &usize| {
             self.columns[*column].sample.starts_with(|first: char| first.is_alphabetic() || first == '/')
         };
-        self.likeliest(APP_NAMES, chosen, |_| true).or_else(|| rest().filter(is_text))
+        // `service_ms` is a duration, but Azure appends `_s` to the name of every text.
+        let is_name = |column: usize| self.keys[column].unit.is_none() || is_text(&column);
+        self.likeliest(APP_NAMES, chosen, is_name).or_else(|| rest().filter(is_text))
     }
 
     /// In the logs for alp and in Fluent Bit's records, `host` is the visitor.
@@ -544,6 +555,6 @@ impl Fields<'_> {
     }
 }
 
-fn only(mut columns: impl Iterator<Item = usize>) -> Option<usize> {
-    columns.next().filter(|_| columns.next().is_none())
+fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
+    items.next().filter(|_| items.next().is_none())
 }

@@ -23,6 +23,7 @@ use crate::formats::wrappers::Wrapper;
 use crate::formats::{gatling, jmeter_xml, objects};
 use crate::ndjson::exact_line;
 use crate::stages::encoding::{CarriageReturns, Utf16};
+use crate::stages::indented::IndentedObjects;
 use crate::stages::output_start;
 use crate::syntax::BYTE_ORDER_MARK;
 use archive::Archive;
@@ -202,7 +203,16 @@ impl<'a> Head<'a> {
         if CarriageReturns::end_lines_of(&head.bytes) {
             head = head.after(Step::CarriageReturns)?;
         }
-        let recognised = head.with_any_wrapper(Head::among_other_lines);
+        let mut recognised = head.with_any_wrapper(Head::among_other_lines);
+        // JSON documents have their own step, which also reads arrays.
+        let is_text = !matches!(head.start(), [b'{', ..] | [b'[', b'{' | b'\r' | b'\n', ..]);
+        if !recognised.as_ref().is_ok_and(|plan| plan.has_event) && is_text && IndentedObjects::are_in(&head.bytes) {
+            match head.after(Step::IndentedObjects)?.with_any_wrapper(Head::among_other_lines) {
+                Ok(plan) if !plan.has_event => {}
+                Err(_) if recognised.as_ref().is_err_and(|error| error.plan.is_some()) => {}
+                joined => recognised = joined,
+            }
+        }
         recognised.map_err(|error| match unsupported::by_words(&head.bytes) {
             Some(what) if error.plan.is_none() => DetectError::new(what),
             _ => error,

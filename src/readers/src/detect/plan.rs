@@ -6,6 +6,7 @@ use crate::formats::{gatling, jmeter_xml};
 use crate::joins::Joining;
 use crate::layout::Layout;
 use crate::stages::encoding::{CarriageReturns, Utf16};
+use crate::stages::indented::IndentedObjects;
 use crate::stages::json_values::JsonValues;
 use crate::stages::{Stage, Staged};
 use std::io::Read;
@@ -44,6 +45,7 @@ pub struct Records {
 pub(super) enum Step {
     Utf16(Utf16),
     CarriageReturns,
+    IndentedObjects,
     JsonValues { opens_envelopes: bool },
     Document(Document),
     Samples,
@@ -55,6 +57,7 @@ impl Step {
         match self {
             Step::Utf16(stage) => Box::new(stage),
             Step::CarriageReturns => Box::new(CarriageReturns::default()),
+            Step::IndentedObjects => Box::new(IndentedObjects),
             Step::JsonValues { opens_envelopes } => Box::new(JsonValues::new(opens_envelopes)),
             Step::Document(document) => document.stage(),
             Step::Samples => Box::new(jmeter_xml::Samples::default()),
@@ -78,7 +81,8 @@ impl Plan {
     #[doc(hidden)]
     pub fn unjoined_lines<'a>(&self, input: impl Read + Send + 'a) -> Box<dyn Read + Send + 'a> {
         let rows = self.layout.rows().map(|stage| Box::new(stage) as Box<dyn Stage>);
-        let stages = self.steps.iter().map(|step| step.stage()).chain(rows);
+        let request_rows = self.layout.request_rows().map(|stage| Box::new(stage) as Box<dyn Stage>);
+        let stages = self.steps.iter().map(|step| step.stage()).chain(rows).chain(request_rows);
         stages.fold(Box::new(input), |input, stage| Box::new(Staged::new(input, stage)))
     }
 
@@ -89,6 +93,15 @@ impl Plan {
 
     /// For an input that [is by lines](Plan::is_by_lines): the records at the start of `input`. `is_end`: no open quote will be closed.
     pub fn records(&self, input: &[u8], is_end: bool) -> Records {
+        let mut records = self.rows(input, is_end);
+        if let Some(mut stage) = self.layout.request_rows() {
+            let rows = std::mem::take(&mut records.lines);
+            stage.step(&rows, true, &mut records.lines).expect("this stage accepts any input");
+        }
+        records
+    }
+
+    fn rows(&self, input: &[u8], is_end: bool) -> Records {
         let mut lines = Vec::new();
         match self.layout.rows().map(|mut stage| stage.step(input, is_end, &mut lines)) {
             Some(Ok(used)) => Records { lines, used, is_before_header: false },

@@ -2,7 +2,7 @@
 
 use super::plan::Plan;
 use super::{DetectError, HEAD_BYTES, Head, SAMPLED};
-use crate::formats::logs::{Family, is_header};
+use crate::formats::logs::{Family, is_header, is_timed_entry};
 use crate::formats::wrappers::Wrapper;
 use crate::joins::Unfinished;
 use crate::kinds::{Kind, Outline};
@@ -20,29 +20,36 @@ const KINDS_MAX: usize = 4;
 const MENTIONS_MAX: usize = 1000;
 
 impl Options {
-    /// Returns whether a head in which [`Options::recognise`] has found no event may be the start of a log whose requests begin later.
-    /// It then searches up to [`HELD_BYTES_MAX`]. Not part of the stable interface.
+    /// Returns whether a head in which [`Options::recognise`] has found no event may be the start of a log whose timed requests begin
+    /// later. It then searches up to [`HELD_BYTES_MAX`]. Not part of the stable interface.
     #[doc(hidden)]
     pub fn needs_longer_head(head: &[u8]) -> bool {
         let mut lines = lines(head).map(|(_, line)| line).peekable();
-        !head.contains(&0) && lines.peek().is_some_and(|first| !is_header(first)) && !lines.any(has_request)
+        !head.contains(&0)
+            && lines.peek().is_some_and(|first| !is_header(first))
+            && (starts_untimed(head) || !lines.any(has_request))
     }
 }
 
 impl Head<'_> {
-    /// Like [`Head::recognise`], from the first request on if the head has none.
+    /// Like [`Head::recognise`], from the first timed request on if the first lines have none.
     pub(super) fn search(self) -> Result<Plan, DetectError> {
         let at_start = self.allowing_later_labels();
         let rest = &self.input[..self.input.len().min(HELD_BYTES_MAX)];
-        if at_start.as_ref().is_ok_and(|plan| plan.has_event)
-            || rest.len() <= HEAD_BYTES
-            || !Options::needs_longer_head(self.whole_lines())
-        {
+        if at_start.as_ref().is_ok_and(|plan| plan.has_event) {
             return at_start;
         }
-        let Some((number, first)) = lines(rest).find(|(_, line)| has_request(line)) else { return at_start };
+        // The owner of an access log may have added the response time to its format, as the error about such a log advises.
+        let is_wanted = if starts_untimed(self.whole_lines()) {
+            |line: &[u8]| is_timed_entry(line) == Some(true)
+        } else if rest.len() > HEAD_BYTES && Options::needs_longer_head(self.whole_lines()) {
+            has_request
+        } else {
+            return at_start;
+        };
+        let Some((number, first)) = lines(rest).find(|(_, line)| is_wanted(line)) else { return at_start };
         let start = first.as_ptr().addr() - rest.as_ptr().addr();
-        match (Head { lines_skipped: number - 1, ..Head::new(&rest[start..], false, self.options) })
+        match (Head { lines_skipped: number - 1, ..Head::new(&rest[start..], self.is_whole, self.options) })
             .allowing_later_labels()
         {
             Ok(plan) if plan.layout.log().is_none() || !plan.is_by_lines() => at_start,
@@ -121,4 +128,10 @@ impl Head<'_> {
 fn has_request(line: &[u8]) -> bool {
     let is_request = |line: &[u8]| Outline::of(line).is_some_and(|outline| outline.mention().is_some());
     line.contains(&b'/') && (is_request(line) || Wrapper::find_within(line, is_request).is_some())
+}
+
+/// Returns whether most of the first lines are entries of an access log without a response time.
+fn starts_untimed(head: &[u8]) -> bool {
+    let sample = lines(head).take(SAMPLED).map(|(_, line)| is_timed_entry(line));
+    2 * sample.clone().filter(|is_timed| *is_timed == Some(false)).count() > sample.count()
 }

@@ -67,9 +67,12 @@ impl Head<'_> {
         // A record that is left out shows the format as well as an event does, unless it is only a message.
         let has_event = |(encoded, left_out): &(Encoded, BTreeMap<LeftOut, u64>)| {
             encoded.events > 0
-                || left_out
-                    .keys()
-                    .any(|kind| !matches!(kind, LeftOut::Message | LeftOut::Repeated | LeftOut::RepeatedFailure))
+                || left_out.keys().any(|kind| {
+                    !matches!(
+                        kind,
+                        LeftOut::Message | LeftOut::SameRequest | LeftOut::Repeated | LeftOut::RepeatedFailure
+                    )
+                })
         };
         plan.has_event = start.is_some_and(|start| has_event(&plan.layout.encode_counting(start)));
         if plan.has_event {

@@ -16,8 +16,16 @@ use std::collections::BTreeSet;
 /// The fields of a wrapper that are used if the line has no timestamp or no app, the likeliest first.
 const TIME_FIELDS: &[&str] =
     &["time", "timestamp", "@timestamp", "date", "__REALTIME_TIMESTAMP", "_time", "TimeGenerated"];
-const APP_FIELDS: &[&str] =
-    &["service", "container", "container_name", "kubernetes.container_name", "kubernetes.container.name"];
+const APP_FIELDS: &[&str] = &[
+    "service",
+    "container",
+    "container_name",
+    "kubernetes.container_name",
+    "kubernetes.container.name",
+    "ContainerAppName_s",
+    "ContainerName_s",
+    "ContainerName",
+];
 
 impl Head<'_> {
     /// Returns the first plan that finds an event: within a container's log, by `plain`, or within any other wrapper.
@@ -35,7 +43,7 @@ impl Head<'_> {
         if best.as_ref().is_ok_and(is_final) || !self.may_be_wrapped() {
             return best;
         }
-        for table in Wrapper::of_table(&Vec::from_iter(self.lines().take(1))) {
+        for table in Wrapper::of_table(&Vec::from_iter(self.lines().take(SAMPLED_MAX))) {
             let rows = self.joined(&table);
             let wrappers = [table.clone()].into_iter().chain(rows.guesses_within(&table));
             best = rows.first_within(wrappers, (0, 0), best);
@@ -160,7 +168,11 @@ impl Head<'_> {
         let mut lenders = vec![named];
         let has_app = mapping.app.is_some() || mapping.fixed_app.is_some();
         for (place, names, is_given) in [(TIME, TIME_FIELDS, mapping.time.is_some()), (APP, APP_FIELDS, has_app)] {
-            let in_any_case = |name: &&str| fields.iter().find(|field| field.eq_ignore_ascii_case(name));
+            // Azure appends the time zone to a name, as in `TimeGenerated [UTC]`.
+            let is_named = |field: &str, name: &str| {
+                field.split(" [").next().is_some_and(|start| start.eq_ignore_ascii_case(name))
+            };
+            let in_any_case = |name: &&str| fields.iter().find(|field| is_named(field, name));
             let found = names.iter().find_map(|name| fields.get(*name)).or_else(|| names.iter().find_map(in_any_case));
             let Some(name) = found.filter(|_| !is_given) else { continue };
             for mut lender in lenders.clone() {

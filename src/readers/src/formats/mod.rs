@@ -7,6 +7,7 @@ pub mod jmeter_xml;
 pub mod logs;
 pub mod objects;
 pub mod quoted_lines;
+pub mod request_rows;
 pub mod rows;
 pub mod table;
 pub mod target;

@@ -136,11 +136,11 @@ fn quoted(text: &[u8], separator: u8) -> Result<Option<(Cell<'_>, usize)>, Unclo
 }
 
 impl Table {
-    /// Returns a table for each separator that divides the first line into names. Any of its columns may be read, but not by `cells`.
-    pub fn with_first_line_as_header(lines: &[&[u8]]) -> Vec<Table> {
-        let candidates = SEPARATORS.into_iter().filter(|_| !lines.is_empty());
-        let tables =
-            candidates.filter_map(|separator| Some(candidate(lines, 0, separator, &Mapping::default())?.table));
+    /// Returns a table for each separator that divides this line into names. Any of its columns may be read, but not by `cells`.
+    pub fn with_header(lines: &[&[u8]], header: usize) -> Vec<Table> {
+        let tables = SEPARATORS
+            .into_iter()
+            .filter_map(|separator| Some(candidate(lines, header, separator, &Mapping::default())?.table));
         let with_all_columns = |mut table: Table| {
             table.roles = vec![Role { is_label: true, ..Role::default() }; table.width];
             table.index_header();

@@ -6,8 +6,9 @@
 //! ```
 //!
 //! The second line becomes `… Started GET /cart at TIME Completed 200 OK in 20ms`. It has the time only if the first line has one after
-//! its path. Without a common ID nothing is joined, because the lines of concurrent requests are interleaved.
+//! its path. The lines of concurrent requests are interleaved, so lines without an ID are left to [`Anonymous`].
 
+use super::anonymous::{Anonymous, Start};
 use crate::formats::logs::sentence::{METHODS, STARTED, Sentence, first_time};
 use crate::formats::wrappers::Wrapper;
 use crate::mapped::trimmed;
@@ -24,6 +25,10 @@ const AGE_MAX: u64 = 100_000;
 const PATH_CHARACTERS_MAX: usize = 512;
 
 const ID_KEY: &str = "request_id=";
+
+/// What Rails logs when a request reaches its controller, and when it has none.
+const PROCESSING: &[u8] = b"Processing by ";
+const NO_ROUTE: &[u8] = b"RoutingError (No route matches [";
 
 /// Shorter tags are more likely the numbers of processes or users.
 const ID_BYTES_MIN: usize = 8;
@@ -47,9 +52,9 @@ struct Open {
     copies: u32,
 }
 
-/// What a line says about the request with an ID.
+/// What a line says about a request.
 enum Half<'a> {
-    Start(String),
+    Start(Start),
     /// With the word and the status that say so.
     End(&'a [u8]),
 }
@@ -60,22 +65,29 @@ impl Started {
     }
 
     /// Returns the lines, with the request inserted into each one that ends it.
-    pub fn join(&mut self, wrapper: Option<&Wrapper>, lines: &[u8]) -> Vec<u8> {
+    pub fn join(&mut self, anonymous: &mut Anonymous, wrapper: Option<&Wrapper>, lines: &[u8]) -> Vec<u8> {
         let mut joined = Vec::with_capacity(lines.len());
         let mut scratch = Vec::new();
         for mut line in lines.split_inclusive(|byte| *byte == b'\n') {
             let outer = trimmed(line.trim_ascii_end()).unwrap_or_default();
             let text = wrapper.map_or(outer, |wrapper| wrapper.unwrap(outer, &mut scratch).unwrap_or_default());
+            let mut ended = None;
             match half(text) {
-                Some((id, Half::Start(request))) => self.start(id, request),
-                Some((id, Half::End(words))) => {
-                    if let Some((request, at)) = self.end(id).zip(memmem::find(line, words)) {
-                        joined.extend_from_slice(&line[..at]);
-                        joined.extend_from_slice(format!("{STARTED} {request} ").as_bytes());
-                        line = &line[at..];
-                    }
+                Some((Some(id), Half::Start(start))) => self.start(id, described(start).unwrap_or_default()),
+                Some((Some(id), Half::End(words))) => {
+                    ended = self.end(id).map(|request| (format!("{STARTED} {request}"), words))
                 }
-                None => {}
+                Some((None, Half::Start(start))) => anonymous.start(start),
+                Some((None, Half::End(words))) => ended = without_id(anonymous.complete(), text).zip(Some(words)),
+                None if anonymous.is_empty() => {}
+                None => note_progress(text, anonymous),
+            }
+            if let Some((start, words)) = ended
+                && let Some(at) = memmem::find(line, words)
+            {
+                joined.extend_from_slice(&line[..at]);
+                joined.extend_from_slice(format!("{start} ").as_bytes());
+                line = &line[at..];
             }
             joined.extend_from_slice(line);
         }
@@ -109,8 +121,31 @@ impl Started {
     }
 }
 
-/// Returns the hash of the ID of a line, and what follows that ID.
-fn half(line: &[u8]) -> Option<(u64, Half<'_>)> {
+/// Returns the method, the path and any time of a request; `None` if its method and its path are not known.
+fn described(Start { request, time }: Start) -> Option<String> {
+    Some(request? + &time.map_or(String::new(), |time| format!(" at {time}")))
+}
+
+/// Returns what is inserted into the last line of a request without an ID. If the request is unclear, only a missing time is.
+fn without_id(start: Start, line: &[u8]) -> Option<String> {
+    match described(start.clone()) {
+        Some(request) => Some(format!("{STARTED} {request}")),
+        None => start.time.filter(|_| first_time(line).is_none()).map(|time| format!("at {time}")),
+    }
+}
+
+/// Reads a line between the two halves of a request without an ID.
+fn note_progress(line: &[u8], anonymous: &mut Anonymous) {
+    if memmem::find(line, PROCESSING).is_some() {
+        anonymous.process();
+    } else if let Some(at) = memmem::find(line, NO_ROUTE) {
+        let words = Sentence::of(&line[at + NO_ROUTE.len()..]);
+        anonymous.reject(&format!("{} {}", String::from_utf8_lossy(words.text(0)), escaped(words.text(1))));
+    }
+}
+
+/// Returns the hash of the ID of a line, if it has one, and what follows that ID.
+fn half(line: &[u8]) -> Option<(Option<u64>, Half<'_>)> {
     // Most lines of such a log are other messages, and splitting them into words would take most of the time.
     [STARTED, "Completed", ID_KEY].into_iter().find_map(|word| memmem::find(line, word.as_bytes()))?;
     let words = Sentence::of(line);
@@ -122,11 +157,14 @@ fn half(line: &[u8]) -> Option<(u64, Half<'_>)> {
         let is_start = words.text(at.wrapping_sub(1)) == STARTED.as_bytes() || at + 2 == words.spans.len();
         let path = Some(words.text(at + 1)).filter(|path| is_start && path.starts_with(b"/"))?;
         let time = first_time(&line[words.spans[at + 1].end..]).filter(|time| !time.contains(&b','));
-        let time = time.map_or(String::new(), |time| format!(" at {}", String::from_utf8_lossy(time)));
-        Some((at, Half::Start(format!("{method} {}{time}", escaped(path)))))
+        let time = time.map(|time| String::from_utf8_lossy(time).into_owned());
+        Some((at, Half::Start(Start { request: Some(format!("{method} {}", escaped(path))), time })))
     })?;
     // Only the tags are searched, because clients choose the path and its query.
-    Some((hash_of_id(&line[..words.spans[at].start])?, half))
+    let id = hash_of_id(&line[..words.spans[at].start]);
+    // Without an ID, only the words of Rails are distinctive enough.
+    let is_of_rails = words.text(at) == b"Completed" || words.text(at.wrapping_sub(1)) == STARTED.as_bytes();
+    (id.is_some() || is_of_rails).then_some((id, half))
 }
 
 /// Hashes the value of `request_id=`, or else all tags in brackets that look like IDs. One of those may be the name of a host.

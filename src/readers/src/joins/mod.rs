@@ -6,11 +6,13 @@
 //! - The result depends only on the earlier lines, however they were divided into texts. [`Unfinished`] holds all that matters of them.
 //! - An import can cut its input into requests first, at the same places as the versions that joined nothing.
 
+mod anonymous;
 mod halves;
 mod parts;
 
 use crate::formats::wrappers::{Runtime, Wrapper};
 use crate::stages::Stage;
+use anonymous::Anonymous;
 use halves::Started;
 use parts::Parts;
 use serde::{Deserialize, Serialize};
@@ -30,6 +32,9 @@ pub struct Joins<'a> {
 pub struct Unfinished {
     parts: Parts,
     started: Started,
+    /// The state of `--follow` stores this field separately, because the layout of the others is released.
+    #[serde(skip)]
+    pub anonymous: Anonymous,
 }
 
 /// Joins the lines of a stream.
@@ -51,7 +56,11 @@ impl Joins<'_> {
     /// Returns as many lines as it is given.
     pub fn apply<'t>(self, lines: &'t [u8], unfinished: &mut Unfinished) -> Cow<'t, [u8]> {
         let whole = self.runtime().map_or(Cow::Borrowed(lines), |runtime| unfinished.parts.join(runtime, lines));
-        if self.has_halves { Cow::Owned(unfinished.started.join(self.wrapper, &whole)) } else { whole }
+        if self.has_halves {
+            Cow::Owned(unfinished.started.join(&mut unfinished.anonymous, self.wrapper, &whole))
+        } else {
+            whole
+        }
     }
 
     fn runtime(self) -> Option<Runtime> {
@@ -62,7 +71,7 @@ impl Joins<'_> {
 impl Unfinished {
     /// Returns whether nothing is waiting for a later line.
     pub fn is_empty(&self) -> bool {
-        self.parts.is_empty() && self.started.is_empty()
+        self.parts.is_empty() && self.started.is_empty() && self.anonymous.is_empty()
     }
 
     /// Appends the lines whose last part is missing to the last joined `lines` of an input, so that they are rejected.

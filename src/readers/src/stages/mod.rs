@@ -1,6 +1,7 @@
 //! A step that rewrites a stream on its way to one record a line, and the reader that drives it.
 
 pub mod encoding;
+pub mod indented;
 pub mod json_values;
 
 use std::io::{self, Read};

@@ -76,3 +76,64 @@ fn a_line_gets_the_time_of_syslog_with_a_year() {
         }
     }
 }
+
+#[test]
+fn the_rows_of_a_request_in_an_export_of_vercel_count_once_in_any_order() {
+    let names = ["timestampInMs", "host", "requestPath", "requestId", "type", "responseStatusCode", "durationMs"];
+    let rows = [
+        ["a", "middleware", "500", "2"],
+        ["b", "middleware", "307", "3"],
+        ["a", "serverless", "500", ""],
+        ["a", "serverless", "500", "80"],
+        ["c", "serverless", "504", ""],
+        ["c", "serverless", "504", ""],
+        ["a", "serverless", "-1", "-1"],
+    ];
+    for shift in 0..rows.len() {
+        let rows = rows.iter().cycle().skip(shift).take(rows.len());
+        let rows = Vec::from_iter(rows.map(|row| [&["1797970503000", "shop", "/cart"], &row[..]].concat()));
+        let object = |row: &Vec<&str>| serde_json::Value::from_iter(names.into_iter().zip(row.iter().copied()));
+        let table = String::from_iter([names.to_vec()].iter().chain(&rows).map(|row| row.join(",") + "\n"));
+        for input in [table, serde_json::Value::from_iter(rows.iter().map(object)).to_string()] {
+            let (_, found) = super::cases::results(input.as_bytes(), "").unwrap();
+            assert_eq!(found.totals, ["shop 3 2 83 80", "left out SameRequest 4"], "{input}");
+            // In another log, a retry can have the ID of its first attempt.
+            let (_, other) = super::cases::results(input.replace("requestPath", "path").as_bytes(), "").unwrap();
+            assert!(!other.totals[0].starts_with("shop 3 "), "{other:?}");
+        }
+    }
+}
+
+#[test]
+fn a_column_of_any_name_can_have_the_lines_of_a_log() {
+    for (title, name, end) in
+        [("", "Output", ""), ("Requests, by time\n\n", "Raw text", ","), ("sep=,\n", "message", ",,")]
+    {
+        let row = format!("1797970503000,\"INFO GET /cart 200 in 20ms\"{end}\n");
+        let input = format!("{title}timestamp,{name}\n1797970502000,ready{end}\n{row}{row}");
+        assert_eq!(events(&input, ""), ["/cart 2026-12-22T20:15:03.000Z 20"; 2], "{input}");
+    }
+}
+
+#[test]
+fn a_duration_is_never_the_app_and_a_time_may_precede_its_date() {
+    for input in [
+        "time,date,app,duration_ms\n20:15:03,2026-12-22,shop,20\n",
+        "time,app,date,duration_ms\n20:15:03,shop,2026-12-22,20\n",
+        "timestamp,service_ms,host,duration_ms\n2026-12-22 20:15:03,7,shop,20\n",
+    ] {
+        assert_eq!(events(input, "zone=UTC"), ["shop 2026-12-22T20:15:03.000Z 20"], "{input}");
+    }
+}
+
+#[test]
+fn an_access_log_is_read_from_the_line_where_it_gains_a_response_time() {
+    let entry = r#"203.0.113.7 - - [22/Dec/2026:20:15:03 +0000] "GET /cart HTTP/1.1" 200 512 "-" "curl/8""#;
+    let timed = entry.replace("/cart", "/orders");
+    for untimed in [150, 15_000] {
+        let input = format!("{entry}\n").repeat(untimed) + &format!("{timed} rt=0.020\n").repeat(4);
+        let (_, found) = super::cases::results(input.as_bytes(), "").unwrap();
+        assert_eq!((&found.totals[..], found.rejected), (&["/orders 4 0 80 20".to_owned()][..], untimed as u64));
+    }
+    assert_unread(format!("{entry} 0.02\n"), "", &["--unit s"]);
+}

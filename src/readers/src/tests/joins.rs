@@ -123,7 +123,7 @@ fn the_two_lines_of_a_request_are_joined_in_any_wrapper() {
 }
 
 #[test]
-fn a_request_gets_no_route_unless_its_id_proves_it() {
+fn a_request_gets_no_route_unless_its_id_or_its_order_proves_it() {
     let lines = [
         "[a1b2c3d0] Completed 200 OK in 1ms",
         "[12] Started GET \"/short-tag\"",
@@ -136,7 +136,71 @@ fn a_request_gets_no_route_unless_its_id_proves_it() {
         "[web-1-production] Completed 200 OK in 16ms",
     ];
     let input = lines.map(|line| format!("{TIME} {line}\n")).concat();
-    assert_eq!(counted(&input, "").0, ["- 4 0 15 8", "/alone 1 0 16 16"]);
+    let (_, found) = results(input.as_bytes(), "").unwrap();
+    assert_eq!(found.totals[..3], ["- 3 0 13 8", "/alone 1 0 16 16", "/short-tag 1 0 2 2"]);
+    assert!(found.warnings[0].starts_with("some requests count without a route"), "{:?}", found.warnings);
+}
+
+proptest! {
+    /// Each request has a route of its own, which its duration identifies.
+    #[test]
+    fn a_request_without_an_id_never_gets_the_route_of_another(
+        turns in prop::collection::vec(0_usize..3, 30..90),
+        is_reversed in any::<bool>(),
+    ) {
+        let (mut lines, mut threads, mut started, mut completed) = (Vec::new(), [(0, 0); 3], 0, 0);
+        for (second, thread) in [0; 3].into_iter().chain(turns).enumerate() {
+            let (request, phase) = &mut threads[thread];
+            if *phase == 0 {
+                started += 1;
+                *request = started;
+            }
+            let time = format!("2026-12-22 20:15:{:02} +0000", second / 4);
+            let has_route = *request % 5 != 0;
+            lines.push(match *phase {
+                0 => format!("Started GET \"/r{request}\" for ::1 at {time}\n"),
+                1 if !has_route => format!("ActionController::RoutingError (No route matches [GET] \"/r{request}\"):\n"),
+                1 => "Processing by ItemsController#show as HTML\n".to_owned(),
+                _ => format!("Completed 200 OK in {request}ms\n"),
+            });
+            completed += usize::from(*phase == 2);
+            *phase = if *phase == 1 && !has_route { 0 } else { (*phase + 1) % 3 };
+        }
+        if is_reversed {
+            lines.truncate(lines.iter().rposition(|line| line.starts_with("Completed")).unwrap() + 1);
+            lines.reverse();
+        }
+        let found = events(lines.iter().map(|line| format!("{TIME} {line}")).collect::<String>(), "");
+        prop_assert_eq!(found.len(), completed);
+        for event in &found {
+            let [app, _, ms] = Vec::from_iter(event.split(' '))[..] else { panic!("{event}") };
+            prop_assert!(app == "-" || app == format!("/r{ms}"), "{event} in {lines:?}");
+        }
+        prop_assert!(is_reversed || found[0].starts_with("/r1 "));
+    }
+}
+
+#[test]
+fn an_unclear_request_has_the_time_of_the_last_start() {
+    let start =
+        |path: &str, second: u32| format!("Started GET \"{path}\" for ::1 at 2026-12-22 20:15:0{second} +0000\n");
+    let end = |ms: u32| format!("Completed 200 OK in {ms}ms\n");
+    let outcome = read([start("/a", 1), start("/b", 2), end(1), end(2), start("/c", 3), end(3)].concat(), "");
+    let event = |app: &str, second: u32, ms: u32| format!("{app} 2026-12-22T20:15:0{second}.000Z {ms}");
+    assert_eq!(outcome.events, [event("-", 2, 1), event("-", 2, 2), event("/c", 3, 3)]);
+    assert!(outcome.warnings.iter().any(|warning| warning.contains("config.log_tags")), "{:?}", outcome.warnings);
+}
+
+#[test]
+fn an_indented_object_is_read_like_one_on_a_single_line() {
+    let fields =
+        "\n  \"service\": \"shop\",\n  \"path\": \"/a {b\",\n  \"tags\": [\n    {\n    }\n  ],\n  \"durationMs\": 20\n";
+    for (open, close) in [(" {", "}"), ("\n{", "}"), (" \x1b[32m{\x1b[39m", "\x1b[32m}\x1b[39m +2ms")] {
+        let record = format!("2026-12-22T20:15:03Z INFO done{open}{fields}{close}\n");
+        assert_events(&format!("ready\n{record}{record}"), "", &["shop 2026-12-22T20:15:03.000Z 20"; 2]);
+        let outcome = read(format!("{record}2026-12-22T20:15:03Z INFO done{open}{fields}{record}"), "");
+        assert_eq!((outcome.events.len(), outcome.rejected.len()), (2, 1), "{outcome:?}");
+    }
 }
 
 #[test]

@@ -20,6 +20,9 @@ const MAGIC_WITH_SPLIT: &[u8] = b"hourmark follow 3\n";
 /// The same for a state that is followed by an optional [`Split`], and by what is [`Unfinished`] in each track.
 const MAGIC_WITH_UNFINISHED: &[u8] = b"hourmark follow 4\n";
 
+/// The same for a state that is also followed by the requests without an ID in each track.
+const MAGIC_WITH_ANONYMOUS: &[u8] = b"hourmark follow 5\n";
+
 /// The state.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct State {
@@ -76,7 +79,11 @@ impl Store {
     /// Returns when the state is durable.
     pub fn save(&self, state: &State) -> io::Result<()> {
         let unfinished = Vec::from_iter(state.tracks.iter().map(|track| &track.unfinished));
+        let anonymous = Vec::from_iter(unfinished.iter().map(|unfinished| &unfinished.anonymous));
         let (magic, content) = match &state.split {
+            split if anonymous.iter().any(|anonymous| !anonymous.is_empty()) => {
+                (MAGIC_WITH_ANONYMOUS, postcard::to_allocvec(&(state, split, unfinished, anonymous)))
+            }
             split if unfinished.iter().any(|unfinished| !unfinished.is_empty()) => {
                 (MAGIC_WITH_UNFINISHED, postcard::to_allocvec(&(state, split, unfinished)))
             }
@@ -100,9 +107,16 @@ fn decode(bytes: &[u8]) -> Option<State> {
             let (state, split): (State, Split) = postcard::from_bytes(content).ok()?;
             Some(State { split: Some(split), ..state })
         }
-        MAGIC_WITH_UNFINISHED => {
-            let (mut state, split, unfinished): (State, _, Vec<Unfinished>) = postcard::from_bytes(content).ok()?;
+        MAGIC_WITH_UNFINISHED | MAGIC_WITH_ANONYMOUS => {
+            let (first, rest) = postcard::take_from_bytes(content).ok()?;
+            let (mut state, split, unfinished): (State, _, Vec<Unfinished>) = first;
             state.tracks.iter_mut().zip(unfinished).for_each(|(track, unfinished)| track.unfinished = unfinished);
+            let anonymous = if magic == MAGIC_WITH_ANONYMOUS { postcard::from_bytes(rest).ok()? } else { Vec::new() };
+            state
+                .tracks
+                .iter_mut()
+                .zip(anonymous)
+                .for_each(|(track, anonymous)| track.unfinished.anonymous = anonymous);
             Some(State { split, ..state })
         }
         _ => None,

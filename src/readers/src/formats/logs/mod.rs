@@ -27,6 +27,7 @@ pub use fields::{FIELDS_MAX, Fields, Part, Request, bare, closing_quote, is_seco
 pub use pairs::Family;
 pub use select::Recognised;
 pub use words::Words;
+pub use writers::is_timed_entry;
 
 use crate::Options;
 use crate::charset::text;

@@ -61,6 +61,11 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
     Some(build(words, &entries, fields, form, options).map_err(|why| unclear(form.name, &why)))
 }
 
+/// Returns whether an entry of an access log has a field that could be its response time; `None` for any other line.
+pub fn is_timed_entry(line: &[u8]) -> Option<bool> {
+    entry(line, Words { is_time_bare: false, joins_lists: true }).map(|(_, form)| !form.values.is_empty())
+}
+
 /// Lists come from retries, which are the exception. If most lines seem to have one, the commas separate fields.
 fn splitter(lines: &[&[u8]], is_time_bare: bool) -> Words {
     let count = |line: &[u8], joins_lists: bool| Some(split(line, Words { is_time_bare, joins_lists })?.count);
@@ -185,6 +190,9 @@ fn combined(fields: &Fields<'_>) -> Option<Form> {
     let seconds = matching(1, &|word| is_seconds(&text(word)));
     // The status and the size come first.
     let whole = matching(request + 3, &is_whole);
+    // With one decimal, a number is more likely the version of a protocol.
+    let fractions = matching(request + 3, &|word| decimals(word) > 1);
+    let is_of_rack = fields.count == request + 4 && decimals(fields.raw(request + 3)) == 4;
     Some(match (&with_unit[..], &seconds[..]) {
         ([9], _) if whole == [6] => {
             Form { apps: vec![("router", Part::Field(7))], ..form("a Traefik log", named(&with_unit), None) }
@@ -193,9 +201,17 @@ fn combined(fields: &Fields<'_>) -> Option<Form> {
         // ingress-nginx: the name of the upstream follows in brackets, and then the upstream's own times.
         (_, [first, ..]) if fields.raw(first + 1).starts_with(b"[") => form(NGINX, named(&[*first]), SECONDS),
         (_, [_, ..]) => form(NGINX, named(&seconds), SECONDS),
+        _ if is_of_rack => form("a Rack log", named(&fractions), SECONDS),
+        _ if whole.is_empty() => form(ANY, named(&fractions), None),
         _ if whole.len() == 1 => form(APACHE, named(&whole), Some(Unit::Microseconds)),
         _ => form(ANY, named(&whole), None),
     })
+}
+
+/// Returns how many decimals a number has, and 0 for any other word.
+fn decimals(word: &[u8]) -> usize {
+    let is_fraction = Spelling::of(word) == Some(Spelling::Fraction);
+    word.iter().rev().position(|byte| *byte == b'.').filter(|_| is_fraction).unwrap_or(0)
 }
 
 fn word_name(number: usize) -> String {

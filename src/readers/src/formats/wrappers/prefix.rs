@@ -4,7 +4,7 @@ use super::Part;
 use crate::cells::time::looks_like_time;
 use crate::charset::text;
 use hourmark_model::domain::parse_rfc3339;
-use memchr::{memchr, memmem};
+use memchr::{memchr, memchr_iter, memmem};
 
 /// A kind of prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,7 +84,8 @@ impl Prefix {
             }
             Prefix::Syslog => after_program(line),
             Prefix::Text => {
-                let (before, object) = line.split_at(memmem::find(line, b"{\"")?);
+                let (before, object) = line
+                    .split_at(memchr_iter(b'{', line).find(|at| line[at + 1..].trim_ascii_start().starts_with(b"\""))?);
                 (before.last()?.is_ascii_whitespace() && line[0] != b'{').then_some(object)
             }
         }
