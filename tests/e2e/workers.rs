@@ -26,12 +26,15 @@ fn spans(export: &mut Value) -> impl Iterator<Item = &mut Value> {
     scopes.flat_map(|scope| scope["spans"].as_array_mut().unwrap())
 }
 
-/// Posts the exports of a file as the apps `PREFIX/SERVICE`. Links expire, so the spans are moved to half an hour ago.
+/// Posts the exports of a file as the apps `PREFIX/SERVICE`. Links expire, so the spans are moved to the recent past.
 fn export(node: &Node, name: &str, prefix: &str) {
     let time = |value: &Value| value.as_str().map_or_else(|| value.as_u64().unwrap(), |text| text.parse().unwrap());
     let mut exports = documents(name);
     let first = exports.iter_mut().flat_map(spans).map(|span| time(&span["startTimeUnixNano"])).min().unwrap();
-    let start = (SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() / 1800 - 1) * 1800 * 1_000_000_000;
+    let last = exports.iter_mut().flat_map(spans).map(|span| time(&span["startTimeUnixNano"])).max().unwrap();
+    let half_hour = 1800 * 1_000_000_000;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos() as u64;
+    let start = (now / half_hour - 1 - (last - first) / half_hour) * half_hour;
     let template = format!("{prefix}/{{service.name}}");
     let headers = [("Content-Type", "application/json"), ("Hourmark-App", &template)];
     for mut export in exports {
@@ -84,7 +87,7 @@ fn each_recorded_library_gives_the_requests_and_calls_that_its_program_made() {
     node.wait_for_breakdowns();
     // No attribute marks the server's side of a stream.
     node.run(0, "otlp exclude --route shop.Stock/Watch");
-    for library in ["celery", "pika", "kafka", "sqs", "grpc", "graphql"] {
+    for library in ["celery", "pika", "kafka", "sqs", "grpc", "graphql", "rails"] {
         export(node, &format!("spans/{library}.json"), library);
         for (service, facts) in documents(&format!("spans/{library}.facts.json"))[0].as_object().unwrap() {
             let app = format!("{library}/{service}");
@@ -96,14 +99,15 @@ fn each_recorded_library_gives_the_requests_and_calls_that_its_program_made() {
             assert_eq!(routes(node, &app), expected, "{app}");
             assert_eq!(sorted(calls(node, &app).iter().map(counts)), sorted(made.values().map(counts)), "{app}");
             let callers = node.query(&format!("/v1/calls?last=3h&callee={app}"));
-            assert_eq!(callers["calls"].as_array().unwrap().len(), consumed.len(), "{app}: {callers}");
+            let producers: usize = consumed.values().map(|producers| producers.as_object().unwrap().len()).sum();
+            assert_eq!(callers["calls"].as_array().unwrap().len(), producers, "{app}: {callers}");
         }
     }
 }
 
 #[test]
 fn a_report_has_the_same_requests_as_a_node() {
-    for library in ["celery", "pika", "kafka", "sqs", "graphql"] {
+    for library in ["celery", "pika", "kafka", "sqs", "graphql", "rails"] {
         let facts = documents(&format!("spans/{library}.facts.json")).remove(0);
         let work =
             facts.as_object().unwrap().values().flat_map(|service| service["work"].as_object().unwrap().values());
@@ -124,6 +128,15 @@ fn each_unit_of_work_is_one_request() {
         ("127-spans-within-an-invocation", "shop", vec![("GET /cart", [4, 1])]),
         ("127-spans-within-an-invocation", "mailer", vec![("jobs", [2, 0])]),
         ("131-graphql-error-with-status-200", "shop", vec![("POST /graphql", [4, 1])]),
+        ("164-jobs-of-rails", "shop", vec![("MailJob", [3, 0]), ("ExportJob", [1, 1])]),
+        ("164-jobs-of-rails", "shop-b", vec![("MailJob", [3, 0]), ("ExportJob", [1, 1])]),
+        ("165-worker-of-laravel", "shop", vec![(r"App\Jobs\SendMail", [3, 0]), (r"App\Jobs\Export", [1, 1])]),
+        (
+            "166-grpc-and-websockets-in-asp-net",
+            "shop",
+            vec![("POST /shop.Items/Get", [3, 0]), ("POST /shop.Orders/Add", [1, 1])],
+        ),
+        ("166-grpc-and-websockets-in-asp-net", "shop-b", vec![("GET /items/{id}", [3, 0]), ("POST /orders", [1, 1])]),
     ] {
         let prefix = format!("{}-{service}", &case[..3]);
         export(node, &format!("formats/cases/{case}.json"), &prefix);
@@ -153,4 +166,39 @@ fn calls_lead_through_span_links_and_sidecars_and_leave_out_waits_and_excluded_t
     assert_eq!(described_calls(node, "c/shop"), ["shop.Stock 4 [c/stock]"]);
     node.run(0, "otlp include --target redis* --target shop.Stock/Reserve");
     assert_eq!(node.query("/v1/otlp/settings")["exclude"], json!({"routes": [], "user_agents": []}));
+}
+
+#[test]
+fn routes_that_look_wrong_get_advice_from_a_node_and_in_a_report() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let directory = tempfile::tempdir().unwrap();
+    for (number, (route, last_route, last_ms, advice)) in [
+        ("/api/*", "/health", 5, Some("http.route")),
+        ("/api", "/health", 5, Some("http.route")),
+        ("/cart", "/updates", 900_000, Some("on /updates took 15 minutes")),
+        ("/cart", "/files/*", 60_000, None),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let app = format!("app-{number}");
+        let line = |route: &str, ms: u64| {
+            format!(
+                "{}\n",
+                json!({"app_id": app, "timestamp": "2026-03-01T10:00:00Z", "response_time_ms": ms, "route": route})
+            )
+        };
+        let events = line(route, 20).repeat(19) + &line(last_route, last_ms);
+        node.post_surely(&app, 0, &events);
+        let file = directory.path().join(&app);
+        std::fs::write(&file, events).unwrap();
+        let top = ["top", "--app", &app, "--group-by", "route", "--date", "2026-03-01", "--server", &node.http];
+        for output in [hourmark(&top), hourmark(&["report", file.to_str().unwrap()])] {
+            let told = String::from_utf8(output.stderr).unwrap();
+            assert!(output.status.success(), "{told}");
+            assert!(advice.map_or(!told.contains("note:"), |advice| told.contains(advice)), "{route}: {told}");
+        }
+    }
 }

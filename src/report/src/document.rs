@@ -126,6 +126,14 @@ impl<'a> Document<'a> {
             examples: run.examples.as_ref(),
         }
     }
+
+    /// Returns advice for the apps whose routes look wrong.
+    pub fn notices(&self) -> impl Iterator<Item = String> {
+        self.apps.iter().flat_map(|app| {
+            let routes = Vec::from_iter(app.routes.iter().map(|route| (route.route, &route.entry.measured.numbers)));
+            hourmark_table::notices(app.app_id, &app.entry.measured.numbers, &routes)
+        })
+    }
 }
 
 impl<'a> Provenance<'a> {

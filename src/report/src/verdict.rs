@@ -21,6 +21,9 @@ pub enum Format {
     Markdown,
 }
 
+/// A file with many apps may show the same sign in each of them.
+const NOTICES_MAX: usize = 5;
+
 /// Checks the conditions, and prints the report to stdout.
 pub fn print(
     run: &Run,
@@ -46,6 +49,7 @@ pub fn print(
         Format::Csv => show::csv(&document),
         Format::Markdown => show::markdown(&document),
     })?;
+    document.notices().take(NOTICES_MAX).for_each(|notice| tell(format_args!("note: {notice}")));
     Ok(evaluations)
 }
 

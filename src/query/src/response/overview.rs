@@ -55,6 +55,11 @@ pub struct TopResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub overflowed: Option<bool>,
+    /// Advice for people if the app's routes look wrong, such as one wildcard route with nearly all requests. Present only if the
+    /// query has `app_id` and `group_by=route`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub notices: Option<Vec<String>>,
     /// The merged statistics of all selected apps, including those below `count_min`. Absent if no app has events.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -24,7 +24,7 @@ use hourmark_query::response::overview::{TopApp, TopGroup, TopResponse, TopRoute
 use hourmark_query::scan::accumulator::{Accumulator, Criterion, Ranking, Reduction};
 use hourmark_query::scan::{EventFilter, Scan, named};
 use hourmark_scan::{AppFilter, SeriesRollups, Spans};
-use hourmark_table::{Incomplete, Times};
+use hourmark_table::{Incomplete, Measured, Times};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -243,7 +243,9 @@ impl Top {
         let has_groups = is_by_route || is_by_label;
         // The groups on later pages of the scan may have events that arrived after the total was read.
         let count_ungrouped = found.total(now).map_or(0, |total| total.count().saturating_sub(found.group_events));
+        let total = found.total(now).map(|total| measures.of(total));
         TopResponse {
+            notices: total.as_ref().and_then(|total| self.notices(total, &routes)),
             times: Times::from(&self.range.period(window)),
             app_count: if has_groups { 0 } else { found.series_count },
             apps,
@@ -256,7 +258,7 @@ impl Top {
             groups: is_by_label.then_some(groups),
             count_without_label: is_by_label.then_some(count_ungrouped),
             overflowed: (has_groups || self.filter.has_series()).then_some(found.has_overflow),
-            total: found.total(now).map(|total| measures.of(total)),
+            total,
             change: changes.total,
             compared: self.before.as_ref().map(|before| Times::from(&before.period(window))),
             compared_incomplete: incomplete,
@@ -264,6 +266,13 @@ impl Top {
             cut: self.range.cut_with(self.before.as_ref(), window),
             as_of: None,
         }
+    }
+
+    /// Returns `None` unless the ranking covers all requests of one app by route, and these look wrong.
+    fn notices(&self, total: &Measured, routes: &[TopRoute]) -> Option<Vec<String>> {
+        let app = self.groups_of.as_ref().filter(|_| self.group_by == GroupBy::Route && !self.filter.has_series())?;
+        let routes = Vec::from_iter(routes.iter().map(|route| (route.route.as_str(), &route.measured.numbers)));
+        Some(hourmark_table::notices(app, &total.numbers, &routes)).filter(|notices| !notices.is_empty())
     }
 
     /// Returns a curve for each ranked series, or none at all.

@@ -183,13 +183,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
         notes::estimates(top.total.as_slice()),
         notes::overflow(top.overflowed, filter, arguments.group_by.as_deref()),
     ];
+    let notices = Vec::from_iter(top.notices.iter().map(|notice| format!("note: {notice}")));
     let has_quantiles = arguments.measures.quantiles.is_some();
     output::print(&match format {
         Format::Json => json(&response),
         Format::Csv => show::csv(&top),
         Format::Table => View { by, filter, has_quantiles, clock: &clock, screen }.table(top),
     })?;
-    remarks.into_iter().flatten().for_each(tell);
+    remarks.into_iter().flatten().chain(notices).for_each(tell);
     // A user who has not chosen a ranking may not know which ones exist.
     if screen.is_seen && format == Format::Table && compare.is_none() && as_flags(&arguments.ranking()).is_empty() {
         tell(format_args!("To find apps that got slower:\n  {}", client.command("top --compare week --by p95_change")));

@@ -32,6 +32,8 @@ pub struct Top {
     /// The label, in a ranking of its values.
     pub group_by: Option<String>,
     pub overflowed: Option<bool>,
+    #[serde(default)]
+    pub notices: Vec<String>,
     pub total: Option<Row>,
     change: Option<Box<Comparison>>,
     compared: Option<Times>,
