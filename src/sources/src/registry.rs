@@ -156,7 +156,8 @@ fn read(status: u16, body: &[u8]) -> Result<Option<Registered>, String> {
                           --schema-registry-password-file"
             .to_owned()),
         404 if code().is_some_and(|code| MISSING_CODES.contains(&code)) => Ok(None),
-        404 => Err("there is no schema registry at the path of --schema-registry; for Apicurio, end the URL with /apis/ccompat/v7"
+        404 => Err("there is no schema registry at the path of --schema-registry; for Apicurio, end the URL with /apis/ccompat/v7, or \
+                    with v6 before its release 2.4"
             .to_owned()),
         status => Err(format!("the schema registry responded with status {status}")),
     }

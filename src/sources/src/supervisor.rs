@@ -7,13 +7,11 @@ use super::messages::{self, LeaderOffsets, Request};
 use bytes::Bytes;
 use cluster::PartitionId;
 use cluster::environment::lock;
-use futures::FutureExt as _;
 use hourmark_kafka::consumer::{Reader, Writer};
 use hourmark_metrics::{GaugeCollector, SourceGauges};
 use hourmark_model::format::{LEVEL_FENCES, SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets};
 use hourmark_store::Store;
 use std::collections::BTreeMap;
-use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -23,9 +21,6 @@ use tokio::time::{Instant, sleep};
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Less than an attempt at a call may take.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A source stops after this many crashes of its reader.
-const CRASHES_MAX: u32 = 3;
 
 /// The supervisor of a node's readers.
 pub struct Supervisor {
@@ -130,7 +125,7 @@ impl Drop for Running {
 
 /// Stores the reason in the definition, so that the source stays stopped on any node, even if the topic grows past its offsets.
 async fn read_until_stopped(reader: Arc<Reader>, name: String, definitions: Definitions) {
-    let reason = run_through_crashes(&name, || reader.run()).await;
+    let reason = reader.run().await;
     tracing::error!(source = name, reason, "the source has stopped");
     let stopped = definitions.change(|sources| {
         // An admin may have fixed the cause in the meantime.
@@ -141,41 +136,5 @@ async fn read_until_stopped(reader: Arc<Reader>, name: String, definitions: Defi
     });
     if let Err(error) = stopped.await {
         tracing::warn!(source = name, %error, "cannot store that the source has stopped; checking its topic again");
-    }
-}
-
-/// Runs a reader, and again after a panic. Stopping the node instead would only hand the same record to the next one. Each run begins at
-/// the stored offsets, so nothing counts twice.
-async fn run_through_crashes<F: Future<Output = String>>(name: &str, run: impl Fn() -> F) -> String {
-    for crashes in 1..=CRASHES_MAX {
-        match AssertUnwindSafe(run()).catch_unwind().await {
-            Ok(reason) => return reason,
-            Err(_) => tracing::error!(source = name, crashes, "the reader of a source has crashed"),
-        }
-    }
-    format!(
-        "its reader has crashed {CRASHES_MAX} times, which is a bug; the node's log has the details. Run `hourmark source resume {name}` \
-         to try again, with --skip-to to pass the record"
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::cell::Cell;
-
-    #[test]
-    fn a_reader_that_keeps_crashing_stops_its_source_and_not_its_node() {
-        let reason_after = |crashes: u32| {
-            let runs = Cell::new(0);
-            let run = async || {
-                runs.set(runs.get() + 1);
-                assert!(runs.get() > crashes, "a planted crash");
-                "the topic is gone".to_owned()
-            };
-            run_through_crashes("shop", run).now_or_never().unwrap()
-        };
-        assert_eq!(reason_after(CRASHES_MAX - 1), "the topic is gone");
-        assert!(reason_after(u32::MAX).starts_with("its reader has crashed 3 times"));
     }
 }

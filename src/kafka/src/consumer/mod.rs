@@ -10,6 +10,7 @@
 //! `docs/internals/decisions/0028-commit-source-offsets-with-events.md` has the argument.
 
 mod connection;
+mod crashes;
 mod decode;
 mod detect;
 mod divergence;

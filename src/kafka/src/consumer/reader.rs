@@ -3,6 +3,7 @@
 //! The reader keeps nothing that it cannot load again, so every failure has the same remedy: it starts over from the stored offsets.
 //! It can also be dropped at any time.
 
+use super::crashes::{Crashes, explain_crashes};
 use super::decode::{self, Chunk};
 use super::divergence::divergences;
 use super::fields;
@@ -22,14 +23,13 @@ use cluster_base::environment::{Backoff, lock};
 use futures::FutureExt as _;
 use futures::future::{join, join_all};
 use hourmark_ingest::Permit;
-use hourmark_ingest::intake::catching_panics;
 use hourmark_model::format::{
     Origin, Part, RecordCounts, SourceDefinition, SourceFence, SourceId, SourceRange, TopicOffsets,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::panic::AssertUnwindSafe;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -214,13 +214,15 @@ impl Reader {
         lock(&self.progress).clone()
     }
 
-    /// Reads, and retries after every failure or panic. Returns only if it must stop, with the reason.
+    /// Reads, and retries after every failure. Returns only if it must stop, with the reason.
     pub async fn run(&self) -> String {
         let mut backoff = Backoff::new(RETRY_WAIT_MIN, RETRY_WAIT_MAX);
+        let mut crashes = Crashes::default();
         loop {
             let error = match AssertUnwindSafe(self.read(&mut backoff).boxed()).catch_unwind().await {
                 Ok(Ok(reason)) => return reason,
                 Ok(Err(error)) => error,
+                Err(_) if crashes.is_stuck_after(&self.progress()) => return explain_crashes(&self.name),
                 Err(_) => "the reader panicked, which is a bug in Hourmark".to_owned(),
             };
             self.note_failure(error);
@@ -385,7 +387,7 @@ impl Reader {
         let budget_bytes = ROUND_DECOMPRESSED_BYTES / fetch.leader_count;
         let mut decoder = self.writer.decoder(fetch.mapper.clone(), self.definition.counted.clone(), budget_bytes);
         let work = move |permit: &mut Permit| {
-            catching_panics(|| {
+            catch_unwind(AssertUnwindSafe(|| {
                 for (partition, wanted) in readable {
                     let (index, stable_offset) = (partition.index, partition.last_stable_offset);
                     let first_batch = first_batch(&partition, wanted.start);
@@ -407,10 +409,12 @@ impl Reader {
                 }
                 // Fetching again without a wait must not become a busy loop.
                 round.is_behind &= !round.chunks.is_empty();
-                Ok(round)
-            })
+                round
+            }))
         };
-        let (mut round, permit) = self.writer.intake.prepare(permit, work).await.map_err(|error| error.to_string())?;
+        // A panic of the decoder is a crash of this reader, and must not end the thread that all writes share.
+        let (mut round, permit) =
+            self.writer.intake.prepare(permit, work).await.unwrap_or_else(|panic| resume_unwind(panic));
         round.permits.push(permit);
         self.load_schemas(fetch.mapper, &mut round).await;
         Ok(round)
@@ -418,18 +422,23 @@ impl Reader {
 
     /// Fetches the schemas that a round has lacked. The next round then fetches their records again.
     async fn load_schemas(&self, mapper: &Mapper, round: &mut Round) {
+        let mut tried = BTreeSet::new();
         for (partition, offset, id) in std::mem::take(&mut round.awaited_schemas) {
-            if let Err(why) = self.writer.load_schema(mapper, &self.definition.fields, &self.definition.topic, id).await
-            {
-                round.error = Some(format!(
-                    "the source waits for schema {id}: {why}. If only this record is wrong, skip it with `hourmark source resume {} \
-                     --skip-to {partition}:{}`",
-                    self.name,
-                    offset + 1
-                ));
-                return;
+            if !tried.insert(id) {
+                continue;
             }
-            round.is_behind = true;
+            match self.writer.load_schema(mapper, &self.definition.fields, &self.definition.topic, id).await {
+                Ok(()) => round.is_behind = true,
+                Err(why) => {
+                    let error = format!(
+                        "the source waits for schema {id}: {why}. If only this record is wrong, skip it with `hourmark source resume \
+                         {} --skip-to {partition}:{}`",
+                        self.name,
+                        offset + 1
+                    );
+                    round.error.get_or_insert(error);
+                }
+            }
         }
     }
 

@@ -16,23 +16,65 @@ const FIELDS_MAX: u64 = 1_000_000;
 /// The decoder holds a decimal in 96 bits.
 const DECIMAL_DIGITS_MAX: u64 = 28;
 
+/// All uses of names together, each with its namespace. The library copies a namespace for each use.
+const NAME_BYTES_MAX: usize = 16 << 20;
+
+/// The bytes of a `fixed` that the decoder accepts as a decimal.
+const DECIMAL_BYTES_MAX: u64 = 16;
+
+/// The library's errors can quote a whole schema.
+const ERROR_CHARS_MAX: usize = 300;
+
 const PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
 
 /// Parses a schema that may use the named types of `references`. The error says why it cannot be used.
 pub fn parse(schema: &str, references: &[String]) -> Result<serde_avro_fast::Schema, String> {
+    let texts = std::iter::once(schema).chain(references.iter().map(String::as_str));
+    let mut schemas = texts.map(parse_json).collect::<Result<Vec<Value>, String>>()?;
+    resolve_root(&mut schemas)?;
     let mut types = Types::default();
-    let mut texts = Vec::new();
-    for text in std::iter::once(schema).chain(references.iter().map(String::as_str)) {
-        // serde_json rejects more than 128 levels, which bounds the recursion of `Types::add`.
-        let mut json = serde_json::from_str(text).map_err(|error| format!("it is not valid JSON: {error}"))?;
-        types.add(&mut json, "");
-        texts.push(json.to_string());
+    for schema in &mut schemas {
+        types.add(schema, "")?;
     }
     let children = types.children();
     check_levels(&children)?;
     check_fields(&types.nodes, &children)?;
-    let parsed = SchemaMut::from_schemata(&texts[0], &texts[1..]).and_then(SchemaMut::freeze);
-    parsed.map_err(|error| format!("it is not valid Avro: {error}"))
+    let texts = Vec::from_iter(schemas.iter().map(Value::to_string));
+    SchemaMut::from_schemata(&texts[0], &texts[1..]).and_then(SchemaMut::freeze).map_err(invalid)
+}
+
+/// serde_json rejects more than 128 levels, which bounds the recursion of [`Types::add`].
+fn parse_json(text: &str) -> Result<Value, String> {
+    serde_json::from_str(text).map_err(|error| {
+        // serde_json has no code for this error, so the limit is named whenever the text could have reached it.
+        let may_be_too_deep = text.bytes().filter(|byte| b"[{".contains(byte)).count() >= 128;
+        let hint = if may_be_too_deep { ", or it is nested deeper than the limit of 128 levels of JSON" } else { "" };
+        format!("it is not valid JSON{hint}: {error}")
+    })
+}
+
+/// Replaces a first schema that only names a type by the reference that defines this type. The library would pick the first reference.
+fn resolve_root(schemas: &mut Vec<Value>) -> Result<(), String> {
+    let mut root = &schemas[0];
+    while let Some(inner) = root.get("type") {
+        root = inner;
+    }
+    let is_built_in =
+        |name: &str| PRIMITIVES.contains(&name) || ["record", "error", "enum", "fixed", "array", "map"].contains(&name);
+    let Some(wanted) = root.as_str().filter(|name| !is_built_in(name)).map(|name| full_name(name, "")) else {
+        return Ok(());
+    };
+    let name_of =
+        |schema: &Value| Some(full_name(schema["name"].as_str()?, schema["namespace"].as_str().unwrap_or("")));
+    let position = (1..schemas.len()).find(|position| name_of(&schemas[*position]).as_ref() == Some(&wanted));
+    let position =
+        position.ok_or_else(|| invalid(format!("no reference defines {}", wanted.trim_start_matches('.'))))?;
+    schemas[0] = schemas.remove(position);
+    Ok(())
+}
+
+fn invalid(why: impl ToString) -> String {
+    format!("it is not valid Avro: {}", String::from_iter(why.to_string().chars().take(ERROR_CHARS_MAX)))
 }
 
 /// The types that contain other types. The first one is the root, if there is any.
@@ -41,6 +83,7 @@ struct Types {
     nodes: Vec<Node>,
     /// Each named type by its full name, with its position if it is a record.
     named: BTreeMap<String, Option<usize>>,
+    name_bytes: usize,
 }
 
 struct Node {
@@ -57,68 +100,101 @@ enum Part {
 }
 
 impl Types {
-    /// Notes the types of a schema, and rewrites what Avro's specification allows but the library rejects.
-    fn add(&mut self, schema: &mut Value, namespace: &str) -> Part {
+    /// Notes the types of a schema, and rewrites it so that the library sees nothing that was not measured.
+    fn add(&mut self, schema: &mut Value, namespace: &str) -> Result<Part, String> {
         match schema {
-            Value::String(name) if PRIMITIVES.contains(&name.as_str()) => Part::Leaf,
-            Value::String(name) => {
-                // The first type of all is the root, even if it only names a type of a reference.
-                let part = Part::Name(full_name(name, namespace));
-                if !self.nodes.is_empty() {
-                    return part;
-                }
-                self.nodes.push(Node { is_record: false, parts: vec![part] });
-                Part::Node(0)
+            Value::String(name) if !PRIMITIVES.contains(&name.as_str()) => {
+                self.resolve(name, namespace).map(Part::Name)
             }
             Value::Array(branches) => self.add_node(false, branches.iter_mut(), namespace),
-            Value::Object(members) => match self.add_object(members, namespace) {
-                Ok(part) => part,
-                Err(replacement) => {
-                    *schema = replacement;
-                    self.add(schema, namespace)
-                }
-            },
-            _ => Part::Leaf,
+            Value::Object(members) => {
+                let Some(simpler) = self.simplify(members, namespace)? else {
+                    return self.add_object(members, namespace);
+                };
+                *schema = simpler;
+                self.add(schema, namespace)
+            }
+            _ => Ok(Part::Leaf),
         }
     }
 
-    /// The error is a simpler schema with the same meaning.
-    fn add_object(&mut self, members: &mut Map<String, Value>, namespace: &str) -> Result<Part, Value> {
-        fix_decimal(members);
-        let text = |key: &str| members.get(key).and_then(Value::as_str);
-        let kind = match text("type") {
-            Some("record" | "error") => "record",
-            Some("enum" | "fixed") => "leaf",
-            Some("array") => return Ok(self.add_node(false, members.get_mut("items").into_iter(), namespace)),
-            Some("map") => return Ok(self.add_node(false, members.get_mut("values").into_iter(), namespace)),
-            Some(name) if PRIMITIVES.contains(&name) => "primitive",
-            _ => return members.remove("type").map_or(Ok(Part::Leaf), Err),
+    /// Removes the members that mean nothing for the type of an object. Returns a simpler schema with the same meaning, if there is one.
+    fn simplify(&mut self, members: &mut Map<String, Value>, namespace: &str) -> Result<Option<Value>, String> {
+        let own: &[&str] = match members.get("type").and_then(Value::as_str) {
+            Some("record" | "error") => &["name", "namespace", "fields"],
+            Some("enum") => &["name", "namespace", "symbols"],
+            Some("fixed") => &["name", "namespace", "size", "logicalType"],
+            Some("array") => &["items"],
+            Some("map") => &["values"],
+            Some(name) if PRIMITIVES.contains(&name) => &["logicalType"],
+            _ => return members.remove("type").map(Some).ok_or_else(|| invalid("an object has no type")),
         };
-        let Some(name) = text("name").filter(|_| kind != "primitive") else {
-            // The library would take the name of another type for a definition.
-            members.remove("name");
-            return Ok(Part::Leaf);
-        };
-        let name = full_name(name, text("namespace").unwrap_or(namespace));
+        let decimal = decimal_of(members).filter(|_| own.contains(&"logicalType"));
+        members.retain(|key, value| match key.as_str() {
+            "type" => true,
+            "logicalType" if !value.is_string() || (value == "decimal" && decimal.is_none()) => false,
+            key => own.contains(&key),
+        });
+        if let Some((precision, scale)) = decimal {
+            members.extend([("precision".to_owned(), precision.into()), ("scale".to_owned(), scale.into())]);
+        }
         // Two references can each have a copy of a type.
-        if self.named.contains_key(&name) {
-            return Err(Value::String(name));
-        }
-        self.named.insert(name.clone(), (kind == "record").then_some(self.nodes.len()));
-        if kind != "record" {
-            return Ok(Part::Leaf);
-        }
-        members.insert("type".to_owned(), "record".into());
-        let fields = members.get_mut("fields").and_then(Value::as_array_mut).into_iter().flatten();
-        let (own_namespace, _) = name.rsplit_once('.').expect("a full name has a dot");
-        Ok(self.add_node(true, fields.filter_map(|field| field.get_mut("type")), own_namespace))
+        Ok(self.name_of(members, namespace)?.filter(|name| self.named.contains_key(name)).map(Value::String))
     }
 
-    fn add_node<'a>(&mut self, is_record: bool, parts: impl Iterator<Item = &'a mut Value>, namespace: &str) -> Part {
+    fn add_object(&mut self, members: &mut Map<String, Value>, namespace: &str) -> Result<Part, String> {
+        let name = self.name_of(members, namespace)?;
+        if members["type"] == "error" {
+            members["type"] = "record".into();
+        }
+        let is_record = members["type"] == "record";
+        self.named.extend(name.clone().map(|name| (name, is_record.then_some(self.nodes.len()))));
+        if is_record {
+            let name = name.ok_or_else(|| invalid("a record has no name"))?;
+            let (own_namespace, _) = name.rsplit_once('.').expect("a full name has a dot");
+            let fields = members.get_mut("fields").and_then(Value::as_array_mut).into_iter().flatten();
+            let types: Option<Vec<&mut Value>> = fields.map(|field| field.get_mut("type")).collect();
+            return self.add_node(
+                true,
+                types.ok_or_else(|| invalid("a field has no type"))?.into_iter(),
+                own_namespace,
+            );
+        }
+        match members.iter_mut().find(|(key, _)| ["items", "values"].contains(&key.as_str())) {
+            Some((_, part)) => self.add_node(false, std::iter::once(part), namespace),
+            None => Ok(Part::Leaf),
+        }
+    }
+
+    fn add_node<'a>(
+        &mut self,
+        is_record: bool,
+        parts: impl Iterator<Item = &'a mut Value>,
+        namespace: &str,
+    ) -> Result<Part, String> {
         let position = self.nodes.len();
         self.nodes.push(Node { is_record, parts: Vec::new() });
-        self.nodes[position].parts = parts.map(|part| self.add(part, namespace)).collect();
-        Part::Node(position)
+        self.nodes[position].parts = parts.map(|part| self.add(part, namespace)).collect::<Result<_, _>>()?;
+        Ok(Part::Node(position))
+    }
+
+    /// Returns the full name that an object defines.
+    fn name_of(&mut self, members: &Map<String, Value>, namespace: &str) -> Result<Option<String>, String> {
+        let text = |key: &str| members.get(key).and_then(Value::as_str);
+        text("name").map(|name| self.resolve(name, text("namespace").unwrap_or(namespace))).transpose()
+    }
+
+    /// Like [`full_name`], within [`NAME_BYTES_MAX`].
+    fn resolve(&mut self, name: &str, namespace: &str) -> Result<String, String> {
+        let name = full_name(name, namespace);
+        self.name_bytes += name.len();
+        if self.name_bytes > NAME_BYTES_MAX {
+            return Err(format!(
+                "the full names of its types exceed the limit of {} MiB together",
+                NAME_BYTES_MAX >> 20
+            ));
+        }
+        Ok(name)
     }
 
     /// Returns the positions of the nodes that each node contains, in the order of its parts. The library reports an unknown name.
@@ -137,16 +213,14 @@ fn full_name(name: &str, namespace: &str) -> String {
     if name.contains('.') { name.to_owned() } else { format!("{namespace}.{name}") }
 }
 
-/// Adds the default scale. A decimal that is invalid or too wide becomes plain bytes, or an unused price would get its record rejected.
-fn fix_decimal(members: &mut Map<String, Value>) {
-    if members.get("logicalType").is_none_or(|name| name != "decimal") {
-        return;
-    }
-    let scale = members.entry("scale").or_insert(0.into()).as_u64();
-    let precision = members.get("precision").and_then(Value::as_u64).filter(|digits| *digits <= DECIMAL_DIGITS_MAX);
-    if scale.zip(precision).is_none_or(|(scale, precision)| scale > precision) {
-        members.retain(|key, _| !["logicalType", "precision", "scale"].contains(&key.as_str()));
-    }
+/// Returns the precision and the scale of a decimal. One that is invalid or too wide is read as plain bytes, because an unused price must
+/// not get its record rejected.
+fn decimal_of(members: &Map<String, Value>) -> Option<(u64, u64)> {
+    members.get("logicalType").filter(|name| *name == "decimal")?;
+    let precision = members.get("precision")?.as_u64().filter(|digits| *digits <= DECIMAL_DIGITS_MAX)?;
+    let scale = members.get("scale").map_or(Some(0), Value::as_u64).filter(|scale| *scale <= precision)?;
+    let is_too_wide = members["type"] == "fixed" && members.get("size")?.as_u64()? > DECIMAL_BYTES_MAX;
+    (!is_too_wide).then_some((precision, scale))
 }
 
 /// Walks the types as the library does: from the root, depth first, and each type once.
@@ -201,7 +275,7 @@ fn check_fields(nodes: &[Node], children: &[Vec<usize>]) -> Result<(), String> {
         }
     }
     if unmeasured.iter().any(|count| *count > 0) {
-        return Err("it is not valid Avro: a record always contains itself".to_owned());
+        return Err(invalid("a record always contains itself"));
     }
     Ok(())
 }
@@ -265,6 +339,7 @@ mod tests {
             json!({}),
         ];
         assert_eq!(decimals.map(decimal), [true, true, false, false]);
+        assert!(!decimal(json!({"type": "fixed", "name": "Wide", "size": 17, "precision": 9})));
 
         let shared = json!({"type": "enum", "name": "Unit", "namespace": "common", "symbols": ["MS"]});
         let references = [record("common.Timing", [shared.clone(), json!("Unit")]), record("common.Size", [shared])];
@@ -274,8 +349,36 @@ mod tests {
             json!({"type": {"type": "array", "items": "string"}}),
             json!({"type": "error", "name": "Failure", "fields": []}),
             json!(["null", "R"]),
+            json!({"type": "string", "size": "large", "scale": -1, "fields": 7, "logicalType": 3}),
         ];
         parse(&record("R", fields).to_string(), &references.map(|reference| reference.to_string())).unwrap();
+    }
+
+    #[test]
+    fn no_form_of_a_schema_passes_the_limits_unmeasured() {
+        let union = |types: &dyn Fn(usize) -> Value| Value::from_iter((0..30_000).map(types)).to_string();
+        let named_array =
+            |number| json!({"type": "array", "name": format!("T{number}"), "items": format!("T{}", number + 1)});
+        let list_as_field = |number| json!({"type": "record", "name": format!("T{number}"), "fields": [["f", format!("T{}", number + 1)]]});
+        assert!(parse(&union(&named_array), &[]).unwrap_err().contains("unknown reference"));
+        assert!(parse(&union(&list_as_field), &[]).unwrap_err().contains("a field has no type"));
+
+        let mut long_names = record("R", vec![json!(["null", "R"]); 200]);
+        long_names["namespace"] = "n".repeat(100_000).into();
+        assert!(parse(&long_names.to_string(), &[]).unwrap_err().contains("limit of 16 MiB"));
+        assert!(parse(&"[".repeat(200), &[]).unwrap_err().contains("limit of 128 levels"));
+        assert!(parse(&record("R", [json!("x".repeat(10_000))]).to_string(), &[]).unwrap_err().len() < 400);
+    }
+
+    #[test]
+    fn a_schema_that_only_names_a_type_is_the_reference_with_that_name() {
+        let references = [record("a.Other", [json!("int")]), record("a.Wanted", [json!("string")])];
+        let references = references.map(|reference| reference.to_string());
+        for root in [json!("a.Wanted"), json!({"type": "a.Wanted"})] {
+            let parsed: Value = serde_json::from_str(parse(&root.to_string(), &references).unwrap().json()).unwrap();
+            assert_eq!(parsed["name"], "a.Wanted");
+        }
+        assert!(parse("\"a.Missing\"", &references).unwrap_err().contains("no reference defines a.Missing"));
     }
 
     #[test]
