@@ -140,7 +140,7 @@ fn a_restore_into_eight_partitions_has_the_same_responses_keys_and_duplicates() 
     let error = run(new, "", 1, &["restore", target]);
     assert!(error.contains("hourmark key create"), "an open cluster must not get protected data: {error}");
     let own_admin = run(new, "", 0, &["key", "create", "ops", "--can", "admin"]);
-    run(new, &own_admin, 0, &["restore", target]);
+    assert!(!run(new, &own_admin, 0, &["restore", target]).contains("--partitions"));
 
     let expected = sample.responses(old, &reader);
     assert_eq!(sample.responses(new, &reader), expected);
@@ -159,7 +159,8 @@ fn a_restore_into_eight_partitions_has_the_same_responses_keys_and_duplicates() 
 
 #[test]
 fn a_restore_rejects_a_damaged_backup_and_a_cluster_that_does_not_fit() {
-    let (original, empty, coarse) = (single(&[]), single(&[]), single(&["--relative-accuracy", "0.02"]));
+    let (original, empty) = (single(&["--partitions", "2"]), single(&["--partitions", "1"]));
+    let coarse = single(&["--relative-accuracy", "0.02"]);
     let (old, new, coarse) = (&original.nodes[0], &empty.nodes[0], &coarse.nodes[0]);
     [old, new, coarse].into_iter().for_each(Node::wait_for_breakdowns);
     let directory = original.directory.path().join("backup");
@@ -186,7 +187,9 @@ fn a_restore_rejects_a_damaged_backup_and_a_cluster_that_does_not_fit() {
     // This is the fix that the error suggests.
     fs::remove_file(chunk.path()).unwrap();
     run(old, "", 0, &["backup", target]);
-    run(new, "", 0, &["restore", target]);
+    let restored = hourmark(&["restore", target, "--server", &new.http]);
+    assert!(restored.status.success(), "{restored:?}");
+    assert!(String::from_utf8_lossy(&restored.stderr).contains("started with --partitions 2"), "{restored:?}");
     assert_eq!(sample.responses(new, ""), expected);
 }
 

@@ -2,6 +2,7 @@
 
 use super::verify::erased_events;
 use crate::backups::{self, Online, Storage, Summary};
+use crate::cluster_view;
 use hourmark_api::parse_retention;
 use hourmark_backup::cluster::ClusterError;
 use hourmark_backup::manifest::Manifest;
@@ -92,6 +93,12 @@ async fn execute(arguments: &Arguments) -> Outcome {
     }
     let mut summary = Summary::of(manifest);
     summary.warnings.extend(losses(&inspection));
+    // The restore has succeeded, so a failure of this request only costs the warning.
+    if let Ok(view) =
+        cluster_view::fetch(&arguments.connection.client_with(arguments.timeout)?, arguments.timeout.duration).await
+    {
+        summary.warnings.extend(fewer_partitions(manifest.partitions.len(), view.partitions.len()));
+    }
     summary.print(arguments.output.format())?;
     if loaded == Loaded::Earlier {
         tell(format_args!("backup {name} was already restored into this cluster, so nothing has changed"));
@@ -171,6 +178,16 @@ fn losses(Inspection { damage, events_missing, events_expired, .. }: &Inspection
              cluster with a longer --retention"));
     }
     warnings
+}
+
+/// The number of partitions limits how many nodes and cores can share the work, and it cannot be raised later.
+fn fewer_partitions(original: usize, restored: usize) -> Option<String> {
+    (restored < original).then(|| {
+        format!(
+            "the original cluster had {original} partitions, and this one has only {restored}, which may be too few for the same \
+             load; to keep the number, restore into a new cluster that was started with --partitions {original}"
+        )
+    })
 }
 
 /// Says how to put the cluster into service. Erasures come last, because a topic still has the records of erased events.
