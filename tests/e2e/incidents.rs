@@ -224,6 +224,32 @@ fn a_removed_pager_is_resolved_and_a_retry_keeps_its_id() {
 }
 
 #[test]
+fn status_shows_which_environments_page_by_their_names_or_by_the_setting() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let event = |environment: &str| {
+        let time = Timestamp::now().to_string();
+        json!({"app_id": "shop", "timestamp": time, "response_time_ms": 5, "labels": {"environment": environment}})
+            .to_string()
+            + "\n"
+    };
+    node.post_surely("test", 1, &["pr-eu1", "sandbox"].map(event).concat());
+    let shows = |paging: &str, warning: &str| {
+        let lines = format!("environments that page: {paging}\nenvironments that only warn: {warning}\n");
+        eventually(&lines, || run(node, 0, "status -o table").contains(&lines).then_some(()));
+    };
+    shows("sandbox", "pr-eu1");
+    run(node, 0, "settings --environment pr-eu1=production --environment sandbox=staging --yes");
+    // Another change must keep the setting.
+    run(node, 0, "settings --window 15m --yes");
+    shows("pr-eu1 (set)", "sandbox (set)");
+    run(node, 0, "settings --environment pr-eu1=auto --environment sandbox=auto --yes");
+    shows("sandbox", "pr-eu1");
+    assert!(run(node, 2, "settings --environment sandbox").contains("NAME=production"));
+}
+
+#[test]
 fn status_names_the_app_that_has_filled_the_budget_for_minutes() {
     let cluster = single(&["--partitions", "1"]);
     let node = &cluster.nodes[0];

@@ -20,9 +20,11 @@ fn timed(factor: impl Fn(u64) -> f64) -> String {
     run(|number| ("/cart".to_owned(), (100 + number * 37 % 101) as f64 * factor(number / 300), 200))
 }
 
+/// Further flags may follow the condition.
 fn report(baselines: &[&str], now: &str, condition: &str) -> Value {
     let directory = tempfile::tempdir().unwrap();
-    let mut arguments = vec!["report".to_owned(), "--fail-if".to_owned(), condition.to_owned()];
+    let mut arguments =
+        Vec::from_iter(["report", "--fail-if"].into_iter().chain(condition.split(' ')).map(str::to_owned));
     for (number, lines) in [now].iter().chain(baselines).enumerate() {
         let path = directory.path().join(number.to_string());
         std::fs::write(&path, lines).unwrap();
@@ -56,6 +58,19 @@ fn a_change_within_the_variation_of_a_run_passes_and_says_what_could_have_been_f
         );
         assert!(reason(&[&timed(|_| 1.0)], &timed(|_| 1.15), condition).contains("changed"), "{condition}");
     }
+}
+
+#[test]
+fn noise_excuses_only_a_quarter_of_the_total_or_the_limit() {
+    let phases = |factor: f64| timed(|phase| factor * 1.12_f64.powi((phase * 7 % 20) as i32));
+    let (baseline, slower) = (phases(1.0), phases(1.35));
+    assert!(reason(&[&baseline], &slower, "average>+10%").contains("noise excuses at most 25%"));
+    assert_eq!(reason(&[&baseline], &slower, "route:average>+10%"), "");
+    for condition in ["average>+10% --noise-max off", "average>+10% --noise-max 50%"] {
+        assert_eq!(reason(&[&baseline], &slower, condition), "", "{condition}");
+    }
+    let passed = report(&[&baseline], &phases(1.2), "average>+10%")["conditions"][0].clone();
+    assert!(passed["failed"] == false && passed.to_string().contains("three baselines"), "{passed}");
 }
 
 #[test]

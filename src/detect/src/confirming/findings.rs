@@ -119,6 +119,17 @@ impl Confirmation<'_> {
 
     /// Examines the suspicions about one problem: the whole app, then its routes, and then its labels.
     async fn first(&self, app: &AppId, suspicions: &[&Suspicion]) -> Result<Option<Finding>, Error> {
+        // A region that has stopped says more than the drop that it causes.
+        let is_drop =
+            suspicions.first().is_some_and(|first| first.problem == Problem::Quieter && first.scope.is_none());
+        let mut silences = self.reader.known.standing(app, Problem::Silent);
+        if is_drop
+            && self.reader.known.judges_harm
+            && silences.all(|silence| matches!(silence.scope, Some(Group::Route(_))))
+            && let Some(finding) = self.reader.examine_stopped_label(app).await?
+        {
+            return Ok(Some(finding));
+        }
         for suspicion in suspicions {
             if !suspicion.is_faint
                 && let Some(finding) = self.reader.examine(app, suspicion).await?
@@ -129,12 +140,6 @@ impl Confirmation<'_> {
         match suspicions.first() {
             Some(first) if RISES.contains(&first.problem) => {
                 self.reader.examine_labels(app, first.problem, self.screen).await
-            }
-            Some(first)
-                if first.problem == Problem::Quieter && first.scope.is_none() && self.reader.known.judges_harm =>
-            {
-                let is_known = self.reader.known.standing(app, Problem::Silent).next().is_some();
-                if is_known { Ok(None) } else { self.reader.examine_stopped_label(app).await }
             }
             _ => Ok(None),
         }

@@ -34,10 +34,10 @@ impl Reader<'_> {
                 (Problem::Failing, None) => rise::find_failures(&history, sketch),
                 _ => rise::find(problem, &history.today, &history, sketch),
             };
-            rise.map(|rise| (Finding { scope, ..of_rise(app, problem, rise, &history) }, rise.is_daily))
+            rise.map(|rise| (Finding { scope, ..of_rise(app, problem, rise, &history) }, rise))
         };
-        let Some((finding, is_daily)) = self.compute(find).await else { return Ok(None) };
-        let is_vetoed = self.vetoes_if_harmless(Veto::DailyRise, is_daily, &finding).await?
+        let Some((finding, rise)) = self.compute(find).await else { return Ok(None) };
+        let is_vetoed = self.is_usual_and_harmless(rise, &finding).await?
             || self.vetoes_if_harmless(Veto::ChangeOfMix, self.is_change_of_mix(&finding).await?, &finding).await?;
         Ok((!is_vetoed).then_some(finding))
     }
@@ -47,6 +47,15 @@ impl Reader<'_> {
         // Boxing keeps the futures of all examinations small.
         let applies = holds && !Box::pin(self.would_be_critical(finding)).await?;
         Ok(self.known.vetoes.apply(veto, applies))
+    }
+
+    async fn is_usual_and_harmless(&self, rise: Rise, finding: &Finding) -> Result<bool, Error> {
+        let is_usual = rise.is_spike || rise.is_daily;
+        if !is_usual || Box::pin(self.would_be_critical(finding)).await? {
+            return Ok(false);
+        }
+        let vetoes = &self.known.vetoes;
+        Ok(vetoes.apply(Veto::UsualSpike, rise.is_spike) || vetoes.apply(Veto::DailyRise, rise.is_daily))
     }
 
     /// Looks for a value of a label that has a problem, although its app is within the tolerance.
@@ -76,13 +85,13 @@ impl Reader<'_> {
             let is_vetoed = own.vetoes.apply(Veto::ReplacedLabel, !is_added)
                 || own.vetoes.apply(Veto::RemovedLabel, !is_live)
                 || own.vetoes.apply(Veto::NewLabel, !is_large);
-            (!is_vetoed).then(|| (Finding { scope, ..of_rise(app, problem, rise, &own) }, rise.is_daily))
+            (!is_vetoed).then(|| (Finding { scope, ..of_rise(app, problem, rise, &own) }, rise))
         };
-        let Some((finding, is_daily)) = self.compute(find).await else { return Ok(None) };
-        Ok((!self.vetoes_if_harmless(Veto::DailyRise, is_daily, &finding).await?).then_some(finding))
+        let Some((finding, rise)) = self.compute(find).await else { return Ok(None) };
+        Ok((!self.is_usual_and_harmless(rise, &finding).await?).then_some(finding))
     }
 
-    /// Looks for a value of a label that has stopped, such as a region, although its app has lost too little traffic for an incident.
+    /// Looks for a value of a label that has stopped, such as a region.
     pub async fn examine_stopped_label(&self, app: &AppId) -> Result<Option<Finding>, Error> {
         let recent = self.now.ago(LASTING_MINUTES)..self.now.end();
         let periods = [before(self.now.ago(RECENT_MINUTES)), recent];
@@ -219,12 +228,20 @@ impl Reader<'_> {
         let finding =
             Finding { scope, began_earlier: start == history.today.start, excess: rate * (1.0 - left), ..finding };
 
-        let is_daily = gap.is_some() && traffic::is_expected(found, &history);
+        let mut is_daily = gap.is_some() && traffic::is_expected(found, &history);
         // One earlier outage at this time must not hide a crash. An app that closes early on Fridays gets quieter first.
-        let may_be_crash = problem == Problem::Silent
-            && finding.scope.is_none()
-            && scale.is_some_and(|scale| scale >= TOLERATED_FRACTION)
-            && traffic::daily_rate(&history.days, &(start..now.end())).is_some_and(|daily| daily > 0.0);
+        let usual_rate = traffic::daily_rate(&history.days, &(start..now.end())).unwrap_or(0.0);
+        let is_dead = problem == Problem::Silent && finding.scope.is_none();
+        let may_be_crash = scale.is_some_and(|scale| scale >= TOLERATED_FRACTION)
+            && if is_dead {
+                usual_rate > 0.0
+            } else {
+                traffic::is_sudden(found, &history.today) && left * rate <= TOLERATED_FRACTION * usual_rate
+            };
+        // The harm of a crash loop shows only after several silences, so last week's loop must not hide the first one.
+        if is_daily && may_be_crash && is_dead && self.known.judges_harm {
+            is_daily = traffic::is_expected_without_last_week(found, history);
+        }
         let is_vetoed = if may_be_crash {
             self.vetoes_if_harmless(Veto::DailyGap, is_daily, &finding).await?
         } else {

@@ -24,6 +24,8 @@ pub struct Rise {
     pub share: f64,
     /// Whether earlier days had it too.
     pub is_daily: bool,
+    /// Whether the series often has spikes of this length.
+    pub is_spike: bool,
     evidence: f64,
 }
 
@@ -40,13 +42,20 @@ pub fn reference_minutes(history: &History) -> Vec<&[Rollup]> {
 pub fn find(problem: Problem, today: &Timeline, history: &History, sketch: &SketchConfig) -> Option<Rise> {
     let levels = usual_levels(problem, history, sketch);
     let spikes: Vec<u32> = levels.iter().map(|level| spike_minutes(*level, today, history, sketch)).collect();
-    let rises = levels.into_iter().enumerate().filter_map(|(index, level)| {
-        // A usual slowdown sometimes reaches the next level too.
-        let spike = spikes[index].max(spikes[index.saturating_sub(1)]);
-        let minutes_min = lasting_minutes(if history.vetoes.apply(Veto::UsualSpike, spike > 0) { spike } else { 0 });
-        above(level, today, history, |window| has_lasted(window, minutes_min), sketch)
-    });
-    highest(rises, |rise| rise.evidence).map(|rise| Rise { is_daily: is_pattern(&rise, history, sketch), ..rise })
+    let clearest = |spike_of: &dyn Fn(usize) -> u32| {
+        let rises = levels.iter().enumerate().filter_map(|(index, level)| {
+            let minutes_min = lasting_minutes(spike_of(index));
+            above(*level, today, history, |window| has_lasted(window, minutes_min), sketch)
+        });
+        highest(rises, |rise| rise.evidence)
+    };
+    let as_spike = || {
+        let rise = spikes.iter().any(|minutes| *minutes > 0).then(|| clearest(&|_| 0))??;
+        Some(Rise { is_spike: true, ..rise })
+    };
+    // A usual slowdown sometimes reaches the next level too.
+    let rise = clearest(&|index| spikes[index].max(spikes[index.saturating_sub(1)])).or_else(as_spike)?;
+    Some(Rise { is_daily: is_pattern(&rise, history, sketch), ..rise })
 }
 
 /// Like [`find`] for the failures of a whole app, which are also too many if they have been so from its start.
@@ -113,7 +122,7 @@ fn above(
     let evidence = level.above_usual(sum);
     let (index, sum) = last_episode(&tallies, index, level).unwrap_or((index, sum));
     let start = today.start + change_point(&tallies[..index], level.usual, sum.share()) as u32;
-    Some(Rise { level, start, share: sum.share(), is_daily: false, evidence })
+    Some(Rise { level, start, share: sum.share(), is_daily: false, is_spike: false, evidence })
 }
 
 /// Returns for how long a series usually exceeds its tolerance by a noticeable part of what it does now; 0 if it does not.

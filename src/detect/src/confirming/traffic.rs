@@ -101,8 +101,7 @@ pub fn remove_days_off(days: &mut Vec<Timeline>, gap: Gap) {
 pub fn is_expected(gap: Gap, history: &History) -> bool {
     if history.days.is_empty() {
         // Without earlier days, only a sudden drop can be told from an evening.
-        let rate_from = |start: u32| history.today.rate(start..start + LASTING_MINUTES);
-        return rate_from(gap.start) > TOLERATED_FRACTION * rate_from(gap.start - 2 * LASTING_MINUTES);
+        return !is_sudden(gap, &history.today);
     }
     let length = history.now.settled().saturating_sub(gap.start).max(1);
     // What is left may be all that is usual, after an unusually busy hour.
@@ -115,6 +114,18 @@ pub fn is_expected(gap: Gap, history: &History) -> bool {
             lowest <= ALIKE_RATE_FACTOR * gap.left * gap.rate
                 || lowest <= gap.left.powf(ALIKE_DROP_EXPONENT).max(DAY_OFF_FRACTION) * day.rate(before(gap.start))
         })
+}
+
+/// Like [`is_expected`] for a gap that is expected, but without the day a week ago if several other days remain.
+pub fn is_expected_without_last_week(gap: Gap, mut history: History) -> bool {
+    history.days.retain(|day| day.days_ago != WEEK_DAYS);
+    history.days.len() < 2 || is_expected(gap, &history)
+}
+
+/// Returns whether the traffic has fallen within a few minutes.
+pub fn is_sudden(gap: Gap, today: &Timeline) -> bool {
+    let rate_from = |start: u32| today.rate(start..start + LASTING_MINUTES);
+    rate_from(gap.start) <= TOLERATED_FRACTION * rate_from(gap.start - 2 * LASTING_MINUTES)
 }
 
 /// Returns the rate of earlier days in these minutes; `None` without such days.

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 pub enum Veto {
     /// Earlier days had the same rise at about this time, and it is not critical.
     DailyRise,
-    /// The series often has spikes of this length.
+    /// The series often has spikes of this length, and this one is not critical.
     UsualSpike,
     /// The newest minutes are healthy again.
     RiseIsOver,
@@ -22,7 +22,7 @@ pub enum Veto {
     NewLabel,
     /// The worst value of a label is no worse than the others.
     LabelLikeOthers,
-    /// Earlier days had the same gap at about this time.
+    /// Earlier days had the same gap at about this time, and it does not look like a crash.
     DailyGap,
     /// The series often pauses for this long.
     UsualPause,

@@ -1,5 +1,6 @@
 //! Puts the incidents of one fault on one *page*: one alert for the people on call. Pure.
 
+use crate::input::history::Now;
 use crate::records::change::Change;
 use crate::records::incident::{Criterion, Finding, Incident, IncidentId, Problem};
 use crate::records::known::Known;
@@ -7,8 +8,11 @@ use crate::records::origin::Origin;
 use crate::records::place::Place;
 use crate::tuning::{CURRENT_MINUTES, LATER_MINUTES, SEPARATE_MINUTES};
 use hourmark_model::domain::{AppId, EventTime};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// A loss pages after ten minutes, and the few errors beside it can take twice as long.
+const RECENT_PAGE_MINUTES: u32 = 30;
 
 /// The open incidents by their page.
 type Members = BTreeMap<IncidentId, Vec<Finding>>;
@@ -20,10 +24,12 @@ struct Pages {
     by_place: BTreeMap<Place, Members>,
 }
 
-/// Chooses the pages of the new incidents, and of those whose problem now comes from elsewhere.
+/// Chooses the pages of the new incidents, of those whose problem now comes from elsewhere, and of those that have become critical.
 pub fn assign(changes: &mut [Change], known: &Known, at: EventTime) {
     let open = known.incidents.iter().filter(|incident| incident.closure.is_none());
     let mut unchanged: BTreeMap<IncidentId, &Incident> = open.map(|incident| (incident.id, incident)).collect();
+    let warnings: BTreeSet<IncidentId> =
+        unchanged.values().filter(|incident| !incident.finding.is_critical()).map(|incident| incident.id).collect();
     let mut pages = Pages::default();
     let mut arrivals = Vec::new();
     for incident in changes.iter_mut().map(Change::incident_mut) {
@@ -44,6 +50,29 @@ pub fn assign(changes: &mut [Change], known: &Known, at: EventTime) {
         incident.page = page_for(&incident.finding, &pages).or(incident.page);
         add(&mut pages, incident);
     }
+    for incident in changes.iter_mut().map(Change::incident_mut) {
+        let has_escalated = warnings.contains(&incident.id) && incident.finding.is_critical();
+        if has_escalated && incident.finding.harm.is_some() && incident.closure.is_none() && can_share(incident) {
+            incident.page = recent_critical_page(&incident.finding, &pages, at).or(incident.page);
+        }
+    }
+}
+
+/// Returns the page of the newest critical problem of a finding's app, if that problem has begun recently.
+///
+/// A new fault also turns an older warning critical. For example, staging has been failing for an hour, and now production fails too.
+/// The newer incident has only just woken someone.
+fn recent_critical_page(finding: &Finding, pages: &Pages, at: EventTime) -> Option<IncidentId> {
+    let start_min = Now(at).ago(RECENT_PAGE_MINUTES);
+    let members = pages.by_source.get(finding.source())?.iter();
+    let members = members.flat_map(|(id, members)| members.iter().map(move |member| (member, *id)));
+    let recent = members.filter(|(member, _)| {
+        member.app == finding.app
+            && member.is_critical()
+            && member.start.0 >= start_min
+            && !is_other_fault(member, finding)
+    });
+    recent.map(|(member, id)| (member.start, id)).max().map(|(_, id)| id)
 }
 
 fn add(pages: &mut Pages, incident: &Incident) {

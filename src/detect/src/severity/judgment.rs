@@ -10,7 +10,7 @@ use crate::severity::harm::{self, HARMFUL_SILENT_MINUTES, Harm, Reason, Toll};
 use crate::severity::loss::{HARMFUL_MINUTES, too_slow};
 use crate::severity::toll::{CountBad, Counts};
 use crate::tuning::{FOLLOWED_MINUTES, GAP_CERTAIN, MOST, STAGING_PART};
-use hourmark_model::domain::Rollup;
+use hourmark_model::domain::{Rollup, Route};
 use std::ops::Range;
 
 /// Fewer requests alone may be less demand, unless they fall below this fraction of the floor.
@@ -145,7 +145,11 @@ impl Reader<'_> {
             return Ok(if symptom == Symptom::Rejected { Reason::Demand } else { Reason::Minor });
         }
         let (periods, counts) = minutes.halves();
-        let kept = self.parts(finding, &periods).await?.kept(finding, symptom, &counts, self.sketch());
+        // A route that has a later incident of its own is judged there.
+        let later = self.known.standing(&finding.app, finding.problem).filter(|other| other.start > finding.start);
+        let elsewhere: Vec<&Route> = later.filter_map(Finding::named_route).collect();
+        let parts = self.parts(finding, &periods).await?;
+        let kept = parts.kept(finding.named_route(), &elsewhere, symptom, &counts, self.sketch());
         Ok(match symptom {
             Symptom::Rejected if kept >= DEMAND_FRACTION => Reason::Demand,
             _ if kept > 1.0 - MOST || !minutes.has_lasted() => Reason::Minor,
@@ -189,12 +193,14 @@ impl Reader<'_> {
         if reason.is_critical() && !finding.is_dead() && self.known.has_lost_app(&finding.app) {
             return Ok(Reason::Minor);
         }
-        if finding.began_earlier || finding.start.0 >= self.now.ago(REACH_MINUTES) {
+        // An evening can begin like a loss, so the floor of its start holds only until a real loss would have paged.
+        let valid_minutes = if finding.is_dead() { REACH_MINUTES } else { 2 * HARMFUL_MINUTES as u32 };
+        if finding.began_earlier || finding.start.0 >= self.now.ago(valid_minutes) {
             return Ok(reason);
         }
         let days = self.earlier_days(&finding.app, None, self.now.ago(0));
         let current_floor = match floor {
-            // Hours later, the night would pass for a further loss.
+            // Later, the night would pass for a further loss.
             Some(floor) if finding.harm.is_some_and(|harm| harm.reason < reason) => days.await?.floor(floor),
             // An app that has died in the night is missed when its day begins.
             None if finding.is_dead() && self.now.ago(0).is_multiple_of(FLOOR_INTERVAL_MINUTES) => {
@@ -211,7 +217,7 @@ impl Reader<'_> {
         let silent_minutes = self.now.since(minutes.range.end - idle as u32);
         // The requests of staging keep an app from being silent, although production has stopped.
         let is_certain = |minutes: f64| finding.problem == Problem::Silent || floor * minutes >= GAP_CERTAIN;
-        let is_of_app = finding.scope.is_none();
+        let is_of_app = finding.scope.as_ref().is_none_or(Group::is_environment);
         if is_of_app && silent_minutes >= HARMFUL_SILENT_MINUTES && is_certain(silent_minutes) {
             return Ok(Reason::Silence);
         }
@@ -233,13 +239,25 @@ impl Reader<'_> {
 
     /// Returns whether a large part of an app has stopped, although it is dependable.
     async fn has_lost_part(&self, finding: &Finding, minutes: &Minutes) -> Result<bool, Error> {
-        let (periods, _) = minutes.halves();
+        let (mut periods, _) = minutes.halves();
+        if finding.scope.is_some() {
+            // A route that was retired an hour ago is not part of what stops now.
+            if minutes.range.start > finding.start.0 && !finding.began_earlier {
+                return Ok(false);
+            }
+            periods[0].start = minutes.range.start;
+        }
         let before = self.healthy_period(finding);
         let earlier = self.counts_by_environment(&finding.app, std::slice::from_ref(&before), &|_| 0).await?;
         let staging_rate = earlier[0].staging_requests / before.len() as f64
             - Counts::sum(minutes.last()).staging_requests / HARMFUL_MINUTES as f64;
         let parts = self.parts(finding, &periods).await?;
         let Some((part, rate)) = parts.stopped(staging_rate.max(0.0), self.sketch()) else { return Ok(false) };
+        // The silence of that part pages.
+        let mut silences = self.known.standing(&finding.app, Problem::Silent);
+        if finding.problem == Problem::Quieter && silences.any(|silence| silence.scope.as_ref() == Some(&part)) {
+            return Ok(false);
+        }
         Ok(self.earlier_days(&finding.app, Some(&part), periods[0].start).await?.floor(rate).is_some())
     }
 

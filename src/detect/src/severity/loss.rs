@@ -168,7 +168,8 @@ fn are_on_top(failing: &Sum, healthy: &Sum) -> bool {
         return false;
     }
     let expected = failing.rate_before * healthy.served / healthy.rate_before;
-    let noise = COUNT_DEVIATIONS * expected.sqrt();
+    // The count of the healthy routes varies too, and so does the expectation that follows from it.
+    let noise = COUNT_DEVIATIONS * (expected + expected * expected / healthy.served).sqrt();
     let has_fallen = expected - failing.served >= noise.max(MOST * failing.failed.min(expected));
     let has_grown = failing.served >= GROWTH_FACTOR * expected + noise;
     !has_fallen && !has_grown

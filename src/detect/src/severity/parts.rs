@@ -114,11 +114,22 @@ impl Parts {
 
     /// Returns the lowest fraction of its good requests that the app or a steadily used part of it has kept. Each series counts with its
     /// best period, or five very bad minutes would pass for ten. `app` has the bad requests of production in each period.
-    pub fn kept(&self, finding: &Finding, symptom: Symptom, app: &[Counts], sketch: &SketchConfig) -> f64 {
+    ///
+    /// If a route is `named`, only its bad requests count. The routes that are judged `elsewhere` count only as a part of the app.
+    pub fn kept(
+        &self,
+        named: Option<&Route>,
+        elsewhere: &[&Route],
+        symptom: Symptom,
+        app: &[Counts],
+        sketch: &SketchConfig,
+    ) -> f64 {
         let best = |kept: &dyn Fn(usize) -> f64| (0..self.minutes.len()).map(kept).fold(0.0, f64::max);
         let is_slowdown = matches!(symptom, Symptom::SlowerThan(_));
         let of_app = best(&|place| {
             let Counts { requests, bad, .. } = app[place];
+            let own = named.and_then(|route| self.routes.get(route));
+            let bad = own.map_or(bad, |series| bad.min(series.requests(place, symptom, sketch).bad));
             let bad = if is_slowdown { bad.min(self.slow_for_their_routes(place, sketch)) } else { bad };
             self.total.usual.kept(symptom, Requests { all: requests, bad }, self.minutes[place])
         });
@@ -133,7 +144,8 @@ impl Parts {
                 series.usual.kept(symptom, requests, self.minutes[place])
             }))
         };
-        let routes = self.routes.iter().filter(|(route, _)| finding.named_route().is_none_or(|named| named == *route));
+        let routes =
+            self.routes.iter().filter(|(route, _)| named.map_or(!elsewhere.contains(route), |named| named == *route));
         let parts = routes.map(|(_, series)| series).chain(self.label.iter().map(|(_, series)| series));
         parts.filter(|series| series.usual.is_steady()).filter_map(of_part).fold(of_app, f64::min)
     }

@@ -95,6 +95,10 @@ impl Group {
             if label.name.as_str() == LabelName::ENVIRONMENT && environments.is_staging(label.value.as_str()))
     }
 
+    pub(crate) fn is_environment(&self) -> bool {
+        matches!(self, Group::Label(label) if label.name.as_str() == LabelName::ENVIRONMENT)
+    }
+
     /// Returns whether its traffic should go on. That of an instance or a version ends with each deploy.
     pub(crate) fn outlives_deploys(&self) -> bool {
         !matches!(self, Group::Label(label) if label.name.is_version() || label.name.as_str() == LabelName::INSTANCE)

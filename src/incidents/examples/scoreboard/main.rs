@@ -53,6 +53,9 @@ struct Flags {
     /// With --false-max, also fails if there are more repeated pages than this.
     #[arg(long, default_value_t = 0, requires = "false_max")]
     repeats_max: usize,
+    /// With --false-max, allows this many faults to page late or not at all.
+    #[arg(long, default_value_t = 0, requires = "false_max")]
+    missed_max: usize,
     /// Prints each incident.
     #[arg(long)]
     verbose: bool,
@@ -107,7 +110,7 @@ fn main() -> io::Result<()> {
     let mut total = Score::default();
     groups.into_values().for_each(|score| total.add(score));
     match flags.false_max {
-        Some(false_max) if !total.is_within(false_max, flags.repeats_max) => {
+        Some(false_max) if !total.is_within(false_max, flags.repeats_max, flags.missed_max) => {
             Err(io::Error::other(format!("missed a goal: {total}")))
         }
         _ => Ok(()),

@@ -33,7 +33,7 @@ pub const ALL: &[Recording] = &[
     Recording { name: "pool-exhausted", healthy: "depot-healthy-1", origin: "orders", is_harmful: true },
     Recording { name: "retry-storm", healthy: "depot-healthy-1", origin: "stock", is_harmful: true },
     Recording { name: "consumer-fails", healthy: "depot-healthy-1", origin: "mailer", is_harmful: true },
-    Recording { name: "slow-pod", healthy: "depot-healthy-1", origin: "stock", is_harmful: false },
+    Recording { name: "slow-pod", healthy: "depot-healthy-1", origin: "stock", is_harmful: true },
     Recording { name: "slow-database", healthy: "shop-healthy", origin: "postgresql db", is_harmful: true },
     Recording { name: "payments-down", healthy: "shop-healthy", origin: "payments", is_harmful: true },
     Recording { name: "depot-no-fault", healthy: "depot-healthy-2", origin: "", is_harmful: false },

@@ -65,12 +65,13 @@ impl Score {
     }
 
     pub fn has_mistakes(&self) -> bool {
-        !self.is_within(0, 0)
+        !self.is_within(0, 0, 0)
     }
 
-    pub fn is_within(&self, false_max: usize, repeats_max: usize) -> bool {
+    pub fn is_within(&self, false_max: usize, repeats_max: usize, missed_max: usize) -> bool {
         self.cases > 0
-            && self.missed + self.wrong_origins == 0
+            && self.wrong_origins == 0
+            && self.missed <= missed_max
             && self.false_pages <= false_max
             && self.repeats <= repeats_max
     }
