@@ -11,8 +11,10 @@ const GUESSES: &[(&str, &str)] = &[
     ("mute silence", "notify mute"),
     ("unmute", "notify unmute"),
     ("alert alerts incident pages", "incidents"),
-    ("cluster nodes partitions leader leaders health", "status"),
-    ("demo", "dev --demo"),
+    ("cluster nodes partitions health", "status"),
+    ("leader leaders partition", "apps"),
+    ("demo failover kill", "dev --demo"),
+    ("delete purge stop", "--help"),
     ("run serve server", "start"),
     ("import ingest load", "send FILE"),
     ("routes", "top --app APP --group-by route"),
@@ -36,8 +38,9 @@ pub fn improve(error: &mut clap::Error, word: &str) {
     if let Some((_, line)) = GUESSES.iter().find(|(words, _)| words.split(' ').any(|listed| listed == word)) {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![format!("try 'hourmark {line}'").into()]));
     } else if let Some(ContextValue::Strings(mut names)) = similar {
-        names.retain(|name| !DESTRUCTIVE.contains(&name.as_str()));
-        if !names.is_empty() {
+        // The most similar name is the last. If that is destructive, the others are not what was meant either.
+        if names.last().is_some_and(|name| !DESTRUCTIVE.contains(&name.as_str())) {
+            names.retain(|name| !DESTRUCTIVE.contains(&name.as_str()));
             error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
         }
     }

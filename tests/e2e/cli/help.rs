@@ -95,6 +95,7 @@ async fn a_wrong_guess_names_the_right_command_and_never_a_destructive_one() {
         ("traces", "exemplars"),
         ("ack", "incidents ack"),
         ("mute", "notify mute"),
+        ("leader", "apps"),
         ("qeury", "query"),
     ];
     for (guess, meant) in guesses.into_iter().chain(["erose", "remote", "brain", "restart"].map(|guess| (guess, guess)))

@@ -202,7 +202,8 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
         ),
         Column::left(format!("since ({})", clock.zone()), NEEDED, since),
         Column::left("until", NEEDED, until),
-        Column::left("cause", NEEDED, findings().map(finding_view::cause)),
+        // `incidents show` has the cause too.
+        Column::left("cause", 1, findings().map(finding_view::cause)),
         Column::left("detail", NEEDED, findings().map(|finding| finding.detail.clone())),
     ];
     // An older node reports no severity.

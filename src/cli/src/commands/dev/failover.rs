@@ -1,12 +1,13 @@
 //! Reports how the cluster recovers after a node has died. It says only what the running nodes have confirmed.
 
 use super::child::Plan;
-use crate::cluster_view::{self, ClusterView, NodeNames, PartitionView};
+use crate::cluster_view::{self, ClusterView, NodeNames, NodeView, PartitionView};
 use futures::future::join_all;
 use hourmark_client::Client;
 use hourmark_console::failure::Failure;
 use hourmark_console::process::tell;
 use std::cell::RefCell;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -30,6 +31,8 @@ pub struct Failover {
 /// Pure.
 #[derive(Default)]
 struct State {
+    /// The members of the cluster. A person may have added or removed some.
+    members: Vec<NodeView>,
     /// The last known leader of each partition, with its name and term.
     leaders: BTreeMap<u16, (String, u64)>,
     /// The partitions that accept no writes.
@@ -51,11 +54,25 @@ impl Failover {
         self.state.borrow_mut().note_death(name, at);
     }
 
-    /// Prints each change. Returns only if it cannot begin.
+    /// Returns how many members run and how many there are, given how many of the planned nodes run.
+    pub fn census(&self, plans: &[Plan], running: usize) -> (usize, usize) {
+        let members = &self.state.borrow().members;
+        let added = members.iter().filter(|node| node.alive && plans.iter().all(|plan| plan.name != node.name));
+        (running + added.count(), if members.is_empty() { plans.len() } else { members.len() })
+    }
+
+    /// Prints each change. Returns only if it cannot go on.
     pub async fn run(&self, plans: &[Plan]) -> Result<(), Failure> {
-        let clients = plans.iter().map(|plan| Client::new(&[plan.url()])).collect::<Result<Vec<_>, _>>()?;
+        let mut clients: BTreeMap<String, Client> = BTreeMap::new();
         loop {
-            let views = join_all(plans.iter().zip(&clients).map(|(plan, client)| own_view(plan, client))).await;
+            let added = Vec::from_iter(self.state.borrow().members.iter().map(|node| node.http_addr.clone()));
+            for address in plans.iter().map(|plan| format!("127.0.0.1:{}", plan.http_port)).chain(added) {
+                if let Entry::Vacant(entry) = clients.entry(address) {
+                    let client = Client::new(&[format!("http://{}", entry.key())])?;
+                    entry.insert(client);
+                }
+            }
+            let views = join_all(clients.iter().map(|(address, client)| own_view(address, client))).await;
             let views: Vec<ClusterView> = views.into_iter().flatten().collect();
             let lines = self.state.borrow_mut().follow(&views, Instant::now());
             let is_paused = !self.state.borrow().paused.is_empty();
@@ -69,9 +86,9 @@ impl Failover {
 }
 
 /// Returns what a node knows of the cluster; `None` if it does not run.
-async fn own_view(plan: &Plan, client: &Client) -> Option<ClusterView> {
+async fn own_view(address: &str, client: &Client) -> Option<ClusterView> {
     // The client would retry until its deadline.
-    tokio::net::TcpStream::connect(("127.0.0.1", plan.http_port)).await.ok()?;
+    tokio::time::timeout(RESPONSE_TIMEOUT, tokio::net::TcpStream::connect(address)).await.ok()?.ok()?;
     cluster_view::fetch(client, RESPONSE_TIMEOUT).await.ok()
 }
 
@@ -100,6 +117,7 @@ impl State {
     fn follow(&mut self, views: &[ClusterView], now: Instant) -> Vec<Line> {
         let Some(first) = views.first() else { return Vec::new() };
         let names = NodeNames::of(first);
+        self.members.clone_from(&first.nodes);
         let has_majority = 2 * views.len() > first.nodes.len();
         let mut lines = Vec::new();
         for id in first.partitions.iter().map(|partition| partition.id) {

@@ -163,7 +163,8 @@ async fn obey(fleet: &mut Fleet, plans: &[Plan], mut prompt: Prompt, failover: &
                 let Event::Death(dead) = event else { return Ok(()) };
                 let child = fleet.remove(dead);
                 failover.note_death(&child.plan.name, Instant::now());
-                tell(banner::death_at_prompt(&child.plan, child.ended(), fleet.present(plans).await, plans.len()));
+                let (left, all) = failover.census(plans, fleet.present(plans).await);
+                tell(banner::death_at_prompt(&child.plan, child.ended(), left, all));
             }
             order = prompt.next() => match order {
                 Ok(Order::Kill(index)) if fleet.kill_one(&plans[index].name) => {}
