@@ -34,9 +34,9 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-import harness
 import s3_server
-from harness import say
+from support import harness
+from support.harness import say
 
 HANG_GUARD_SECONDS = 180
 # How long a command retries a cut bucket. The same flag limits its requests to the cluster, which take seconds under full load.

@@ -15,9 +15,9 @@ import time
 import urllib.request
 from collections.abc import Callable
 
-import harness
-from harness import say
 from relay import Relays
+from support import harness
+from support.harness import say
 
 LOG_BYTES = 3 << 30
 REQUEST_EVENTS = 900

@@ -7,7 +7,6 @@ The Collector is built from `tests/clients/collector` with Go, which `--install`
 """
 
 import json
-import os
 import pathlib
 import random
 import re
@@ -17,16 +16,14 @@ import subprocess
 import sys
 import time
 import urllib.request
-from collections.abc import Callable
 
-import harness
-from harness import say
+from support import harness
+from support.collector import COLLECTOR, build
+from support.harness import say
+from support.protobuf import KIND_SERVER, attributes, field, fixed64
+from support.waiting import wait_until
 
 ROOT = pathlib.Path(harness.ROOT)
-sys.path.append(str(ROOT / "tests/benches"))
-from otlp import KIND_SERVER, attributes, field, fixed64  # noqa: E402
-
-COLLECTOR = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "hourmark/collector"
 BASE_PORT, COLLECTOR_PORT = 24900, 24918
 # The default of the Collector's batch processor.
 BATCH_SPANS = 8192
@@ -65,14 +62,6 @@ def export(app: str, draw: random.Random) -> bytes:
     return field(1, field(1, attributes(1, {"service.name": app})) + field(2, b"".join(spans)))
 
 
-def wait_until(what: str, holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + GUARD_SECONDS
-    while not holds():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"gave up waiting until {what}")
-        time.sleep(0.2)
-
-
 def is_listening(port: int) -> bool:
     with socket.socket() as probe:
         return probe.connect_ex(("127.0.0.1", port)) == 0
@@ -97,27 +86,20 @@ def deliver(cluster: harness.Cluster, name: str, variant: dict) -> None:
     with (directory / f"collector-{name}.log").open("w") as log:
         collector = subprocess.Popen([COLLECTOR, "--config", "manual.yaml", "--config", "variant.yaml"], cwd=directory, stderr=log)
     try:
-        wait_until("the Collector listens", lambda: collector.poll() is not None or is_listening(COLLECTOR_PORT))
+        wait_until("the Collector's port", lambda: collector.poll() is not None or is_listening(COLLECTOR_PORT), seconds=GUARD_SECONDS)
         if collector.returncode is not None:
             raise SystemExit(f"the Collector has ended: see {log.name}")
         draw = random.Random(name)
         for _ in range(BATCHES * BATCH_SPANS // EXPORT_SPANS):
             url, headers = f"http://127.0.0.1:{COLLECTOR_PORT}/v1/traces", {"Content-Type": "application/x-protobuf"}
             urllib.request.urlopen(urllib.request.Request(url, export(name, draw), headers), timeout=GUARD_SECONDS).close()
-        wait_until(f"all spans of {name} have arrived", lambda: counts() >= expected)
+        wait_until(f"all spans of {name}", counts, lambda found: found >= expected, seconds=GUARD_SECONDS, pause_seconds=0.2)
     finally:
         collector.terminate()
         collector.wait()
     if counts() != expected:
         raise SystemExit(f"{name}: the node has {counts()} requests and errors instead of {expected}")
     say(f"{name}: {expected[0]} requests and {expected[1]} errors, in batches of {BATCH_SPANS} spans")
-
-
-def build() -> pathlib.Path:
-    """Returns the Collector's binary, which is built if it is out of date."""
-    # With the commit stamped into the binary, every commit would link it again.
-    subprocess.run(["go", "build", "-buildvcs=false", "-o", COLLECTOR, "."], cwd=ROOT / "tests/clients/collector", check=True)
-    return COLLECTOR
 
 
 def main() -> None:

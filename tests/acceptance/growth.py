@@ -6,8 +6,8 @@
 import json
 import time
 
-from load import Load, count_all
-from harness import Cluster, say
+from support.load import Load, count_all
+from support.harness import Cluster, say
 
 
 def main():

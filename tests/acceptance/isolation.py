@@ -18,7 +18,6 @@ import multiprocessing
 import pathlib
 import re
 import socket
-import sys
 import tempfile
 import threading
 import time
@@ -27,9 +26,8 @@ from collections.abc import Iterator
 from multiprocessing.connection import Connection
 from multiprocessing.synchronize import Event
 
-sys.path.append(str(pathlib.Path(__file__).parents[1] / "benches"))
-from history import APPS, FIRST_HOUR, HOUR_MS, History, hour_text, post
-from side_by_side import harness
+from support import harness
+from support.history import APPS, FIRST_HOUR, HOUR_MS, History, hour_text, post
 
 MEMORY_MIB_MAX = 1536  # Three times the default `memory_max`, see docs/reference/limits.md.
 BODY_BYTES = 16 * 1024 * 1024 - 1024

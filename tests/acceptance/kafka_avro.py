@@ -41,11 +41,10 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 from unittest import mock
 
-import harness
-import kafka_cluster
-from harness import say
 from kafka_registry import DEFAULT_CONTEXT, USER, Registry, encode_login
 from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, PASSWORD, WRONG_PASSWORD, YESTERDAY, Hourmark, start_nodes, wait_until
+from support import harness, kafka_cluster
+from support.harness import say
 
 PACKAGES = ("confluent-kafka[avro]==2.16.2", "fastavro==1.16.0")
 ENVIRONMENT = kafka_cluster.JARS.parent / "kafka-avro"

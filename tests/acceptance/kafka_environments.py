@@ -13,10 +13,9 @@ import json
 import random
 import threading
 
-import harness
-import kafka_cluster
-from harness import say
 from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, Driver, event, run_script, start_nodes, wait_until
+from support import harness, kafka_cluster
+from support.harness import say
 
 TOPIC, PARTITIONS = "requests", 4
 APPS = [f"app-{number}" for number in range(10)]

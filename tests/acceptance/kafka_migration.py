@@ -20,10 +20,9 @@ import signal
 import subprocess
 import threading
 
-import harness
-import kafka_cluster
-from harness import say
 from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, YESTERDAY, Driver, run_script, start_nodes, wait_until
+from support import harness, kafka_cluster
+from support.harness import say
 
 GUIDE = pathlib.Path(harness.ROOT) / "docs/guides/kafka-migration.md"
 TOPIC, PARTITIONS, APP, SOURCE = "requests", 2, "checkout", "shop"

@@ -16,10 +16,10 @@ import random
 from typing import Any
 
 import apicurio_server
-import kafka_cluster
-from harness import say
 from kafka_avro import MILLISECONDS, PARTITIONS, TOPIC, Client, Request, check_exact, enter_environment, record_type, registry_client
 from kafka_source import Hourmark, run_script, start_nodes
+from support import kafka_cluster
+from support.harness import say
 
 # A subject can have characters that a URL must escape.
 SUBJECTS = {"Region": "common region", "Timing": "timing", "Http": "com.example.Http"}

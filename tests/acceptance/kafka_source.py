@@ -31,9 +31,8 @@ import threading
 import time
 import urllib.request
 
-import harness
-import kafka_cluster
-from harness import say
+from support import harness, kafka_cluster
+from support.harness import say
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 MECHANISMS = ("plain", "scram-sha-256", "scram-sha-512")

@@ -12,7 +12,7 @@ import json
 import random
 import subprocess
 
-from harness import BINARY, Cluster, Killer, say
+from support.harness import BINARY, Cluster, Killer, say
 
 
 def main():

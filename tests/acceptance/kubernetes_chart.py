@@ -22,13 +22,12 @@ import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
-import harness
 import kubernetes_plane
-import load
 import s3_server
 from kubernetes_kubelet import GATEWAY, MACHINES, Kubelet, Pod
 from kubernetes_plane import WAIT_SECONDS, CommandError, ControlPlane, run, wait_until
 from kubernetes_witness import Witness
+from support import harness, load
 
 ROOT = Path(harness.ROOT)
 CHART = ROOT / ".release/chart"

@@ -18,8 +18,8 @@ import time
 import urllib.error
 from pathlib import Path
 
-from harness import ROOT
 from kubernetes_plane import ControlPlane, Json, run
+from support.harness import ROOT
 
 MACHINES = [f"machine-{number}" for number in range(6)]
 GATEWAY = "10.78.0.1"

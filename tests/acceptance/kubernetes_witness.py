@@ -5,10 +5,9 @@ import threading
 import time
 from pathlib import Path
 
-import harness
-import load
 from kubernetes_kubelet import Kubelet, Pod
 from kubernetes_plane import Json, wait_until
+from support import harness, load
 
 WRITE_PAUSE_SECONDS = 0.5
 # Each request has events for all partitions, so this limit also notices a majority that runs but cannot commit.

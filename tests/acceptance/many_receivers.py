@@ -16,8 +16,8 @@ import time
 import urllib.request
 from collections.abc import Callable
 
-import harness
-from harness import say
+from support import harness
+from support.harness import say
 
 RECEIVERS = 500
 HANGING = 50

@@ -30,11 +30,11 @@ import uuid
 from collections.abc import Iterable, Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-import harness
 from backup_restore import execute, new_cluster, post, wait_until
-from harness import say
-from route_oracle import fetch, iso
 from segment_kills import assert_running, wait_ready
+from support import harness
+from support.harness import say
+from support.route_oracle import fetch, iso
 
 HISTORY_SECONDS = 90 * 60
 DELAY_SECONDS_MAX = 120

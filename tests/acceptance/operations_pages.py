@@ -20,10 +20,9 @@ import tempfile
 import textwrap
 import time
 
-import harness
-import load
 from backup_restore import HANG_GUARD_SECONDS, Runbook, destroy, new_cluster, post, wait_until
-from harness import say
+from support import harness, load
+from support.harness import say
 
 # The start of a command, and the reason.
 NOT_RUN = {

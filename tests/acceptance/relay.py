@@ -6,7 +6,7 @@ import subprocess
 import threading
 import time
 
-import harness
+from support import harness
 
 
 class Relays:

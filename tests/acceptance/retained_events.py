@@ -15,7 +15,7 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from harness import BINARY, Cluster, say
+from support.harness import BINARY, Cluster, say
 
 LEADER_KILLS = 8
 WRITERS = 3

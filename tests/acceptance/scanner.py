@@ -10,15 +10,13 @@ real routes must be exact, the response must report the overflow, and no node ma
 
 import argparse
 import json
-import pathlib
 import random
-import sys
 import tempfile
 import time
 
-sys.path.append(str(pathlib.Path(__file__).parents[1] / "benches"))
-from history import hour_text, memory_mib, post
-from side_by_side import count, harness
+from support import harness
+from support.history import hour_text, memory_mib, post
+from support.side_by_side import count
 
 ROUTES_MAX = 1000
 REAL_PATHS = [f"/api/{letter}/{{id}}" for letter in "abcdefghijklmnopqrst"]

@@ -24,10 +24,9 @@ import signal
 import subprocess
 import time
 
-import harness
-import route_oracle
-from harness import say
-from route_oracle import HANG_GUARD_SECONDS
+from support import harness, route_oracle
+from support.harness import say
+from support.route_oracle import HANG_GUARD_SECONDS
 
 NODE_FLAGS = ["--checkpoint-interval", "100ms", "--write-out-interval", "300ms"]
 MOMENTS = ("random", "created", "created", "removed", "created")

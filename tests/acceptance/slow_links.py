@@ -10,10 +10,9 @@ import statistics
 import sys
 import time
 
-import harness
-import load
-from harness import say
 from relay import Relays
+from support import harness, load
+from support.harness import say
 
 CASES = ["1:230", "1:500", "1,2:230"]
 WRITES = 12

@@ -29,7 +29,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import NamedTuple
 
-from harness import BINARY, Cluster, Node, say
+from support.harness import BINARY, Cluster, Node, say
 
 HOUR = timedelta(hours=1)
 DAY = timedelta(days=1)

@@ -8,8 +8,8 @@ import json
 import subprocess
 import time
 
-from harness import BINARY, Cluster, get, say
-from load import Load, count_all
+from support.harness import BINARY, Cluster, get, say
+from support.load import Load, count_all
 
 RESUMED_WITHIN_SECONDS = 5
 

@@ -35,8 +35,8 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import IO, TYPE_CHECKING
 
-import side_by_side
-from side_by_side import TIMES, Expected, Processes, Results, aggregated, bench, count, cpu, kafka_cluster
+from support import kafka_cluster, side_by_side
+from support.side_by_side import TIMES, Expected, Processes, Results, aggregated, bench, count, cpu
 
 if TYPE_CHECKING:
     import argparse

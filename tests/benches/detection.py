@@ -21,10 +21,10 @@ import json
 import threading
 import time
 
-import side_by_side
 from fleet import fetch, median_ms, numpy, polars, request, running, until_accepted
-from history import memory_mib
-from side_by_side import Results, count, cpu, harness, say
+from support import harness, side_by_side
+from support.history import memory_mib
+from support.side_by_side import Results, count, cpu, say
 
 HISTORY_MINUTES = 130
 SETTLING_SECONDS_MAX = 900

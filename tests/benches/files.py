@@ -28,8 +28,8 @@ import tempfile
 import time
 from collections.abc import Callable
 
-import side_by_side
-from side_by_side import Expected, Results, count, cpu, harness
+from support import harness, side_by_side
+from support.side_by_side import Expected, Results, count, cpu
 
 # For each query, the speed of each command as a multiple of the fastest peer's.
 RATIOS = {

@@ -42,9 +42,9 @@ import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator, Sequence
 
-import side_by_side
-from history import memory_mib
-from side_by_side import Expected, Results, count, cpu, harness, say, text
+from support import harness, side_by_side
+from support.history import memory_mib
+from support.side_by_side import Expected, Results, count, cpu, say, text
 
 numpy = side_by_side.module("numpy", "pip install numpy")
 polars = side_by_side.module("polars", "pip install polars")

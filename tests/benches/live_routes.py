@@ -19,10 +19,10 @@ import threading
 import time
 from collections.abc import Callable
 
-import side_by_side
 from fleet import DASHBOARD_RANKING, HOUR_SECONDS, counted, numpy, polars, quantile_ms, request, running, span
-from history import memory_mib
-from side_by_side import Results, count, cpu, say
+from support import side_by_side
+from support.history import memory_mib
+from support.side_by_side import Results, count, cpu, say
 
 ROUTES = 50
 WRITES_PER_SECOND = 10

@@ -27,8 +27,9 @@ import tempfile
 import time
 from unittest import mock
 
-from history import hour_text, post, store_mb
-from side_by_side import bench, count, harness, skip
+from support import harness
+from support.history import hour_text, post, store_mb
+from support.side_by_side import bench, count, skip
 
 ROUTES = 20
 # The node flushes once per second.

@@ -20,36 +20,15 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import BinaryIO
 
-import side_by_side
-from side_by_side import Results, count, harness
+from support import harness, side_by_side
+from support.protobuf import KIND_SERVER, attributes, field, fixed64
+from support.side_by_side import Results, count
 
 EXPORT_SPANS = 512
 SERVICES = 32
 ROUTES = [f"/api/v1/{noun}{rest}" for noun in ["carts", "orders", "products", "users", "payments"] for rest in ["", "/{id}", "/{id}/items"]]
-KIND_SERVER = 2
 # Marks the span ID that is replaced in each export.
 PLACEHOLDER = b"\xffspanid\xff"
-
-
-def varint(value: int) -> bytes:
-    return bytes([value]) if value < 0x80 else bytes([value & 0x7F | 0x80]) + varint(value >> 7)
-
-
-def field(number: int, value: int | str | bytes) -> bytes:
-    """Encodes a protobuf field: an integer as a varint, anything else with its length."""
-    if isinstance(value, int):
-        return varint(number << 3) + varint(value)
-    content = value.encode() if isinstance(value, str) else value
-    return varint(number << 3 | 2) + varint(len(content)) + content
-
-
-def fixed64(number: int, value: int) -> bytes:
-    return varint(number << 3 | 1) + value.to_bytes(8, "little")
-
-
-def attributes(number: int, values: dict[str, int | str]) -> bytes:
-    pairs = (field(1, key) + field(2, field(3 if isinstance(value, int) else 1, value)) for key, value in values.items())
-    return b"".join(field(number, pair) for pair in pairs)
 
 
 def span(draw: random.Random, span_id: bytes) -> bytes:

@@ -18,9 +18,9 @@ import urllib.parse
 import urllib.request
 from collections.abc import Iterator
 
-import side_by_side
-from history import HOUR_MS, hour_text, memory_mib, post, repeating, store_mb, varint
-from side_by_side import count, harness
+from support import harness, side_by_side
+from support.history import HOUR_MS, hour_text, memory_mib, post, repeating, store_mb, varint
+from support.side_by_side import count
 
 BATCH_EVENTS = 200_000
 HOUR = int(time.time() // 3600)

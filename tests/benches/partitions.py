@@ -11,8 +11,8 @@ import tempfile
 import time
 
 import pods
-import side_by_side
-from side_by_side import Results, harness
+from support import harness, side_by_side
+from support.side_by_side import Results
 
 # New nodes prepare their log files, and balance their leaders.
 SETTLE_SECONDS = 30

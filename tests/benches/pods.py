@@ -16,8 +16,9 @@ import statistics
 import tempfile
 import time
 
-import side_by_side
-from side_by_side import Results, harness
+from support import harness, side_by_side
+from support.protobuf import attributes, field
+from support.side_by_side import Results
 
 import otlp
 
@@ -30,8 +31,8 @@ Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 def export(pod: int, draw: random.Random) -> bytes:
     names = {"service.name": f"service-{pod // 10}", "service.version": "1.4.0", "service.instance.id": f"pod-{pod}"}
-    spans = b"".join(otlp.field(2, otlp.span(draw, draw.randbytes(8))) for _ in range(EXPORT_REQUESTS))
-    body = otlp.field(1, otlp.field(1, otlp.attributes(1, names)) + otlp.field(2, spans))
+    spans = b"".join(field(2, otlp.span(draw, draw.randbytes(8))) for _ in range(EXPORT_REQUESTS))
+    body = field(1, field(1, attributes(1, names)) + field(2, spans))
     return otlp.head(body) + body
 
 

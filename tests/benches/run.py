@@ -25,7 +25,8 @@ import time
 from collections.abc import Callable, Iterator
 
 import cpu_quota
-from side_by_side import ROOT, describe_verdict, harness, hourmark, processor, say
+from support import harness
+from support.side_by_side import ROOT, describe_verdict, hourmark, processor, say
 
 # The performance page names the versions of the peers.
 PACKAGES = ["chdb==4.6.0", "duckdb==2.0.1", "polars==2.2.0", "numpy", "crc32c"]

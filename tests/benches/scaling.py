@@ -23,10 +23,10 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
 import cpu_quota
-import side_by_side
 from fleet import counted, request, running, until_accepted
 from pods import WARM_UP_SECONDS
-from side_by_side import Expected, Results, count, cpu, harness, say
+from support import harness, side_by_side
+from support.side_by_side import Expected, Results, count, cpu, say
 
 APPS = 500
 ROUTES = [f"/api/thing-{letter}" for letter in "abcdefghijklmnopqrst"]

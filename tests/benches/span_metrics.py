@@ -29,11 +29,11 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 
 import fleet
-import side_by_side
 import span_pair
 from pods import INTERVAL_SECONDS, WARM_UP_SECONDS, allow_many_connections, post
-from side_by_side import Expected, Results, count, cpu, harness
 from span_traffic import REQUEST_SPANS, Sender, Summary, accuracy
+from support import harness, side_by_side
+from support.side_by_side import Expected, Results, count, cpu
 
 from otlp import EXPORT_SPANS
 

@@ -11,14 +11,13 @@ import time
 import urllib.parse
 from collections.abc import Iterator
 
-import side_by_side
 from fleet import fetch
-from side_by_side import Processes, cpu, say
 from span_traffic import Summary
+from support import collector, side_by_side
+from support.side_by_side import Processes, cpu, say
+from support.waiting import wait_until
 
-# isort: split
-import collector  # From tests/acceptance, which side_by_side puts on the path.
-
+GUARD_SECONDS = 300
 CONNECTOR = {
     "dimensions": [{"name": name} for name in ("http.route", "http.response.status_code", "service.version")],
     # Otherwise each start of the Collector would create new series.
@@ -102,7 +101,7 @@ class Pair:
         self.collector.terminate()
         # The process is not reaped, so that its CPU time can still be read.
         flags = os.WEXITED | os.WNOHANG | os.WNOWAIT
-        collector.wait_until("the Collector has sent its queue", lambda: os.waitid(os.P_PID, self.collector.pid, flags) is not None)
+        wait_until("the Collector to send its queue", lambda: os.waitid(os.P_PID, self.collector.pid, flags), seconds=GUARD_SECONDS)
         return int(earlier)
 
     def finish_warm_up(self) -> None:
@@ -144,7 +143,7 @@ class Pair:
         path = self.directory / f"{name}.log"
         with path.open("wb") as log:
             process = self.processes.start(command, log)
-        collector.wait_until(f"{name} is ready", lambda: process.poll() is not None or ready_text in path.read_text())
+        wait_until(f"the start of {name}", lambda: process.poll() is not None or ready_text in path.read_text(), seconds=GUARD_SECONDS)
         if process.poll() is not None:
             raise SystemExit(f"{name} did not start: {path.read_text()[-2000:]}")
         return process

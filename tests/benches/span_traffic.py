@@ -10,8 +10,9 @@ import random
 import time
 
 from pods import INTERVAL_SECONDS
+from support.protobuf import KIND_SERVER, attributes, field, fixed64
 
-from otlp import KIND_SERVER, attributes, field, fixed64, head
+from otlp import head
 
 KIND_CLIENT = 3
 STATUS_ERROR = 2

@@ -20,7 +20,7 @@ import faults
 import machines
 import network
 import run
-from load import Load, count_all
+from support.load import Load, count_all
 
 FAULT_SECONDS = 4
 

@@ -3,10 +3,8 @@ import fcntl
 import os
 import struct
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "acceptance"))
-import harness
+from support import harness
 from network import Namespace, address
 
 EXT4_IOC_SHUTDOWN, SHUTDOWN_NOLOGFLUSH = 0x8004587D, 2

@@ -19,15 +19,12 @@ import json
 import pathlib
 import signal
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "acceptance"))
-import harness
-import route_oracle
+from support import harness, route_oracle
 
 APPS = [f"app-{number}" for number in range(50)]
 WAIT_MAX = 3.5  # 0.1.0 waits three seconds for a leader that is gone.

@@ -21,7 +21,7 @@ import faults
 import machines
 import network
 import oracle
-from harness import BINARY, say
+from support.harness import BINARY, say
 
 CLIENTS = 254
 SERVES_AGAIN_SECONDS = 120

@@ -23,7 +23,7 @@ from pathlib import Path
 import network
 import requests
 import run
-from harness import BINARY, ROOT, say
+from support.harness import BINARY, ROOT, say
 
 CA = "certs/ca.pem"
 CANARY = "canary-5f0c1e7d9a3b4c6e8d2f"

@@ -12,14 +12,11 @@ import json
 import signal
 import ssl
 import subprocess
-import sys
 import tempfile
 import threading
 import time
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "acceptance"))
-import harness
+from support import harness
 
 BASE_PORT, SENDERS, EVENTS, STEP_SECONDS = 27400, 4, 50, 2
 

@@ -15,18 +15,15 @@ import os
 import pathlib
 import random
 import signal
-import sys
 import tempfile
 import time
 
 import machines
 import network
 import run
-from load import Load, count_all
-from machines import harness
-
-sys.path.append(str(pathlib.Path(__file__).parents[1] / "benches"))
-from history import APPS, History, count, memory_mib, store_mb
+from support.load import Load, count_all
+from support import harness
+from support.history import APPS, History, count, memory_mib, store_mb
 
 
 def has_logged(machine: machines.Machine, text: str) -> bool:

@@ -12,7 +12,6 @@ import contextlib
 import json
 import re
 import subprocess
-import sys
 import tempfile
 import textwrap
 import threading
@@ -25,9 +24,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "acceptance"))
-import harness
+from support import harness
 
 DOCS = Path(harness.ROOT) / "docs"
 GUIDE = (DOCS / "guides/alerting.md").read_text().split("\n## Prometheus rules\n")[1]

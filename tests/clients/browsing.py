@@ -4,18 +4,14 @@ import contextlib
 import json
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Any, NamedTuple
 
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "acceptance"))
-import harness
+from support import harness
 
 MINUTE = 60_000
 HOUR = 60 * MINUTE

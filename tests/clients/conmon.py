@@ -15,8 +15,7 @@ import tempfile
 import time
 from collections.abc import Callable
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "acceptance"))
-import harness
+from support import harness
 
 BASE_PORT = 26400
 REQUESTS = 5000

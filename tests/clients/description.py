@@ -9,15 +9,13 @@ import argparse
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 import urllib.request
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "acceptance"))
-import harness
+from support import harness
 
+HERE = Path(__file__).resolve().parent
 BASE_PORT = 27100
 # The usual run takes less than a minute.
 SECONDS_MAX = 600

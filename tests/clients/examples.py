@@ -29,8 +29,7 @@ from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "acceptance"))
-from harness import BINARY, LEVEL_BREAKDOWNS, ROOT, Cluster, quoted, say
+from support.harness import BINARY, LEVEL_BREAKDOWNS, ROOT, Cluster, quoted, say
 
 SOURCES = Path(ROOT, "docs/clients")
 TOOLS = {"python": [], "node": ["node"], "go": ["go"], "java": ["javac", "java"]}

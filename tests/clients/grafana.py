@@ -16,7 +16,6 @@ import random
 import re
 import statistics
 import subprocess
-import sys
 import tempfile
 import urllib.error
 import urllib.parse
@@ -27,8 +26,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "acceptance"))
-import harness
+from support import harness
 
 DASHBOARD = json.loads((Path(harness.ROOT) / "docs/grafana-dashboard.json").read_text())
 

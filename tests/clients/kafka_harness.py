@@ -23,10 +23,7 @@ from collections import defaultdict
 from pathlib import Path
 
 from kafka_proxy import Proxies
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "acceptance"))
-import harness
-import kafka_cluster
+from support import harness, kafka_cluster
 
 SOURCES = Path(__file__).resolve().parent / "kafka_clients"
 CLIENTS = ["java", "kcat", "confluent-kafka", "kafka-python", "aiokafka", "kafkajs", "franz-go", "sarama", "kafka-go"]

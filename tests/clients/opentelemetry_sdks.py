@@ -21,7 +21,6 @@ import re
 import shutil
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 import urllib.request
@@ -29,9 +28,7 @@ from collections import Counter, defaultdict
 from pathlib import Path
 
 from opentelemetry_proxy import LossyProxy
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "acceptance"))
-import harness
+from support import harness
 
 SOURCES = Path(__file__).resolve().parent / "opentelemetry_services"
 JAVA_AGENT_VERSION = "2.34.0"

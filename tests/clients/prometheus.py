@@ -14,7 +14,6 @@ import random
 import re
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 import urllib.error
@@ -25,8 +24,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "acceptance"))
-import harness
+from support import harness
 
 DOCS = Path(harness.ROOT) / "docs"
 HOUR = 3600

@@ -14,7 +14,6 @@ import json
 import math
 import re
 import secrets
-import sys
 import tempfile
 import time
 from collections import defaultdict
@@ -24,9 +23,7 @@ from pathlib import Path
 
 import yaml
 from prometheus import Server, backfilled, blocks
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "acceptance"))
-import harness
+from support import harness
 
 MINUTE = 60
 SCRAPE_SECONDS = 15

@@ -15,15 +15,13 @@ import queue
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "acceptance"))
-import harness
+from support import harness
 
 NODE, TLS, PLAIN, PAGES, NOBODY = 27200, 27210, 27211, 27212, 27213
 PROXY = f"https://localhost:{TLS}/hourmark"

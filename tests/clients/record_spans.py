@@ -27,10 +27,7 @@ import framework_apps
 import framework_driver
 import span_fixtures
 from span_runs import PROGRAMS, PYTHON, TOOLS, Run
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "acceptance"))
-import harness
-import kafka_cluster
+from support import harness, kafka_cluster
 
 FIXTURES = Path(__file__).resolve().parents[1] / "spans"
 # From conda-forge, because Debian's packages would start services.

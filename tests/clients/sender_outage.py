@@ -20,9 +20,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from examples import PATIENCE, ROOT, Cluster, expect, say
-from harness import get
 from proxy import eventually, is_listening
 from senders import SOURCES
+from support.harness import get
 
 BUFFER_BYTES = 20_000
 # Together, these events fit into the buffer.

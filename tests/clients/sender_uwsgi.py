@@ -13,9 +13,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from examples import HOUR, PATIENCE, Cluster, expect, say
-from harness import get
 from proxy import eventually, is_listening, running
 from senders import DRIVERS, SOURCES
+from support.harness import get
 
 REQUESTS = 20
 WARNING = "hourmark: start uWSGI with --enable-threads"

@@ -19,7 +19,6 @@ import os
 import shutil
 import socket
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -27,8 +26,7 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "acceptance"))
-import harness
+from support import harness
 
 NODE, TARGET, SERVER = 24800, 24810, 24811
 URL = f"http://127.0.0.1:{TARGET}"

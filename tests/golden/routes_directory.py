@@ -29,9 +29,7 @@ import urllib.request
 from collections.abc import Callable, Iterable, Iterator
 from unittest import mock
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "acceptance"))
-import harness
-import kafka_cluster
+from support import harness, kafka_cluster
 
 BASE_PORT = 24900
 FIRST_MS = 7_258_194_000_000  # 2200-01-01T21:00:00Z, so the hours span two days.

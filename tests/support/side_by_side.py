@@ -18,6 +18,8 @@ import subprocess
 import sys
 import time
 
+from support import harness
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TICKS = os.sysconf("SC_CLK_TCK")
 SKIPPED = 77
@@ -26,10 +28,6 @@ FLOOR_SHARE = 0.8
 # Flags of `hourmark bench` for the timestamps, which decide how many rollups the events create. live: the last minute. day: the last
 # 24 hours, an import with up to 1,440 minutes per app. old: 24 hours beyond the minute retention.
 TIMES = {"live": ["--live"], "day": [], "old": ["--first-hour", "2020-01-01T00"]}
-
-sys.path.insert(0, str(ROOT / "tests/acceptance"))
-import harness  # noqa: E402 (real node processes, shared with the acceptance runs)
-import kafka_cluster  # noqa: E402 (real Kafka brokers, also shared)
 
 
 def parser(doc, base_port, rounds=3):
@@ -57,15 +55,11 @@ def program(name, how):
 
 
 def module(name, how):
-    """A Python module, or the end of the script. Scripts here may have the names of what they compare with."""
-    here, path = str(pathlib.Path(__file__).parent), sys.path
-    sys.path = [directory for directory in path if directory != here]
+    """A Python module, or the end of the script."""
     try:
         return importlib.import_module(name)
     except ImportError:
         return skip(f"the Python module {name}", how)
-    finally:
-        sys.path = path
 
 
 def hourmark(binary):

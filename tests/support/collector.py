@@ -1,0 +1,17 @@
+"""Builds a real OpenTelemetry Collector from `tests/clients/collector`. Needs Go."""
+
+import os
+import pathlib
+import subprocess
+
+from support import harness
+
+ROOT = pathlib.Path(harness.ROOT)
+COLLECTOR = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "hourmark/collector"
+
+
+def build() -> pathlib.Path:
+    """Returns the Collector's binary, which is built if it is out of date."""
+    # With the commit stamped into the binary, every commit would link it again.
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", COLLECTOR, "."], cwd=ROOT / "tests/clients/collector", check=True)
+    return COLLECTOR
