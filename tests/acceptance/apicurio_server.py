@@ -11,8 +11,8 @@ import sys
 import tempfile
 from collections.abc import Iterator
 
-from kafka_source import wait_until
 from support import harness, kafka_cluster
+from support.waiting import wait_until
 
 VERSION = "2.3.1.Final"
 SHA256 = "be3a1b4358cf0e4a1b11a8a4dca04ea9c25f575fb70a9fc93d3f2df0f8fbbfd8"

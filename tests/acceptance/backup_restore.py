@@ -37,6 +37,7 @@ import urllib.request
 import s3_server
 from support import harness
 from support.harness import say
+from support.waiting import wait_until
 
 HANG_GUARD_SECONDS = 180
 # How long a command retries a cut bucket. The same flag limits its requests to the cluster, which take seconds under full load.
@@ -45,14 +46,6 @@ FIXED_APPS, FIXED_HOURS = 60, 60
 # The fixed events end early enough for all their hours to be sealed.
 FIXED_END = datetime.datetime.now(datetime.UTC).replace(minute=0, second=0, microsecond=0) - datetime.timedelta(hours=3)
 FIXED_START = FIXED_END - datetime.timedelta(hours=FIXED_HOURS)
-
-
-def wait_until(what, condition):
-    deadline = time.monotonic() + HANG_GUARD_SECONDS
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.1)
-    return result
 
 
 def execute(*arguments, variables=None):

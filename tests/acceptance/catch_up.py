@@ -13,11 +13,11 @@ import subprocess
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable
 
 from relay import Relays
 from support import harness
 from support.harness import say
+from support.waiting import wait_until
 
 LOG_BYTES = 3 << 30
 REQUEST_EVENTS = 900
@@ -42,14 +42,6 @@ def send(node: harness.Node) -> int:
     return sum(json.load(urllib.request.urlopen(request, timeout=120))["accepted"] for _ in range(RUN_REQUESTS))
 
 
-def wait_for(what: str, holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 600
-    while not holds():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"timed out waiting for {what}")
-        time.sleep(1)
-
-
 def run(cluster: harness.Cluster, relays: Relays, new: harness.Node) -> None:
     leader = cluster.nodes[0]
 
@@ -65,11 +57,11 @@ def run(cluster: harness.Cluster, relays: Relays, new: harness.Node) -> None:
 
     hourmark(leader, "settings --event-retention 1d --event-disk-max 512MiB")
     sent = sum(send(leader) for _ in range(3))
-    wait_for("a purged log", is_purged)
+    wait_until("a purged log", is_purged, seconds=600, pause_seconds=1)
     relays.bytes_per_second = LINK_BYTES_PER_SECOND
     cluster.nodes.append(new)
     new.start()
-    wait_for("the snapshot", is_sending)
+    wait_until("the snapshot", is_sending, seconds=600, pause_seconds=1)
 
     before = log_bytes()
     while log_bytes() < before + LOG_BYTES:
@@ -80,13 +72,13 @@ def run(cluster: harness.Cluster, relays: Relays, new: harness.Node) -> None:
 
     relays.bytes_per_second = None
     sent += send(leader)
-    wait_for("the new replica", lambda: harness.get(f"{new.url}/startupz")[0] == 200)
+    wait_until("the new replica", lambda: harness.get(f"{new.url}/startupz")[0] == 200, seconds=600, pause_seconds=1)
     lines = pathlib.Path(leader.log.name).read_text().splitlines()
     snapshots = [line for line in lines if "sending a snapshot" in line and "partition 0" in line]
     assert len(snapshots) == 1, snapshots
     assert cluster.result("/v1/top?by=count&from=-24h")["total"]["count"] == sent
     hourmark(leader, "verify")
-    wait_for("a small log", lambda: log_bytes() < LOG_BYTES // 2)
+    wait_until("a small log", lambda: log_bytes() < LOG_BYTES // 2, seconds=600, pause_seconds=1)
     say(f"one snapshot was enough, and both replicas have all {sent:,} events")
 
 

@@ -20,9 +20,10 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from kafka_source import HANG_GUARD_SECONDS, Driver, Hourmark, event, start_nodes, wait_until
+from kafka_source import HANG_GUARD_SECONDS, Driver, Hourmark, event, start_nodes
 from support.harness import BINARY, Node, say
 from support.kafka_cluster import KafkaCluster
+from support.waiting import wait_until
 
 VARIANTS = ("in sequence", "one node dead", "in parallel", "through the removed node", "in parallel through the removed node")
 APPS = 100  # Enough to write to every partition.

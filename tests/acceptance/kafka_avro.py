@@ -42,9 +42,10 @@ from typing import Any
 from unittest import mock
 
 from kafka_registry import DEFAULT_CONTEXT, USER, Registry, encode_login
-from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, PASSWORD, WRONG_PASSWORD, YESTERDAY, Hourmark, start_nodes, wait_until
+from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, PASSWORD, WRONG_PASSWORD, YESTERDAY, Hourmark, start_nodes
 from support import harness, kafka_cluster
 from support.harness import say
+from support.waiting import wait_until
 
 PACKAGES = ("confluent-kafka[avro]==2.16.2", "fastavro==1.16.0")
 ENVIRONMENT = kafka_cluster.JARS.parent / "kafka-avro"

@@ -13,9 +13,10 @@ import json
 import random
 import threading
 
-from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, Driver, event, run_script, start_nodes, wait_until
+from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, Driver, event, run_script, start_nodes
 from support import harness, kafka_cluster
 from support.harness import say
+from support.waiting import wait_until
 
 TOPIC, PARTITIONS = "requests", 4
 APPS = [f"app-{number}" for number in range(10)]

@@ -9,9 +9,10 @@ that are restored from backups of before and after the loss. After --accept-loss
 
 import collections
 
-from kafka_source import QUICK_FAILOVER, Driver, event, run_script, start_nodes, wait_until
+from kafka_source import QUICK_FAILOVER, Driver, event, run_script, start_nodes
 from support import kafka_cluster
 from support.harness import say
+from support.waiting import wait_until
 
 # A "running" source sees a log that ends before its offset. A "paused" one sees the log only after it has grown beyond that offset.
 RECREATED = ("recreated-running", "recreated-paused")

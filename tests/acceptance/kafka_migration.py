@@ -20,9 +20,10 @@ import signal
 import subprocess
 import threading
 
-from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, YESTERDAY, Driver, run_script, start_nodes, wait_until
+from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, YESTERDAY, Driver, run_script, start_nodes
 from support import harness, kafka_cluster
 from support.harness import say
+from support.waiting import wait_until
 
 GUIDE = pathlib.Path(harness.ROOT) / "docs/guides/kafka-migration.md"
 TOPIC, PARTITIONS, APP, SOURCE = "requests", 2, "checkout", "shop"

@@ -33,6 +33,7 @@ import urllib.request
 
 from support import harness, kafka_cluster
 from support.harness import say
+from support.waiting import wait_until
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 MECHANISMS = ("plain", "scram-sha-256", "scram-sha-512")
@@ -42,15 +43,6 @@ ALL_TIME = "from=2000-01-01&to=2200-01-01"
 HANG_GUARD_SECONDS = 180
 # A killed broker is replaced, and can register again, only after its session has expired.
 QUICK_FAILOVER = {"broker.session.timeout.ms": 4000, "broker.heartbeat.interval.ms": 500}
-
-
-def wait_until(what, observe, accept=bool):
-    """Returns the first observation that is accepted."""
-    deadline = time.monotonic() + HANG_GUARD_SECONDS
-    while not accept(observed := observe()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}; last seen: {observed}"
-        time.sleep(0.1)
-    return observed
 
 
 def event(app, value=1):

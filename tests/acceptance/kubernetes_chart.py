@@ -101,7 +101,7 @@ def trial(kubelet: Kubelet) -> None:
     witness.finish(partitions=12)
     step("reinstalling with too few pods")
     run("helm", "uninstall", "hourmark")
-    wait_until("the pods are gone", lambda: not kubelet.current())
+    wait_until("the pods to go", lambda: not kubelet.current())
     assert_rejected("leaves the claim data-hourmark-1 without a pod", helm, "replicas=1")
     step("reinstalling, which starts all nodes at the same time")
     helm("replicas=3")
@@ -116,7 +116,7 @@ def manifest(kubelet: Kubelet) -> None:
     wait_for_pods(3)
     kubectl("scale", "statefulset/hourmark", "--replicas=6")
     wait_for_pods(6)
-    wait_until("the old cluster is healthy", lambda: is_healthy(kubelet))
+    wait_until("the old cluster to be healthy", lambda: is_healthy(kubelet))
     step("applying the generated manifest")
     follow_manual("Without Helm", kubelet.directory)
     assert_images(kubelet, ["hourmark:VERSION"] * 6)
@@ -157,7 +157,7 @@ def lifecycle(kubelet: Kubelet) -> None:
         kubectl("uncordon", machine)
     wait_for_pods(6)
     replace_all_volumes(kubelet)
-    wait_until("the cluster is healthy without a manual step", lambda: is_healthy(kubelet))
+    wait_until("the cluster to be healthy without a manual step", lambda: is_healthy(kubelet))
 
     shrink(kubelet, witness)
     back_up(kubelet)
@@ -257,7 +257,7 @@ def uninstall(kubelet: Kubelet) -> None:
     run("helm", "uninstall", "hourmark", "--ignore-not-found")
     kubectl("delete", "persistentvolumeclaim", "--selector=app.kubernetes.io/name=hourmark", TIMEOUT)
     kubectl("delete", "secret", "--all")
-    wait_until("the pods and volumes are gone", lambda: not kubelet.current() and not kubelet.volumes)
+    wait_until("the pods and volumes to go", lambda: not kubelet.current() and not kubelet.volumes)
 
 
 def is_healthy(kubelet: Kubelet) -> bool:

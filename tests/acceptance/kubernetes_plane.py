@@ -3,6 +3,7 @@
 Needs micromamba (https://mamba.readthedocs.io). Running this file only installs the programs.
 """
 import contextlib
+import functools
 import json
 import os
 import secrets
@@ -12,12 +13,12 @@ import ssl
 import subprocess
 import sys
 import threading
-import time
 import traceback
 import urllib.request
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+
+from support import waiting
 
 VERSION = "1.34.3"
 PACKAGES = [f"kubernetes-server={VERSION}", f"kubernetes-client={VERSION}", "kubernetes-helm=4.2.0", "etcd=3.4.16"]
@@ -26,6 +27,7 @@ SERVER = "https://127.0.0.1:6443"
 CONTROLLERS = "statefulset,disruption,job,serviceaccount,persistentvolume-binder,pvc-protection,garbagecollector"
 # The limit of every wait. It is generous, because builds may run beside this check.
 WAIT_SECONDS = 900
+wait_until = functools.partial(waiting.wait_until, seconds=WAIT_SECONDS, pause_seconds=1)
 
 Json = dict[str, Any]
 
@@ -76,13 +78,6 @@ class CommandError(Exception):
     """A command has failed. The message has its output."""
 
 
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(1)
-
-
 class ControlPlane:
     """Starts the programs, and points kubectl and Helm at them. Call `isolate` first."""
 
@@ -102,7 +97,7 @@ class ControlPlane:
                    "--service-account-key-file=api.key", "--service-account-signing-key-file=api.key",
                    # No controller would remove the taint of a new machine. The feature gate is the default from 1.35 on.
                    "--disable-admission-plugins=TaintNodesByCondition", "--feature-gates=PodTopologyLabelsAdmission=true")
-        wait_until("the API server is ready", self.is_ready)
+        wait_until("the API server", self.is_ready)
         shared = ("--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")
         self.start("kube-scheduler", *shared)
         self.start("kube-controller-manager", *shared, f"--controllers={CONTROLLERS}")

@@ -46,7 +46,7 @@ class Witness(threading.Thread):
     def finish(self, partitions: int) -> None:
         """Stops writing, and checks that each acknowledged event counts exactly once."""
         acked = self.load.acked
-        wait_until("two more writes succeed", lambda: self.load.acked >= acked + 2)
+        wait_until("two more writes", lambda: self.load.acked >= acked + 2)
         self.load.stop()
         self.stopped.set()
         self.join()

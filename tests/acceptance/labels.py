@@ -25,11 +25,12 @@ import tempfile
 import time
 from collections.abc import Iterator
 
-from backup_restore import hourmark, wait_until
+from backup_restore import hourmark
 from segment_kills import assert_running, wait_ready
 from support import harness, route_oracle
 from support.harness import say
 from support.route_oracle import APPS, HOUR_MS, MINUTE_MS, PREFIX, ROUTES, STEPS_MS, Totals, draw_event, iso
+from support.waiting import wait_until
 
 LABELS = {"version": ["1.5", "1.5.1"], "instance": ["pod-1", "pod-10", "10.0.0.1:80"], "tenant": ['Müller, "A&B"', "x"]}
 # What an event is counted by, besides its app and minute.

@@ -14,10 +14,10 @@ import shutil
 import threading
 import time
 import urllib.request
-from collections.abc import Callable
 
 from support import harness
 from support.harness import say
+from support.waiting import wait_until
 
 RECEIVERS = 500
 HANGING = 50
@@ -69,20 +69,12 @@ def receiver(number: int, port: int) -> dict:
     return {"name": f"team-{number}", "kind": kind, "url": f"http://127.0.0.1:{port}/{path}/{number}", "secret": secret, "apps": apps}
 
 
-def wait_until(what: str, is_done: Callable[[], object]) -> float:
-    deadline = time.monotonic() + GUARD_SECONDS
-    while not is_done():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"timed out waiting for {what}")
-        time.sleep(0.05)
-    return time.monotonic()
-
-
 def page(cluster: harness.Cluster, receivers: Receivers, app: str) -> float:
     """Lets an app fail, and returns the seconds from its incident to the last healthy receiver."""
     event = {"app_id": app, "timestamp": int(time.time() - 120) * 1000, "response_time_ms": 5, "status": 500}
     post(cluster.urls[0] + "/v1/events", f"{json.dumps(event)}\n" * 100, "application/x-ndjson")
-    opened = wait_until("the incident", lambda: cluster.result(f"/v1/incidents?app_id={app}")["incidents"])
+    wait_until("the incident", lambda: cluster.result(f"/v1/incidents?app_id={app}")["incidents"], pause_seconds=0.05)
+    opened = time.monotonic()
     wait_until("the pages", lambda: len(receivers.told[app]) == RECEIVERS - HANGING)
     return max(receivers.told[app].values()) - opened
 

@@ -30,11 +30,12 @@ import uuid
 from collections.abc import Iterable, Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from backup_restore import execute, new_cluster, post, wait_until
+from backup_restore import execute, new_cluster, post
 from segment_kills import assert_running, wait_ready
 from support import harness
 from support.harness import say
 from support.route_oracle import fetch, iso
+from support.waiting import wait_until
 
 HISTORY_SECONDS = 90 * 60
 DELAY_SECONDS_MAX = 120

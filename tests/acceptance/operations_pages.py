@@ -20,9 +20,10 @@ import tempfile
 import textwrap
 import time
 
-from backup_restore import HANG_GUARD_SECONDS, Runbook, destroy, new_cluster, post, wait_until
+from backup_restore import HANG_GUARD_SECONDS, Runbook, destroy, new_cluster, post
 from support import harness, load
 from support.harness import say
+from support.waiting import wait_until
 
 # The start of a command, and the reason.
 NOT_RUN = {

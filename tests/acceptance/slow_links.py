@@ -13,6 +13,7 @@ import time
 from relay import Relays
 from support import harness, load
 from support.harness import say
+from support.waiting import wait_until
 
 CASES = ["1:230", "1:500", "1,2:230"]
 WRITES = 12
@@ -21,11 +22,10 @@ TIMEOUT_SECONDS = 15
 
 
 def wait_until_each_node_leads(cluster: harness.Cluster) -> None:
-    deadline = time.monotonic() + 90
-    while {partition["leader"] for partition in cluster.result("/v1/cluster")["partitions"]} != {1, 2, 3}:
-        if time.monotonic() > deadline:
-            raise SystemExit("the leaders were not balanced")
-        time.sleep(0.2)
+    def leaders() -> set[int]:
+        return {partition["leader"] for partition in cluster.result("/v1/cluster")["partitions"]}
+
+    wait_until("balanced leaders", leaders, lambda found: found == {1, 2, 3}, seconds=90, pause_seconds=0.2)
 
 
 def run_case(case: str) -> None:

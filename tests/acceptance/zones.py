@@ -6,19 +6,12 @@
 import itertools
 import json
 import subprocess
-import time
 
 from support.harness import BINARY, Cluster, get, say
 from support.load import Load, count_all
+from support.waiting import wait_until
 
 RESUMED_WITHIN_SECONDS = 5
-
-
-def wait(what, holds):
-    deadline = time.monotonic() + 120
-    while not holds():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.1)
 
 
 def is_safe(url, count):
@@ -33,7 +26,7 @@ def is_safe(url, count):
 def start(cluster, nodes, count=6):
     for node in nodes:
         node.start()
-    wait("the replicas", lambda: all(is_safe(url, count) for url in cluster.urls[:count]))
+    wait_until("the replicas", lambda: all(is_safe(url, count) for url in cluster.urls[:count]), seconds=120)
 
 
 def lose(cluster, load, nodes):
@@ -41,7 +34,7 @@ def lose(cluster, load, nodes):
     before = len(load.times)
     for node in nodes:
         node.kill()
-    wait("writes", lambda: len(load.times) > before + 20)
+    wait_until("writes", lambda: len(load.times) > before + 20, seconds=120)
     count_all(cluster, at_least=load.acked)
     start(cluster, nodes)
     longest = max(end - begun for begun, end in load.times[before:])
@@ -57,7 +50,7 @@ def main():
     try:
         start(cluster, cluster.nodes[:3], 3)
         load.start()
-        wait("a log to copy", lambda: load.acked > 300)
+        wait_until("a log to copy", lambda: load.acked > 300, seconds=120)
         start(cluster, cluster.nodes[3:])
         zones = [lose(cluster, load, [node for node in cluster.nodes if node.extra[-1] == zone]) for zone in "abc"]
         subprocess.run([BINARY, "settings", "--replication-factor", "5", "--server", cluster.urls[0]], check=True)

@@ -17,7 +17,7 @@ import textwrap
 import threading
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
@@ -25,6 +25,7 @@ from typing import Any
 
 import yaml
 from support import harness
+from support.waiting import wait_until
 
 DOCS = Path(harness.ROOT) / "docs"
 GUIDE = (DOCS / "guides/alerting.md").read_text().split("\n## Prometheus rules\n")[1]
@@ -82,12 +83,12 @@ def main() -> None:
         stack.enter_context(alertmanager(work, port + 3, webhook_port=port + 2))
         stack.enter_context(vmalert(work, port + 4, node, alertmanager_port=port + 3))
         # Once every rule has run, no further alert can appear.
-        eventually("the evaluation of all rules", lambda: all(rule["lastEvaluation"] > "2000" for rule in rules(port + 4)))
+        wait_until("the first evaluations", lambda: all(rule["lastEvaluation"] > "2000" for rule in rules(port + 4)), seconds=WAIT_SECONDS)
         evaluated = rules(port + 4)
         assert not any(rule["lastError"] for rule in evaluated), [(rule["name"], rule["lastError"]) for rule in evaluated]
         active = {(rule["name"], alert["labels"]["app_id"]) for rule in evaluated for alert in rule.get("alerts") or []}
         assert active == expected, f"missing: {expected - active}, unexpected: {active - expected}"
-        eventually("the notifications", lambda: expected <= set(delivered))
+        wait_until("the notifications", lambda: expected <= set(delivered), seconds=WAIT_SECONDS)
         assert set(delivered) == expected, f"unexpected: {set(delivered) - expected}"
         assert delivered["AppErrorRateHigh", "failing"] == "failing: 20% of the requests of the last 5 minutes failed", delivered
     harness.say(f"the webhook received exactly the {len(expected)} expected alerts of {len(names)} rules")
@@ -172,7 +173,7 @@ def running(command: list[str], work: Path, ready: str) -> Iterator[None]:
 
     with subprocess.Popen(command, cwd=work) as process:
         try:
-            eventually(f"the start of {command[0]}", is_ready)
+            wait_until(f"the start of {command[0]}", is_ready, seconds=WAIT_SECONDS)
             yield
         finally:
             process.kill()
@@ -181,13 +182,6 @@ def running(command: list[str], work: Path, ready: str) -> Iterator[None]:
 def rules(port: int) -> list[Any]:
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/rules", timeout=WAIT_SECONDS) as response:
         return [rule for group in json.load(response)["data"]["groups"] for rule in group["rules"]]
-
-
-def eventually(what: str, holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not holds():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.1)
 
 
 if __name__ == "__main__":

@@ -12,10 +12,9 @@ import pathlib
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable
 
 from support import harness
+from support.waiting import wait_until
 
 BASE_PORT = 26400
 REQUESTS = 5000
@@ -46,13 +45,6 @@ printf %s $! >"$5"
 """
 
 
-def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.05)
-
-
 def counted(cluster: harness.Cluster) -> tuple[int, float]:
     status, body = cluster.ask("/v1/summary?app_id=shop")
     return (body["count"], body["sum_ms"]) if status == 200 else (0, 0)
@@ -77,14 +69,14 @@ def main() -> None:
         follower = subprocess.Popen(follow)
         conmon = start_conmon(directory, log)
         try:
-            wait_until("the first half", lambda: counted(cluster)[0] >= REQUESTS // 2)
-            wait_until("a saved part", lambda: (directory / "state").read_bytes().startswith(b"hourmark follow 4"))
+            wait_until("the first half", lambda: counted(cluster)[0] >= REQUESTS // 2, seconds=120)
+            wait_until("a saved part", lambda: (directory / "state").read_bytes().startswith(b"hourmark follow 4"), seconds=120)
             follower.kill()
             follower.wait()
             follower = subprocess.Popen(follow)
             (directory / "resume").touch()
             assert conmon.wait(120) == 0
-            wait_until("all requests", lambda: counted(cluster)[0] >= REQUESTS)
+            wait_until("all requests", lambda: counted(cluster)[0] >= REQUESTS, seconds=120)
             follower.terminate()
             assert follower.wait(60) == 0
         finally:

@@ -22,12 +22,11 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
 from collections.abc import Iterator
 
 import incidents_directory
-from incidents_directory import APPS, INCIDENTS, labeled, steady
+from incidents_directory import APPS, INCIDENTS, labeled, steady, wait_for_incidents
 from routes_directory import MINUTE_MS, NOW_MS, ROUTES, command, event, harness, ndjson, query_all, running, send, write_archive
 
 ZONE = "eu-west-1a"
@@ -91,10 +90,7 @@ def acknowledge_pages(cluster: harness.Cluster, sequence: int) -> None:
     for caller, target in (FAILING, (FAILING[1], "postgresql"), SILENT):
         send_calls(url, target, requests[caller])
     send(url, sequence, [one for own in requests.values() for one in own])
-    deadline = time.monotonic() + 120
-    while (ids := {one["app_id"]: one["id"] for one in cluster.result(INCIDENTS)["incidents"]}).keys() != requests.keys():
-        assert time.monotonic() < deadline, cluster.result(INCIDENTS)
-        time.sleep(0.1)
+    ids = wait_for_incidents(cluster, set(requests))
     for apps in (FAILING, SILENT):
         command(url, "incidents", "acknowledge", ids[apps[0]])
     for app in FAILING:

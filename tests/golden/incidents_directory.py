@@ -15,7 +15,6 @@ import pathlib
 import random
 import signal
 import sys
-import time
 from collections.abc import Iterator
 
 from routes_directory import (
@@ -34,6 +33,7 @@ from routes_directory import (
     send,
     write_archive,
 )
+from support.waiting import wait_until
 
 APPS = ["shop", "search", "partly-erased"]
 INCIDENTS = "/v1/incidents?to=2200-01-03"
@@ -54,14 +54,20 @@ def steady(app: str, minutes_ago: range, status: int, version: str) -> list[dict
     return [fields | {"timestamp": NOW_MS - minute * MINUTE_MS} for minute in minutes_ago for _ in range(20)]
 
 
+def wait_for_incidents(cluster: harness.Cluster, apps: set[str]) -> dict[str, str]:
+    """Waits until exactly these apps have incidents, and returns the ID of each app's incident."""
+
+    def ids() -> dict[str, str]:
+        return {one["app_id"]: one["id"] for one in cluster.result(INCIDENTS)["incidents"]}
+
+    return wait_until("the incidents", ids, lambda found: found.keys() == apps, seconds=120)
+
+
 def open_incidents(cluster: harness.Cluster, sequence: int) -> None:
     """Leaves an open incident of `mail`, and a closed incident of `cart` with a version as its cause."""
     failing = steady("cart", range(-4, 130), 200, "1.4.0") + steady("cart", range(-4, 10), 500, "1.5.0")
     send(cluster.urls[0], sequence, failing + steady("mail", range(10, 130), 200, "1.4.0"))
-    deadline = time.monotonic() + 120
-    while (ids := {one["app_id"]: one["id"] for one in cluster.result(INCIDENTS)["incidents"]}).keys() != {"cart", "mail"}:
-        assert time.monotonic() < deadline, cluster.result(INCIDENTS)
-        time.sleep(0.1)
+    ids = wait_for_incidents(cluster, {"cart", "mail"})
     command(cluster.urls[0], "incidents", "close", ids["cart"])
 
 

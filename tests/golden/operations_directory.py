@@ -13,7 +13,6 @@ import pathlib
 import random
 import signal
 import sys
-import time
 import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -22,6 +21,7 @@ import incidents_directory
 from events_directory import DAYS, post
 from incidents_directory import APPS, INCIDENTS, labeled, steady
 from routes_directory import FIRST_MS, NOW_MS, ROUTES, command, event, harness, ndjson, query_all, running, send, write_archive
+from support.waiting import wait_until
 
 CALLERS = ["orders", "stock", "mailer"]
 DATABASE = "postgresql orders-db"
@@ -56,10 +56,9 @@ def share_page(cluster: harness.Cluster, sequence: int) -> None:
     requests = [one for app in CALLERS for one in steady(app, range(10, 130), 200, "1.4.0") + steady(app, range(-4, 10), 500, "1.4.0")]
     send_calls(url, requests)
     send(url, sequence, requests)
-    deadline = time.monotonic() + 120
-    while len(incidents := cluster.result(INCIDENTS)["incidents"]) < len(CALLERS):
-        assert time.monotonic() < deadline, incidents
-        time.sleep(0.1)
+    incidents = wait_until(
+        "the incidents", lambda: cluster.result(INCIDENTS)["incidents"], lambda found: len(found) >= len(CALLERS), seconds=120
+    )
     command(url, "incidents", "acknowledge", incidents[0]["id"])
     for incident in incidents:
         command(url, "incidents", "close", incident["id"])

@@ -30,6 +30,7 @@ from collections.abc import Callable, Iterable, Iterator
 from unittest import mock
 
 from support import harness, kafka_cluster
+from support.waiting import wait_until
 
 BASE_PORT = 24900
 FIRST_MS = 7_258_194_000_000  # 2200-01-01T21:00:00Z, so the hours span two days.
@@ -110,10 +111,12 @@ def read_topic(cluster: harness.Cluster, directory: pathlib.Path) -> None:
         producer = kafka_cluster.java("org.apache.kafka.tools.ConsoleProducer", "--bootstrap-server", kafka.bootstrap)
         subprocess.run([*producer, "--topic", "requests"], input=ndjson(records), text=True, check=True, stdout=sys.stderr)
         command(cluster.urls[0], "source", "add", "requests", "--kafka", kafka.bootstrap, "--topic", "requests")
-        deadline = time.monotonic() + 60
-        while cluster.result("/v1/sources")["sources"][0]["accepted"] != SOURCE_RECORDS:
-            assert time.monotonic() < deadline, cluster.result("/v1/sources")
-            time.sleep(0.1)
+        wait_until(
+            "the topic's records",
+            lambda: cluster.result("/v1/sources")["sources"][0],
+            lambda source: source["accepted"] == SOURCE_RECORDS,
+            seconds=60,
+        )
         command(cluster.urls[0], "source", "pause", "requests")
 
 
