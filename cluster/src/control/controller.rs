@@ -13,7 +13,7 @@ mod leaders;
 mod replicas;
 mod reports;
 
-pub use group_members::{tend, wanted};
+pub use group_members::{reconcile_members, wanted};
 pub use reports::{decode_applied, decode_fitness, decode_report, report};
 
 use crate::membership::command::{Command, Outcome};

@@ -76,7 +76,7 @@ pub async fn open(node: &Arc<Node>, group: GroupId, machine: Arc<dyn StateMachin
     let opened = Replica::open(&node.context, group, machine, node.leaderships.clone()).await;
     let replica = opened.map_err(|source| Error::Open { group, source })?;
     node.insert_replica(group, replica.clone());
-    node.spawn("tend", controller::tend(node.clone(), replica.clone()));
+    node.spawn("tend", controller::reconcile_members(node.clone(), replica.clone()));
     Ok(replica)
 }
 

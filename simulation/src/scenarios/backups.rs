@@ -1,7 +1,7 @@
 //! Backups and restores.
 
 use super::draw::{leader, random};
-use crate::schedule::{Backup, Fault, Load, Origin, Plan, Who, swarm};
+use crate::schedule::{Backup, BackupFrom, Fault, Load, Plan, Who, swarm};
 use rand::RngExt;
 
 pub(super) fn backup_and_restore(seed: u64) -> Plan {
@@ -19,7 +19,7 @@ pub(super) fn backup_and_restore(seed: u64) -> Plan {
     };
     // Slow disks keep requests between their partitions for longer, so that a backup has only a part of some.
     plan.world.disk_ms = (10, 80);
-    let from = [Origin::OneDisk, Origin::Cluster, Origin::AllDisks][(seed % 3) as usize];
+    let from = [BackupFrom::OneDisk, BackupFrom::Cluster, BackupFrom::AllDisks][(seed % 3) as usize];
     plan.backup = Some(Backup { from, before_end_ms: 3000, ..swarm::backup(&mut random, 3, 5) });
     // The backups begin at 4500 and 9000 ms.
     plan.at(random.random_range(4500..5000), Fault::Kill { who: leader(&mut random), down_ms: 1000 })
@@ -34,7 +34,7 @@ pub(super) fn upgrade_and_restore(seed: u64) -> Plan {
     plan.partitions = 3;
     plan.load = Load { producers: 6, deduplicates: true, exporters: 3, readers: 0, apps: 6, ..Load::default() };
     plan.world.disk_ms = (10, 80);
-    let from = [Origin::Cluster, Origin::AllDisks][(seed % 2) as usize];
+    let from = [BackupFrom::Cluster, BackupFrom::AllDisks][(seed % 2) as usize];
     plan.backup = Some(Backup { from, before_end_ms: 3000, ..swarm::backup(&mut random, 3, 5) });
     // The second backup begins at 9000 ms, so it can be from before, during or after the last upgrade.
     plan.at(random.random_range(500..2000), Fault::Stop { who: Who::Node(1), down_ms: 500 })

@@ -74,7 +74,7 @@ pub struct Liveness {
 #[serde(deny_unknown_fields)]
 pub struct Backup {
     /// What the backups read.
-    pub from: Origin,
+    pub from: BackupFrom,
     /// How long before the end of the load the second backup begins, in ms. The first begins halfway to that moment.
     pub before_end_ms: u64,
     /// The nodes of the new cluster.
@@ -88,7 +88,7 @@ pub struct Backup {
 /// What a backup reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Origin {
+pub enum BackupFrom {
     /// The running cluster.
     Cluster,
     /// The disks of all nodes, copied at the same moment.

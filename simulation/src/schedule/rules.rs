@@ -1,6 +1,6 @@
 //! The rules for valid plans: with them, a run makes sense and ends.
 
-use super::{Fault, Liveness, Load, MONTH_MS, Origin, Plan, Role, Step, Who};
+use super::{BackupFrom, Fault, Liveness, Load, MONTH_MS, Plan, Role, Step, Who};
 use std::collections::BTreeSet;
 
 /// A day in ms, the limit for all durations.
@@ -159,16 +159,16 @@ impl Plan {
     }
 
     /// Whether the oracle can tell what a backup from this origin must contain.
-    pub(super) fn allows_backup(&self, from: Origin) -> bool {
+    pub(super) fn allows_backup(&self, from: BackupFrom) -> bool {
         // A partition remembers too few Kafka batches to send all of them again.
         let can_retry = self.load.kafka_producers == 0 && !self.load.keys;
         let is_poisoned = self.steps.iter().any(|step| step.fault == Fault::PoisonEntry);
         let flips_bit = self.steps.iter().any(|step| matches!(step.fault, Fault::FlipBit { .. }));
         let keeps_disks = !flips_bit && !self.has_operator();
         let has_all_events = match from {
-            Origin::Cluster => true,
-            Origin::AllDisks => keeps_disks,
-            Origin::OneDisk => keeps_disks && self.nodes_in_the_end() <= 3,
+            BackupFrom::Cluster => true,
+            BackupFrom::AllDisks => keeps_disks,
+            BackupFrom::OneDisk => keeps_disks && self.nodes_in_the_end() <= 3,
         };
         can_retry && !is_poisoned && !self.has_certificates() && has_all_events
     }

@@ -6,7 +6,7 @@
 use super::features::add_features;
 use super::mistakes::add_mistakes;
 use super::{
-    BEGAN_MS, Backup, Conditions, Fault, Load, MONTH_MS, Operation, Origin, Place, Plan, Role, Step, Who, pick,
+    BEGAN_MS, Backup, BackupFrom, Conditions, Fault, Load, MONTH_MS, Operation, Place, Plan, Role, Step, Who, pick,
 };
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -129,7 +129,7 @@ pub fn plan(seed: u64) -> Plan {
     add_protocols(random, &mut plan);
 
     // These two depend on the faults and clients so far, some of which would keep the oracle from judging them.
-    if plan.allows_backup(Origin::Cluster) && random.random_bool(BACKUPS) {
+    if plan.allows_backup(BackupFrom::Cluster) && random.random_bool(BACKUPS) {
         add_backup(random, &mut plan);
     }
     if plan.allows_on_call() && random.random_bool(ON_CALL) {
@@ -253,8 +253,8 @@ fn add_protocols(random: &mut StdRng, plan: &mut Plan) {
 
 /// Adds a backup, and draws its origin and the cluster into which it is restored.
 fn add_backup(random: &mut StdRng, plan: &mut Plan) {
-    let uses_disks = plan.allows_backup(Origin::AllDisks) && random.random_bool(0.4);
-    let from = if uses_disks { Origin::AllDisks } else { Origin::Cluster };
+    let uses_disks = plan.allows_backup(BackupFrom::AllDisks) && random.random_bool(0.4);
+    let from = if uses_disks { BackupFrom::AllDisks } else { BackupFrom::Cluster };
     let nodes = pick(random, &[1, 3, 3, 4]);
     let partitions = random.random_range(1..=8);
     plan.backup = Some(Backup { from, ..backup(random, nodes, partitions) });
@@ -275,7 +275,7 @@ pub(crate) fn backup(random: &mut StdRng, nodes: u64, partitions: u16) -> Backup
     });
     // Close to the end, because all later requests are sent twice.
     let before_end_ms = random.random_range(2000..15_000);
-    Backup { from: Origin::Cluster, before_end_ms, nodes, partitions, faults: faults.into() }
+    Backup { from: BackupFrom::Cluster, before_end_ms, nodes, partitions, faults: faults.into() }
 }
 
 /// Draws whether a node comes back with older files, and whether one runs twice.

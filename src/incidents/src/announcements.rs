@@ -153,7 +153,8 @@ impl State {
 
     /// Returns the foremost incident of each page that is open for a receiver.
     pub(crate) fn open_pages(&self, receiver: &Receiver) -> BTreeMap<IncidentId, &Incident> {
-        let mut open: Vec<&Incident> = self.told(receiver).filter(|incident| incident.closure.is_none()).collect();
+        let mut open: Vec<&Incident> =
+            self.announced_to(receiver).filter(|incident| incident.closure.is_none()).collect();
         open.sort_by(|one, other| other.finding.by_precedence(&one.finding));
         open.into_iter().map(|incident| (incident.page_id(), incident)).collect()
     }

@@ -86,7 +86,11 @@ impl State {
             Some(closure) => (now.0 < closure.closed.0 + ALERT_LIFETIME_MS)
                 .then(|| self.notification(receiver, Event::Closed, incident)),
         };
-        self.told(receiver).filter(|incident| Some(incident.id) > after).filter_map(repeat).take(count_max).collect()
+        self.announced_to(receiver)
+            .filter(|incident| Some(incident.id) > after)
+            .filter_map(repeat)
+            .take(count_max)
+            .collect()
     }
 
     /// Returns a closing for each page that a receiver may have as open.
@@ -109,7 +113,7 @@ impl State {
         }
         let notification = |sequence: u64| &self.outbox[&receiver.outbox_key(sequence)];
         let is_page = |sequence: &u64| notification(*sequence).event != Event::Closed;
-        let mut open = Vec::from_iter(self.told(receiver));
+        let mut open = Vec::from_iter(self.announced_to(receiver));
         // The worst incident of each page is inserted last.
         open.sort_by(|one, other| other.finding.by_urgency(&one.finding));
         let open: BTreeMap<IncidentId, &Finding> =
@@ -168,7 +172,7 @@ impl State {
         Notification::new(event, incident)
     }
 
-    pub(crate) fn told(&self, receiver: &Receiver) -> impl Iterator<Item = &Incident> {
+    pub(crate) fn announced_to(&self, receiver: &Receiver) -> impl Iterator<Item = &Incident> {
         self.incidents.values().filter(|tracked| tracked.told.contains(&receiver.id)).map(|tracked| &tracked.incident)
     }
 

@@ -60,6 +60,11 @@ impl OptionStyle {
             OptionStyle::Both => format!("--{flag} {value} (HTTP API: {parameter})"),
         }
     }
+
+    /// Returns whether a message has an [`OptionStyle::option`] with this flag, however the rest of the message is worded.
+    pub(crate) fn is_mentioned(flag: &str, message: &str) -> bool {
+        [OptionStyle::Flags, OptionStyle::Parameters].iter().any(|style| message.contains(&style.option(flag, "")))
+    }
 }
 
 /// A unit of response times.

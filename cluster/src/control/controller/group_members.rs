@@ -19,7 +19,7 @@ use tokio::time::timeout;
 const METADATA_VOTERS_MAX: usize = 5;
 
 /// Changes the members of a group to those that it should have, whenever this node leads it; ends when the replica is closed.
-pub async fn tend(node: Arc<Node>, replica: Replica) {
+pub async fn reconcile_members(node: Arc<Node>, replica: Replica) {
     let mut clearance = Clearance::new();
     while !replica.is_closing() {
         let mut objection = None;

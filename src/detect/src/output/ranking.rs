@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What the problems that stand together in a list come from.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
+enum Culprit {
     App(AppId),
     SharedTarget(Place),
 }
@@ -37,7 +37,7 @@ struct Impact {
 ///
 /// Of equal problems, the first one stays.
 pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, Option<IncidentId>)> {
-    let mut impacts: BTreeMap<Source, Impact> = BTreeMap::new();
+    let mut impacts: BTreeMap<Culprit, Impact> = BTreeMap::new();
     for (finding, _) in &problems {
         let nothing = Impact {
             problem: Problem::Burning,
@@ -107,9 +107,9 @@ fn is_harmless(finding: &Finding) -> bool {
     matches!(finding.reason(), Some(Reason::Staging | Reason::Demand))
 }
 
-fn source(finding: &Finding) -> Source {
+fn source(finding: &Finding) -> Culprit {
     let place = finding.origin.as_ref().and_then(|origin| origin.place.filter(|_| origin.is_shared));
-    place.map_or_else(|| Source::App(finding.source().clone()), Source::SharedTarget)
+    place.map_or_else(|| Culprit::App(finding.source().clone()), Culprit::SharedTarget)
 }
 
 /// Returns the logarithm of the factor by which requests are slower, or good ones are fewer.

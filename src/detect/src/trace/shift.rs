@@ -57,13 +57,13 @@ impl Shift {
     }
 
     /// Returns the errors or the time that as many events as now would have had before.
-    pub fn usual(&self, harm: Harm, sketch: &SketchConfig) -> f64 {
+    pub fn expected_harm(&self, harm: Harm, sketch: &SketchConfig) -> f64 {
         harm.mean(&self.before, sketch).unwrap_or(0.0) * self.during.count() as f64
     }
 
     /// Returns the errors or the time beyond the usual ones.
     pub fn added(&self, harm: Harm, sketch: &SketchConfig) -> f64 {
-        harm.mean(&self.during, sketch).unwrap_or(0.0) * self.during.count() as f64 - self.usual(harm, sketch)
+        harm.mean(&self.during, sketch).unwrap_or(0.0) * self.during.count() as f64 - self.expected_harm(harm, sketch)
     }
 
     /// Returns whether it has more bad events than chance would give, however few.
@@ -124,7 +124,7 @@ impl Shift {
             Harm::Time => self.has_risen(harm, sketch),
             _ => harm.errors(&self.during, sketch).evidence_above(harm.errors(&self.before, sketch)) >= CLEAR,
         };
-        is_clear && self.before.count() > 0 && self.added(harm, sketch) >= MOST * self.usual(harm, sketch)
+        is_clear && self.before.count() > 0 && self.added(harm, sketch) >= MOST * self.expected_harm(harm, sketch)
     }
 
     /// Returns whether its errors take much longer than its events did just before. An earlier slowdown has not caused them.

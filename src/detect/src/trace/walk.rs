@@ -166,7 +166,7 @@ impl<'g, 'a> Walk<'g, 'a> {
         let Node { app, requests, calls } = &*self.here;
         let added = |calls: &Shift| match calls.before.count() {
             // Calls without a history cannot have taken more than the whole requests did.
-            0 => calls.added(harm, self.sketch) - requests.usual(harm, self.sketch),
+            0 => calls.added(harm, self.sketch) - requests.expected_harm(harm, self.sketch),
             _ if calls.has_risen(harm, self.sketch) => calls.added(harm, self.sketch),
             _ => 0.0,
         };

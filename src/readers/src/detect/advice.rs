@@ -2,7 +2,7 @@
 
 use super::trial::NO_EVENT;
 use super::{DetectError, Head};
-use crate::mapping::{DateOrder, DecimalMark, Mapping, Unit};
+use crate::mapping::{DateOrder, DecimalMark, Mapping, OptionStyle, Unit};
 use crate::options::Options;
 use hourmark_model::zone::Zone;
 
@@ -34,16 +34,14 @@ const QUESTIONS: [Question; 5] = [
 ];
 
 /// Follows the advice of an error, and of each error after it. Returns the error with what that has shown.
-pub fn tried(mut error: DetectError, head: &[u8], is_whole: bool, options: &Options) -> DetectError {
+pub fn with_all_needed_options(mut error: DetectError, head: &[u8], is_whole: bool, options: &Options) -> DetectError {
     let style = options.mapping.voice;
     let sample = &head[..head.len().min(SAMPLE_BYTES)];
     let attempt = |options: &Options| Head::new(sample, is_whole && sample.len() == head.len(), options).search().err();
     if attempt(options).is_none_or(|on_sample| on_sample.message != error.message) {
         return error;
     }
-    let asks_for = |message: &str, option: &str| {
-        [format!("--{option} "), format!("?{}=", option.replace('-', "_"))].iter().any(|name| message.contains(name))
-    };
+    let asks_for = |message: &str, option: &str| OptionStyle::is_mentioned(option, message);
     let (mut options, mut open, mut answered) = (options.clone(), Vec::from_iter(&QUESTIONS), Vec::new());
     let mut obstacle = Some(error.clone());
     while let Some(at) = obstacle

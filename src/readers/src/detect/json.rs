@@ -109,8 +109,8 @@ impl<'a> Head<'a> {
     fn sampled_objects(&self, name: &'static str) -> Result<Plan, DetectError> {
         let is_few = self.lines().nth(FEW).is_none();
         if self.lines().next().is_none() || (self.may_be_native() && self.lines().any(has_own_names)) {
-            let plan = self.usual(name);
-            return if plan.has_event || is_few { Ok(plan) } else { self.tried(plan) };
+            let plan = self.native_plan(name);
+            return if plan.has_event || is_few { Ok(plan) } else { self.checked_on_head(plan) };
         }
         let shown_name = if name.is_empty() { "NDJSON" } else { name };
         let mut why = None;
@@ -133,15 +133,15 @@ impl<'a> Head<'a> {
                     return self.mapped(Shape::Objects(Objects::new(&columns, &choice)), &choice, shown_name);
                 }
                 Err(_) if is_few && self.may_be_native() && are_own => {
-                    return Ok(self.usual(name));
+                    return Ok(self.native_plan(name));
                 }
                 Err(unclear) => why = Some(unclear),
             }
         }
         match why {
             Some(why) => Err(DetectError::unclear((shown_name, why))),
-            None if is_few && self.may_be_native() => Ok(self.usual(name)),
-            None => self.tried(self.usual(name)),
+            None if is_few && self.may_be_native() => Ok(self.native_plan(name)),
+            None => self.checked_on_head(self.native_plan(name)),
         }
     }
 

@@ -75,7 +75,7 @@ struct Head<'a> {
     /// Lines of the input before `bytes`; see [`Head::at_named_fields`].
     lines_skipped: u64,
     options: &'a Options,
-    origin: Origin,
+    provenance: Provenance,
     /// The lines of which `bytes` has only one kind.
     all_kinds: Option<&'a [u8]>,
     /// The wrapper that was removed, and the lines that had it.
@@ -84,18 +84,18 @@ struct Head<'a> {
 
 /// Where the bytes of a [`Head`] come from.
 #[derive(Clone, Copy)]
-enum Origin {
+enum Provenance {
     /// They are the user's input.
     Input,
     /// They are the rows of a Parquet file, printed as CSV.
     ParquetRows,
 }
 
-impl Origin {
+impl Provenance {
     /// The name that error messages use for a detected format.
     fn name_in_errors(self, format: &str) -> &str {
         match (self, format) {
-            (Origin::ParquetRows, CSV_NAME) => PARQUET_NAME,
+            (Provenance::ParquetRows, CSV_NAME) => PARQUET_NAME,
             _ => format,
         }
     }
@@ -124,13 +124,13 @@ impl Options {
     pub fn recognise(&self, head: &[u8], is_whole: bool) -> Result<Plan, DetectError> {
         let first = Head::new(head, is_whole, self);
         let archive = Archive::of(first.whole_lines());
-        let plan = first.search().map_err(|error| advice::tried(error, head, is_whole, self))?;
+        let plan = first.search().map_err(|error| advice::with_all_needed_options(error, head, is_whole, self))?;
         Ok(Plan { archive, ..plan })
     }
 
     /// Like [`recognise_parquet_rows`], with all options.
     pub fn recognise_parquet_rows(&self, head: &[u8], is_whole: bool) -> Result<Plan, DetectError> {
-        let head = Head { origin: Origin::ParquetRows, ..Head::new(head, is_whole, self) };
+        let head = Head { provenance: Provenance::ParquetRows, ..Head::new(head, is_whole, self) };
         let mut plan = head.recognise()?;
         plan.name = match plan.name.as_str() {
             CSV_NAME => PARQUET_NAME.to_owned(),
@@ -159,7 +159,7 @@ impl Options {
         let is_of_tool =
             || objects::columns(head.lines().take(SAMPLED)).is_some_and(|columns| tool_of(&columns).is_some());
         if self.is_empty() && (head.lines().any(has_own_names) || !is_of_tool()) {
-            Ok(head.usual(""))
+            Ok(head.native_plan(""))
         } else {
             head.objects("")
         }
@@ -186,7 +186,7 @@ impl<'a> Head<'a> {
             input,
             lines_skipped: 0,
             options,
-            origin: Origin::Input,
+            provenance: Provenance::Input,
             all_kinds: None,
             wrapped: None,
         }
@@ -272,7 +272,7 @@ impl<'a> Head<'a> {
             [b'[', rest @ ..] if matches!(rest.trim_ascii_start(), [b'{' | b'[' | b']', ..] | []) => {
                 self.after(Step::JsonValues { opens_envelopes: false })?.records("a JSON array")
             }
-            _ if sample.is_empty() && unsupported::by_words(&self.bytes).is_none() => Ok(self.usual("")),
+            _ if sample.is_empty() && unsupported::by_words(&self.bytes).is_none() => Ok(self.native_plan("")),
             _ => self.words(&sample),
         }
     }

@@ -38,7 +38,7 @@ impl Head<'_> {
                 let name = table.name();
                 return self.mapped(Shape::Table(table), &choice, name);
             }
-            Some(Err((name, why))) => Some(DetectError::unclear((self.origin.name_in_errors(name), why))),
+            Some(Err((name, why))) => Some(DetectError::unclear((self.provenance.name_in_errors(name), why))),
             None => None,
         };
         // Programs print a banner before their lines of JSON.

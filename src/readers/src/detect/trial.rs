@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 pub const NO_EVENT: &str = "its first lines contain no valid event";
 
 impl Head<'_> {
-    pub(super) fn usual(&self, name: &str) -> Plan {
+    pub(super) fn native_plan(&self, name: &str) -> Plan {
         let has_event = self.lines().any(|line| matches!(exact_line(line, &TimeLimits::NONE), Ok(Some(_))));
         Plan { steps: self.steps.clone(), name: name.to_owned(), has_event, ..Plan::default() }
     }
@@ -37,8 +37,8 @@ impl Head<'_> {
         let kinds =
             (is_log && !is_fixed).then(|| Kinds::new(self.options, self.all_kinds.unwrap_or(self.whole_lines())));
         let main = Mapped::new(shape, choice, self.options, self.whole_lines())
-            .map_err(|why| DetectError::new(&format!("{}, but {why}", self.origin.name_in_errors(name))))?;
-        self.tried(Plan {
+            .map_err(|why| DetectError::new(&format!("{}, but {why}", self.provenance.name_in_errors(name))))?;
+        self.checked_on_head(Plan {
             steps: self.steps.clone(),
             layout: Layout::new(
                 Reader { wrapper: self.wrapped.map(|(wrapper, _)| wrapper.clone()), main, kinds },
@@ -58,7 +58,7 @@ impl Head<'_> {
     }
 
     /// Returns the plan, unless the plan rejects lines of the head and finds no event there.
-    pub(super) fn tried(&self, mut plan: Plan) -> Result<Plan, DetectError> {
+    pub(super) fn checked_on_head(&self, mut plan: Plan) -> Result<Plan, DetectError> {
         // As if it ended here: an open quote in the first row must not hide the events below it.
         let records = plan.records(self.original_lines(), true).lines;
         let records = plan.layout.join(&records, &mut Unfinished::default());
@@ -90,7 +90,7 @@ impl Head<'_> {
         let Some(&(line, reason)) = first.filter(|_| !plan.has_event) else {
             return Ok(plan);
         };
-        let title = plan.title(self.origin.name_in_errors(&plan.name));
+        let title = plan.title(self.provenance.name_in_errors(&plan.name));
         let what = match plan.layout.describe() {
             Some(fields) => format!("{title} ({fields})"),
             None => title,

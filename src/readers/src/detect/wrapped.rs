@@ -1,7 +1,7 @@
 //! Detects the wrapper around the lines, and which parts of an event it supplies.
 
 use super::plan::Plan;
-use super::{DetectError, Head, Origin, SAMPLED, SAMPLED_MAX};
+use super::{DetectError, Head, Provenance, SAMPLED, SAMPLED_MAX};
 use crate::cells::record::{APP, FILTER, TIME};
 use crate::formats::logs::is_header;
 use crate::formats::rows::Rows;
@@ -130,7 +130,7 @@ impl Head<'_> {
     fn may_be_wrapped(&self) -> bool {
         // With `first`, the name of the container is the app.
         self.wrapped.is_none()
-            && matches!(self.origin, Origin::Input)
+            && matches!(self.provenance, Provenance::Input)
             && self.options.mapping.app.as_deref() != Some("first")
     }
 
