@@ -7,7 +7,7 @@ use super::command::{attempt, environment};
 use super::shared::BackupContents;
 use crate::coverage;
 use crate::procedure::Procedure;
-use crate::schedule::{Backup, Origin};
+use crate::schedule::{Backup, BackupFrom};
 use rand::RngExt;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -36,21 +36,21 @@ pub(super) async fn run(mut actor: Actor, backup: Backup) {
 }
 
 /// Returns the procedure for a backup that begins now, and what that backup must contain.
-fn prepare(actor: &mut Actor, from: Origin) -> (Procedure, BackupContents) {
+fn prepare(actor: &mut Actor, from: BackupFrom) -> (Procedure, BackupContents) {
     let contents = {
         let ledger = actor.shared.ledger.borrow();
         let retry_from = actor.shared.requests.borrow().len().saturating_sub(REPEATED);
         BackupContents { apps: ledger.shared_apps(), markers: ledger.markers.clone(), retry_from }
     };
     match from {
-        Origin::Cluster => (Procedure::BackUp, contents),
-        Origin::AllDisks => {
+        BackupFrom::Cluster => (Procedure::BackUp, contents),
+        BackupFrom::AllDisks => {
             coverage::reached("all_disks_copied");
             let hosts = actor.shared.hosts();
             (copy_disks(actor, &hosts), contents)
         }
         // One node may be behind by any amount, so all requests are sent again.
-        Origin::OneDisk => {
+        BackupFrom::OneDisk => {
             coverage::reached("one_disk_copied");
             let host = actor.any_host();
             (copy_disks(actor, &[host]), BackupContents::default())

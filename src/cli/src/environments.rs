@@ -6,7 +6,7 @@ use hourmark_api::{SourceChange, SourceState, SourceStatus, SourcesResponse};
 use hourmark_client::{Client, Error, Method};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
-use hourmark_model::format::SourceDefinition;
+use hourmark_model::format::source_fields;
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -99,6 +99,6 @@ async fn update(client: &Client, name: &str, is_split: bool, timeout: Duration) 
 /// Returns the sources whose naming differs from the setting.
 async fn outdated(client: &Client, is_split: bool, timeout: Duration) -> Result<Vec<SourceStatus>, Failure> {
     let mut all: SourcesResponse = client.ask("/v1/sources", timeout).await?;
-    all.sources.retain(|source| source.fields.contains_key(SourceDefinition::SPLIT_ENVIRONMENTS) != is_split);
+    all.sources.retain(|source| source.fields.contains_key(source_fields::SPLIT_ENVIRONMENTS) != is_split);
     Ok(all.sources.into_iter().map(|source| source.status).collect())
 }

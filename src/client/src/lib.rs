@@ -10,6 +10,7 @@
 mod attempt;
 mod download;
 mod error;
+pub mod outage;
 mod page;
 mod servers;
 mod tls;

@@ -2,7 +2,7 @@
 
 use super::DEFAULT_SERVER;
 use super::process::tell;
-use hourmark_model::format::RESTORING_MESSAGE;
+use hourmark_client::outage::{Outage, advises_recovery};
 use std::process::{ExitCode, ExitStatus};
 use {hourmark_client as client, hourmark_config as config};
 
@@ -62,7 +62,7 @@ impl Failure {
 
     /// Appends [`LOST_MAJORITY_HINT`], unless a node has given that advice already.
     pub fn with_lost_majority_hint(self) -> Failure {
-        if self.message.contains("--from-data-dir") {
+        if advises_recovery(&self.message) {
             return self;
         }
         Failure::new(self.exit, format!("{}\n{LOST_MAJORITY_HINT}", self.message))
@@ -112,11 +112,8 @@ impl From<client::Error> for Failure {
                 let hint = "Check that the node is running, or pass other nodes with --server URL.";
                 Failure::new(Exit::Unavailable, format!("{error}\n{hint}"))
             }
-            // The node has named the cause, and what to do.
-            client::Error::Unavailable { last, .. }
-                if ["`hourmark status`", RESTORING_MESSAGE, "the node is starting"]
-                    .iter()
-                    .any(|cause| last.contains(cause)) =>
+            client::Error::Unavailable { .. }
+                if matches!(Outage::of(&error), Some(Outage::Starting | Outage::Restoring | Outage::Explained)) =>
             {
                 Failure::new(Exit::Unavailable, error.to_string())
             }
@@ -151,6 +148,7 @@ pub fn unreadable(error: impl std::fmt::Display) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hourmark_model::format::RESTORING_MESSAGE;
     use std::time::Duration;
 
     #[test]

@@ -13,7 +13,6 @@
 mod body_identity;
 mod calls;
 mod delivery;
-mod naming;
 mod reading;
 mod source;
 mod translate;
@@ -42,8 +41,8 @@ use hourmark_limits::Workers;
 use hourmark_metrics::{IngestMetrics, Overload, Resource};
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, ProducerId, RouteKind, Sequence, TimeLimits};
 use hourmark_model::format::Token;
+use hourmark_model::format::{Naming, Parsing, RequestKey};
 use hourmark_readers::{Encoding, Rejections};
-use naming::Naming;
 use source::{Hashing, Native};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -284,7 +283,10 @@ impl Intake {
             permit: Arc::new(permit),
         };
         let naming = if self.shared.log.splits_environments() { Naming::ByEnvironment } else { Naming::AsSent };
-        delivery.check(source, naming.mark(self.time_limits()), producer).await
+        let reserved = || Error::Unread("the producer ID is reserved for sources".to_owned());
+        let key =
+            producer.map(|(producer, sequence)| RequestKey::of(producer, sequence).ok_or_else(reserved)).transpose()?;
+        delivery.check(source, Parsing { limits: self.time_limits(), naming }, key).await
     }
 
     /// Runs `work` on the threads for writes, for a protocol that has to decompress or convert a request before [`Intake::submit`].
@@ -319,17 +321,17 @@ impl Intake {
 
     /// Reads and hashes a source, off the async threads if it is larger than [`INLINE_BYTES_MAX`].
     ///
-    /// `limits` carry the naming to use. The returned naming is [`Naming::AsSent`] unless an app was renamed.
+    /// The returned naming is [`Naming::AsSent`] unless an app was renamed.
     async fn read(
         &self,
         source: Arc<dyn Source>,
         hashing: Hashing,
-        limits: TimeLimits,
+        parsing: Parsing,
         slots: Arc<[PartitionId]>,
         permit: &Arc<Permit>,
     ) -> Result<(Request, u64, Naming), Error> {
         if source.bytes() <= INLINE_BYTES_MAX {
-            return self.shared.read(&*source, hashing, limits, &slots, permit);
+            return self.shared.read(&*source, hashing, parsing, &slots, permit);
         }
         let shared = self.shared.clone();
         // Boxed, so that the futures of small requests do not grow by the state of this path.
@@ -337,7 +339,7 @@ impl Intake {
             let worker = self.shared.workers.acquire(permit.allowance().key_name()).await;
             // The worker holds the permit too, because it keeps using the memory if the request is dropped.
             let permit = permit.clone();
-            worker.run(move || shared.read(&*source, hashing, limits, &slots, &permit)).await
+            worker.run(move || shared.read(&*source, hashing, parsing, &slots, &permit)).await
         })
         .await
     }

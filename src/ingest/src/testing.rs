@@ -10,8 +10,8 @@ use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, 
 use hourmark_auth::KnownApps;
 use hourmark_metrics::Level;
 use hourmark_model::domain::{
-    AnnotationPolicy, CallDetail, Coverage, DedupResult, DedupResults, Expiry, Identity, ProducerId, RouteTemplates,
-    SLOTS, TimeLimits,
+    AnnotationPolicy, CallDetail, Coverage, DedupResult, DedupResults, Expiry, Identity, ProducerId, ProducerKind,
+    RouteTemplates, SLOTS, TimeLimits,
 };
 use hourmark_model::format::{Batch, Entry, EventsEntry};
 use std::collections::{BTreeMap, VecDeque};
@@ -183,7 +183,7 @@ impl Partition {
             true => hourmark_model::domain::KafkaSequence::from(identity.sequence).first.into(),
             false => identity.sequence.0,
         };
-        if identity.producer == ProducerId::of_handover() {
+        if ProducerKind::of(&identity.producer) == ProducerKind::Handover {
             let first = self.identities.get(&(ProducerId::of_bodies().into(), sequence));
             let unknown = if self.identities.is_empty() { DedupResult::Reused } else { DedupResult::Accepted };
             return first.map_or(unknown, |&(_, limits, offset)| DedupResult::Duplicate { offset, limits });

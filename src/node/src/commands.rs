@@ -7,13 +7,10 @@ use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::{join, join_all, try_join_all};
 use hourmark_incidents::Incidents;
-use hourmark_model::domain::{
-    Coverage, DedupResult, DedupResults, ErasedDetails, ErasedSeries, Identity, ProducerId, SLOTS, Selection, Sequence,
-    TimeLimits,
-};
+use hourmark_model::domain::{Coverage, DedupResults, ErasedDetails, ErasedSeries, ProducerId, SLOTS, Selection};
 use hourmark_model::format::{
-    Command, CommandEntry, Envelope, LEVEL_0_4, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, RESTORING_MESSAGE,
-    RESTORING_RESPONSE, Token, encode_command,
+    Command, CommandEntry, Envelope, LEVEL_0_4, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, Parsing,
+    RESTORING_MESSAGE, RESTORING_RESPONSE, RequestId, RequestKey, Token, WriteResult, encode_command,
 };
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
@@ -72,7 +69,7 @@ impl Commands {
         partition: PartitionId,
         command: Command,
         series: Option<&ErasedSeries>,
-        identity: Option<Identity>,
+        identity: Option<RequestId>,
     ) -> Result<Outcome, CommandError> {
         let erases = matches!(command, Command::Erase(_));
         let is_expiry = matches!(command.selection(), Selection::Expired(_));
@@ -160,35 +157,37 @@ impl Commands {
         partition: PartitionId,
         mut command: Command,
         series: Option<&ErasedSeries>,
-        mut identity: Option<Identity>,
+        mut identity: Option<RequestId>,
     ) -> Result<Option<(Offset, bool)>, CommandError> {
         let owners = self.cluster.slots();
         let mut slots: BTreeSet<u16> = (0..SLOTS).filter(|slot| owners[usize::from(*slot)] == partition).collect();
         // Each restore since the first attempt can add one round.
         loop {
-            let (offset, is_repeat) = self.append(partition, command.clone(), series, identity.clone()).await?;
-            let Some(coverage) = Coverage::from_offset(offset.0) else { return Ok(Some((offset, is_repeat))) };
+            let coverage = match self.append(partition, command.clone(), series, identity.clone()).await? {
+                Appended::InLog { offset, is_repeat } => return Ok(Some((offset, is_repeat))),
+                Appended::InBackup(coverage) => coverage,
+            };
             // In doubt the command runs again, because data that was meant to be erased must not stay.
             slots.retain(|slot| coverage.covers(*slot) != Some(true));
             let Some(remainder) = restrict(command, &slots) else { return Ok(None) };
             command = remainder;
-            identity = identity.as_ref().map(Identity::of_remainder);
+            identity = identity.as_ref().map(RequestId::remainder);
         }
     }
 
-    /// Returns the offset at which the command counts, and whether that is of an earlier attempt. The offset may be a [`Coverage`].
+    /// Appends a command to one partition, and returns where it counts.
     async fn append(
         &self,
         partition: PartitionId,
         command: Command,
         series: Option<&ErasedSeries>,
-        identity: Option<Identity>,
-    ) -> Result<(Offset, bool), CommandError> {
+        identity: Option<RequestId>,
+    ) -> Result<Appended, CommandError> {
         let envelope = Envelope {
             edge: self.ingest_node,
             edge_sequence: self.sequences[&partition].fetch_add(1, Ordering::Relaxed),
             stamp_ms: self.environment.clock.entry_ms(),
-            identities: vec![identity],
+            identities: vec![identity.map(Into::into)],
         };
         let entry = encode_command(&CommandEntry { envelope, command }, series);
         let deadline = Instant::now() + APPEND_TIMEOUT;
@@ -201,10 +200,13 @@ impl Commands {
             return Err(CommandError::Unavailable(RESTORING_MESSAGE.to_owned()));
         }
         let results: Option<DedupResults> = postcard::from_bytes(&appended.answer).ok();
-        match results.as_ref().map(|results| (results.offset, &results.parts[..])) {
-            Some((offset, [DedupResult::Accepted])) => Ok((Offset(offset), false)),
-            Some((_, [DedupResult::Duplicate { offset, .. }])) => Ok((Offset(*offset), true)),
-            Some((_, [DedupResult::TableFull])) => {
+        match results.and_then(|results| Some((results.offset, WriteResult::from(*results.parts.first()?)))) {
+            Some((offset, WriteResult::Accepted)) => Ok(Appended::InLog { offset: Offset(offset), is_repeat: false }),
+            Some((_, WriteResult::Duplicate { offset, .. })) => {
+                Ok(Appended::InLog { offset: Offset(offset), is_repeat: true })
+            }
+            Some((_, WriteResult::Restored { coverage, .. })) => Ok(Appended::InBackup(coverage)),
+            Some((_, WriteResult::TableFull)) => {
                 Err(CommandError::Unavailable(format!("partition {partition} has reached its limit of producers")))
             }
             _ => Err(CommandError::Unavailable(format!(
@@ -284,9 +286,17 @@ impl CommandSender for Commands {
     }
 }
 
+/// Where a command has its effect.
+enum Appended {
+    /// At this offset, which is that of an earlier attempt if `is_repeat` is set.
+    InLog { offset: Offset, is_repeat: bool },
+    /// In these slots of the backup that the cluster was restored from.
+    InBackup(Coverage),
+}
+
 /// The identity by which partitions recognise a retry. A different request with the same key counts as a new request, because only some
 /// partitions could reject it.
-fn identity(producer: ProducerId, command: &Command, series: Option<&ErasedSeries>) -> Identity {
+fn identity(producer: ProducerId, command: &Command, series: Option<&ErasedSeries>) -> RequestId {
     let request = match (command.selection(), series) {
         // A repeat may come in another hour.
         (Selection::Expired(expiry), _) => {
@@ -297,8 +307,8 @@ fn identity(producer: ProducerId, command: &Command, series: Option<&ErasedSerie
         (_, Some(ErasedSeries::Route(route))) => postcard::to_allocvec(&(command, 1u8, route)),
         (_, Some(series)) => postcard::to_allocvec(&(command, 2u8, series)),
     };
-    let body_hash = xxh3_64(&request.expect("memory is there"));
-    Identity { producer, sequence: Sequence(body_hash), body_hash, limits: TimeLimits::NONE }
+    let body_hash = xxh3_64(&request.expect("encoding into memory cannot fail"));
+    RequestId { key: RequestKey::Numbered { producer, sequence: body_hash }, body_hash, parsing: Parsing::PLAIN }
 }
 
 /// Drops the named apps of other slots from a command; `None` if it selects nothing in `slots`. Other selections cannot be narrowed.

@@ -47,7 +47,7 @@ impl Query {
         let wanted: Vec<SeriesKey> = marked.map(|(series, _)| key_of(series)).collect();
         // The number of routes says nothing about the number of apps, some of which may have none.
         let counts_all = !scan.labels.has_groups_with(&scan.routes)
-            && !matches!(&scan.reduction, Reduction::TopK(ranking) if ranking.count_min > 1);
+            && !matches!(&scan.reduction, Reduction::TopK(ranking) if ranking.small_series.count_min() > 1);
         let has_few_apps =
             scan.apps.iter().all(|apps| !apps.is_prefix) || (counts_all && found.series_count <= TOTAL_APPS_MAX);
         let needs_total = has_few_apps && independent.total.as_ref().is_some_and(is_marked);

@@ -24,8 +24,7 @@ pub enum Criterion {
     ErrorCount,
 }
 
-/// The scores of the leading groups of a page so far. Not part of the stable interface.
-#[doc(hidden)]
+/// The scores of the leading groups of a page so far.
 #[derive(Debug, Clone)]
 pub struct Shortlist {
     criterion: Criterion,
@@ -41,8 +40,7 @@ pub struct Shortlist {
     left_out: LeftOut,
 }
 
-/// What a [`Shortlist`] has ruled out. Not part of the stable interface.
-#[doc(hidden)]
+/// What a [`Shortlist`] has ruled out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LeftOut {
     /// How many groups had enough events to be ranked.

@@ -11,10 +11,10 @@ use hourmark_api::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
 };
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
-use hourmark_model::format::source_fields::{self, CLIENT_CERTIFICATE, CONNECTION, DETECTED, REGISTRY};
+use hourmark_model::format::source_fields::{self, Credentials, DETECTED, REGISTRY};
 use hourmark_model::format::{
-    Brokers, LEVEL_0_3, LEVEL_0_5, LEVEL_FENCES, LEVEL_KAFKA, LEVEL_LABELS, Origin, Sasl, SourceDefinition,
-    SourceDefinitions, SourceFence, SourceId, SourceMode, TopicOffsets,
+    Brokers, LEVEL_0_3, LEVEL_0_5, LEVEL_FENCES, LEVEL_KAFKA, LEVEL_LABELS, Sasl, SourceDefinition, SourceDefinitions,
+    SourceId, SourceMode, TopicOffsets, topic_positions,
 };
 use hourmark_server::admin::{SourceAction, SourceError, SourceManager};
 use std::collections::BTreeMap;
@@ -99,7 +99,7 @@ impl Manager {
             tracing::warn!(source = name, "records in flight may still count, because some nodes are not upgraded yet");
             return Ok((revision, source));
         }
-        self.writer.fence(SourceFence { source: id, revision }).await.map_err(|pending| {
+        self.writer.fence(id, revision).await.map_err(|pending| {
             SourceError::Unavailable(format!("source {name} may still write until you repeat the command: {pending}"))
         })?;
         Ok((revision, source))
@@ -168,9 +168,9 @@ impl Manager {
             consumer::check_fields(&self.writer, &fields, &request.exclude).and_then(|()| registry::check(&fields));
         checked.map_err(SourceError::InvalidFields)?;
         // One file often has both the certificate and its key, which would then reach the backups.
-        if let Some(chain) = fields.get_mut(CLIENT_CERTIFICATE) {
-            *chain = certificates_in(chain);
-        }
+        let credentials = Credentials::of(&fields);
+        let client_certificate = credentials.client_certificate.as_deref().map(certificates_in);
+        Credentials { client_certificate, ..credentials }.store_in(&mut fields);
         let mut warning = Some("layouts are detected only once all nodes are upgraded".to_owned());
         if self.definitions.cluster.feature_level() >= LEVEL_0_5 {
             let detection = look_up(async {
@@ -196,9 +196,9 @@ impl Manager {
     /// Returns a field mapping that names apps as the cluster's setting says now.
     fn with_naming(&self, fields: &BTreeMap<String, String>) -> BTreeMap<String, String> {
         let mut fields = fields.clone();
-        fields.remove(SourceDefinition::SPLIT_ENVIRONMENTS);
+        fields.remove(source_fields::SPLIT_ENVIRONMENTS);
         if self.writer.splits_environments() {
-            fields.insert(SourceDefinition::SPLIT_ENVIRONMENTS.to_owned(), true.to_string());
+            fields.insert(source_fields::SPLIT_ENVIRONMENTS.to_owned(), true.to_string());
         }
         fields
     }
@@ -238,9 +238,9 @@ impl Manager {
             offset: read.offset,
             end_offset: read.end,
         });
-        let idle = next_offsets.range(0..).map(|(&partition, &offset)| SourcePartition {
+        let idle = topic_positions::unpack(&next_offsets).into_iter().map(|(partition, position)| SourcePartition {
             partition,
-            offset,
+            offset: position.offset,
             end_offset: None,
         });
         SourceResponse {
@@ -270,10 +270,10 @@ fn level_of_field(name: &str) -> u16 {
     match name {
         "since" => LEVEL_FENCES,
         "trace_id_field" | "error_message_field" => LEVEL_0_3,
-        SourceDefinition::SPLIT_ENVIRONMENTS => LEVEL_LABELS,
-        _ if name.starts_with(SourceDefinition::LABEL_PREFIX) => LEVEL_LABELS,
+        source_fields::SPLIT_ENVIRONMENTS => LEVEL_LABELS,
+        _ if name.starts_with(source_fields::LABEL_PREFIX) => LEVEL_LABELS,
         "method_field" | "error_field" | "success_field" | "log_format" => LEVEL_0_5,
-        _ if CONNECTION.contains(&name) => LEVEL_0_5,
+        _ if source_fields::is_connection_key(name) => LEVEL_0_5,
         _ => LEVEL_KAFKA,
     }
 }
@@ -305,7 +305,7 @@ fn brokers_of(request: &SourceRequest) -> Brokers {
     let SourceRequest { brokers: addresses, tls, ca, sasl, .. } = request.clone();
     Brokers {
         addresses,
-        tls: tls || ca.is_some() || request.fields.contains_key(CLIENT_CERTIFICATE),
+        tls: tls || ca.is_some() || Credentials::of(&request.fields).client_certificate.is_some(),
         ca,
         sasl: sasl.map(login),
     }
@@ -369,11 +369,15 @@ fn add_unless(
 /// Replaces the brokers, the registry and their credentials. Whether there is a registry stays, because that belongs to the mapping.
 fn connect_like(source: &mut SourceDefinition, new: &SourceDefinition) {
     source.brokers = new.brokers.clone();
-    let replaces_registry = source.fields.contains_key(REGISTRY) && new.fields.contains_key(REGISTRY);
-    for key in CONNECTION.into_iter().filter(|key| replaces_registry || !key.starts_with(REGISTRY)) {
-        source.fields.remove(key);
-        source.fields.extend(new.fields.get(key).map(|value| (key.to_owned(), value.clone())));
+    let mut credentials = Credentials::of(&new.fields);
+    match (source.fields.get_mut(REGISTRY), new.fields.get(REGISTRY)) {
+        (Some(url), Some(new_url)) => url.clone_from(new_url),
+        _ => {
+            let Credentials { client_certificate, client_key, .. } = credentials;
+            credentials = Credentials { client_certificate, client_key, ..Credentials::of(&source.fields) };
+        }
     }
+    credentials.store_in(&mut source.fields);
 }
 
 fn has_same_topic(one: &SourceDefinition, other: &SourceDefinition) -> bool {
@@ -389,8 +393,8 @@ fn has_same_events(one: &SourceDefinition, other: &SourceDefinition) -> bool {
 
 /// Returns the part of a field mapping that the user has chosen.
 fn chosen_fields(source: &SourceDefinition) -> impl Iterator<Item = (&String, &String)> {
-    let others = || DETECTED.into_iter().chain(CONNECTION).chain([SourceDefinition::SPLIT_ENVIRONMENTS]);
-    source.fields.iter().filter(move |(key, _)| others().all(|other| other != *key))
+    let is_automatic = |key: &str| DETECTED.contains(&key) || key == source_fields::SPLIT_ENVIRONMENTS;
+    source.fields.iter().filter(move |(key, _)| !is_automatic(key) && !source_fields::is_connection_key(key))
 }
 
 /// A start offset cannot be lowered again, so a mistyped one must not skip records that are not even written yet.
@@ -406,11 +410,15 @@ fn checked_start(ends: &TopicOffsets, partition: i32, offset: u64) -> Result<Top
 /// Raises the start offsets to `earliest`. A start below a stored offset has no effect, so nothing is read twice.
 fn resume(source: &mut SourceDefinition, earliest: &TopicOffsets) {
     source.mode = SourceMode::Active;
-    for (partition, offset) in earliest {
-        if source.start.get(partition) < Some(offset) {
-            Origin { epoch: None, ..Origin::of(&source.start, *partition) }.set(&mut source.start, *partition, *offset);
+    topic_positions::change(&mut source.start, |start| {
+        for (&partition, &offset) in earliest {
+            let position = start.entry(partition).or_default();
+            if position.offset < offset {
+                position.offset = offset;
+                position.origin.epoch = None;
+            }
         }
-    }
+    });
 }
 
 #[cfg(test)]
@@ -442,7 +450,15 @@ mod tests {
     #[test]
     fn adding_a_source_again_keeps_its_layout_and_replaces_its_credentials() {
         let with = |layout: &str, connection: &str| {
-            let fields = DETECTED.map(|key| (key, layout)).into_iter().chain(CONNECTION.map(|key| (key, connection)));
+            let keys = [
+                REGISTRY,
+                "schema_registry_ca",
+                "schema_registry_user",
+                "schema_registry_password",
+                "kafka_cert",
+                "kafka_cert_key",
+            ];
+            let fields = DETECTED.map(|key| (key, layout)).into_iter().chain(keys.map(|key| (key, connection)));
             SourceDefinition {
                 fields: fields.map(|(key, value)| (key.into(), value.into())).collect(),
                 ..source(1, "k:9092", "t")
@@ -463,7 +479,7 @@ mod tests {
         let mut sources = SourceDefinitions::default();
         add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
         let mut split = source(2, "k:9092", "t");
-        split.fields.insert(SourceDefinition::SPLIT_ENVIRONMENTS.to_owned(), "true".to_owned());
+        split.fields.insert(source_fields::SPLIT_ENVIRONMENTS.to_owned(), "true".to_owned());
         add(&mut sources, "shop", &split).unwrap();
         assert!(sources.0["shop"].fields.is_empty());
         assert!(add_unless(has_same_events, &mut sources, "copy", &split).is_err());

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use cluster::environment::Environment;
 use hourmark_kafka::consumer::SchemaRegistry;
 use hourmark_kafka::values::{Schema, SchemaId};
-use hourmark_model::format::source_fields::{REGISTRY, REGISTRY_CA, REGISTRY_PASSWORD, REGISTRY_USER};
+use hourmark_model::format::source_fields::{Credentials, REGISTRY, Secret};
 use hourmark_notify::address;
 use hourmark_notify::http::{Client, Request};
 use serde::Deserialize;
@@ -50,7 +50,8 @@ struct Reference {
 /// The registry of one source.
 struct Session<'a> {
     client: Client,
-    fields: &'a BTreeMap<String, String>,
+    url: &'a str,
+    credentials: Credentials,
 }
 
 /// Checks the URL of a source's registry, if it has one. The error does not repeat the URL.
@@ -69,8 +70,9 @@ pub fn check(fields: &BTreeMap<String, String>) -> Result<(), String> {
 #[async_trait]
 impl SchemaRegistry for HttpRegistry {
     async fn schema(&self, fields: &BTreeMap<String, String>, topic: &str, id: SchemaId) -> Result<Schema, String> {
-        let client = Client::with_limits(&self.0, fields.get(REGISTRY_CA).cloned(), RESPONSE_BYTES_MAX, TIMEOUT);
-        let session = Session { client, fields };
+        let credentials = Credentials::of(fields);
+        let client = Client::with_limits(&self.0, credentials.registry_ca.clone(), RESPONSE_BYTES_MAX, TIMEOUT);
+        let session = Session { client, url: fields.get(REGISTRY).map_or("", String::as_str), credentials };
         let registered = session.find(topic, id).await?.ok_or_else(|| {
             format!("the schema registry has no schema {id}; check that --schema-registry is the one of the producers")
         })?;
@@ -126,14 +128,13 @@ impl Session<'_> {
 
     /// Returns `None` if the registry lacks the schema.
     async fn get(&self, path: &[&str], subject: Option<&str>) -> Result<Option<Registered>, String> {
-        let text = |key: &str| self.fields.get(key).map_or("", String::as_str);
-        let mut url = address::parse(text(REGISTRY))?;
+        let mut url = address::parse(self.url)?;
         url.path_segments_mut().expect("an HTTP URL has a path").pop_if_empty().extend(path);
         if let Some(subject) = subject {
             url.query_pairs_mut().append_pair("subject", subject);
         }
-        let login =
-            self.fields.get(REGISTRY_USER).map(|user| STANDARD.encode(format!("{user}:{}", text(REGISTRY_PASSWORD))));
+        let password = self.credentials.registry_password.as_ref().map_or("", Secret::reveal);
+        let login = self.credentials.registry_user.as_ref().map(|user| STANDARD.encode(format!("{user}:{password}")));
         let request = Request {
             headers: Vec::from_iter(login.map(|login| ("authorization", format!("Basic {login}")))),
             json: None,

@@ -11,7 +11,7 @@ pub type Settings = BTreeMap<&'static str, String>;
 
 /// Whose credentials are used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Identity {
+pub enum Principal {
     /// Those in environment variables.
     Keys,
     /// Those that the cloud gives this machine or pod.
@@ -24,7 +24,7 @@ type Variables = &'static [(&'static str, &'static str)];
 /// Returns the settings of a bucket. An error names variables, but never their values.
 pub fn settings(
     provider: Provider,
-    identity: Identity,
+    identity: Principal,
     environment: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Settings, String> {
     let mut settings = Settings::new();
@@ -61,7 +61,7 @@ pub fn settings(
         Provider::Google => (has("application_credentials"), "GOOGLE_APPLICATION_CREDENTIALS"),
         Provider::Azure => (has("access_key") || has("sas_token"), "AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN"),
     };
-    if identity == Identity::Keys && !has_keys {
+    if identity == Principal::Keys && !has_keys {
         return Err(format!(
             "no credentials for the bucket; set {variables}, or pass --instance-credentials to use the cloud identity of \
              this machine"
@@ -84,26 +84,26 @@ fn address_variables(provider: Provider) -> Variables {
     }
 }
 
-fn identity_variables(provider: Provider, identity: Identity) -> Variables {
+fn identity_variables(provider: Provider, identity: Principal) -> Variables {
     match (provider, identity) {
-        (Provider::S3, Identity::Keys) => &[
+        (Provider::S3, Principal::Keys) => &[
             ("access_key_id", "AWS_ACCESS_KEY_ID"),
             ("secret_access_key", "AWS_SECRET_ACCESS_KEY"),
             ("session_token", "AWS_SESSION_TOKEN"),
         ],
-        (Provider::S3, Identity::Instance) => &[
+        (Provider::S3, Principal::Instance) => &[
             ("web_identity_token_file", "AWS_WEB_IDENTITY_TOKEN_FILE"),
             ("role_arn", "AWS_ROLE_ARN"),
             ("container_credentials_relative_uri", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
             ("container_credentials_full_uri", "AWS_CONTAINER_CREDENTIALS_FULL_URI"),
             ("container_authorization_token_file", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
         ],
-        (Provider::Google, Identity::Keys) => &[("application_credentials", "GOOGLE_APPLICATION_CREDENTIALS")],
-        (Provider::Google, Identity::Instance) => &[],
-        (Provider::Azure, Identity::Keys) => {
+        (Provider::Google, Principal::Keys) => &[("application_credentials", "GOOGLE_APPLICATION_CREDENTIALS")],
+        (Provider::Google, Principal::Instance) => &[],
+        (Provider::Azure, Principal::Keys) => {
             &[("access_key", "AZURE_STORAGE_KEY"), ("sas_token", "AZURE_STORAGE_SAS_TOKEN")]
         }
-        (Provider::Azure, Identity::Instance) => &[
+        (Provider::Azure, Principal::Instance) => &[
             ("client_id", "AZURE_CLIENT_ID"),
             ("tenant_id", "AZURE_TENANT_ID"),
             ("federated_token_file", "AZURE_FEDERATED_TOKEN_FILE"),
@@ -142,7 +142,7 @@ mod tests {
     use object_store::azure::AzureConfigKey;
     use object_store::gcp::GoogleConfigKey;
 
-    fn decide(provider: Provider, identity: Identity, variables: &[(&str, &str)]) -> Result<Settings, String> {
+    fn decide(provider: Provider, identity: Principal, variables: &[(&str, &str)]) -> Result<Settings, String> {
         let variables: BTreeMap<&str, &str> = variables.iter().copied().collect();
         settings(provider, identity, &|name| variables.get(name).map(|value| value.to_string()))
     }
@@ -158,9 +158,9 @@ mod tests {
             ("AZURE_CLIENT_ID", "id"),
         ];
         for provider in [Provider::S3, Provider::Google, Provider::Azure] {
-            assert!(decide(provider, Identity::Keys, &[]).is_err());
-            assert!(decide(provider, Identity::Keys, &incomplete).unwrap_err().contains("--instance-credentials"));
-            assert!(!decide(provider, Identity::Instance, &incomplete).unwrap().contains_key("access_key_id"));
+            assert!(decide(provider, Principal::Keys, &[]).is_err());
+            assert!(decide(provider, Principal::Keys, &incomplete).unwrap_err().contains("--instance-credentials"));
+            assert!(!decide(provider, Principal::Instance, &incomplete).unwrap().contains_key("access_key_id"));
         }
     }
 
@@ -176,7 +176,7 @@ mod tests {
         let expected =
             [("access_key_id", "id"), ("secret_access_key", "secret"), ("endpoint", "http://s3.invalid:9000")];
         let expected = Settings::from(expected.map(|(setting, value)| (setting, value.to_owned())));
-        assert_eq!(decide(Provider::S3, Identity::Keys, &variables), Ok(expected));
+        assert_eq!(decide(Provider::S3, Principal::Keys, &variables), Ok(expected));
     }
 
     #[test]
@@ -188,7 +188,7 @@ mod tests {
             ("AWS_REGION", "secret region"),
             ("AWS_SESSION_TOKEN", "secret\ntoken"),
         ] {
-            let message = decide(Provider::S3, Identity::Keys, &[(variable, value)]).unwrap_err();
+            let message = decide(Provider::S3, Principal::Keys, &[(variable, value)]).unwrap_err();
             assert!(message.starts_with(variable) && !message.contains("secret"), "{message}");
         }
     }
@@ -197,7 +197,7 @@ mod tests {
     fn the_library_knows_every_setting() {
         for provider in [Provider::S3, Provider::Google, Provider::Azure] {
             let [keys, instance] =
-                [Identity::Keys, Identity::Instance].map(|identity| identity_variables(provider, identity));
+                [Principal::Keys, Principal::Instance].map(|identity| identity_variables(provider, identity));
             for (setting, _) in [address_variables(provider), keys, instance].concat() {
                 let is_known = match provider {
                     Provider::S3 => setting.parse::<AmazonS3ConfigKey>().is_ok(),
@@ -211,8 +211,8 @@ mod tests {
 
     #[test]
     fn amazon_gets_checksums_and_a_container_endpoint_is_never_ignored() {
-        assert_eq!(decide(Provider::S3, Identity::Instance, &[]).unwrap()["checksum_algorithm"], "SHA256");
+        assert_eq!(decide(Provider::S3, Principal::Instance, &[]).unwrap()["checksum_algorithm"], "SHA256");
         let endpoint = [("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://credentials.invalid")];
-        assert!(decide(Provider::S3, Identity::Instance, &endpoint).unwrap_err().contains("TOKEN_FILE"));
+        assert!(decide(Provider::S3, Principal::Instance, &endpoint).unwrap_err().contains("TOKEN_FILE"));
     }
 }

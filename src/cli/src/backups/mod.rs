@@ -19,7 +19,7 @@ use async_trait::async_trait;
 use bucket::Bucket;
 use bytes::Bytes;
 use cluster::environment::{SystemClock, SystemEntropy, Tasks, ThreadPool, WallClock, lock};
-use credentials::Identity;
+use credentials::Principal;
 use directory::Directory;
 use hourmark_backup::cluster::ClusterError;
 use hourmark_backup::protocol::{Http, MEDIA_TYPE, Remote};
@@ -50,7 +50,7 @@ impl Storage {
         match Location::parse(target).map_err(usage)? {
             Location::Directory => Ok(Arc::new(Directory::new(target, tasks()))),
             Location::Bucket { provider, name, prefix } => {
-                let identity = if self.instance_credentials { Identity::Instance } else { Identity::Keys };
+                let identity = if self.instance_credentials { Principal::Instance } else { Principal::Keys };
                 let settings = credentials::settings(provider, identity, &|variable| std::env::var(variable).ok());
                 let bucket = Bucket::new(provider, &name, prefix, settings.map_err(usage)?);
                 let explain = |error| {

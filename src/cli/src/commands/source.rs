@@ -15,7 +15,8 @@ use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::{self, Format, Output, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_model::format::{SaslMechanism, SourceDefinition, source_fields};
+use hourmark_model::format::SaslMechanism;
+use hourmark_model::format::source_fields::{self, Credentials, Secret};
 use hourmark_send::Fields;
 use std::path::{Path, PathBuf};
 
@@ -280,20 +281,20 @@ impl Add {
 
     /// Returns the entries of the mapping that say how to reach the registry, and how to authenticate to the brokers.
     fn connection_fields(&self) -> Result<Vec<(String, String)>, Failure> {
-        let text = |flag, file: &Option<PathBuf>| file.as_deref().map(|file| read(flag, file)).transpose();
-        let entries = [
-            (source_fields::REGISTRY, self.schema_registry.clone()),
-            (source_fields::REGISTRY_USER, self.schema_registry_user.clone()),
-            (
-                source_fields::REGISTRY_PASSWORD,
-                text("--schema-registry-password-file", &self.schema_registry_password_file)?,
-            ),
-            (source_fields::REGISTRY_CA, text("--schema-registry-ca", &self.schema_registry_ca)?),
-            (source_fields::CLIENT_CERTIFICATE, text("--kafka-cert", &self.kafka_cert)?),
-            (source_fields::CLIENT_KEY, text("--kafka-cert-key", &self.kafka_cert_key)?),
-        ];
         let trimmed = |text: String| text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned();
-        Ok(entries.into_iter().filter_map(|(key, text)| Some((key.to_owned(), trimmed(text?)))).collect())
+        let text = |flag, file: &Option<PathBuf>| file.as_deref().map(|file| read(flag, file).map(trimmed)).transpose();
+        let credentials = Credentials {
+            registry_ca: text("--schema-registry-ca", &self.schema_registry_ca)?,
+            registry_user: self.schema_registry_user.clone().map(trimmed),
+            registry_password: text("--schema-registry-password-file", &self.schema_registry_password_file)?
+                .map(Secret::new),
+            client_certificate: text("--kafka-cert", &self.kafka_cert)?,
+            client_key: text("--kafka-cert-key", &self.kafka_cert_key)?.map(Secret::new),
+        };
+        let registry = self.schema_registry.clone().map(|url| (source_fields::REGISTRY.to_owned(), trimmed(url)));
+        let mut fields = registry.into_iter().collect();
+        credentials.store_in(&mut fields);
+        Ok(fields.into_iter().collect())
     }
 
     fn request(&self) -> Result<SourceRequest, Failure> {
@@ -380,7 +381,7 @@ impl Target {
 /// Returns the key and the value that a field flag has in a source's mapping.
 fn mapping_entry(flag: &str, value: &str) -> (String, String) {
     match (flag, value.split_once('=')) {
-        ("label", Some((name, field))) => (format!("{}{name}", SourceDefinition::LABEL_PREFIX), field.to_owned()),
+        ("label", Some((name, field))) => (format!("{}{name}", source_fields::LABEL_PREFIX), field.to_owned()),
         _ => (flag.replace('-', "_"), value.to_owned()),
     }
 }

@@ -8,6 +8,7 @@ use crate::cluster_view;
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use futures::future::join_all;
 use hourmark_api::{Digest, DigestResponse};
+use hourmark_client::outage::Outage;
 use hourmark_client::{Client, Error};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -147,7 +148,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
 /// The replicas of a partly restored cluster are identical, and only a query shows that data is missing.
 async fn is_restoring(client: &Client) -> bool {
     let response = client.ask::<IgnoredAny>("/v1/apps?limit=1", POLL_INTERVAL).await;
-    matches!(response, Err(Error::Unavailable { last, .. }) if last.contains(RESTORING_MESSAGE))
+    response.is_err_and(|error| Outage::of(&error) == Some(Outage::Restoring))
 }
 
 async fn verify_backup(arguments: &Arguments, target: &Path) -> Outcome {

@@ -163,18 +163,18 @@ pub fn failure(error: Error) -> Failure {
 
 /// Rewords the server's error for a parameter, so that it names flags instead of parameters.
 fn in_flags(message: &str) -> Option<String> {
-    let (name, why) = message.strip_prefix("parameter ")?.split_once(": ").filter(|(name, _)| *name != "app_id")?;
-    let named = |why: String, name: &str| why.replace(&format!("`{name}`"), &flag(name));
-    let why =
-        ["from", "to", "last", "compare", "below", "label"].into_iter().fold(why.replace("step=", "--step "), named);
-    let why = why.replace("with `route`", "with --route");
+    let (name, why) = hourmark_client::outage::parameter_in(message).filter(|(name, _)| *name != "app_id")?;
     // The node's list of parameters would not help with flags.
-    if why.starts_with("unknown parameter") || why == "is not known here" {
+    let Some(why) = why else {
         return Some(format!(
             "{}: unknown parameter\nThe node may run an older version than this command.",
             flag(name)
         ));
-    }
+    };
+    let named = |why: String, name: &str| why.replace(&format!("`{name}`"), &flag(name));
+    let why =
+        ["from", "to", "last", "compare", "below", "label"].into_iter().fold(why.replace("step=", "--step "), named);
+    let why = why.replace("with `route`", "with --route");
     Some(format!("{}: {why}", flag(name)))
 }
 

@@ -12,6 +12,7 @@ use crate::admission::Permit;
 use crate::body;
 use crate::log::BodyHomes;
 use hourmark_model::domain::{ProducerId, Sequence, slot_of};
+use hourmark_model::format::RequestKey;
 use hourmark_readers::{Encoding, Format};
 use memchr::memmem;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -53,22 +54,23 @@ impl Intake {
             let encoding = std::mem::replace(&mut sent.encoding, Encoding::Identity);
             sent.bytes = body::decompress(sent.bytes, encoding, bytes_max, permit)?;
             let app = super::catching_panics(|| Ok(first_app(&sent.bytes)))?;
-            Ok::<_, Error>((Sequence(xxh3_64_with_seed(&sent.bytes, seed)), app, sent))
+            Ok::<_, Error>((xxh3_64_with_seed(&sent.bytes, seed), app, sent))
         };
-        let ((sequence, app, sent), permit) =
+        let ((hash, app, sent), permit) =
             if is_quick { (identify(&mut permit)?, permit) } else { self.prepare(permit, identify).await? };
-        Ok((sent, permit, (self.producer_of_body(app.as_deref()), sequence)))
+        Ok((sent, permit, self.key_of_body(hash, app.as_deref()).into_released()))
     }
 
-    fn producer_of_body(&self, first_app: Option<&str>) -> ProducerId {
+    fn key_of_body(&self, hash: u64, first_app: Option<&str>) -> RequestKey {
+        let shared = RequestKey::SharedBody { hash };
         if self.shared.log.body_homes() == BodyHomes::Shared {
-            return ProducerId::of_bodies();
+            return shared;
         }
-        let slot = first_app.map_or_else(|| ProducerId::of_bodies().slot(), slot_of);
+        let home = first_app.map_or_else(|| shared.home(), slot_of);
         if cluster_base::planted::has("home-by-partition") {
-            return ProducerId::of_bodies_at(self.shared.log.slots()[usize::from(slot)].0);
+            return RequestKey::HomedBody { home: self.shared.log.slots()[usize::from(home)].0, hash };
         }
-        ProducerId::of_bodies_at(slot)
+        RequestKey::HomedBody { home, hash }
     }
 }
 

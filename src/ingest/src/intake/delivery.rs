@@ -8,8 +8,8 @@
 //!    step 1. Each partition deduplicates its own part.
 //!
 //! Deduplication works on whole parts, so every attempt must send a partition the same events. The body is the same, but the clock and
-//! the retention may have changed. [`limits_to_store`], [`limits_for_retry`] and [`announce_to_all_partitions`] handle these cases.
-//! The setting `split_environments` may have changed too, so all limits in this file carry a [`Naming`].
+//! the retention may have changed. [`limits_to_store`], [`parsing_for_retry`] and [`announce_to_all_partitions`] handle these cases.
+//! The setting `split_environments` may have changed too, so a retry also uses the [`Naming`] of its first attempt.
 //!
 //! If a restored backup has only some events of a request, the other events take both steps again, see [`Delivery::deliver_remainder`].
 //!
@@ -20,7 +20,6 @@
 //! - The receipt reports each event exactly once, as accepted or as a duplicate.
 
 use super::Content;
-use super::naming::{Naming, times};
 use super::source::{Hashing, Source};
 use super::{Error, Intake, Receipt};
 use crate::admission::Permit;
@@ -32,10 +31,8 @@ use crate::request::{PartitionEvents, Request};
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
 use hourmark_auth::Denied;
-use hourmark_model::domain::{
-    Coverage, DedupResult, Expiry, Identity, ProducerId, ProducerKind, SLOTS, Sequence, TimeLimits,
-};
-use hourmark_model::format::Part;
+use hourmark_model::domain::{Coverage, Expiry, SLOTS, TimeLimits};
+use hourmark_model::format::{Naming, Parsing, Part, RequestId, RequestKey, WriteResult};
 use hourmark_readers::Reason;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -62,10 +59,10 @@ pub(super) struct Delivery<'a> {
 /// A request of which a restored backup has some or all events.
 struct Restored {
     source: Arc<dyn Source>,
-    /// Its limits are those of the first attempt.
-    identity: Identity,
-    /// The limits with which this attempt is parsed.
-    retry_limits: TimeLimits,
+    /// Its parsing is that of the first attempt.
+    identity: RequestId,
+    /// How this attempt is parsed.
+    retry_parsing: Parsing,
     coverage: Coverage,
 }
 
@@ -73,7 +70,7 @@ struct Restored {
 struct HomeDecision {
     home: PartitionId,
     /// The identity as the home partition has stored it.
-    identity: Identity,
+    identity: RequestId,
     /// The receipt for the home partition's part.
     receipt: Receipt,
     /// The parts for the other partitions.
@@ -95,7 +92,7 @@ pub struct Checked<'a> {
 struct Identified {
     source: Arc<dyn Source>,
     /// Its limits are those of this node's clock.
-    identity: Identity,
+    identity: RequestId,
 }
 
 impl Checked<'_> {
@@ -129,23 +126,23 @@ impl<'a> Delivery<'a> {
     pub(super) async fn check(
         mut self,
         source: Arc<dyn Source>,
-        limits: TimeLimits,
-        mut producer: Option<(ProducerId, Sequence)>,
+        parsing: Parsing,
+        mut key: Option<RequestKey>,
     ) -> Result<Checked<'a>, Error> {
         let slots = self.intake.shared.log.slots();
-        let hashing = if producer.is_some() { Hashing::Needed } else { Hashing::Skipped };
+        let hashing = if key.is_some() { Hashing::Needed } else { Hashing::Skipped };
         let (mut request, body_hash, naming) =
-            self.intake.read(source.clone(), hashing, limits, slots, &self.permit).await?;
+            self.intake.read(source.clone(), hashing, parsing, slots, &self.permit).await?;
         if self.is_strict && self.reject_unless_all_valid(&mut request)? {
             assert!(request.partitions.is_empty(), "a rejected strict request must not keep any part");
-            producer = None;
+            key = None;
         }
         self.authorize(&request).await?;
         self.events = self.content.count(&request.partitions);
         self.is_paced = AtomicBool::new(source.may_wait() && self.intake.should_wait());
-        let identified = producer.map(|(producer, sequence)| Identified {
+        let identified = key.map(|key| Identified {
             source,
-            identity: Identity { producer, sequence, body_hash, limits: naming.mark(limits) },
+            identity: RequestId { key, body_hash, parsing: Parsing { naming, ..parsing } },
         });
         Ok(Checked { delivery: self, request, identified })
     }
@@ -181,40 +178,43 @@ impl<'a> Delivery<'a> {
         identified: Identified,
     ) -> Result<ControlFlow<Restored, HomeDecision>, Error> {
         let Identified { source, mut identity } = identified;
-        if self.began_in_shared_home(&identity).await? {
-            identity.producer = ProducerId::of_bodies();
+        if let RequestKey::HomedBody { hash, .. } = identity.key
+            && self.began_in_shared_home(hash, &identity).await?
+        {
+            identity.key = RequestKey::SharedBody { hash };
         }
-        let Identity { limits, body_hash, .. } = identity;
         let slots = self.intake.shared.log.slots();
-        let home = slots[usize::from(identity.producer.slot())];
+        let home = slots[usize::from(identity.key.home())];
         let expiry = self.intake.shared.log.expiry();
 
-        let stored_limits = Naming::of(limits).mark(limits_to_store(&request, times(limits), expiry.as_deref()));
-        identity.limits = stored_limits;
+        let clock_limits = identity.parsing.limits;
+        identity.parsing.limits = limits_to_store(&request, clock_limits, expiry.as_deref());
+        let proposed = identity.parsing;
         let mut events_total = self.content.count(&request.partitions);
         let home_part = request.take(home);
         let mut home_events = self.content.count_in(&home_part);
         let outcome = self.send(home_part, Some(identity.clone())).await?;
+        let result = WriteResult::from(outcome.result);
 
-        if let Some((coverage, first_limits)) = restored_attempt(outcome) {
-            identity.limits = first_limits;
-            let retry_limits = limits_for_retry(first_limits, limits, stored_limits);
-            return Ok(ControlFlow::Break(Restored { source, identity, retry_limits, coverage }));
+        if let WriteResult::Restored { coverage, parsing: first } = result {
+            identity.parsing = first;
+            let retry_parsing = parsing_for_retry(first, clock_limits, proposed);
+            return Ok(ControlFlow::Break(Restored { source, identity, retry_parsing, coverage }));
         }
 
-        // A retry must have the same events as the first attempt in all partitions. If that attempt had other time limits, the body is
+        // A retry must have the same events as the first attempt in all partitions. If that attempt was parsed differently, the body is
         // parsed again. The home partition has its events already, so its new part is only counted for the receipt.
-        if let DedupResult::Duplicate { limits: first_limits, .. } = outcome.result
-            && first_limits != stored_limits
+        if let WriteResult::Duplicate { parsing: first, .. } = result
+            && first != proposed
         {
-            let retry_limits = limits_for_retry(first_limits, limits, stored_limits);
+            let retry_parsing = parsing_for_retry(first, clock_limits, proposed);
             let (reparsed, reparsed_hash, _) =
-                self.intake.read(source.clone(), Hashing::Needed, retry_limits, slots.clone(), &self.permit).await?;
-            assert_eq!(reparsed_hash, body_hash, "the hash of a body must not depend on the time limits");
+                self.intake.read(source.clone(), Hashing::Needed, retry_parsing, slots.clone(), &self.permit).await?;
+            assert_eq!(reparsed_hash, identity.body_hash, "the hash of a body must not depend on the time limits");
             // Other limits may let in events of other apps. The quota was charged already.
             authorization::check_scope(&reparsed, self.permit.allowance())?;
             request = reparsed;
-            identity.limits = first_limits;
+            identity.parsing = first;
             events_total = self.content.count(&request.partitions);
             home_events = self.content.count_in(&request.take(home));
         }
@@ -222,15 +222,14 @@ impl<'a> Delivery<'a> {
         let mut receipt = Receipt::default();
         receipt.add(home, home_events, outcome)?;
         assert!(
-            matches!(outcome.result, DedupResult::Accepted | DedupResult::Duplicate { .. }),
-            "the request must end here, because the home partition has decided {:?}",
-            outcome.result
+            matches!(result, WriteResult::Accepted | WriteResult::Duplicate { .. }),
+            "the request must end here, because the home partition has decided {result:?}"
         );
 
         // A file that is sent again with another `--label` is a duplicate, although its events may then belong to other partitions.
-        let may_move = Naming::of(identity.limits) == Naming::ByEnvironment
+        let may_move = identity.parsing.naming == Naming::ByEnvironment
             && source.hash_omits_labels()
-            && !identity.producer.is_of_bodies();
+            && !matches!(identity.key, RequestKey::SharedBody { .. } | RequestKey::HomedBody { .. });
         if may_move || (expiry.is_some() && request.rejections.may_have(Reason::Expired)) {
             announce_to_all_partitions(&mut request, &slots, home);
         }
@@ -238,34 +237,33 @@ impl<'a> Delivery<'a> {
     }
 
     /// Returns whether a body had its first attempt before the cluster's upgrade. All its attempts must then use the shared home.
-    async fn began_in_shared_home(&self, identity: &Identity) -> Result<bool, Error> {
+    async fn began_in_shared_home(&self, hash: u64, identity: &RequestId) -> Result<bool, Error> {
         let shared = &self.intake.shared;
-        if ProducerKind::of(&identity.producer) != ProducerKind::HomedBodies
-            || shared.is_handed_over.load(Ordering::Relaxed)
-            || shared.log.body_homes() == BodyHomes::Own
-        {
+        if shared.is_handed_over.load(Ordering::Relaxed) || shared.log.body_homes() == BodyHomes::Own {
             return Ok(false);
         }
-        let no_events = Request::default().take(shared.log.slots()[usize::from(ProducerId::of_bodies().slot())]);
-        match self.send(no_events, Some(Identity { producer: ProducerId::of_handover(), ..*identity })).await?.result {
-            DedupResult::Duplicate { .. } => Ok(true),
-            DedupResult::Accepted => Ok(false),
-            DedupResult::Reused => {
+        let lookup = RequestId { key: RequestKey::Handover { hash }, ..*identity };
+        let no_events = Request::default().take(shared.log.slots()[usize::from(lookup.key.home())]);
+        match WriteResult::of_handover(self.send(no_events, Some(lookup)).await?.result) {
+            WriteResult::Duplicate { .. } | WriteResult::Restored { .. } => Ok(true),
+            WriteResult::Accepted => Ok(false),
+            WriteResult::HandoverEnded => {
                 if !shared.is_handed_over.swap(true, Ordering::Relaxed) {
                     shared.log.end_handover();
                 }
                 Ok(false)
             }
-            DedupResult::Expired => Err(Error::SequenceExpired),
-            DedupResult::TableFull => Err(Error::TooManyProducers),
+            WriteResult::Reused => Err(Error::SequenceReused),
+            WriteResult::Expired => Err(Error::SequenceExpired),
+            WriteResult::TableFull => Err(Error::TooManyProducers),
         }
     }
 
-    /// Reports the events that the backup has as duplicates, and delivers the others under [`Identity::of_remainder`].
+    /// Reports the events that the backup has as duplicates, and delivers the others under [`RequestId::remainder`].
     ///
     /// After a further restore the remainder has a coverage too, and so a remainder of its own.
     async fn deliver_remainder(&self, restored: Restored) -> Result<Receipt, Error> {
-        let Restored { source, mut identity, retry_limits, mut coverage } = restored;
+        let Restored { source, mut identity, retry_parsing, mut coverage } = restored;
         let slots = self.intake.shared.log.slots();
         // Covered slots get IDs from `SLOTS` on, which no partition has. One ID for all of them could exceed the limit of a batch.
         let mut targets = slots.to_vec();
@@ -277,7 +275,7 @@ impl<'a> Delivery<'a> {
             }
             let table = Arc::from(targets.as_slice());
             let (mut request, ..) =
-                self.intake.read(source.clone(), Hashing::Skipped, retry_limits, table, &self.permit).await?;
+                self.intake.read(source.clone(), Hashing::Skipped, retry_parsing, table, &self.permit).await?;
             // Other limits may let in events of other apps. The quota was charged already.
             authorization::check_scope(&request, self.permit.allowance())?;
             let events_total = self.content.count(&request.partitions);
@@ -285,12 +283,12 @@ impl<'a> Delivery<'a> {
             let mut receipt =
                 Receipt { duplicate: events_total - self.content.count(&request.partitions), ..Receipt::default() };
             if !request.partitions.is_empty() {
-                identity = identity.of_remainder();
-                let home = slots[usize::from(identity.producer.slot())];
+                identity = identity.remainder();
+                let home = slots[usize::from(identity.key.home())];
                 let home_part = request.take(home);
                 let home_events = self.content.count_in(&home_part);
                 let outcome = self.send(home_part, Some(identity.clone())).await?;
-                if let Some((next, _)) = restored_attempt(outcome) {
+                if let WriteResult::Restored { coverage: next, .. } = outcome.result.into() {
                     coverage = next;
                     continue;
                 }
@@ -306,7 +304,7 @@ impl<'a> Delivery<'a> {
     async fn send_parts(
         &self,
         request: Request,
-        identity: Option<Identity>,
+        identity: Option<RequestId>,
         mut receipt: Receipt,
     ) -> Result<Receipt, Error> {
         // A partition would treat a second part with the same identity as a duplicate, and drop its events.
@@ -353,22 +351,16 @@ impl<'a> Delivery<'a> {
     fn send(
         &self,
         part: PartitionEvents,
-        identity: Option<Identity>,
+        identity: Option<RequestId>,
     ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
         let PartitionEvents { partition, events, batch } = part;
         let lane = match Lane::of(self.events, batch.len()) {
             Lane::Live if self.is_paced.swap(false, Ordering::Relaxed) => Lane::Paced,
             lane => lane,
         };
-        let part = Part { identity, events, batch };
+        let part = Part { identity: identity.map(Into::into), events, batch };
         self.intake.batcher(partition, lane).send(part, self.deadline, self.permit.clone())
     }
-}
-
-/// Returns the coverage and the time limits of the first attempt, if a partition knows the request from a restored backup.
-fn restored_attempt(outcome: Outcome) -> Option<(Coverage, TimeLimits)> {
-    let DedupResult::Duplicate { offset, limits } = outcome.result else { return None };
-    Some((Coverage::from_offset(offset)?, limits))
 }
 
 /// Returns the time limits that the home partition stores for retries. `clock_limits`: those that `request` was parsed with.
@@ -385,22 +377,22 @@ fn limits_to_store(request: &Request, clock_limits: TimeLimits, expiry: Option<&
     TimeLimits { earliest: clock_limits.earliest.max(kept_from), ..clock_limits }
 }
 
-/// Returns the time limits with which a retry is parsed again.
+/// Returns how a retry is parsed again.
 ///
 /// `first`: what the first attempt stored. `clock_limits`: what this node's clock allows now. `proposed`: what this attempt would have
 /// stored if it had been the first.
-fn limits_for_retry(first: TimeLimits, clock_limits: TimeLimits, proposed: TimeLimits) -> TimeLimits {
+fn parsing_for_retry(first: Parsing, clock_limits: TimeLimits, proposed: Parsing) -> Parsing {
     // Other names have other retentions, so `proposed` says nothing about the apps of the first attempt.
-    if Naming::of(first) != Naming::of(proposed) {
+    if first.naming != proposed.naming {
         return first;
     }
-    // All three have the same naming, which therefore affects no comparison, and stays in the result.
-    let accepts_older_events_now = proposed.earliest < first.earliest;
+    let accepts_older_events_now = proposed.limits.earliest < first.limits.earliest;
     if accepts_older_events_now {
         return first;
     }
     // Lines that are still expired are left to the retention check, so that they get the error code `expired` again.
-    TimeLimits { earliest: first.earliest.min(clock_limits.earliest), ..first }
+    let earliest = first.limits.earliest.min(clock_limits.earliest);
+    Parsing { limits: TimeLimits { earliest, ..first.limits }, ..first }
 }
 
 /// Gives every partition except `home` a part, even an empty one, so that all of them record the sequence.
@@ -425,15 +417,16 @@ impl Receipt {
 
     /// Adds the outcome of a part with this many events. Fails if the partition has rejected the part.
     fn add(&mut self, partition: PartitionId, events: u32, outcome: Outcome) -> Result<(), Error> {
-        match outcome.result {
-            DedupResult::Accepted => self.accepted += u64::from(events),
-            DedupResult::Duplicate { .. } => self.duplicate += u64::from(events),
-            DedupResult::Reused => return Err(Error::SequenceReused),
-            DedupResult::Expired => return Err(Error::SequenceExpired),
-            DedupResult::TableFull => return Err(Error::TooManyProducers),
+        let result = WriteResult::from(outcome.result);
+        match result {
+            WriteResult::Accepted => self.accepted += u64::from(events),
+            WriteResult::Duplicate { .. } | WriteResult::Restored { .. } => self.duplicate += u64::from(events),
+            WriteResult::Reused | WriteResult::HandoverEnded => return Err(Error::SequenceReused),
+            WriteResult::Expired => return Err(Error::SequenceExpired),
+            WriteResult::TableFull => return Err(Error::TooManyProducers),
         }
         // Restored events have no offset, and every query includes them.
-        if events > 0 && restored_attempt(outcome).is_none() {
+        if events > 0 && !matches!(result, WriteResult::Restored { .. }) {
             self.token.add(partition, Offset(outcome.offset));
         }
         Ok(())

@@ -1,13 +1,12 @@
 //! Reads the events of a source into a request. If the request is too large with all that it has, less of it is kept.
 
 use super::calls::{CALLS_DROPPED, TOO_MANY_CALLERS};
-use super::naming::{self, Naming};
 use super::source::{BodyHash, Content, Hashing, Source};
 use super::{DETAILS_DROPPED, Error, Shared, WEIGHTS_UNSUPPORTED};
 use crate::admission::Permit;
 use crate::request::{Request, partition_of};
 use cluster_base::PartitionId;
-use hourmark_model::domain::TimeLimits;
+use hourmark_model::format::{Naming, Parsing};
 use hourmark_readers::{Expired, Sink};
 use std::cell::Cell;
 
@@ -26,7 +25,7 @@ struct Reading<'a> {
     shared: &'a Shared,
     source: &'a dyn Source,
     hashing: Hashing,
-    limits: TimeLimits,
+    parsing: Parsing,
     slots: &'a [PartitionId],
     permit: &'a Permit,
     /// Whether the calls of some app were dropped, because there are too many callers.
@@ -39,11 +38,11 @@ impl Shared {
         &self,
         source: &dyn Source,
         hashing: Hashing,
-        limits: TimeLimits,
+        parsing: Parsing,
         slots: &[PartitionId],
         permit: &Permit,
     ) -> Result<Read, Error> {
-        let reading = Reading { shared: self, source, hashing, limits, slots, permit, lacks_room: Cell::new(false) };
+        let reading = Reading { shared: self, source, hashing, parsing, slots, permit, lacks_room: Cell::new(false) };
         let content = source.content();
         let kept =
             Kept { details: self.log.stores_details(), calls: content != Content::Requests && self.log.stores_calls() };
@@ -87,8 +86,7 @@ impl Reading<'_> {
         let has_requests = |app: &str| self.shared.has_requests(app);
         self.shared.builders.with(|builder| {
             builder.set_retained(log.retains_events());
-            let mut sink =
-                Sink::new(builder, naming::times(self.limits), Expired::by(expiry.as_deref()), &partition_of);
+            let mut sink = Sink::new(builder, self.parsing.limits, Expired::by(expiry.as_deref()), &partition_of);
             sink.use_templates(log.route_templates());
             if !kept.details {
                 sink.drop_details();
@@ -101,7 +99,7 @@ impl Reading<'_> {
                 sink.drop_labels();
             }
             sink.restrict_calls(log.call_detail());
-            if Naming::of(self.limits) == Naming::ByEnvironment {
+            if self.parsing.naming == Naming::ByEnvironment {
                 sink.split_environments();
             }
 

@@ -178,8 +178,9 @@ async fn the_hash_of_a_body_is_xxh3_of_its_bytes_and_its_format_whatever_its_siz
                 weight_field: None,
             });
             let permit = Arc::new(permit());
+            let parsing = Parsing { limits: TimeLimits::NONE, naming: Naming::AsSent };
             let (_, hash, _) =
-                site.intake.read(source, Hashing::Needed, TimeLimits::NONE, site.log.slots(), &permit).await.unwrap();
+                site.intake.read(source, Hashing::Needed, parsing, site.log.slots(), &permit).await.unwrap();
             let hashed = format!("{text}{mark}");
             assert_eq!(hash, xxhash_rust::xxh3::xxh3_64(hashed.as_bytes()), "{format:?} of {} bytes", text.len());
         }

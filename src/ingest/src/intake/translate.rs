@@ -100,12 +100,12 @@ pub struct Translation {
     pub hint: Option<String>,
     /// See [`Body::is_strict`].
     pub is_strict: bool,
-    origin: Option<Box<Origin>>,
+    origin: Option<Box<OriginalBody>>,
 }
 
 /// What [`Intake::translate`] has made a batch of.
 #[derive(Debug)]
-struct Origin {
+struct OriginalBody {
     converted: Converted,
     rejections: Rejections,
     /// The name of the request's API key.
@@ -251,7 +251,7 @@ impl Intake {
             Batch::apps_of_own(&batch).try_for_each(|app| permit.allowance().check_app(app))?;
         }
         authorization::unname_others(&mut rejections, permit.allowance());
-        translation.origin = Some(Box::new(Origin { converted, rejections, key }));
+        translation.origin = Some(Box::new(OriginalBody { converted, rejections, key }));
         let body = Body { format: Format::Batch, encoding: Encoding::Identity, bytes: batch, is_strict };
         Ok(((!has_failed).then_some(body), permit, translation))
     }
@@ -271,7 +271,7 @@ impl Intake {
     }
 }
 
-impl Origin {
+impl OriginalBody {
     /// The refusals of the lines together with those of the batch, which name events by their places in it.
     fn with(self, of_batch: Rejections) -> Rejections {
         let places = self.converted.layout.places(&self.converted.lines);

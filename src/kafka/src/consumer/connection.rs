@@ -10,7 +10,7 @@ use crate::codec::{
 use bytes::Bytes;
 use cluster_base::environment::{Environment, Stream};
 use cluster_base::tls_client::TlsClient;
-use hourmark_model::format::source_fields::{CLIENT_CERTIFICATE, CLIENT_KEY};
+use hourmark_model::format::source_fields::{Credentials, Secret};
 use hourmark_model::format::{Brokers, Sasl, SaslMechanism};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -57,9 +57,9 @@ impl Connector {
             let loaded = environment.tasks.blocking(move || TlsClient::load(ca.as_deref())).await;
             let missing = "no CA certificate was found for the brokers; pass one in PEM format with --kafka-ca";
             let mut client = loaded.ok_or(missing)?;
-            if let Some(chain) = fields.get(CLIENT_CERTIFICATE) {
-                let with_certificate =
-                    client.with_certificate(chain, fields.get(CLIENT_KEY).map_or("", String::as_str));
+            let Credentials { client_certificate, client_key, .. } = Credentials::of(fields);
+            if let Some(chain) = &client_certificate {
+                let with_certificate = client.with_certificate(chain, client_key.as_ref().map_or("", Secret::reveal));
                 client = with_certificate.map_err(|why| {
                     format!("{why}; run `hourmark source add` with --kafka-cert and --kafka-cert-key")
                 })?;

@@ -9,7 +9,7 @@
 use super::offsets::Offsets;
 use super::topic::{Client, Leader, Position, Topic};
 use crate::codec::EpochEnd;
-use hourmark_model::format::{Origin, SourceDefinition};
+use hourmark_model::format::{RecordOrigin, SourceDefinition, TopicPosition, topic_positions};
 use std::collections::BTreeMap;
 
 /// A partition whose leader lacks records that were read.
@@ -40,21 +40,17 @@ pub async fn divergences(leader: &mut Leader, client: &Client, offsets: &Offsets
 
 /// Moves the offsets in a definition back to the first records that were not read. It must have taken over the stored offsets.
 pub async fn rewind(topic: &mut Topic, source: &mut SourceDefinition) -> Result<(), String> {
-    let offsets = Offsets::new(source.start.clone(), BTreeMap::new(), source.counted.clone());
+    let offsets = Offsets::new(&source.start, &BTreeMap::new(), &source.counted);
     if is_recreated(topic, &offsets) {
         source.start = topic.start_offsets(Position::Earliest).await?;
         source.counted.clear();
         return Ok(());
     }
     topic.check_leaders()?;
-    let origin = Origin { topic: topic.client.id, epoch: None };
+    let origin = RecordOrigin { topic: topic.client.id, epoch: None };
     for leader in &mut topic.leaders {
         for Divergence { partition, read, common } in divergences(leader, &topic.client, &offsets).await? {
-            for copy in source.counted.iter_mut().map(|counted| &mut counted.offsets).chain([&mut source.start]) {
-                if let Some(&offset) = copy.get(&partition) {
-                    origin.set(copy, partition, offset.min(common.unwrap_or(read)));
-                }
-            }
+            move_back(source, partition, common.unwrap_or(read), origin);
         }
     }
     Ok(())
@@ -63,13 +59,20 @@ pub async fn rewind(topic: &mut Topic, source: &mut SourceDefinition) -> Result<
 /// Keeps the offsets in a definition, and forgets to which topic and leader epoch they belong. It must have taken over the stored offsets.
 pub fn keep_offsets(topic: &Topic, source: &mut SourceDefinition) -> Result<(), String> {
     topic.check_leaders()?;
-    let origin = Origin { topic: topic.client.id, epoch: None };
-    for copy in source.counted.iter_mut().map(|counted| &mut counted.offsets).chain([&mut source.start]) {
-        for partition in topic.leaders.iter().flat_map(|leader| &leader.partitions) {
-            if let Some(&offset) = copy.get(partition) {
-                origin.set(copy, *partition, offset);
-            }
-        }
+    let origin = RecordOrigin { topic: topic.client.id, epoch: None };
+    for partition in topic.leaders.iter().flat_map(|leader| &leader.partitions) {
+        move_back(source, *partition, u64::MAX, origin);
     }
     Ok(())
+}
+
+/// Limits all positions of a topic partition in a definition to `offset_max`, and gives them a new origin.
+fn move_back(source: &mut SourceDefinition, partition: i32, offset_max: u64, origin: RecordOrigin) {
+    for offsets in source.counted.iter_mut().map(|counted| &mut counted.offsets).chain([&mut source.start]) {
+        topic_positions::change(offsets, |positions| {
+            if let Some(position) = positions.get_mut(&partition) {
+                *position = TopicPosition { offset: position.offset.min(offset_max), origin };
+            }
+        });
+    }
 }

@@ -3,8 +3,7 @@
 use super::writer::Writer;
 use crate::values::{Mapper, Schemas, SpanRules};
 use hourmark_model::domain::{AppId, EventTime, Hour};
-use hourmark_model::format::SourceDefinition;
-use hourmark_model::format::source_fields::{CONNECTION, DETECTED, LAYOUT, LAYOUT_EXAMPLE, REGISTRY};
+use hourmark_model::format::source_fields::{self, DETECTED, LAYOUT, LAYOUT_EXAMPLE, REGISTRY};
 use hourmark_otlp::AppTemplate;
 use hourmark_readers::{Clock, LABEL_FIELDS_MAX, LabelField, Options};
 use std::collections::BTreeMap;
@@ -73,12 +72,12 @@ pub fn settings(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[S
     let mut weight_field = None;
     let mut since = None;
     for (name, value) in fields {
-        let is_option = !CONNECTION.iter().chain(&DETECTED).any(|key| key == name);
+        let is_option = !source_fields::is_connection_key(name) && !DETECTED.contains(&name.as_str());
         let characters_max = if is_option && name != "log_format" { VALUE_CHARACTERS_MAX } else { TEXT_CHARACTERS_MAX };
         if !(1..=characters_max).contains(&value.chars().count()) {
             return Err(format!("{name} must have 1 to {characters_max} characters"));
         }
-        if let Some(label) = name.strip_prefix(SourceDefinition::LABEL_PREFIX) {
+        if let Some(label) = name.strip_prefix(source_fields::LABEL_PREFIX) {
             options.labels.push(LabelField { name: parse("label", label)?, field: value.clone() });
             continue;
         }
@@ -106,7 +105,7 @@ pub fn settings(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[S
             "error_status" => options.error_statuses = parse(name, value)?,
             "where" => options.filter = Some(parse(name, value)?),
             "since" => since = Some(start_of_hour(value)?),
-            SourceDefinition::SPLIT_ENVIRONMENTS => {}
+            source_fields::SPLIT_ENVIRONMENTS => {}
             "weight_field" => weight_field = Some(value.clone()),
             "label" => return Err(r#"write each label as "label.NAME": "FIELD""#.to_owned()),
             _ if is_option => return Err(format!("{name:?} is not an option for the values of a topic")),
@@ -122,7 +121,7 @@ pub fn settings(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[S
     for pattern in exclude {
         options.exclude.push(parse("exclude", pattern)?);
     }
-    let splits_environments = fields.contains_key(SourceDefinition::SPLIT_ENVIRONMENTS);
+    let splits_environments = fields.contains_key(source_fields::SPLIT_ENVIRONMENTS);
     let schemas = fields.contains_key(REGISTRY).then(Schemas::default);
     let span_rules = span_rules(writer.span_rules.clone(), options.clone(), splits_environments);
     Ok(Settings { options, weight_field, since, splits_environments, schemas, span_rules })

@@ -7,26 +7,31 @@
 //! ```
 
 use cluster_base::PartitionId;
-use hourmark_model::format::{CountedOffsets, Origin, TopicOffsets};
+use hourmark_model::format::topic_positions::unpack;
+use hourmark_model::format::{CountedOffsets, TopicOffsets, TopicPositions};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::ops::Range;
 
 /// The offsets that each Hourmark partition will have stored once the ranges in flight are committed.
 pub struct Offsets {
-    start: TopicOffsets,
-    stored: BTreeMap<PartitionId, TopicOffsets>,
-    counted: Vec<CountedOffsets>,
+    start: TopicPositions,
+    stored: BTreeMap<PartitionId, TopicPositions>,
+    counted: Vec<TopicPositions>,
 }
 
 impl Offsets {
     /// `stored` must have all Hourmark partitions.
     pub fn new(
-        start: TopicOffsets,
-        stored: BTreeMap<PartitionId, TopicOffsets>,
-        counted: Vec<CountedOffsets>,
+        start: &TopicOffsets,
+        stored: &BTreeMap<PartitionId, TopicOffsets>,
+        counted: &[CountedOffsets],
     ) -> Offsets {
-        Offsets { start, stored, counted }
+        Offsets {
+            start: unpack(start),
+            stored: stored.iter().map(|(partition, offsets)| (*partition, unpack(offsets))).collect(),
+            counted: counted.iter().map(|counted| unpack(&counted.offsets)).collect(),
+        }
     }
 
     /// Returns the next offsets of a topic partition that the same Hourmark partitions need, for the same slots.
@@ -34,7 +39,7 @@ impl Offsets {
         let start = self.start_of(topic_partition);
         let all = self.stored.values().map(|stored| next(stored, topic_partition, start));
         let lowest = all.clone().min().unwrap_or(start);
-        let counted = self.counted.iter().filter_map(|counted| counted.offsets.get(&topic_partition).copied());
+        let counted = self.counted.iter().filter_map(|counted| offset_of(counted, topic_partition));
         lowest..all.chain(counted).filter(|offset| *offset > lowest).min().unwrap_or(u64::MAX)
     }
 
@@ -47,7 +52,8 @@ impl Offsets {
         for (partition, stored) in &mut self.stored {
             if next(stored, topic_partition, start) == wanted.start {
                 // If the start was raised above the stored offset, this range also spans the skipped records.
-                let from = stored.insert(topic_partition, end).unwrap_or(start);
+                let from = offset_of(stored, topic_partition).unwrap_or(start);
+                stored.entry(topic_partition).or_default().offset = end;
                 ranges.push((*partition, from..end));
             }
         }
@@ -61,28 +67,28 @@ impl Offsets {
 
     /// Returns the highest offset whose leader epoch is known, and that epoch. Valid until the offsets [advance](Offsets::advance).
     pub fn furthest(&self, topic_partition: i32) -> Option<(u64, u32)> {
-        self.all()
-            .filter_map(|offsets| {
-                offsets.get(&topic_partition).copied().zip(Origin::of(offsets, topic_partition).epoch)
-            })
-            .max()
+        let positions = self.all().filter_map(|positions| positions.get(&topic_partition));
+        positions.filter_map(|position| Some((position.offset, position.origin.epoch?))).max()
     }
 
-    /// Returns the [topic](Origin::topic) that the offsets belong to.
+    /// Returns the ID of the topic that the offsets belong to, if it is known.
     pub fn topic(&self) -> Option<NonZeroU32> {
-        self.all()
-            .find_map(|offsets| offsets.range(0..).find_map(|(partition, _)| Origin::of(offsets, *partition).topic))
+        self.all().flat_map(TopicPositions::values).find_map(|position| position.origin.topic)
     }
 
-    fn all(&self) -> impl Iterator<Item = &TopicOffsets> {
-        self.stored.values().chain([&self.start]).chain(self.counted.iter().map(|counted| &counted.offsets))
+    fn all(&self) -> impl Iterator<Item = &TopicPositions> {
+        self.stored.values().chain([&self.start]).chain(&self.counted)
     }
 
     fn start_of(&self, topic_partition: i32) -> u64 {
-        self.start.get(&topic_partition).copied().unwrap_or(0)
+        offset_of(&self.start, topic_partition).unwrap_or(0)
     }
 }
 
-fn next(stored: &TopicOffsets, topic_partition: i32, start: u64) -> u64 {
-    stored.get(&topic_partition).map_or(start, |offset| start.max(*offset))
+fn next(stored: &TopicPositions, topic_partition: i32, start: u64) -> u64 {
+    offset_of(stored, topic_partition).map_or(start, |offset| start.max(offset))
+}
+
+fn offset_of(positions: &TopicPositions, topic_partition: i32) -> Option<u64> {
+    positions.get(&topic_partition).map(|position| position.offset)
 }

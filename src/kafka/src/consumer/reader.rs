@@ -23,9 +23,7 @@ use cluster_base::environment::{Backoff, lock};
 use futures::FutureExt as _;
 use futures::future::{join, join_all};
 use hourmark_ingest::Permit;
-use hourmark_model::format::{
-    Origin, Part, RecordCounts, SourceDefinition, SourceFence, SourceId, SourceRange, TopicOffsets,
-};
+use hourmark_model::format::{Part, RecordCounts, RecordOrigin, SourceDefinition, SourceId, TopicOffsets, WriteId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -194,12 +192,12 @@ impl Reader {
         &self.definition
     }
 
-    /// Notes that the source is active in this revision of the definitions, so that its ranges pass older [fences](SourceFence).
+    /// Notes that the source is active in this revision of the definitions, so that its ranges pass older [fences](WriteId::SourceFence).
     pub fn confirm(&self, revision: u64) {
         self.revision.store(revision, Ordering::Relaxed);
     }
 
-    /// Notes that all replicas can store the [`Origin`] of an offset.
+    /// Notes that all replicas can store the [`RecordOrigin`] of an offset.
     pub fn store_origins(&self) {
         self.stores_origins.store(true, Ordering::Relaxed);
     }
@@ -309,7 +307,7 @@ impl Reader {
         for (partition, offsets) in std::iter::zip(partitions, join_all(requests).await) {
             stored.insert(partition, offsets?);
         }
-        Ok(Offsets::new(self.definition.start.clone(), stored, self.definition.counted.clone()))
+        Ok(Offsets::new(&self.definition.start, &stored, &self.definition.counted))
     }
 
     /// Fetches and decodes a round, and advances `offsets` past it.
@@ -339,7 +337,7 @@ impl Reader {
             return Round { error: Some(error), ..Round::default() };
         }
         for chunk in &round.chunks {
-            let origin = Origin { topic: topic.client.id, epoch: chunk.epoch };
+            let origin = RecordOrigin { topic: topic.client.id, epoch: chunk.epoch };
             for (partition, range) in offsets.advance(chunk.topic_partition, chunk.end) {
                 round.parts.entry(partition).or_default().push(self.part(chunk, partition, range, origin));
             }
@@ -442,11 +440,15 @@ impl Reader {
         }
     }
 
-    fn part(&self, chunk: &Chunk, partition: PartitionId, offsets: Range<u64>, origin: Origin) -> Part {
-        let range = SourceRange { source: self.definition.id, topic_partition: chunk.topic_partition, offsets };
-        let identity = SourceFence::stamp(&range, self.revision.load(Ordering::Relaxed));
-        let identity =
-            Some(if self.stores_origins.load(Ordering::Relaxed) { origin.stamp(identity) } else { identity });
+    fn part(&self, chunk: &Chunk, partition: PartitionId, offsets: Range<u64>, origin: RecordOrigin) -> Part {
+        let range = WriteId::SourceRange {
+            source: self.definition.id,
+            topic_partition: chunk.topic_partition,
+            offsets,
+            revision: self.revision.load(Ordering::Relaxed),
+            origin: if self.stores_origins.load(Ordering::Relaxed) { origin } else { RecordOrigin::default() },
+        };
+        let identity = Some(range.into());
         match chunk.batches.iter().find(|(id, ..)| *id == partition.0) {
             Some((_, events, batch)) => Part { identity, events: *events, batch: batch.clone() },
             None => Part { identity, events: 0, batch: Bytes::new() },

@@ -7,7 +7,7 @@ use crate::codec::{
 };
 use cluster_base::environment::Environment;
 use futures::future::{FutureExt as _, select_ok, try_join_all};
-use hourmark_model::format::{Brokers, Origin, TopicOffsets};
+use hourmark_model::format::{Brokers, RecordOrigin, TopicOffsets, TopicPosition, topic_positions};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -42,7 +42,7 @@ pub struct Topic {
 pub(super) struct Client {
     connector: Connector,
     pub name: String,
-    /// See [`Origin::topic`].
+    /// See [`RecordOrigin::topic`].
     pub id: Option<NonZeroU32>,
     /// The leader epochs when the topic was opened. Requests fail after an election, because the new leader may have other records.
     pub epochs: BTreeMap<i32, u32>,
@@ -98,11 +98,10 @@ impl Topic {
 
     /// Like [`Topic::offsets`], with the topic's ID as their origin.
     pub async fn start_offsets(&mut self, position: Position) -> Result<TopicOffsets, String> {
-        let mut start = TopicOffsets::new();
-        for (partition, offset) in self.offsets(position).await? {
-            Origin { topic: self.client.id, epoch: None }.set(&mut start, partition, offset);
-        }
-        Ok(start)
+        let offsets = self.offsets(position).await?;
+        let origin = RecordOrigin { topic: self.client.id, epoch: None };
+        let start = offsets.into_iter().map(|(partition, offset)| (partition, TopicPosition { offset, origin }));
+        Ok(topic_positions::pack(&start.collect()))
     }
 
     /// Returns the value of one of the topic's settings.

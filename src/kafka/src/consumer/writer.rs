@@ -14,8 +14,8 @@ use hourmark_ingest::{AppendError, EventLog, Intake, Lane};
 use hourmark_metrics::RecordMetrics;
 use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits, is_companion};
 use hourmark_model::format::{
-    Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part, RESTORING_MESSAGE,
-    SourceFence,
+    Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part, RESTORING_MESSAGE, SourceId,
+    WriteId,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -90,8 +90,9 @@ impl Writer {
     }
 
     /// Appends a fence to every partition. The error names the partitions that have not confirmed it.
-    pub async fn fence(&self, fence: SourceFence) -> Result<(), String> {
-        let part = Part { identity: Some(fence.identity()), events: 0, batch: Bytes::new() };
+    pub async fn fence(&self, source: SourceId, revision: u64) -> Result<(), String> {
+        let part =
+            Part { identity: Some(WriteId::SourceFence { source, revision }.into()), events: 0, batch: Bytes::new() };
         // An entry without a time leaves an empty cluster empty, so that it still accepts a restore.
         let append = |partition| self.append_entry(partition, Lane::Live, 0, vec![part.clone()]);
         let errors = join_all(self.partitions().into_iter().map(append)).await.into_iter().filter_map(Result::err);

@@ -1,4 +1,6 @@
 //! Which producer sent a request under which number, so that retries are recognised, and what became of each part of it.
+//!
+//! These are the released forms. Hourmark's own code uses [`WriteId`](crate::format::WriteId) and its typed fields instead.
 
 use super::{SLOTS, TimeLimits};
 use serde::{Deserialize, Serialize};
@@ -40,16 +42,14 @@ impl ProducerId {
         ProducerId(BODIES.to_owned())
     }
 
-    /// Like [`ProducerId::of_bodies`] for the requests whose home is this slot. Needs feature level 19. Not part of the stable interface.
-    #[doc(hidden)]
-    pub fn of_bodies_at(slot: u16) -> ProducerId {
+    /// Like [`ProducerId::of_bodies`] for the requests whose home is this slot. Needs feature level 19.
+    pub(crate) fn of_bodies_at(slot: u16) -> ProducerId {
         assert!(slot < SLOTS, "there is no slot {slot}");
         ProducerId(format!("{HOMED_BODIES_PREFIX}{slot:03x}"))
     }
 
-    /// See [`ProducerKind::Handover`]. Needs feature level 19. Not part of the stable interface.
-    #[doc(hidden)]
-    pub fn of_handover() -> ProducerId {
+    /// See [`ProducerKind::Handover`]. Needs feature level 19.
+    pub(crate) fn of_handover() -> ProducerId {
         ProducerId(HANDOVER.to_owned())
     }
 
@@ -89,8 +89,9 @@ impl ProducerId {
     }
 
     fn home_of_bodies(&self) -> Option<u16> {
-        let digits = self.0.strip_prefix(HOMED_BODIES_PREFIX).filter(|digits| digits.len() == 3)?;
-        u16::from_str_radix(digits, 16).ok().filter(|slot| *slot < SLOTS)
+        let digits = self.0.strip_prefix(HOMED_BODIES_PREFIX)?;
+        let is_canonical = digits.len() == 3 && digits.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
+        u16::from_str_radix(digits, 16).ok().filter(|slot| is_canonical && *slot < SLOTS)
     }
 }
 
@@ -101,10 +102,9 @@ pub enum ProducerKind {
     Client,
     /// All requests that are identified by the hash of their body, see [`ProducerId::of_bodies`].
     Bodies,
-    /// Such requests with a home of their own, see [`ProducerId::of_bodies_at`].
+    /// Such requests with a home of their own, whose slot is a part of the ID.
     HomedBodies,
-    /// Looks a hash up in the shared home of [`ProducerKind::Bodies`], which accepts no new ones from then on. The result is
-    /// `Duplicate` if that home has the request, `Reused` if no further lookups are needed, and otherwise `Accepted`.
+    /// Looks a hash up in the shared home of [`ProducerKind::Bodies`], which accepts no new ones from then on.
     Handover,
     /// An idempotent Kafka producer on one topic partition, see [`ProducerId::of_kafka`].
     Kafka,

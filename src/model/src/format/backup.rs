@@ -16,7 +16,8 @@
 use super::codec::{Error, Reader, put_varint};
 use super::rollup::{self, StoredRollup};
 use super::source::{SourceDefinitions, SourceId};
-use super::source_origin::TopicOffsets;
+use super::source_fields::Credentials;
+use super::topic_positions::TopicOffsets;
 use crate::domain::{AppId, Coverage, Hour, MINUTES, ProducerId, Route, TimeLimits};
 use bytes::Bytes;
 use cluster_base::{Offset, PartitionId, Secret};
@@ -266,7 +267,7 @@ impl SourceDefinitions {
             sasl.password = Secret::new("");
         }
         for source in self.0.values_mut() {
-            source.fields.retain(|key, _| !super::source_fields::SECRETS.contains(&key.as_str()));
+            Credentials::of(&source.fields).without_secrets().store_in(&mut source.fields);
         }
         self
     }

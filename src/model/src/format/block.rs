@@ -39,7 +39,7 @@ const BODY_BYTES_MAX: usize = 1 << 20;
 
 thread_local! {
     // Making one takes longer than using it on a block. Higher levels find nothing more in so few bytes.
-    static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::new(Compressor::new(1).expect("memory is there"));
+    static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::new(Compressor::new(1).expect("encoding into memory cannot fail"));
     static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
 }
 
@@ -197,7 +197,8 @@ impl Unpacked {
             put_bytes(&mut body, &self.bytes[place.clone()]);
             last = *hour;
         }
-        let compressed = COMPRESSOR.with_borrow_mut(|zstd| zstd.compress(&body)).expect("memory is there");
+        let compressed =
+            COMPRESSOR.with_borrow_mut(|zstd| zstd.compress(&body)).expect("encoding into memory cannot fail");
         let mut out = codec::begin_for(VERSION, 16 + compressed.len());
         for number in [(last.0 - first.0) as usize, hours.len(), body.len()] {
             put_varint(&mut out, number as u128);

@@ -103,7 +103,7 @@ pub enum CheckpointResult {
 impl CheckpointResult {
     /// Writes it.
     pub fn encode(&self) -> Bytes {
-        postcard::to_allocvec(self).expect("memory is there").into()
+        postcard::to_allocvec(self).expect("encoding into memory cannot fail").into()
     }
 
     /// Reads it.

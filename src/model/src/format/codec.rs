@@ -272,7 +272,7 @@ pub fn seal(mut bytes: Vec<u8>) -> Bytes {
 
 /// A sealed layout of one value in postcard.
 pub fn seal_value(version: u8, value: &impl Serialize) -> Bytes {
-    seal(postcard::to_extend(value, begin(version)).expect("memory is there"))
+    seal(postcard::to_extend(value, begin(version)).expect("encoding into memory cannot fail"))
 }
 
 /// Checks version and checksum of a sealed layout, and returns a reader of the rest.

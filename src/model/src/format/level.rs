@@ -23,7 +23,7 @@ pub const LEVEL_KAFKA: u16 = 6;
 /// source definitions, and the time of the last backup in the metadata.
 pub const LEVEL_BACKUPS: u16 = 7;
 
-/// [Fences](super::SourceFence) and [origins](super::Origin) for sources.
+/// [Fences](super::WriteId::SourceFence) and [origins](super::RecordOrigin) for sources.
 pub const LEVEL_FENCES: u16 = 8;
 
 /// Route templates in the settings.

@@ -22,10 +22,10 @@ mod restore;
 mod retained;
 mod rollup;
 mod source;
-mod source_fence;
 pub mod source_fields;
-mod source_origin;
 mod token;
+pub mod topic_positions;
+mod write_id;
 
 pub use backup::{
     Baseline, PartitionHead, Period, RECORD_REQUESTS_MAX, Record, RecordTotals, RememberedRequest, RequestsRecord,
@@ -63,6 +63,6 @@ pub use source::{
     Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceId, SourceMode,
     SourceRange,
 };
-pub use source_fence::SourceFence;
-pub use source_origin::{Origin, TopicOffsets};
 pub use token::{Token, TokenError};
+pub use topic_positions::{RecordOrigin, TopicOffsets, TopicPosition, TopicPositions};
+pub use write_id::{Naming, Parsing, RequestId, RequestKey, SourceRow, WriteId, WriteResult};

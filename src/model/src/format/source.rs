@@ -1,19 +1,13 @@
 //! Sources, which read Kafka topics: their definitions, and the ranges of offsets that they commit. Both need [`super::LEVEL_KAFKA`].
 //!
 //! The definitions are a sealed layout (version 2, CRC32C) of [`SourceDefinitions`] in postcard. Version 1 lacks the field `counted`, and
-//! is written unless a restore has filled it. A [`SourceRange`] is the identity of a part in an events entry:
-//!
-//! | field of the identity | meaning |
-//! |---|---|
-//! | producer | two spaces, `source `, the source's ID in 16 hexadecimal digits, `/`, and the topic partition in decimal |
-//! | sequence | the first offset |
-//! | body hash | the offset after the last one |
-//! | earliest time | a revision of the definitions in which the source is active, see [`SourceFence`](super::SourceFence) |
-//! | latest time | the [`Origin`] of the last record |
+//! is written unless a restore has filled it.
 
 use super::codec::{self, Error};
-use super::source_origin::{Origin, TopicOffsets};
-use crate::domain::{Identity, ProducerId, SLOTS, SOURCE_PREFIX, Sequence, TimeLimits};
+use super::source_fields;
+use super::topic_positions::{self, RecordOrigin, TopicOffsets, TopicPositions};
+use super::write_id::WriteId;
+use crate::domain::{Identity, SLOTS, SOURCE_PREFIX};
 use bytes::Bytes;
 use cluster_base::{PartitionId, Secret};
 use serde::{Deserialize, Serialize};
@@ -182,28 +176,20 @@ impl CountedOffsets {
 }
 
 impl SourceDefinition {
-    /// In `fields`, this and the name of a label are the key of the label's field. Such keys need [`super::LEVEL_LABELS`].
-    /// Not part of the stable interface.
-    #[doc(hidden)]
-    pub const LABEL_PREFIX: &str = "label.";
-
-    /// `fields` has this key while the source names apps by their environment. It needs [`super::LEVEL_LABELS`].
-    /// Not part of the stable interface.
-    #[doc(hidden)]
-    pub const SPLIT_ENVIRONMENTS: &str = "split_environments";
-
     /// Returns the offsets from which the source continues. `stored`: the offsets that each Hourmark partition has stored.
     pub fn next_offsets(&self, stored: &[TopicOffsets]) -> TopicOffsets {
-        let mut next = self.start.clone();
-        for partition in stored.iter().take(1).flat_map(TopicOffsets::keys).filter(|key| **key >= 0) {
-            let start = *next.entry(*partition).or_default();
+        let stored = Vec::from_iter(stored.iter().map(topic_positions::unpack));
+        let mut next = topic_positions::unpack(&self.start);
+        for partition in stored.iter().take(1).flat_map(TopicPositions::keys) {
+            let start = next.entry(*partition).or_default();
             // A topic partition that any Hourmark partition lacks keeps its start.
-            let lowest = stored.iter().min_by_key(|offsets| offsets.get(partition));
-            if let Some(lowest) = lowest.filter(|lowest| lowest.get(partition) > Some(&start)) {
-                Origin::of(lowest, *partition).set(&mut next, *partition, lowest[partition]);
+            let positions = stored.iter().map(|positions| positions.get(partition));
+            let lowest = positions.min_by_key(|position| position.map(|position| position.offset)).flatten();
+            if let Some(lowest) = lowest.filter(|lowest| lowest.offset > start.offset) {
+                *start = *lowest;
             }
         }
-        next
+        topic_positions::pack(&next)
     }
 
     /// Takes over the offsets of all Hourmark partitions, so that it continues there without them. Not part of the stable interface.
@@ -217,9 +203,10 @@ impl SourceDefinition {
             offsets,
         }));
         for counted in &mut self.counted {
-            let all = counted.offsets.clone();
-            let is_ahead = |partition: i32| all.get(&partition) > self.start.get(&partition).or(Some(&0));
-            counted.offsets.retain(|key, _| is_ahead(Origin::partition_of(*key)));
+            let start_of = |partition: &i32| self.start.get(partition).copied().unwrap_or(0);
+            topic_positions::change(&mut counted.offsets, |positions| {
+                positions.retain(|partition, position| position.offset > start_of(partition));
+            });
         }
         self.counted.retain(|counted| !counted.offsets.is_empty());
     }
@@ -235,8 +222,7 @@ impl SourceDefinition {
 
 impl fmt::Debug for SourceDefinition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown =
-            SourceDefinition { fields: super::source_fields::without_credentials(&self.fields), ..self.clone() };
+        let shown = SourceDefinition { fields: source_fields::without_credentials(&self.fields), ..self.clone() };
         f.debug_tuple("SourceDefinition").field(&shown.into_v1()).field(&self.counted).finish()
     }
 }
@@ -280,18 +266,16 @@ impl SaslMechanism {
 impl SourceRange {
     /// Returns the identity of a part that covers this range.
     pub fn identity(&self) -> Identity {
-        let name = format!("{}{}", self.source.producer_prefix(), self.topic_partition);
-        Identity {
-            producer: ProducerId::new(&name).expect("the name is short and printable"),
-            sequence: Sequence(self.offsets.start),
-            body_hash: self.offsets.end,
-            limits: TimeLimits::NONE,
-        }
+        let SourceRange { source, topic_partition, offsets } = self.clone();
+        WriteId::SourceRange { source, topic_partition, offsets, revision: 0, origin: RecordOrigin::default() }.into()
     }
 
     /// Returns the offsets in an identity; `None` if it is not that of a range.
     pub fn offsets_of(identity: &Identity) -> Option<Range<u64>> {
-        identity.producer.is_of_source().then_some(identity.sequence.0..identity.body_hash)
+        match WriteId::from(identity) {
+            WriteId::SourceRange { offsets, .. } => Some(offsets),
+            WriteId::Request(_) | WriteId::SourceFence { .. } | WriteId::Malformed(_) => None,
+        }
     }
 }
 
@@ -365,7 +349,7 @@ pub(super) mod tests {
     #[test]
     fn neither_debug_output_nor_a_backup_has_secrets() {
         let mut definitions = definitions();
-        let secrets = crate::format::source_fields::SECRETS.map(|key| (key.to_owned(), "hunter2".to_owned()));
+        let secrets = ["schema_registry_password", "kafka_cert_key"].map(|key| (key.to_owned(), "hunter2".to_owned()));
         definitions.0.get_mut("shop").unwrap().fields.extend(secrets);
         assert!(!String::from_utf8_lossy(&definitions.clone().without_passwords().encode()).contains("hunter2"));
         let text = format!("{definitions:?}");

@@ -175,5 +175,5 @@ fn forget_coverage(result: &mut DedupResult) {
 }
 
 fn encode(results: &DedupResults) -> Bytes {
-    postcard::to_allocvec(results).expect("memory is there").into()
+    postcard::to_allocvec(results).expect("encoding into memory cannot fail").into()
 }

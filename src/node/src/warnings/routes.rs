@@ -4,7 +4,7 @@ use hourmark_model::domain::{Hour, Minute, ROUTES_MAX, Route};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
 use hourmark_query::request::Consistency;
-use hourmark_query::scan::accumulator::{Ranking, Reduction};
+use hourmark_query::scan::accumulator::{Ranking, Reduction, SmallSeries};
 use hourmark_query::scan::{Scan, filters};
 use hourmark_scan::{RouteFilter, Spans};
 
@@ -18,7 +18,7 @@ pub async fn overflow(query: &Query, hour: Hour) -> Result<Option<String>, Error
         criterion: None,
         is_change: false,
         is_ascending: true,
-        count_min: 1,
+        small_series: SmallSeries::KEPT,
         apps_max: NAMED_APPS_MAX,
     };
     let scan = Scan::new(filters(None, "", ""), Spans(vec![period]), Reduction::TopK(by_name));

@@ -100,7 +100,7 @@ impl Metric {
     }
 
     /// The default values of the label that selects the statistic.
-    pub fn usual(&self) -> &'static [&'static str] {
+    pub fn default_choices(&self) -> &'static [&'static str] {
         self.choice.map_or(&[""], |(_, values)| values)
     }
 

@@ -13,7 +13,8 @@ pub fn exposition(apps: &[SeriesRollups], sketch: &SketchConfig) -> String {
         for (app, rollup) in apps.iter().filter_map(|app| Some((app.app.as_str(), app.of(0)?))) {
             // Names of apps have no line ends.
             let app = app.replace('\\', r"\\").replace('"', r#"\""#);
-            for (value, kind) in metric.usual().iter().filter_map(|value| Some((value, metric.kind(value)?))) {
+            for (value, kind) in metric.default_choices().iter().filter_map(|value| Some((value, metric.kind(value)?)))
+            {
                 let choice = metric.choice.map(|(label, _)| format!(r#",{label}="{value}""#)).unwrap_or_default();
                 text += &format!("{name}{{app_id=\"{app}\"{choice}}} {}\n", kind.of(rollup, sketch));
             }

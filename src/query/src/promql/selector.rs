@@ -152,7 +152,7 @@ impl Selector {
 
     /// The usual quantiles or limits of a metric, and those that the selector spells out: any of them can be computed.
     fn choices(&self, metric: &Metric) -> Result<BTreeSet<String>, PromqlError> {
-        let mut values: BTreeSet<String> = metric.usual().iter().map(|value| (*value).to_owned()).collect();
+        let mut values: BTreeSet<String> = metric.default_choices().iter().map(|value| (*value).to_owned()).collect();
         let Some((label, _)) = metric.choice else { return Ok(values) };
         for Matcher { op, value, .. } in self.others.iter().filter(|matcher| matcher.name == label) {
             match op {
@@ -169,7 +169,7 @@ impl Selector {
                 _ => {}
             }
         }
-        if values.len() > CHOICES_MAX + metric.usual().len() {
+        if values.len() > CHOICES_MAX + metric.default_choices().len() {
             return bad(format!("a selector can have at most {CHOICES_MAX} values of {label}"));
         }
         Ok(values)

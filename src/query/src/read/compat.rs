@@ -62,12 +62,12 @@ impl<By> Reduction<By> {
         Some(match self {
             Reduction::Apps => Reduction::Apps,
             Reduction::Totals => Reduction::Totals,
-            Reduction::TopK(Ranking { period, criterion, is_change, is_ascending, count_min, apps_max }) => {
+            Reduction::TopK(Ranking { period, criterion, is_change, is_ascending, small_series, apps_max }) => {
                 let criterion = match criterion {
                     Some(criterion) => Some(convert(criterion)?),
                     None => None,
                 };
-                Reduction::TopK(Ranking { period, criterion, is_change, is_ascending, count_min, apps_max })
+                Reduction::TopK(Ranking { period, criterion, is_change, is_ascending, small_series, apps_max })
             }
         })
     }

@@ -16,7 +16,7 @@ use crate::state::Version;
 use bytes::Bytes;
 use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
-use hourmark_model::format::NodeRequest;
+use hourmark_model::format::{LEVEL_0_6, NodeRequest};
 use hourmark_scan::{
     AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage,
     LinkSelection, PageSelection, SeriesSelection,
@@ -142,21 +142,23 @@ pub struct ResponseRow {
     pub row: Option<Bytes>,
 }
 
-/// A [`ReadError`] as it is sent. Released nodes cannot decode further variants, so [`ReadError::Behind`] is sent as `Unavailable`,
-/// and recognized by the start of its message.
+/// A [`ReadError`] as it is sent. Nodes before [`LEVEL_0_6`] lack the variant `Behind`. They send that error as `Unavailable`, and
+/// recognize it by the start of its message.
 #[derive(Serialize, Deserialize)]
 enum WireError {
     NotLeader,
     NoReplica,
     Unavailable(String),
     Failed(String),
+    Behind(String),
 }
 
-impl From<ReadError> for WireError {
-    fn from(error: ReadError) -> WireError {
+impl WireError {
+    fn of(error: ReadError, feature_level: u16) -> WireError {
         match error {
             ReadError::NotLeader => WireError::NotLeader,
             ReadError::NoReplica => WireError::NoReplica,
+            ReadError::Behind(reason) if feature_level >= LEVEL_0_6 => WireError::Behind(reason),
             ReadError::Unavailable(reason) | ReadError::Behind(reason) => WireError::Unavailable(reason),
             ReadError::Failed(reason) => WireError::Failed(reason),
         }
@@ -168,6 +170,7 @@ impl From<WireError> for ReadError {
         match error {
             WireError::NotLeader => ReadError::NotLeader,
             WireError::NoReplica => ReadError::NoReplica,
+            WireError::Behind(reason) => ReadError::Behind(reason),
             WireError::Unavailable(reason)
                 if reason.starts_with(BEHIND_PREFIX) || reason.starts_with(RESTORING_PREFIX) =>
             {
@@ -196,9 +199,14 @@ impl Request {
     }
 }
 
-/// Encodes a leader's response.
+/// Encodes a leader's response so that nodes of any release can decode it.
 pub fn encode_response(response: &Result<LeaderResponse, ReadError>) -> Bytes {
-    encode(&response.as_ref().map_err(|error| WireError::from(error.clone())))
+    encode_response_at(0, response)
+}
+
+/// Encodes a leader's response for a cluster with this feature level.
+pub fn encode_response_at(feature_level: u16, response: &Result<LeaderResponse, ReadError>) -> Bytes {
+    encode(&response.as_ref().map_err(|error| WireError::of(error.clone(), feature_level)))
 }
 
 /// Decodes a leader's response.
@@ -225,7 +233,7 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 mod tests {
     use super::*;
     use crate::read::scan_message::EncodedAccumulator;
-    use crate::scan::accumulator::{Criterion, Ranking};
+    use crate::scan::accumulator::{Criterion, Ranking, SmallSeries};
     use crate::state::HourState;
     use cluster_base::Offset;
     use hourmark_model::domain::{OutcomeKind, QuarterHour, Route, Statistic};
@@ -247,8 +255,14 @@ mod tests {
         let periods = Periods(vec![QuarterHour(4)..QuarterHour(8), QuarterHour(100)..QuarterHour(103)]);
         let scan = ScanSelection { apps: AppFilter::named(&app()), after: Some(app()), periods, reads_max: 4096 };
         let criterion = Some(Statistic::Apdex(300_000_000));
-        let ranking =
-            Ranking { period: 1, criterion, is_change: true, is_ascending: false, count_min: 5, apps_max: 10 };
+        let ranking = Ranking {
+            period: 1,
+            criterion,
+            is_change: true,
+            is_ascending: false,
+            small_series: SmallSeries::LeftOutBelow(5),
+            apps_max: 10,
+        };
         let route = Route::new("GET /cart").unwrap();
         let series = SeriesSelection {
             routes: RouteFilter::One(route.clone()),
@@ -329,6 +343,8 @@ mod tests {
         );
         assert_eq!(encode_response(&Err(behind.clone())), bytes);
         assert_eq!(decode_response(&bytes), Ok(Err(behind)));
+        let reworded = Err(ReadError::Behind("any words".to_owned()));
+        assert_eq!(decode_response(&encode_response_at(LEVEL_0_6, &reworded)), Ok(reworded));
         // Only the start of the text identifies the error. Released nodes word the rest differently.
         let released = "aggregation is behind: partition 3 has 7 events left, and needs about 40 s for them";
         assert_eq!(decode_response(&encoded(released)), Ok(Err(ReadError::Behind(released.to_owned()))));

@@ -179,7 +179,7 @@ pub enum ReadError {
     Failed(String),
 }
 
-/// The start of the message of [`ReadError::Behind`]. Nodes recognize the error by these words, so they must never change.
+/// The start of the message of [`ReadError::Behind`]. Nodes of 0.5.0 and earlier recognize the error by these words, so they must never change.
 pub(super) const BEHIND_PREFIX: &str = "aggregation is behind";
 /// The same for [`ReadError::restoring`].
 pub(super) const RESTORING_PREFIX: &str = "the cluster is being restored";

@@ -2,7 +2,7 @@
 
 use super::message::{
     HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_BYTES_MAX, RESPONSE_HOURS_MAX, Request, ResponseRow,
-    encode_response,
+    encode_response, encode_response_at,
 };
 use super::reader::PartitionReader;
 use super::replica::ReadError;
@@ -26,7 +26,7 @@ pub const ROWS_PER_TURN: usize = 24;
 
 impl PartitionReader {
     /// Serves an encoded [`Request`] for a partition that this node leads. A failure is also encoded as a response.
-    pub async fn serve(&self, partition: PartitionId, request: &[u8]) -> Bytes {
+    pub async fn serve(&self, partition: PartitionId, request: &[u8], feature_level: u16) -> Bytes {
         let response = match Request::decode(request) {
             Ok(request) => {
                 let deadline = Instant::now() + Duration::from_millis(request.timeout_ms).min(TIMEOUT_MAX);
@@ -38,7 +38,7 @@ impl PartitionReader {
             }
             Err(unreadable) => Err(ReadError::Failed(unreadable.to_string())),
         };
-        encode_response(&response)
+        encode_response_at(feature_level, &response)
     }
 
     async fn dispatch(

@@ -32,10 +32,48 @@ pub struct Ranking<By = Criterion> {
     pub is_change: bool,
     /// Whether the smallest comes first.
     pub is_ascending: bool,
-    /// Apps with fewer events in the period are left out. See also [`Ranking::DISCOUNT_SMALL`].
-    pub count_min: u64,
+    /// What happens to the apps with few events in the period.
+    pub small_series: SmallSeries,
     /// How many are kept.
     pub apps_max: usize,
+}
+
+/// How a ranking treats the series with few events, whose statistics are noisy.
+///
+/// Released messages have only a minimum count, so [`SmallSeries::Discounted`] is sent as 0. An older leader reads that as 1, and selects
+/// from its pages by the plain ratio.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "u64", into = "u64")]
+pub enum SmallSeries {
+    /// Those with fewer events than this are left out. It is at least 1.
+    LeftOutBelow(u64),
+    /// None is left out, but their changes are discounted.
+    Discounted,
+}
+
+impl SmallSeries {
+    /// Ranks every series that has events by its plain statistic.
+    pub const KEPT: SmallSeries = SmallSeries::LeftOutBelow(1);
+
+    /// Returns the fewest events that a ranked series has.
+    pub fn count_min(self) -> u64 {
+        match self {
+            SmallSeries::LeftOutBelow(count) => count,
+            SmallSeries::Discounted => 1,
+        }
+    }
+}
+
+impl From<u64> for SmallSeries {
+    fn from(sent: u64) -> SmallSeries {
+        if sent == 0 { SmallSeries::Discounted } else { SmallSeries::LeftOutBelow(sent) }
+    }
+}
+
+impl From<SmallSeries> for u64 {
+    fn from(small_series: SmallSeries) -> u64 {
+        if small_series == SmallSeries::Discounted { 0 } else { small_series.count_min() }
+    }
 }
 
 /// What was kept.
@@ -75,7 +113,7 @@ impl Accumulator {
                 series.retain(|series| series.route.is_some());
                 group_events = series.iter().map(count).sum();
             }
-            series.retain(|series| count(series) >= ranking.count_min.max(1));
+            series.retain(|series| count(series) >= ranking.small_series.count_min());
         }
         let (series_count, has_overflow) = (series.len() as u64, page.has_overflow);
         Accumulator { series: reduction.of(series, sketch), series_count, totals, group_events, has_overflow }
@@ -129,12 +167,6 @@ impl Reduction {
 }
 
 impl Ranking {
-    /// The `count_min` that leaves out no series, but discounts the changes of those with few events.
-    ///
-    /// It is not a field of its own, because a ranking is part of released messages. An older leader reads it as 1, and selects from
-    /// its pages by the plain ratio.
-    pub const DISCOUNT_SMALL: u64 = 0;
-
     /// Returns what spares a store most groups of a page, if their outlines can tell. `open`: the pages that are added to the stored one.
     pub(crate) fn shortlist<'a>(
         &self,
@@ -144,7 +176,8 @@ impl Ranking {
         let criterion = self
             .criterion
             .filter(|_| selection.has_groups() && selection.series.outcome.is_none() && !self.is_change)?;
-        let shortlist = Shortlist::new(criterion, self.is_ascending, self.period, self.count_min, self.apps_max);
+        let shortlist =
+            Shortlist::new(criterion, self.is_ascending, self.period, self.small_series.count_min(), self.apps_max);
         Some(shortlist.except(open.flat_map(|page| &page.series)))
     }
 
@@ -168,7 +201,7 @@ impl Ranking {
     }
 
     fn score(&self, app: &SeriesRollups, sketch: &SketchConfig) -> Option<f64> {
-        if self.is_change && self.count_min == Ranking::DISCOUNT_SMALL {
+        if self.is_change && self.small_series == SmallSeries::Discounted {
             return discount::ratio(self.criterion?, app.of(0)?, app.of(self.period)?, sketch);
         }
         let value = |place| self.criterion?.of(app.of(place)?, sketch);

@@ -3,7 +3,7 @@
 use crate::execute::Query;
 use crate::promql::exposition;
 use crate::request::Consistency;
-use crate::scan::accumulator::{Criterion, Ranking, Reduction};
+use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{Scan, filters};
 use hourmark_model::domain::{EventTime, Resolution, Statistic};
 use hourmark_scan::Spans;
@@ -22,8 +22,14 @@ impl Query {
         let busiest = |window: Resolution| {
             let running = window.floor(now)..window.ceil(EventTime(now.0 + 1));
             let criterion = Some(Criterion::Latency(Statistic::Count));
-            let ranking =
-                Ranking { period: 0, criterion, is_change: false, is_ascending: false, count_min: 1, apps_max };
+            let ranking = Ranking {
+                period: 0,
+                criterion,
+                is_change: false,
+                is_ascending: false,
+                small_series: SmallSeries::KEPT,
+                apps_max,
+            };
             let (apps, periods) = (filters(None, prefix, ""), Spans(vec![running]));
             query.run_scan(Scan::new(apps, periods, Reduction::TopK(ranking)), &Consistency::Linearizable)
         };

@@ -7,7 +7,7 @@ use crate::periods::divide;
 use crate::request::Consistency;
 use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
-use crate::scan::accumulator::{Criterion, Ranking, Reduction};
+use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{PERIODS_MAX, Scan};
 use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
@@ -123,7 +123,7 @@ impl Reader<'_> {
             criterion: Some(Criterion::Latency(Statistic::Count)),
             is_change: false,
             is_ascending: false,
-            count_min: 1,
+            small_series: SmallSeries::KEPT,
             apps_max: COMPARED_ROUTES_MAX,
         };
         let scan =

@@ -21,7 +21,7 @@ use hourmark_query::request::{Consistency, ConsistencyName, GroupBy};
 use hourmark_query::response::AsOf;
 use hourmark_query::response::body::{Body, Encoding};
 use hourmark_query::response::overview::{TopApp, TopGroup, TopResponse, TopRoute};
-use hourmark_query::scan::accumulator::{Accumulator, Criterion, Ranking, Reduction};
+use hourmark_query::scan::accumulator::{Accumulator, Criterion, Ranking, Reduction, SmallSeries};
 use hourmark_query::scan::{EventFilter, Scan, named};
 use hourmark_scan::{AppFilter, SeriesRollups, Spans};
 use hourmark_table::{Incomplete, Measured, Times};
@@ -357,10 +357,12 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
         Some(order @ ("asc" | "desc")) => order == "asc",
         Some(other) => return Err(Problem::bad_parameter("order", format!("must be asc or desc, not {other:?}"))),
     };
-    let count_min = match given.count_min.as_deref() {
-        Some(text) => text.parse().ok().filter(|count| (1..=1_000_000_000).contains(count)),
-        None if given.group_by.is_some() && given.app_id.is_none() => Some(Ranking::DISCOUNT_SMALL),
-        None => Some(1),
+    let small_series = match given.count_min.as_deref() {
+        Some(text) => {
+            text.parse().ok().filter(|count| (1..=1_000_000_000).contains(count)).map(SmallSeries::LeftOutBelow)
+        }
+        None if given.group_by.is_some() && given.app_id.is_none() => Some(SmallSeries::Discounted),
+        None => Some(SmallSeries::KEPT),
     };
     let apps_max = if given.curve.is_some() || measures.has_histogram { DETAILED_APPS_MAX } else { APPS_MAX };
     Ok(Ranking {
@@ -368,7 +370,7 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
         criterion,
         is_change: changed.is_some(),
         is_ascending,
-        count_min: count_min
+        small_series: small_series
             .ok_or_else(|| Problem::bad_parameter("count_min", "must be a whole number from 1 to 1000000000"))?,
         apps_max: request::parse_limit(given.limit.as_deref(), APPS_DEFAULT, apps_max)?,
     })

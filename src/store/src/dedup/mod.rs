@@ -2,7 +2,7 @@
 //! count. Pure.
 //!
 //! A *producer* numbers its requests. An *ingest node* combines requests into log entries, and numbers these entries.
-//! The [`ProducerKind`] of a request selects the rules that apply to it.
+//! The [`WriteId`] of a part selects the rules that apply to it.
 //!
 //! A result depends only on the earlier entries of the log, not on `consumed`, restarts or snapshots. Deciding on an
 //! entry and forgetting old sequences are therefore one operation. It runs when the entry is applied, and again when
@@ -45,12 +45,13 @@ pub use restore::{body_records, requests_records, source_offsets};
 use bodies::Bodies;
 use body_page::Attempt;
 use capacity::ShorteningOrder;
-use hourmark_model::domain::{
-    Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, ProducerKind, SEQUENCES_MIN,
-};
+use hourmark_model::domain::{Acceptance, DedupResult, DedupResults, Identity, SEQUENCES_MIN};
 use hourmark_model::format::codec::{Reader, put_varint};
-use hourmark_model::format::{Envelope, Error, PARTS_MAX, RestorePhase, SourceId, SourceRange, TopicOffsets};
+use hourmark_model::format::{
+    Envelope, Error, PARTS_MAX, RequestId, RequestKey, RestorePhase, SourceId, TopicOffsets, WriteId, WriteResult,
+};
 use sequence_windows::{SequenceWindow, SequenceWindows, Slot};
+use sources::SourceRows;
 use std::collections::BTreeMap;
 
 /// The size of the table of producers, in sequences, from which idle producers are forgotten.
@@ -141,6 +142,16 @@ impl Decision {
             Decision::Repeated(_) => Acceptance::Nothing,
         }
     }
+}
+
+/// The place of a request in the window of its producer.
+#[derive(Clone, Copy)]
+struct Place<'a> {
+    producer: &'a [u8],
+    /// For a Kafka batch, this is extended to 64 bits, so that it never wraps.
+    sequence: u64,
+    /// For a Kafka batch, the records that precede it in its run.
+    kafka_run: Option<u32>,
 }
 
 /// What is remembered of producers and ingest nodes after one entry of the log.
@@ -272,7 +283,7 @@ impl Identities {
         }
         // The entry is new: each part is decided by its producer's window.
         let results = envelope.identities.iter().enumerate().map(|(part, identity)| match identity {
-            Some(identity) => self.judge(offset, identity, apps.get(&part).copied().unwrap_or(0)),
+            Some(identity) => self.judge(offset, identity.into(), apps.get(&part).copied().unwrap_or(0)),
             None => DedupResult::Accepted,
         });
         let results = DedupResults { offset, parts: results.collect() };
@@ -295,7 +306,10 @@ impl Identities {
     fn recall(&self, slot: &IngestNodeSlot, identities: &[Option<Identity>]) -> DedupResults {
         let results = slot.outcomes().zip(identities).map(|(outcome, identity)| match outcome {
             Outcome::Accepted => DedupResult::Accepted,
-            Outcome::Duplicate => identity.as_ref().and_then(|it| self.duplicate(it)).unwrap_or(DedupResult::Expired),
+            Outcome::Duplicate => match identity.as_ref().map(WriteId::from) {
+                Some(WriteId::Request(request)) => self.duplicate(&request.key).unwrap_or(DedupResult::Expired),
+                _ => DedupResult::Expired,
+            },
             Outcome::Reused => DedupResult::Reused,
             Outcome::Expired => DedupResult::Expired,
             Outcome::TableFull => DedupResult::TableFull,
@@ -304,29 +318,35 @@ impl Identities {
     }
 
     /// Returns the result for a retry of a request, if its first attempt is remembered.
-    fn duplicate(&self, identity: &Identity) -> Option<DedupResult> {
-        let kind = ProducerKind::of(&identity.producer);
-        if matches!(kind, ProducerKind::Bodies | ProducerKind::HomedBodies | ProducerKind::Handover) {
-            let shared = shared_home::find(&self.producers, identity.sequence.0, self.hour()).map(ProducerSlot::repeat);
-            if shared.is_some() || kind != ProducerKind::HomedBodies {
-                return shared;
+    fn duplicate(&self, key: &RequestKey) -> Option<DedupResult> {
+        let in_shared_home = |hash| shared_home::find(&self.producers, hash, self.hour()).map(ProducerSlot::repeat);
+        match *key {
+            RequestKey::SharedBody { hash } | RequestKey::Handover { hash } => in_shared_home(hash),
+            RequestKey::HomedBody { hash, .. } => in_shared_home(hash).or_else(|| {
+                let Attempt { offset, limits, .. } = self.bodies.find(hash, self.hour())?;
+                Some(DedupResult::Duplicate { offset, limits })
+            }),
+            RequestKey::Numbered { .. } | RequestKey::KafkaBatch { .. } | RequestKey::Remainder { .. } => {
+                let place = self.place(key)?;
+                let window = self.producers.window(place.producer)?;
+                window.get(place.sequence).filter(|_| !is_forgotten(window, place)).map(ProducerSlot::repeat)
             }
-            let Attempt { offset, limits, .. } = self.bodies.find(identity.sequence.0, self.hour())?;
-            return Some(DedupResult::Duplicate { offset, limits });
         }
-        let window = self.producers.window(identity.producer.as_str().as_bytes())?;
-        let sequence = self.sequence(identity, kind);
-        window.get(sequence).filter(|_| !is_forgotten(window, kind, sequence)).map(ProducerSlot::repeat)
     }
 
-    /// Returns the sequence under which a request is remembered. A Kafka producer's sequence is extended to 64 bits, so
-    /// that it never wraps.
-    fn sequence(&self, identity: &Identity, kind: ProducerKind) -> u64 {
-        if kind != ProducerKind::Kafka {
-            return identity.sequence.0;
+    /// Returns where a request is remembered; `None` if it is identified by its body.
+    fn place<'a>(&self, key: &'a RequestKey) -> Option<Place<'a>> {
+        match key {
+            RequestKey::Numbered { producer, sequence } | RequestKey::Remainder { producer, sequence } => {
+                Some(Place { producer: producer.as_str().as_bytes(), sequence: *sequence, kafka_run: None })
+            }
+            RequestKey::KafkaBatch { producer, sequence } => {
+                let producer = producer.as_str().as_bytes();
+                let position = kafka::position(self.producers.window(producer), *sequence, self.hour());
+                Some(Place { producer, sequence: position, kafka_run: Some(sequence.run) })
+            }
+            RequestKey::SharedBody { .. } | RequestKey::HomedBody { .. } | RequestKey::Handover { .. } => None,
         }
-        let window = self.producers.window(identity.producer.as_str().as_bytes());
-        kafka::position(window, identity.sequence.into(), self.hour())
     }
 
     /// Adds a new ingest node; false if the table is full and no ingest node may be forgotten.
@@ -344,108 +364,114 @@ impl Identities {
         true
     }
 
-    /// Decides on a request by the rules for its kind of producer.
-    fn judge(&mut self, offset: u64, identity: &Identity, app: u64) -> DedupResult {
-        let kind = ProducerKind::of(&identity.producer);
-        match kind {
-            ProducerKind::Client | ProducerKind::Kafka | ProducerKind::Remainder => {
-                self.judge_by_sequence(offset, identity, kind, app)
+    /// Decides on a part of the entry at `offset` by the rules for its kind.
+    fn judge(&mut self, offset: u64, write: WriteId, app: u64) -> DedupResult {
+        match write {
+            WriteId::Request(request) => self.judge_request(offset, &request, app),
+            WriteId::SourceRange { source, topic_partition, offsets, revision, origin } => {
+                self.source_rows(source, offset).commit(topic_partition, offsets, revision, origin)
             }
-            ProducerKind::HomedBodies => self.duplicate(identity).unwrap_or_else(|| self.accept_body(offset, identity)),
-            ProducerKind::Bodies => {
-                self.duplicate(identity).unwrap_or_else(|| self.accept_in_shared_home(offset, identity))
+            WriteId::SourceFence { source, revision } => self.source_rows(source, offset).fence(revision),
+            WriteId::Malformed(_) => DedupResult::Expired,
+        }
+    }
+
+    fn source_rows(&mut self, source: SourceId, entry: u64) -> SourceRows<'_, ProducerSlot> {
+        SourceRows { table: &mut self.producers, source, entry }
+    }
+
+    fn judge_request(&mut self, offset: u64, request: &RequestId, app: u64) -> DedupResult {
+        let RequestId { key, body_hash, parsing } = request;
+        let attempt = ProducerSlot { body_hash: *body_hash, offset, limits: parsing.to_stored() };
+        match *key {
+            RequestKey::HomedBody { home, hash } => {
+                let attempt = Attempt { hash, home, offset, limits: attempt.limits };
+                self.duplicate(key).unwrap_or_else(|| self.accept_body(attempt))
             }
-            ProducerKind::Handover => {
+            RequestKey::SharedBody { hash } => {
+                self.duplicate(key).unwrap_or_else(|| self.accept_in_shared_home(hash, attempt))
+            }
+            RequestKey::Handover { .. } => {
                 let is_needed = shared_home::hand_over(&mut self.producers, self.clock.hours());
-                self.duplicate(identity).unwrap_or(if is_needed { DedupResult::Accepted } else { DedupResult::Reused })
+                let unknown = if is_needed { WriteResult::Accepted } else { WriteResult::HandoverEnded };
+                self.duplicate(key).unwrap_or(unknown.into())
             }
-            ProducerKind::Source => {
-                let range = SourceRange::offsets_of(identity).expect("every identity of a source has offsets");
-                sources::judge(&mut self.producers, identity, range, offset)
+            RequestKey::Numbered { .. } | RequestKey::KafkaBatch { .. } | RequestKey::Remainder { .. } => {
+                let place = self.place(key).expect("these requests have a sequence");
+                self.judge_by_sequence(place, attempt, app)
             }
         }
     }
 
-    /// Decides on a request with a sequence number, and remembers the request if it is accepted.
-    fn judge_by_sequence(&mut self, offset: u64, identity: &Identity, kind: ProducerKind, app: u64) -> DedupResult {
-        let producer = identity.producer.as_str().as_bytes();
-        let (sequence, hour) = (self.sequence(identity, kind), self.date());
-        let Some(window) = self.producers.window(producer) else {
-            if !self.make_room_for_producer(offset, app) {
+    /// Decides on a request with a sequence number, and remembers the attempt if it is accepted.
+    fn judge_by_sequence(&mut self, place: Place<'_>, attempt: ProducerSlot, app: u64) -> DedupResult {
+        let hour = self.date();
+        let Some(window) = self.producers.window(place.producer) else {
+            if !self.make_room_for_producer(attempt.offset, app) {
                 return DedupResult::TableFull;
             }
-            self.producers.admit(producer, hour);
-            self.remember(offset, identity, sequence);
+            self.producers.admit(place.producer, hour);
+            self.remember(place, attempt);
             return DedupResult::Accepted;
         };
-        if is_forgotten(window, kind, sequence) {
+        if is_forgotten(window, place) {
             return DedupResult::Expired;
         }
-        let known = window.get(sequence);
-        self.producers.see(producer, hour);
-        match known {
-            Some(_) if cluster_base::planted::has("counts-kafka-retries") && kind == ProducerKind::Kafka => {
+        let known = window.get(place.sequence);
+        self.producers.see(place.producer, hour);
+        match (known, place.kafka_run) {
+            (Some(_), Some(_)) if cluster_base::planted::has("counts-kafka-retries") => DedupResult::Accepted,
+            (Some(first), _) if first.body_hash == attempt.body_hash => first.repeat(),
+            (Some(_), _) => DedupResult::Reused,
+            // The window of a Kafka producer is so small that a new batch needs no room of its own.
+            (None, Some(run)) => {
+                self.remember(place, attempt);
+                kafka::forget(&mut self.producers, place.producer, place.sequence, run, attempt.offset);
                 DedupResult::Accepted
             }
-            Some(first) if first.body_hash == identity.body_hash => first.repeat(),
-            Some(_) => DedupResult::Reused,
-            None if kind == ProducerKind::Kafka => self.accept_batch(offset, identity, sequence),
-            None => self.accept_known(offset, identity),
+            (None, None) => self.accept_sequence(place, attempt),
         }
     }
 
-    fn accept_body(&mut self, offset: u64, identity: &Identity) -> DedupResult {
-        let attempt =
-            Attempt { hash: identity.sequence.0, home: identity.producer.slot(), offset, limits: identity.limits };
+    fn accept_body(&mut self, attempt: Attempt) -> DedupResult {
         if let Some(first_hour) = self.bodies.remember(attempt, self.clock.stamp_ms, self.clock.hours()) {
             shared_home::forget_before(&mut self.producers, first_hour);
         }
         DedupResult::Accepted
     }
 
-    fn accept_in_shared_home(&mut self, offset: u64, identity: &Identity) -> DedupResult {
+    fn accept_in_shared_home(&mut self, hash: u64, attempt: ProducerSlot) -> DedupResult {
         if shared_home::is_closed(&self.producers) {
             return DedupResult::TableFull;
         }
-        let first = ProducerSlot { body_hash: identity.body_hash, offset, limits: identity.limits };
         let hour = self.date();
-        shared_home::remember(&mut self.producers, identity.sequence.0, first, hour, offset);
+        shared_home::remember(&mut self.producers, hash, attempt, hour, attempt.offset);
         DedupResult::Accepted
     }
 
     /// Accepts a new sequence of a known producer. If the producer's window is full, its lowest sequence is forgotten. A new
     /// sequence that would itself be the lowest is rejected, because it would be forgotten immediately and a retry of
     /// it would count again.
-    fn accept_known(&mut self, offset: u64, identity: &Identity) -> DedupResult {
-        let producer = identity.producer.as_str().as_bytes();
-        let window = self.producers.window(producer);
+    fn accept_sequence(&mut self, place: Place<'_>, attempt: ProducerSlot) -> DedupResult {
+        let window = self.producers.window(place.producer);
         let full = window.filter(|window| window.count() >= self.limits.sequences_min);
         let lowest = full.and_then(|window| window.lowest());
-        if lowest.is_some_and(|lowest| identity.sequence.0 < lowest) {
+        if lowest.is_some_and(|lowest| place.sequence < lowest) {
             return DedupResult::Expired;
         }
         if lowest.is_none() && !self.make_room_for_sequence() {
             return DedupResult::TableFull;
         }
-        self.remember(offset, identity, identity.sequence.0);
+        self.remember(place, attempt);
         if let Some(lowest) = lowest {
-            self.producers.raise_floor(producer, lowest.saturating_add(1), offset);
+            self.producers.raise_floor(place.producer, lowest.saturating_add(1), attempt.offset);
         }
-        self.shortening.update(&self.producers, producer);
+        self.shortening.update(&self.producers, place.producer);
         DedupResult::Accepted
     }
 
-    /// Accepts a new batch of a known Kafka producer. Its window is so small that it needs no room of its own.
-    fn accept_batch(&mut self, offset: u64, identity: &Identity, position: u64) -> DedupResult {
-        self.remember(offset, identity, position);
-        let run = KafkaSequence::from(identity.sequence).run;
-        kafka::forget(&mut self.producers, identity.producer.as_str().as_bytes(), position, run, offset);
-        DedupResult::Accepted
-    }
-
-    fn remember(&mut self, offset: u64, identity: &Identity, sequence: u64) {
-        let first = ProducerSlot { body_hash: identity.body_hash, offset, limits: identity.limits };
-        self.producers.insert(identity.producer.as_str().as_bytes(), sequence, first, offset);
+    fn remember(&mut self, place: Place<'_>, attempt: ProducerSlot) {
+        self.producers.insert(place.producer, place.sequence, attempt, attempt.offset);
     }
 
     /// Returns the hour by which requests age.
@@ -460,8 +486,11 @@ impl Identities {
 }
 
 /// Whether it is no longer known if a request has counted.
-fn is_forgotten(window: &SequenceWindow<ProducerSlot>, kind: ProducerKind, sequence: u64) -> bool {
-    if kind == ProducerKind::Kafka { kafka::is_forgotten(window, sequence) } else { sequence < window.floor() }
+fn is_forgotten(window: &SequenceWindow<ProducerSlot>, place: Place<'_>) -> bool {
+    match place.kafka_run {
+        Some(_) => kafka::is_forgotten(window, place.sequence),
+        None => place.sequence < window.floor(),
+    }
 }
 
 const _: () = assert!(REMEMBERED_MAX / (PRODUCER_WEIGHT + kafka::SLOTS_MAX) > 50_000, "Kafka producers that fit");

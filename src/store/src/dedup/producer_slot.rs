@@ -13,7 +13,7 @@ pub struct ProducerSlot {
     pub body_hash: u64,
     /// Offset of the entry.
     pub offset: u64,
-    /// The limits of event time that its lines were checked against.
+    /// Its [parsing](hourmark_model::format::Parsing::to_stored), which a partition only hands back.
     pub limits: TimeLimits,
 }
 

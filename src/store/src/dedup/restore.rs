@@ -10,7 +10,8 @@ use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
 use super::{Identities, ProducerSlot, shared_home};
 use hourmark_model::domain::{Coverage, KafkaSequence, ProducerId, ProducerKind};
 use hourmark_model::format::{
-    RECORD_REQUESTS_MAX, Record, RememberedRequest, RequestsRecord, RestoreAction, RestoreStep, SourceId, TopicOffsets,
+    RECORD_REQUESTS_MAX, Record, RememberedRequest, RequestKey, RequestsRecord, RestoreAction, RestoreStep, SourceId,
+    TopicOffsets,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,7 +65,7 @@ pub fn body_records(generation: &Generation, hour: u32, own: Coverage) -> Vec<Re
     let mut records = Vec::new();
     for (home, requests) in homes {
         for requests in Vec::from_iter(requests.into_values()).chunks(RECORD_REQUESTS_MAX) {
-            let producer = ProducerId::of_bodies_at(home);
+            let (producer, _) = RequestKey::HomedBody { home, hash: 0 }.into_released();
             records.push(Record::Requests(RequestsRecord {
                 producer,
                 floor: 0,
@@ -333,7 +334,7 @@ mod tests {
         for producer in [
             ProducerId::new("p").unwrap(),
             ProducerId::of_bodies(),
-            ProducerId::of_bodies_at(5),
+            RequestKey::HomedBody { home: 5, hash: 0 }.into_released().0,
             ProducerId::of_kafka(1, 0, 2, 3),
         ] {
             let mut copies = [Partition::new(), Partition::new(), Partition::new()];

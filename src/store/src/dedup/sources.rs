@@ -1,39 +1,63 @@
 //! The offsets of sources: for each topic partition, the next offset whose events this partition needs. Pure.
 //!
 //! An offset is the floor of an empty window in the table of producers, so it is stored, snapshotted and digested like any other window.
-//! It is never forgotten, and a full table does not reject it: only an admin can add sources. A source's [fence](SourceFence) is one more
-//! such window. Backups leave it out, because another cluster counts its own revisions. So is the [`Origin`] of each offset,
-//! which backups keep.
+//! It is never forgotten, and a full table does not reject it, because only an admin can add sources. The origin of each offset and the
+//! fence of each source are such windows too. Backups keep the origins, but not the fences, because a restored cluster counts its own
+//! revisions.
 
 use super::sequence_windows::{SequenceWindows, Slot};
 use cluster_base::planted;
-use hourmark_model::domain::{DedupResult, Identity};
-use hourmark_model::format::{Origin, SourceFence, SourceId, TopicOffsets};
+use hourmark_model::domain::DedupResult;
+use hourmark_model::format::{RecordOrigin, SourceId, SourceRow, TopicOffsets};
 use std::ops::{Bound, Range};
 
 /// As the hour in which an owner was last seen, this keeps it from ever being idle.
 pub const NEVER_IDLE: u32 = u32::MAX;
 
-/// Accepts a fence, or a range that is not fenced and continues at the stored offset, if any. `entry`: the offset of the log entry.
-pub fn judge<T: Slot>(table: &mut SequenceWindows<T>, part: &Identity, range: Range<u64>, entry: u64) -> DedupResult {
-    let owner = part.producer.as_str().as_bytes();
-    let fence = SourceFence::producer_for(&part.producer).into_bytes();
-    let stored = table.window(owner).map(|window| window.floor());
-    if owner != fence {
-        let is_fenced = table.window(&fence).is_some_and(|fence| SourceFence::stamp_of(part) < fence.floor())
-            && !planted::has("ignores-fences");
+/// The rows of one source, as one log entry changes them.
+pub struct SourceRows<'a, T: Slot> {
+    pub table: &'a mut SequenceWindows<T>,
+    pub source: SourceId,
+    /// The offset of the log entry.
+    pub entry: u64,
+}
+
+impl<T: Slot> SourceRows<'_, T> {
+    /// Rejects all later ranges with a lower revision.
+    pub fn fence(&mut self, revision: u64) -> DedupResult {
+        self.raise(SourceRow::Fence, revision);
+        DedupResult::Accepted
+    }
+
+    /// Accepts a range that is not fenced, and that continues at the stored offset of its topic partition, if there is one.
+    pub fn commit(
+        &mut self,
+        topic_partition: i32,
+        range: Range<u64>,
+        revision: u64,
+        origin: RecordOrigin,
+    ) -> DedupResult {
+        let is_fenced =
+            self.get(SourceRow::Fence).is_some_and(|fence| revision < fence) && !planted::has("ignores-fences");
+        let stored = self.get(SourceRow::Offset(topic_partition));
         let continues = stored.is_none_or(|stored| stored == range.start) || planted::has("overlapping-ranges");
         if is_fenced || range.is_empty() || !continues {
             return DedupResult::Expired;
         }
+        self.raise(SourceRow::Offset(topic_partition), range.end);
+        if origin != RecordOrigin::default() {
+            self.raise(SourceRow::Origin(topic_partition), origin.to_stored());
+        }
+        DedupResult::Accepted
     }
-    raise(table, owner, range.end, entry);
-    if let Some(origin) = Origin::stamp_of(part)
-        && let Some((source, partition)) = SourceId::of_producer(part.producer.as_str())
-    {
-        raise(table, format!("{}{}", source.producer_prefix(), Origin::key(partition)).as_bytes(), origin, entry);
+
+    fn get(&self, row: SourceRow) -> Option<u64> {
+        self.table.window(row.name(self.source).as_bytes()).map(|window| window.floor())
     }
-    DedupResult::Accepted
+
+    fn raise(&mut self, row: SourceRow, number: u64) {
+        raise(self.table, row.name(self.source).as_bytes(), number, self.entry);
+    }
 }
 
 /// Raises the number that an empty window stores as its floor. Such a window is never forgotten.

@@ -7,9 +7,8 @@ mod homes;
 use super::*;
 use crate::dedup::sequence_windows::{Chunk, SequenceWindow};
 use DedupResult::{Accepted, Expired, Reused, TableFull};
-use hourmark_model::domain::{EventTime, MS_PER_HOUR, ProducerId, Sequence, TimeLimits};
-use hourmark_model::format::SourceFence;
-use hourmark_model::format::golden;
+use hourmark_model::domain::{EventTime, KafkaSequence, MS_PER_HOUR, ProducerId, Sequence, TimeLimits};
+use hourmark_model::format::{RecordOrigin, SourceRange, golden};
 
 const HOUR_MS: u64 = MS_PER_HOUR;
 
@@ -321,9 +320,10 @@ fn a_source_range_counts_only_if_it_continues_at_the_stored_offset() {
 #[test]
 fn a_fence_rejects_the_older_ranges_of_its_source_in_all_topic_partitions() {
     let mut log = Log::new();
-    let fence = |revision| SourceFence { source: SourceId(1), revision }.identity();
+    let fence = |revision| Identity::from(WriteId::SourceFence { source: SourceId(1), revision });
     let range = |source, topic_partition, offsets, revision| {
-        SourceFence::stamp(&SourceRange { source: SourceId(source), topic_partition, offsets }, revision)
+        let origin = RecordOrigin::default();
+        Identity::from(WriteId::SourceRange { source: SourceId(source), topic_partition, offsets, revision, origin })
     };
     for (identity, expected, what) in [
         (range(1, 0, 0..10, 3), Accepted, "before the pause"),
@@ -430,9 +430,9 @@ fn the_kafka_batches_of_a_hung_node_count_once_however_far_the_client_runs_ahead
 fn an_origin_is_stored_and_backed_up_only_with_its_offset() {
     let mut log = Log::new();
     for (offsets, epoch) in [(0..10, 0), (10..20, 2), (15..30, 5)] {
-        let origin = hourmark_model::format::Origin { topic: std::num::NonZeroU32::new(9), epoch: Some(epoch) };
-        let range = SourceRange { source: SourceId(1), topic_partition: 3, offsets };
-        log.entry(7, log.offset, vec![Some(origin.stamp(range.identity()))]);
+        let origin = RecordOrigin { topic: std::num::NonZeroU32::new(9), epoch: Some(epoch) };
+        let range = WriteId::SourceRange { source: SourceId(1), topic_partition: 3, offsets, revision: 0, origin };
+        log.entry(7, log.offset, vec![Some(range.into())]);
     }
     let offsets = TopicOffsets::from([(3, 20), (-4, 9 << 32 | 3)]);
     assert_eq!(log.identities.source_offsets(SourceId(1)), offsets);

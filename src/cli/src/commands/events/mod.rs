@@ -5,6 +5,7 @@ mod sink;
 
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::Parameters;
+use hourmark_client::outage::Outage;
 use hourmark_client::{Client, Error};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -207,7 +208,7 @@ impl Arguments {
     fn explain(&self, error: Error) -> Failure {
         let files = if self.state.is_some() { ", with a new --state and --output" } else { "" };
         if let Error::Unavailable { last, .. } = &error
-            && last.contains("events_damaged")
+            && Outage::of(&error) == Some(Outage::EventsDamaged)
         {
             return Failure::new(Exit::Unavailable, format!("{last}\nTo do so, pass that time to --from{files}."));
         }

@@ -244,7 +244,7 @@ async fn a_source_splits_environments_only_once_its_definition_says_so() {
         }
         world.reader().level().await.unwrap();
         world.assert_counted(0..40);
-        world.definition.fields.insert(SourceDefinition::SPLIT_ENVIRONMENTS.into(), "true".into());
+        world.definition.fields.insert(hourmark_model::format::source_fields::SPLIT_ENVIRONMENTS.into(), "true".into());
         lock(&world.log.0).splits_environments = false;
         world.catch_up().await;
         world.assert_counted(0..60);

@@ -8,7 +8,9 @@ use cluster_base::environment::lock;
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
 use hourmark_model::domain::{AnnotationPolicy, CallDetail, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS};
-use hourmark_model::format::{Batch, EventsEntry, Origin, Part, SourceId, SourceRange, TopicOffsets};
+use hourmark_model::format::{
+    Batch, EventsEntry, Part, SourceId, TopicOffsets, TopicPosition, WriteId, topic_positions,
+};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
@@ -36,18 +38,17 @@ pub struct State {
 
 impl State {
     fn apply(&mut self, partition: PartitionId, part: &Part) -> DedupResult {
-        let identity = part.identity.as_ref().unwrap();
-        let range = SourceRange::offsets_of(identity).unwrap();
-        let topic_partition: i32 = identity.producer.as_str().rsplit_once('/').unwrap().1.parse().unwrap();
-        let stored = self.offsets.entry(partition).or_default().entry(topic_partition).or_insert(range.start);
-        if *stored != range.start {
+        let WriteId::SourceRange { topic_partition, offsets, origin, .. } = part.identity.as_ref().unwrap().into()
+        else {
+            panic!("{part:?} is no range");
+        };
+        let stored = self.offsets.entry(partition).or_default();
+        if stored.get(&topic_partition).is_some_and(|stored| *stored != offsets.start) {
             return DedupResult::Expired;
         }
-        *stored = range.end;
-        self.offsets
-            .entry(partition)
-            .or_default()
-            .extend(Origin::stamp_of(identity).map(|origin| (Origin::key(topic_partition), origin)));
+        topic_positions::change(stored, |positions| {
+            positions.insert(topic_partition, TopicPosition { offset: offsets.end, origin });
+        });
         if part.events > 0 {
             self.batches.push(part.batch.clone());
             let batch = Batch::decode(&part.batch).unwrap();
