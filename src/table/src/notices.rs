@@ -55,7 +55,7 @@ fn long_requests(app: &str, total: &Numbers, routes: &[(&str, &Numbers)]) -> Opt
 
 /// Returns the path in the name of a route, such as `/cart` in `GET /cart`.
 fn path_of(route: &str) -> Option<&str> {
-    route.rsplit(' ').next().filter(|path| path.starts_with(['/', '*']))
+    route.rsplit(' ').next().filter(|path| path.starts_with(['/', '*', '~']))
 }
 
 fn is_prefix_segment(segment: &str) -> bool {

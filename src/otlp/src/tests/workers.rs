@@ -193,13 +193,23 @@ fn a_job_counts_once_with_one_instrumentation_or_with_two() {
     };
     let backend = |id: &str| json!({"messaging.operation": "process", "messaging.sidekiq.job_class": "Mail", "messaging.message_id": id});
     let active = |id: &str| json!({"messaging.system": "active_job", "code.namespace": "Mail", "messaging.active_job.message.provider_job_id": id});
+    let adapted = |backend: &str| json!({"messaging.system": "active_job", "code.namespace": "Mail", "messaging.active_job.adapter.name": backend});
+    let of = |system: &str, id: &str| json!({"messaging.system": system, "messaging.operation": "process", "messaging.delayed_job.name": "Mail", "messaging.message_id": id});
+    let older = |key: &str| json!({"messaging.system": "sidekiq", "messaging.operation": "process", "code.namespace": "Mail", key: "a"});
     let [ok, error] = ["w|Mail|0|ok", "w|Mail|0|error"];
     for (spans, expected) in [
         (vec![job(1, active("a"), [1, 8], 1)], vec![ok]),
         (vec![job(1, active("a"), [1, 8], 1), job(2, backend("a"), [0, 9], 0)], vec![ok]),
         (vec![job(1, active("a"), [1, 8], 1), job(2, backend("b"), [0, 9], 0)], vec![ok, ok]),
-        // Resque has no IDs.
-        (vec![job(1, active(""), [1, 8], 1), job(2, backend(""), [0, 9], 0)], vec![ok]),
+        // Resque has no IDs, and Delayed Job does not tell Active Job its ID.
+        (vec![job(1, adapted("resque"), [1, 8], 1), job(2, of("resque", ""), [0, 9], 0)], vec![ok]),
+        (vec![job(1, adapted("delayed_job"), [1, 8], 2), job(2, of("delayed_job", "7"), [0, 9], 0)], vec![error]),
+        (vec![job(1, adapted("async"), [1, 8], 1), job(2, of("resque", ""), [0, 9], 0)], vec![ok, ok]),
+        (
+            vec![job(1, older("messaging.active_job.provider_job_id"), [1, 8], 1), job(2, backend("a"), [0, 9], 0)],
+            vec![ok],
+        ),
+        (vec![job(1, older("rails.active_job.provider_job_id"), [1, 8], 1), job(2, backend("a"), [0, 9], 0)], vec![ok]),
         // Active Job handles the exception of the first attempt, and the retry has the same ID.
         (
             vec![

@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The fields that are read, in the order of [`Row::of`].
-const FIELDS: [&str; 4] = ["requestId", "type", "responseStatusCode", "durationMs"];
+/// The fields that are read, in the order of [`Row::of`]. The last two are the current and the older name of the duration.
+const FIELDS: [&str; 5] = ["requestId", "type", "responseStatusCode", "durationMs", "lambdaDurationInMs"];
 
 /// The fields that prove the format. In other logs, a retry or a second service can have the same request ID.
-const SIGNS: [&str; 4] = ["requestId", "requestPath", "responseStatusCode", "durationMs"];
+const SIGNS: [&str; 3] = ["requestId", "requestPath", "responseStatusCode"];
 
 /// How far apart the rows of a request may be. They are sorted by time, so this covers 30 seconds at 3,000 rows per second.
 const DISTANCE_MAX: usize = 100_000;
@@ -63,7 +63,7 @@ struct Row {
 
 /// Returns whether an input is such an export. `has` says whether the input has a field.
 pub fn has_fields(has: impl Fn(&str) -> bool) -> bool {
-    SIGNS.into_iter().all(&has) && (has("TimeUTC") || has("timestampInMs"))
+    SIGNS.into_iter().all(&has) && FIELDS[3..].iter().any(|name| has(name)) && (has("TimeUTC") || has("timestampInMs"))
 }
 
 /// Returns whether a line stands for a row that the stage has left out.
@@ -149,9 +149,12 @@ impl Row {
                 }
             }),
         };
-        let [id, kind, status, duration] = values;
+        let [id, kind, status, duration, older_duration] = values;
         let status = status.parse::<u16>().ok();
-        let duration_ms = duration.parse::<f64>().ok().filter(|ms| *ms >= 0.0);
+        // A spreadsheet may have formatted the number, as in `1,880`. The reader decides what that means.
+        let is_number = |text: &String| text.trim_start().starts_with(|first: char| first.is_ascii_digit());
+        let duration_ms =
+            [duration, older_duration].into_iter().find(is_number).map(|text| text.parse().unwrap_or(0.0));
         let rank = Rank {
             has_failed: status >= Some(500),
             is_timed: duration_ms.is_some(),

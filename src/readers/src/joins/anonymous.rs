@@ -7,7 +7,7 @@
 use hourmark_model::domain::parse_rfc3339;
 use serde::{Deserialize, Serialize};
 
-/// A request that a middleware answers, such as one for an asset, logs no further line. It is forgotten after this time.
+/// A request that a middleware answers logs no further line. It is forgotten after this time.
 const WAITING_SECONDS_MAX: i64 = 30;
 
 /// The same for a request whose server was killed.
@@ -53,7 +53,9 @@ impl Anonymous {
             phase.retain(|open| !is_old(open));
         }
         self.last_time.clone_from(&start.time);
-        add(&mut self.waiting, start);
+        if !start.request.as_deref().is_some_and(never_completes) {
+            add(&mut self.waiting, start);
+        }
     }
 
     /// Forgets a request for which Rails has found no route, because it will not complete.
@@ -77,6 +79,14 @@ impl Anonymous {
         let known = start.filter(|start| start.request.is_some() && !self.may_be_reversed);
         known.unwrap_or(Start { request: None, time: self.last_time.clone() })
     }
+}
+
+/// Requests for assets and for Action Cable log no line after `Started`. A resource called `assets` has no dot in its paths.
+fn never_completes(request: &str) -> bool {
+    let path = request.trim_start_matches("GET ").split('?').next().unwrap_or_default();
+    let is_asset =
+        ["/assets/", "/packs/", "/vite/"].iter().any(|folder| path.starts_with(folder)) && path.contains('.');
+    is_asset || path.trim_end_matches('/') == "/cable"
 }
 
 fn add(phase: &mut Vec<Start>, start: Start) {

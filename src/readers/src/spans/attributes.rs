@@ -87,11 +87,15 @@ impl<'a> AttributeSink<'a> for Attributes<'a> {
             Key::Broker => {
                 self.broker = value;
                 self.is_rabbitmq = value == "rabbitmq";
-                self.is_of_active_job = value == ACTIVE_JOB;
+                self.is_of_active_job |= value == ACTIVE_JOB;
             }
             Key::Task | Key::CeleryTask | Key::Worker => self.task = value,
             Key::Class => self.class = value,
-            Key::BackendJobId => self.backend_job_id = value,
+            Key::BackendJobId => {
+                self.backend_job_id = value;
+                // Its older instrumentations name the backend as the messaging system.
+                self.is_of_active_job = true;
+            }
             Key::Backend => self.backend = value,
             Key::Attempts => self.is_of_laravel = true,
             Key::Invocation => self.is_invocation = true,
@@ -159,20 +163,24 @@ impl<'a> Attributes<'a> {
         if self.is_of_active_job && self.task.is_empty() { self.class } else { self.task }
     }
 
-    /// Returns the text that Active Job and its backend both have for a job. That is the backend's ID, or the class if the backend
-    /// has no IDs, like Resque.
-    pub(super) fn job(&self) -> &'a str {
+    /// Returns two texts that Active Job and its backend both have for a job. The second is the backend's ID. If the backend has no IDs,
+    /// like Resque, or does not pass them on, like Delayed Job, they are the backend's name and the class.
+    pub(super) fn job(&self) -> [&'a str; 2] {
         let id = if self.is_of_active_job { self.backend_job_id } else { self.message_id };
-        if id.is_empty() { self.task() } else { id }
+        if id.is_empty() || self.backend_name() == "delayed_job" {
+            [self.backend_name(), self.task()]
+        } else {
+            ["", id]
+        }
     }
 
-    /// Returns the name of the library that has run a job, such as `sidekiq`; `None` for a job that Active Job has run inline.
+    /// Returns the name of the library that has run a job, such as `sidekiq`; `None` for a job that Active Job may have run inline.
     pub(super) fn backend(&self) -> Option<&'a str> {
-        if self.is_of_active_job {
-            (!self.backend_job_id.is_empty()).then_some(self.backend)
-        } else {
-            Some(self.broker)
-        }
+        (!self.is_of_active_job || !self.backend_job_id.is_empty()).then(|| self.backend_name())
+    }
+
+    fn backend_name(&self) -> &'a str {
+        if self.backend.is_empty() { self.broker } else { self.backend }
     }
 
     /// Records that the span's own status is Error.

@@ -83,7 +83,8 @@ keys! {
     MessageCount: "messaging.batch.message_count" by "current";
     CeleryTask: "celery.task_name" by "Celery";
     Worker: "oban.job.worker" | "messaging.oban.worker" by "Oban", "messaging.delayed_job.name" by "Delayed Job";
-    BackendJobId: "messaging.active_job.message.provider_job_id" | "messaging.active_job.provider_job_id" by "Active Job";
+    BackendJobId: "messaging.active_job.message.provider_job_id" | "messaging.active_job.provider_job_id"
+        | "rails.active_job.provider_job_id" by "Active Job";
     Backend: "messaging.active_job.adapter.name" by "Active Job";
     Attempts: "messaging.message.attempts" by "Laravel";
 

@@ -10,7 +10,7 @@
 //! | Any other server span | A server span that begins before the outer one ends | The outer one | No, because it has the client's response |
 //! | The span of a job in Sidekiq or another backend | The span of the same job in Active Job | The outer one | Yes, because Active Job can handle an exception |
 //!
-//! The two spans of a job are in separate traces, so they find each other by the job's ID.
+//! The two spans of a job are in separate traces, so they find each other by the job's ID, or else by its backend and its class.
 //!
 //! A *page* is a server span of Next.js. Its parent is often the span of the middleware, which never counts, and can be in an earlier
 //! export. So a page also finds the span around it by the trace and the path that they share, and by its start, because a
@@ -118,7 +118,7 @@ impl Nesting {
         let path = attributes.path.split('?').next().filter(|path| !path.is_empty() && kind == Kind::Server);
         let job = Some(attributes.job()).filter(|_| kind == Kind::Consumer && !attributes.task().is_empty());
         let exchange = match job {
-            Some(job) => Some(server_key(service, &[], job.as_bytes())),
+            Some([backend, job]) => Some(server_key(service, backend.as_bytes(), job.as_bytes())),
             None => path.map(|path| server_key(service, ids[0], path.as_bytes())),
         };
         let backend = job.and(attributes.backend()).map(|backend| server_key(service, backend.as_bytes(), &[]));

@@ -105,6 +105,17 @@ fn the_rows_of_a_request_in_an_export_of_vercel_count_once_in_any_order() {
 }
 
 #[test]
+fn the_row_of_a_function_counts_however_its_duration_is_named_or_written() {
+    for (name, duration, flags) in [("lambdaDurationInMs", "1880", ""), ("durationMs", "\"1880,0\"", "decimal=comma")] {
+        let row = |kind: &str, duration: &str| format!("1797970503000,shop,/cart,a,{kind},200,{duration}\n");
+        let header = format!("timestampInMs,host,requestPath,requestId,type,responseStatusCode,{name}\n");
+        let input = [header, row("middleware", "2"), row("function", duration), row("function", "-1")].concat();
+        let (_, found) = super::cases::results(input.as_bytes(), flags).unwrap();
+        assert_eq!(found.totals, ["shop 1 0 1880 1880", "left out SameRequest 2"], "{input}");
+    }
+}
+
+#[test]
 fn a_column_of_any_name_can_have_the_lines_of_a_log() {
     for (title, name, end) in
         [("", "Output", ""), ("Requests, by time\n\n", "Raw text", ","), ("sep=,\n", "message", ",,")]

@@ -192,6 +192,25 @@ fn an_unclear_request_has_the_time_of_the_last_start() {
 }
 
 #[test]
+fn the_parameters_assets_and_sockets_in_a_log_of_rails_cost_no_request() {
+    let start = |path: &str| format!("Started GET \"{path}\" for ::1 at 2026-12-22 20:15:03 +0000\n");
+    for parameters in [r#"{"id"=>"7"}"#, r#"{"id" => "7"}"#] {
+        let rest = format!(
+            "Processing by ItemsController#show as HTML\n  Parameters: {parameters}\nCompleted 200 OK in 20ms\n"
+        );
+        let input = [start("/cable"), start("/assets/app.css"), start("/items/7"), rest].concat().repeat(2);
+        assert_events(&input, "", &["/items 2026-12-22T20:15:03.000Z 20"; 2]);
+    }
+}
+
+#[test]
+fn an_object_of_nestjs_gets_the_time_in_its_prefix() {
+    let record =
+        "[Nest] 12  - 12/22/2026, 8:15:03 PM     LOG [HTTP] {\n  \"service\": \"shop\",\n  \"durationMs\": 20\n}\n";
+    assert_events(&record.repeat(2), "zone=UTC", &["shop 2026-12-22T20:15:03.000Z 20"; 2]);
+}
+
+#[test]
 fn an_indented_object_is_read_like_one_on_a_single_line() {
     let fields =
         "\n  \"service\": \"shop\",\n  \"path\": \"/a {b\",\n  \"tags\": [\n    {\n    }\n  ],\n  \"durationMs\": 20\n";

@@ -84,8 +84,7 @@ impl Prefix {
             }
             Prefix::Syslog => after_program(line),
             Prefix::Text => {
-                let (before, object) = line
-                    .split_at(memchr_iter(b'{', line).find(|at| line[at + 1..].trim_ascii_start().starts_with(b"\""))?);
+                let (before, object) = line.split_at(memchr_iter(b'{', line).find(|at| opens_json(&line[at + 1..]))?);
                 (before.last()?.is_ascii_whitespace() && line[0] != b'{').then_some(object)
             }
         }
@@ -111,11 +110,16 @@ impl Prefix {
                 name(&["namespace", "pod", "container"][usize::from(!has_namespace)..], &words)
             }
             (Prefix::Syslog | Prefix::Text, [.., last]) => {
+                // NestJS writes `[Nest] 12  - 12/22/2026, 8:15:03 PM`.
+                let words = if let ["[Nest]", _, "-", rest @ ..] = &words[..] { rest } else { &words[..] };
                 let starts =
                     (1..=words.len().min(4)).rev().map(|count| words[..count].join(" ").replace(['[', ']'], ""));
                 // A level after the time would pass as the abbreviation of a time zone.
-                let mut starts =
-                    starts.filter(|start| start.ends_with(|last: char| last.is_ascii_digit() || last == 'Z'));
+                let mut starts = starts.filter(|start| {
+                    start.ends_with(|last: char| last.is_ascii_digit() || last == 'Z')
+                        || start.ends_with(" AM")
+                        || start.ends_with(" PM")
+                });
                 starts.find(|start| looks_like_time(start)).iter().for_each(|time| name(&["time"], &[time]));
                 if self == Prefix::Syslog {
                     name(&["program", "dyno"], &Vec::from_iter(last.trim_end_matches(':').split(['[', ']'])));
@@ -123,6 +127,12 @@ impl Prefix {
             }
         }
     }
+}
+
+/// Returns whether the text after a brace begins with a field of JSON. Rails logs hashes of Ruby, such as `{"id" => "7"}`.
+fn opens_json(text: &[u8]) -> bool {
+    let Some(name) = text.trim_ascii_start().strip_prefix(b"\"") else { return false };
+    !memchr(b'"', name).is_some_and(|end| name[end + 1..].trim_ascii_start().starts_with(b"=>"))
 }
 
 /// Takes a record of a CRI log apart. It may have its line ending.
