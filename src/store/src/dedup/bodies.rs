@@ -1,11 +1,12 @@
 //! Recognises retries of requests that have no sequence number, by the hash of their body. Pure.
 //!
-//! Hashes have no order, so they are appended to [pages](BodyPage) as they arrive, and a flush writes only the newest pages. The pages
-//! of a *generation* are one window, so they are stored, snapshotted and digested like any other. A generation ends with its hour or
+//! Hashes have no order, so they are appended to [pages](BodyPage) as they arrive, and a flush writes only the newest pages. The pages of a
+//! *generation* form one window, so they are stored, snapshotted and digested like any other window. A generation ends with its hour or
 //! when it is full, and is forgotten as a whole. Its index exists only in memory.
 //!
-//! A request is remembered until [`REQUESTS_MIN`] newer ones have arrived, or requests in [`HOURS`] later hours. So an outage does not
-//! count, but no request is recognised after a day. A request is never rejected for lack of room: senders would retry it forever.
+//! A request is remembered until [`REQUESTS_MIN`] newer requests have arrived, or until requests have arrived in [`HOURS`] later hours. The
+//! hours of an outage therefore do not count, but no request is recognised after a day. A request is never rejected for lack of room:
+//! senders would retry it forever.
 
 use super::body_page::{Attempt, BodyPage, PAGE_REQUESTS};
 use super::clock::Hours;
@@ -22,10 +23,10 @@ use std::time::Duration;
 pub const GENERATION_REQUESTS: usize = 57_344;
 const _: () = assert!(GENERATION_REQUESTS <= u16::MAX as usize && PARTS_MAX < GENERATION_REQUESTS);
 
-/// A collector retries for five minutes. This covers that at 2,000 requests a second, in about 15 MB.
+/// A collector retries for five minutes. This many requests cover five minutes at 2,000 requests a second, and take about 15 MB.
 pub const REQUESTS_MIN: usize = 11 * GENERATION_REQUESTS;
 
-/// The first of these hours can begin immediately after a request, so this guarantees one hour less.
+/// How many hours with requests are kept. The guarantee is one hour less: a request from 10:59 can be forgotten at 13:00.
 const HOURS: usize = 3;
 
 pub type Generation = SequenceWindow<BodyPage>;
@@ -37,7 +38,8 @@ pub struct Bodies {
     pub pages: SequenceWindows<BodyPage>,
     /// The position of each hash in its generation.
     indexes: BTreeMap<Owner, HashTable<u16>>,
-    /// Senders can choose their hashes. No result depends on the order of an index.
+    /// The hasher is random, because senders can choose their hashes. Replicas still agree, because no result depends on the order of an
+    /// index.
     hasher: RandomState,
 }
 
@@ -68,7 +70,8 @@ impl Bodies {
         })
     }
 
-    /// Remembers a request that [`Bodies::find`] does not know. If that begins a generation, returns the first hour that is kept.
+    /// Remembers a request that [`Bodies::find`] does not know. If the request begins a new generation, returns the first hour that is
+    /// kept.
     pub fn remember(&mut self, attempt: Attempt, clock_ms: u64, hours: Hours) -> Option<u32> {
         let hour = hours.latest;
         if let Some(name) =
@@ -77,14 +80,16 @@ impl Bodies {
             self.append(&name, attempt, attempt.offset);
             return None;
         }
-        // An entry has fewer parts than a generation, so it begins at most one.
+        // An entry has fewer parts than a generation has requests, so an entry begins at most one generation, and its offset is a unique
+        // name.
         let name = name(clock_ms.max(1), attempt.offset);
         self.pages.admit(&name, hour);
         self.append(&name, attempt, attempt.offset);
         Some(self.forget_old(hours.reached))
     }
 
-    /// Renames the generations that began after the log's clock, which the entry at `offset` has set back. Their order stays.
+    /// Renames the generations that began later than the log's clock, after the entry at `offset` has set that clock back. The generations
+    /// keep their order.
     pub fn correct_names(&mut self, clock_ms: u64, offset: u64) {
         let clock_ms = clock_ms.max(1);
         for (old, generation) in self.pages.owners().clone() {
@@ -102,7 +107,7 @@ impl Bodies {
         }
     }
 
-    /// Adds a request of a backup from `hour`, which replaces an earlier record of its hash. `offset` is that of the restore step.
+    /// Adds a request from a backup, dated `hour`, and replaces any earlier record of its hash. `offset` is the offset of the restore step.
     pub fn restore(&mut self, attempt: Attempt, hour: u32, offset: u64) {
         let name = self.open_generation(|_, _| true).unwrap_or_else(|| {
             let name = name(0, self.indexes.len() as u64);
@@ -113,7 +118,7 @@ impl Bodies {
         self.append(&name, attempt, offset);
     }
 
-    /// Returns the age up to which no request has been forgotten. It falls below the time limit only once the table is full.
+    /// Returns the age up to which no request has been forgotten. This age falls below the time limit only once the table is full.
     pub fn horizon(&self, clock_ms: u64) -> Duration {
         let guaranteed_ms = (HOURS as u64 - 1) * MS_PER_HOUR;
         let filled_ms = self.oldest_needed().map_or(u64::MAX, |name| clock_ms.saturating_sub(began_ms(name)));
@@ -146,7 +151,7 @@ impl Bodies {
         index.entry(key(&position), |other| hash(other) == hash(&position), key).insert(position);
     }
 
-    /// Returns the first hour that is kept. `hour` has certainly been reached.
+    /// Forgets old generations, and returns the first hour that is kept. `hour` is an hour that has certainly been reached.
     fn forget_old(&mut self, hour: u32) -> u32 {
         let hours: BTreeSet<u32> = self.live().map(|(_, generation)| generation.seen_hour()).collect();
         // A wrong clock can date requests in many different hours, so the time must really have passed too.
@@ -161,7 +166,7 @@ impl Bodies {
         first_hour
     }
 
-    /// Returns the generation from which on there are [`REQUESTS_MIN`] requests, if there are that many.
+    /// Returns the oldest generation that is needed to keep the newest [`REQUESTS_MIN`] requests, or `None` if there are fewer requests.
     fn oldest_needed(&self) -> Option<&Owner> {
         let mut count = 0;
         self.live().rev().find_map(|(name, generation)| {
@@ -170,7 +175,7 @@ impl Bodies {
         })
     }
 
-    /// Restored requests are not in the order of their age, so they must not displace each other.
+    /// Returns the generations that were not restored. Restored requests are not ordered by age, so they must not displace each other.
     fn live(&self) -> impl DoubleEndedIterator<Item = (&Owner, &Generation)> {
         self.pages
             .owners()
@@ -192,7 +197,7 @@ fn is_restored(name: &[u8]) -> bool {
     began_ms(name) == 0
 }
 
-/// Only the last page can be partly filled.
+/// Returns the number of requests in a generation. Only its last page can be partly filled.
 fn length(generation: &Generation) -> usize {
     generation.slots().next_back().map_or(0, |(_, last)| (generation.count() as usize - 1) * PAGE_REQUESTS + last.len())
 }

@@ -1,12 +1,13 @@
-//! A page of requests that are identified by their body, in the order of their arrival. It stays encoded in memory, because only a retry
-//! needs more than a hash.
+//! A page of requests that are identified by their body, in the order of their arrival. The page stays encoded in memory, because only a
+//! retry needs more than a hash.
 //!
 //! | field | size | meaning |
 //! |---|---|---|
 //! | hashes | length, then 8 each | little endian |
 //! | details | length, then four varints each | the home slot, the offset, and the earliest and latest event time |
 //!
-//! Each detail is the zigzag of its wrapping difference from that of the page's first request, which itself starts from zero.
+//! Each detail is stored as its wrapping difference from the same detail of the page's first request, in zigzag encoding. The details of
+//! the first request are differences from zero.
 
 use super::sequence_windows::Slot;
 use hourmark_model::domain::{EventTime, SLOTS, TimeLimits};
@@ -24,9 +25,9 @@ type Details = [u64; 4];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Attempt {
     pub hash: u64,
-    /// The slot that a restore sends it to.
+    /// The slot to which a restore sends the request.
     pub home: u16,
-    /// The offset of its entry, or a coverage.
+    /// The offset of the request's log entry. A restored request has its coverage here instead.
     pub offset: u64,
     pub limits: TimeLimits,
 }
@@ -71,7 +72,7 @@ impl BodyPage {
         })
     }
 
-    /// Ends at the first malformed request.
+    /// Returns the details of each request. The iterator ends at the first malformed request.
     fn details(&self) -> impl Iterator<Item = Details> {
         let mut reader = Reader::new(LAYOUT, &self.details);
         let mut base: Option<Details> = None;

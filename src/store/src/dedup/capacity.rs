@@ -5,8 +5,9 @@
 //! 2. Above the [`ProducerCapacity`], the oldest sequences of all clients are forgotten, except for each client's highest
 //!    [`SEQUENCES_KEPT`]. The floor of the window rises with them, so a retry of a forgotten sequence is expired, and never counts.
 //! 3. A new producer is rejected only if [`PRODUCERS_MAX`] others are not idle.
-//! 4. Beyond that, there is a reserve, so that an app with too many producers does not lock out the others. An app gets places from it for
-//!    as long as it has taken fewer than are left. For example, the first app gets 16,384 of 32,768 places, and the next one 8,192.
+//! 4. Beyond that, there is a reserve, so that an app with too many producers does not lock out the others. An app gets places from the
+//!    reserve as long as the app has taken fewer places than are left. For example, the first app gets 16,384 of 32,768 places, and the
+//!    second app gets 8,192.
 //!
 //! Until the log sets a capacity, the rules of releases before 0.5.0 apply instead of the last three: new producers are rejected from
 //! [`REMEMBERED_MAX`] on, and windows cannot grow beyond twice that size.
@@ -18,37 +19,39 @@ use hourmark_model::domain::{Coverage, Identity, ProducerId, ProducerKind, SEQUE
 use hourmark_model::format::{PARTS_MAX, ProducerCapacity};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The size at which older releases reject known producers, so no window is shortened that they would keep. It includes the weight of
-/// the window that stores it.
+/// The full capacity of a table. Older releases reject known producers at this size, so no window is shortened that those releases would
+/// keep. The capacity is itself stored in a window, and includes the weight of that window.
 pub const PRODUCER_CAPACITY: ProducerCapacity = ProducerCapacity(2 * REMEMBERED_MAX + PRODUCER_WEIGHT);
 
 /// How many producers a partition remembers.
 pub const PRODUCERS_MAX: u64 = REMEMBERED_MAX / PRODUCER_WEIGHT;
 
-/// The reserve has room for one further producer for every so many of [`PRODUCERS_MAX`].
+/// The size of the reserve is [`PRODUCERS_MAX`] divided by this number.
 const RESERVE_DIVISOR: u64 = 4;
 
 const _: () = assert!(
     (PRODUCERS_MAX + PRODUCERS_MAX / RESERVE_DIVISOR) * (PRODUCER_WEIGHT + SEQUENCES_KEPT) < PRODUCER_CAPACITY.0
 );
 
-/// A node's tables together take as much memory as this many full ones, which is the default number of partitions.
+/// A node's tables together take as much memory as this many full tables. The number is the default number of partitions.
 const FULL_TABLES_PER_NODE: u64 = 3;
 
-/// No table gets less than this fraction of the full capacity, because one app can have most of the producers.
+/// Each table gets at least the full capacity divided by this number, because one app can have most of the producers.
 const SHARES_MAX: u64 = 8;
 
-/// Returns the capacity for each table of a node that has this many replicas.
+/// Returns the capacity for each table of a node that has this many replicas: the full capacity for up to 3 replicas, half of it for 6, and
+/// an eighth for 24 or more.
 pub fn capacity_share(full: ProducerCapacity, replicas: usize) -> ProducerCapacity {
     let replicas = (replicas as u64).clamp(FULL_TABLES_PER_NODE, SHARES_MAX * FULL_TABLES_PER_NODE);
     ProducerCapacity((FULL_TABLES_PER_NODE * full.0).div_ceil(replicas))
 }
 
-/// The capacity is the floor of an empty window, so it is stored, snapshotted and digested like any other. No producer has this name.
+/// The name of an empty window whose floor holds the capacity, so that the capacity is stored, snapshotted and digested like any other
+/// window. No producer has this name.
 const CAPACITY: &[u8] = b"\x02";
 
-/// The places that an app has taken from the reserve are the floor of an empty window, whose name is this byte and the app's hash. The
-/// window becomes idle like a producer, and so at the same time as the first of those producers.
+/// Each app that uses the reserve has an empty window, whose floor counts the places that the app has taken. The window's name is this
+/// byte, followed by the app's hash. The window becomes idle like a producer, at the same time as the app's first producer in the reserve.
 const RESERVE_PREFIX: u8 = 3;
 
 /// How full a table of producers is.
@@ -62,7 +65,8 @@ pub struct ProducerUsage {
     pub capacity: Option<ProducerCapacity>,
 }
 
-/// The clients whose windows can be shortened, by the offset of their lowest sequence. It follows from the table, so it is not stored.
+/// The clients whose windows can be shortened, ordered by the log offset of their lowest sequence. The order is derived from the table, so
+/// it is not stored.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ShorteningOrder {
     offsets: BTreeMap<Owner, u64>,
@@ -115,7 +119,7 @@ impl Identities {
             && self.producers.window(identity.producer.as_str().as_bytes()).is_none()
     }
 
-    /// Forgets idle producers if needed, and returns whether a new one is accepted. `app` is the hash of its first app.
+    /// Forgets idle producers if needed, and returns whether a new producer is accepted. `app` is the hash of the first app in its request.
     pub(super) fn make_room_for_producer(&mut self, offset: u64, app: u64) -> bool {
         self.forget_idle();
         if self.capacity().is_none() {
@@ -132,7 +136,7 @@ impl Identities {
             (producers_max + producers_max / RESERVE_DIVISOR).saturating_sub(self.producers.owners().len() as u64);
         let owner = [&[RESERVE_PREFIX], &app.to_be_bytes()[..]].concat();
         let taken = self.producers.window(&owner).map(SequenceWindow::floor);
-        // Replicas of older releases have no reserve. None is left once the log has a clock mark.
+        // Replicas of older releases have no reserve. A clock mark in the log shows that no such replica is left.
         if self.clock.marked.is_none() || taken.unwrap_or(0) >= left {
             return false;
         }
@@ -143,7 +147,7 @@ impl Identities {
         true
     }
 
-    /// Forgets idle producers if needed, and returns whether the window of a known one may grow.
+    /// Forgets idle producers if needed, and returns whether the window of a known producer may grow.
     pub(super) fn make_room_for_sequence(&mut self) -> bool {
         self.forget_idle();
         self.size() < 2 * self.limits.remembered_max || self.capacity().is_some()
@@ -193,13 +197,14 @@ impl Identities {
     }
 }
 
-/// A restored request has a coverage in place of its offset, and is older than the whole log.
+/// Returns the log offset of a window's lowest sequence. A restored request has a coverage in place of its offset, and counts as offset 0,
+/// because it is older than the whole log.
 fn lowest_offset(window: &SequenceWindow<ProducerSlot>) -> Option<u64> {
     let (_, lowest) = window.slots().next()?;
     Some(if Coverage::from_offset(lowest.offset).is_some() { 0 } else { lowest.offset })
 }
 
-/// The other kinds of windows have their own rules for forgetting.
+/// Returns whether a window belongs to a client. The other kinds of windows have their own rules for forgetting.
 fn is_client(owner: &[u8]) -> bool {
     let producer = str::from_utf8(owner).ok().and_then(ProducerId::new);
     producer.is_some_and(|producer| ProducerKind::of(&producer) == ProducerKind::Client)

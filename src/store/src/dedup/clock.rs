@@ -1,7 +1,8 @@
 //! The time by which a partition remembers and forgets requests. Pure.
 //!
-//! A request is *dated* by the latest time that it may be, and *ages* by the time that has certainly been reached. Its age is therefore
-//! never more than its true age. Both times come from the log's [`ClockMark`]s. See decision 39.
+//! The true time is known only within bounds. A request is *dated* by the upper bound, and *ages* by the lower bound, so its computed age
+//! never exceeds its true age. For example, a request that arrives while the bounds are 10:00 and 12:00 is dated 12:00, and begins to age
+//! when the lower bound passes 12:00. Both times come from the log's [`ClockMark`]s. See decision 39.
 
 use super::Identities;
 use super::sequence_windows::{SequenceWindows, Slot};
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 pub struct LogClock {
     /// The largest stamp of any entry, unless a mark has corrected it.
     pub stamp_ms: u64,
-    /// What the marks say. Before the first mark, the stamps are trusted, as in releases before 0.6.0.
+    /// The bounds that the clock marks give. Before the first mark, the stamps are trusted, as in releases before 0.6.0.
     pub marked: Option<MarkedTime>,
 }
 
@@ -68,7 +69,8 @@ impl Identities {
     /// Applies the mark at `offset`. Requests that were dated in the future are remembered as if they had arrived now.
     pub fn mark_time(&mut self, offset: u64, mark: ClockMark) {
         self.clock = self.clock.after(mark);
-        // A restore merges records by their original dates. The next mark corrects these.
+        // A restore merges records by their original dates, so the dates must not change yet. The first mark after the restore corrects
+        // them.
         if self.restore_phase.is_restoring() {
             return;
         }

@@ -1,8 +1,8 @@
 //! Recognises the retries of an idempotent Kafka producer with few remembered batches, so that the table holds many producers. Pure.
 //!
 //! A client has at most five batches in flight on a connection. So within a [run](KafkaSequence), all batches but the newest
-//! [`RUN_BATCHES`] are acknowledged, and may be forgotten. That does not hold across runs: while a node hangs with a batch, the client
-//! can send any number of later ones to another node, and only then retry it. The end of an earlier run is therefore kept.
+//! [`RUN_BATCHES`] are acknowledged, and may be forgotten. That does not hold across runs: while a node hangs with a batch, the client can
+//! send any number of later batches to another node, and only then retry the first batch. The end of an earlier run is therefore kept.
 //!
 //! ```text
 //!   first connection                     second connection
@@ -11,7 +11,7 @@
 //! ```
 //!
 //! A *marker* stands for a forgotten stretch, which reaches to the next remembered batch. A batch in such a stretch is expired: it is a
-//! delayed copy of one that has counted.
+//! delayed copy of a batch that was already counted.
 
 use super::ProducerSlot;
 use super::sequence_windows::{SequenceWindow, SequenceWindows};
@@ -19,13 +19,13 @@ use hourmark_model::domain::{KafkaSequence, TimeLimits};
 
 /// The batches that are remembered of each run.
 pub const RUN_BATCHES: usize = 8;
-/// The batches and markers that are remembered of a producer: those of its newest two runs, and more.
+/// The maximum number of batches and markers that are remembered for a producer. This is more than its newest two runs need.
 pub const SLOTS_MAX: u64 = 24;
 
-/// How many records a retry may be behind the newest batch: more than a producer sends until it gives a batch up.
+/// How many records a retry may be behind the newest batch. A producer gives up on a batch before it has sent this many further records.
 const LOOKBACK: u64 = 1 << 28;
-/// The same for a producer that this partition has not seen for hours. It has sent its records to others, and may be almost a whole
-/// wrap ahead.
+/// Replaces [`LOOKBACK`] for a producer that this partition has not seen for hours. Such a producer has sent its records to other
+/// partitions, so its sequence may have advanced by almost a whole wrap.
 const IDLE_LOOKBACK: u64 = 1 << 20;
 
 /// Begins a forgotten stretch.
@@ -45,7 +45,7 @@ pub fn position(window: Option<&Window>, sequence: KafkaSequence, hour: u32) -> 
     base.saturating_add(first.wrapping_sub(base) % KafkaSequence::END)
 }
 
-/// Returns whether it is no longer known if the batch at this position has counted.
+/// Returns whether the window can no longer tell if the batch at this position was counted.
 pub fn is_forgotten(window: &Window, position: u64) -> bool {
     let mut below = window.slots().rev().skip_while(|(other, _)| *other > position);
     match below.next() {
@@ -55,7 +55,8 @@ pub fn is_forgotten(window: &Window, position: u64) -> bool {
     }
 }
 
-/// Forgets what the batch at `position`, which the entry at `offset` has just added, makes unnecessary.
+/// Forgets the batches that are no longer needed, now that the entry at `offset` has added the batch at `position`. `run` is the number of
+/// records that precede that batch in its run.
 pub fn forget(table: &mut SequenceWindows<ProducerSlot>, producer: &[u8], position: u64, run: u32, offset: u64) {
     let window = |table: &SequenceWindows<ProducerSlot>| -> Vec<(u64, bool)> {
         let slots = table.window(producer).into_iter().flat_map(Window::slots);

@@ -4,20 +4,18 @@
 //! A *producer* numbers its requests. An *ingest node* combines requests into log entries, and numbers these entries.
 //! The [`WriteId`] of a part selects the rules that apply to it.
 //!
-//! A result depends only on the earlier entries of the log, not on `consumed`, restarts or snapshots. Deciding on an
-//! entry and forgetting old sequences are therefore one operation. It runs when the entry is applied, and again when
-//! `consumed` passes the entry. A check ensures that both runs have the same result.
+//! A result depends only on the earlier entries of the log, not on `consumed`, restarts or snapshots. Deciding on an entry and forgetting
+//! old sequences are therefore one operation. This operation runs when the entry is applied, and again when `consumed` passes the entry. A
+//! check ensures that both runs have the same result.
 //!
 //! What is forgotten:
-//! - Each producer's newest [`SEQUENCES_MIN`] sequences are remembered. Older ones are expired: they may be retries, and never
-//!   count.
+//! - Each producer's newest [`SEQUENCES_MIN`] sequences are remembered. Older sequences are expired: they may be retries, and never count.
 //! - When the table of producers is full, idle producers and then old sequences are forgotten, see `capacity.rs`. `clock.rs` says
 //!   what time it is.
-//! - Each ingest node's newest [`EDGE_SPAN`] numbers are remembered, which covers all entries that it may have in
-//!   flight. When the table of ingest nodes is full, the nodes that were silent for [`INGEST_NODE_IDLE_HOURS`] hours
-//!   are forgotten.
+//! - Each ingest node's newest [`EDGE_SPAN`] numbers are remembered, which covers all entries that the node may have in flight. When the
+//!   table of ingest nodes is full, the nodes that were silent for [`INGEST_NODE_IDLE_HOURS`] hours are forgotten.
 //! - Requests that are identified by their body have rules of their own, see `bodies.rs` and `shared_home.rs`.
-//! - Of a Kafka producer, only a few batches are remembered, see `kafka.rs`.
+//! - Only a few batches of each Kafka producer are remembered, see `kafka.rs`.
 //! - The offsets of sources are never forgotten, see `sources.rs`.
 //!
 //! A restore adds the requests of a backup, see `restore.rs`.
@@ -54,12 +52,12 @@ use sequence_windows::{SequenceWindow, SequenceWindows, Slot};
 use sources::SourceRows;
 use std::collections::BTreeMap;
 
-/// The size of the table of producers, in sequences, from which idle producers are forgotten.
+/// Once the table of producers reaches this size, in sequences, idle producers are forgotten.
 pub const REMEMBERED_MAX: u64 = 1 << 21;
-/// How many sequences a producer counts as, in addition to its own.
+/// The fixed cost of a producer, in sequences. For example, a producer with 100 remembered sequences adds 116 to the size of the table.
 pub const PRODUCER_WEIGHT: u64 = 16;
-/// Hours of silence after which a producer may be forgotten. One more than the 24 that are promised, because time is cut to whole
-/// hours.
+/// Hours of silence after which a producer may be forgotten. This is one more than the promised 24 hours, because times are rounded down to
+/// whole hours: a producer that was last seen at 10:59 may be forgotten at 11:00 on the next day.
 pub const IDLE_HOURS: u32 = 25;
 /// How many entry numbers are remembered for each ingest node. Exactly-once counting requires that a node's entries in
 /// flight span no more numbers than this. Otherwise a retry would be reported as expired although it may have counted.
@@ -67,14 +65,14 @@ pub const IDLE_HOURS: u32 = 25;
 pub const EDGE_SPAN: u64 = 1024;
 /// How many ingest nodes are remembered. A node counts as a new ingest node each time it starts.
 pub const INGEST_NODES_MAX: usize = 4096;
-/// Hours of silence after which an ingest node may be forgotten. It stops retrying an entry within minutes.
+/// Hours of silence after which an ingest node may be forgotten. An ingest node stops retrying an entry within minutes.
 pub const INGEST_NODE_IDLE_HOURS: u32 = 2;
 
 /// The hash of the first app of each part that [may need the reserve](Identities::may_need_reserve), by the part's index. The other parts,
 /// and those without events, count as one app.
 pub type PartApps = BTreeMap<usize, u64>;
 
-/// The limits of the tables. Only tests use others than [`Limits::default`].
+/// The limits of the tables. Only tests use values other than [`Limits::default`].
 #[derive(Debug, Clone)]
 pub struct Limits {
     /// See [`SEQUENCES_MIN`].
@@ -124,7 +122,7 @@ pub enum Outcome {
     TableFull,
 }
 
-/// What became of an entry.
+/// The result of deduplicating a log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
     /// The entry is new.
@@ -135,7 +133,7 @@ pub enum Decision {
 }
 
 impl Decision {
-    /// Which of the entry's parts count.
+    /// Returns which of the entry's parts count.
     pub fn acceptance(&self) -> Acceptance {
         match self {
             Decision::Fresh(results) => Acceptance::of(&results.parts),
@@ -205,7 +203,7 @@ impl IngestNodeSlot {
 }
 
 impl Identities {
-    /// Empty tables.
+    /// Creates empty tables.
     pub fn new(limits: Limits) -> Identities {
         Identities {
             producers: SequenceWindows::new(),
@@ -218,7 +216,7 @@ impl Identities {
         }
     }
 
-    /// A copy that shares memory with this one and does not record changes.
+    /// Returns a copy that shares memory with these tables and does not record changes.
     pub fn untracked(&self) -> Identities {
         Identities {
             producers: self.producers.untracked(),
@@ -246,22 +244,22 @@ impl Identities {
         self.producers.dirty() + self.ingest_nodes.dirty() + self.bodies.pages.dirty()
     }
 
-    /// The limits of the tables.
+    /// Returns the limits of the tables.
     pub fn limits(&self) -> &Limits {
         &self.limits
     }
 
-    /// XOR of the hashes of all that is remembered.
+    /// Returns the XOR of the hashes of everything that is remembered.
     pub fn digest(&self) -> u64 {
         self.producers.digest() ^ self.ingest_nodes.digest() ^ self.bodies.pages.digest()
     }
 
-    /// Returns the next offset of each topic partition of which a source has committed a range.
+    /// Returns the next offset of each topic partition for which a source has committed a range.
     pub fn source_offsets(&self, source: SourceId) -> TopicOffsets {
         sources::offsets(&self.producers, source)
     }
 
-    /// Decides about the entry at `offset` and remembers it.
+    /// Decides which parts of the entry at `offset` count, and remembers the entry.
     pub fn decide(&mut self, offset: u64, envelope: &Envelope, apps: &PartApps) -> Decision {
         let parts = envelope.identities.len();
         // Nothing is remembered, so the same entry can count after the restore.
@@ -349,7 +347,7 @@ impl Identities {
         }
     }
 
-    /// Adds a new ingest node; false if the table is full and no ingest node may be forgotten.
+    /// Adds a new ingest node. Returns false if the table is full and no ingest node may be forgotten.
     fn admit_ingest_node(&mut self, node: &[u8]) -> bool {
         while self.ingest_nodes.owners().len() >= self.limits.ingest_nodes_max {
             match self.ingest_nodes.oldest() {
@@ -423,7 +421,7 @@ impl Identities {
             (Some(_), Some(_)) if cluster_base::planted::has("counts-kafka-retries") => DedupResult::Accepted,
             (Some(first), _) if first.body_hash == attempt.body_hash => first.repeat(),
             (Some(_), _) => DedupResult::Reused,
-            // The window of a Kafka producer is so small that a new batch needs no room of its own.
+            // The window of a Kafka producer is so small that a new batch is accepted without checking for room in the table.
             (None, Some(run)) => {
                 self.remember(place, attempt);
                 kafka::forget(&mut self.producers, place.producer, place.sequence, run, attempt.offset);
@@ -449,9 +447,9 @@ impl Identities {
         DedupResult::Accepted
     }
 
-    /// Accepts a new sequence of a known producer. If the producer's window is full, its lowest sequence is forgotten. A new
-    /// sequence that would itself be the lowest is rejected, because it would be forgotten immediately and a retry of
-    /// it would count again.
+    /// Accepts a new sequence of a known producer. If the producer's window is full, its lowest sequence is forgotten. A new sequence that
+    /// would itself be the lowest is rejected, because it would be forgotten immediately and its retry would count again. For example, a
+    /// full window that begins at 100 rejects sequence 99.
     fn accept_sequence(&mut self, place: Place<'_>, attempt: ProducerSlot) -> DedupResult {
         let window = self.producers.window(place.producer);
         let full = window.filter(|window| window.count() >= self.limits.sequences_min);
@@ -485,7 +483,7 @@ impl Identities {
     }
 }
 
-/// Whether it is no longer known if a request has counted.
+/// Returns whether the window can no longer tell if a request was counted.
 fn is_forgotten(window: &SequenceWindow<ProducerSlot>, place: Place<'_>) -> bool {
     match place.kafka_run {
         Some(_) => kafka::is_forgotten(window, place.sequence),

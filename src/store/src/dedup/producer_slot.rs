@@ -13,7 +13,8 @@ pub struct ProducerSlot {
     pub body_hash: u64,
     /// Offset of the entry.
     pub offset: u64,
-    /// Its [parsing](hourmark_model::format::Parsing::to_stored), which a partition only hands back.
+    /// The request's [parsing](hourmark_model::format::Parsing::to_stored). The partition does not interpret it, and only returns it to a
+    /// retry.
     pub limits: TimeLimits,
 }
 
@@ -89,7 +90,7 @@ impl SlotList<ProducerSlot> for PackedSlots {
         self.widen(std::array::from_fn(|column| self.widths[column].max(width(differences[column]))));
 
         let row_bytes = self.row_bytes();
-        // Doubling whole rows ends at exactly the size of a full chunk.
+        // The capacity doubles in whole rows, so a full chunk has no unused capacity.
         self.count += 1;
         self.rows.reserve_exact(usize::from(self.count.next_power_of_two()) * row_bytes - self.rows.len());
         for (difference, width) in differences.into_iter().zip(self.widths) {

@@ -1,7 +1,8 @@
 //! Turns remembered requests into the records of a backup, and decides on the restore steps that merge them again. Pure.
 //!
-//! A producer's new home partition gets the windows of all original partitions. It remembers each request with the [`Coverage`] of those
-//! that had it. What one of them has forgotten is forgotten in the result, because that partition may have counted it.
+//! A producer's new home partition gets the windows of all original partitions. The new home remembers each request with a [`Coverage`],
+//! which lists the original partitions that had the request. If any original partition has forgotten a sequence, the merged window forgets
+//! it too, because that partition may have counted the request.
 
 use super::bodies::{Bodies, Generation};
 use super::body_page::Attempt;
@@ -25,7 +26,8 @@ struct KafkaWindow {
     slots: BTreeMap<u64, ProducerSlot>,
 }
 
-/// Returns the records of a window in the table of producers. `hour`: the one by which requests age. `own`: the coverage of this partition.
+/// Returns the backup records of a window in the table of producers. `hour` is the hour by which requests age, and `own` is the coverage of
+/// this partition.
 pub fn requests_records(owner: &[u8], window: &Window, hour: u32, own: Coverage) -> Vec<Record> {
     let producer = match shared_home::is_generation(owner) {
         true => shared_home::is_recent(window.seen_hour(), hour).then(ProducerId::of_bodies),
@@ -50,7 +52,7 @@ pub fn requests_records(owner: &[u8], window: &Window, hour: u32, own: Coverage)
     if requests.is_empty() { vec![record(&[])] } else { requests.chunks(RECORD_REQUESTS_MAX).map(record).collect() }
 }
 
-/// Like [`requests_records`] for a generation of bodies. Each home has its own records.
+/// Returns the backup records of a generation of bodies, like [`requests_records`]. Each home has its own records.
 pub fn body_records(generation: &Generation, hour: u32, own: Coverage) -> Vec<Record> {
     let seen_hour = generation.seen_hour();
     let mut homes: BTreeMap<u16, BTreeMap<u64, RememberedRequest>> = BTreeMap::new();
@@ -89,12 +91,12 @@ pub fn source_offsets(producers: &BTreeMap<Owner, Arc<Window>>) -> BTreeMap<Sour
 }
 
 impl Identities {
-    /// Returns whether no events or commands were ever decided on.
+    /// Returns whether the log has never had an entry with events or commands.
     pub fn is_unused(&self) -> bool {
         self.clock.stamp_ms == 0
     }
 
-    /// Decides on the restore step at `offset`, and returns whether it is accepted. The limits of the table do not apply to it.
+    /// Decides on the restore step at `offset`, and returns whether it is accepted. The limits of the table do not apply to a restore.
     pub fn decide_restore_step(&mut self, offset: u64, step: &RestoreStep) -> bool {
         let Some(phase) = self.restore_phase.after(step, self.is_unused()) else { return false };
         self.restore_phase = phase;
@@ -121,11 +123,11 @@ fn merge(identities: &mut Identities, record: &RequestsRecord, offset: u64) {
             merge_window(table, &owner, record.floor, record, offset);
             identities.shortening.update(table, &owner);
         }
-        // Generations are named for offsets of this log, so all restored bodies share the oldest name.
+        // Generations are named after offsets of this log, which restored bodies do not have. They all go into the oldest generation.
         ProducerKind::Bodies => merge_window(table, &shared_home::generation_name(0), 0, record, offset),
         ProducerKind::HomedBodies => merge_bodies(&mut identities.bodies, record, offset),
         ProducerKind::Kafka => merge_kafka(table, record, offset),
-        // The offsets of a source are restored with its definition, and lookups are not remembered.
+        // The offsets of a source are restored with its definition, and the lookups of a handover are not remembered.
         ProducerKind::Source | ProducerKind::Handover => {}
     }
 }
@@ -169,7 +171,7 @@ fn merge_window(
     }
 }
 
-/// Replaces a Kafka producer's window by its union with a record, which has the whole window of another partition.
+/// Merges a record into a Kafka producer's window. The record holds the producer's whole window from another partition.
 fn merge_kafka(table: &mut SequenceWindows<ProducerSlot>, record: &RequestsRecord, offset: u64) {
     let owner = record.producer.as_str().as_bytes();
     let slots = record.requests.iter().map(|request| (request.sequence, slot_of(request))).collect();
@@ -222,9 +224,11 @@ impl KafkaWindow {
         KafkaWindow { floor: self.floor.max(other.floor), seen_hour: self.seen_hour.max(other.seen_hour), slots }
     }
 
-    /// Gives a batch the same position in both windows. Each partition has counted the wraps of the sequence since its own first batch.
+    /// Shifts one of the windows by whole wraps, so that a batch has the same position in both. The positions can differ, because each
+    /// partition has counted the wraps of the sequence since its own first batch.
     ///
-    /// Windows of the same time end near each other. One that was last seen hours earlier ends behind the other.
+    /// If the windows were last seen at most an hour apart, their ends are assumed to be within half a wrap of each other. Otherwise the
+    /// older window is assumed to end before the newer window.
     fn align(&mut self, other: &mut KafkaWindow) {
         let (newer, older) = if self.seen_hour >= other.seen_hour { (self, other) } else { (other, self) };
         let (Some(newest), Some(highest)) = (newer.highest(), older.highest()) else { return };
@@ -246,7 +250,7 @@ impl KafkaWindow {
         self.slots = slots.map(|(position, slot)| (position.saturating_add(distance), slot)).collect();
     }
 
-    /// Removes the slots below the floor, and those that would not fit into the one record of the next backup.
+    /// Removes the slots below the floor. Also removes the lowest slots until the window fits into a single record of the next backup.
     fn trim(&mut self) {
         while let Some(lowest) = self.lowest()
             && (lowest < self.floor || self.slots.len() > RECORD_REQUESTS_MAX)

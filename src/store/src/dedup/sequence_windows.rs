@@ -1,5 +1,4 @@
-//! Windows of recent sequences, one for each owner. The tables of producers and of ingest nodes are both made of them.
-//! Pure.
+//! Windows of recent sequences, one for each owner. The tables of producers and ingest nodes consist of them. Pure.
 //!
 //! ```text
 //!   owner "checkout-7":   floor = 9,000          count = 4,096
@@ -7,8 +6,8 @@
 //!     8,997 8,998 8,999    │ 9,000 9,001 …     │ 9,216 …           │      below the floor: forgotten
 //! ```
 //!
-//! Each table exists twice, as of `applied` and as of `consumed`. Both go through the same operations, one later than the other.
-//! So a chunk that the same entry changed last in both is equal in both, and shares its memory.
+//! Each table exists twice, as of `applied` and as of `consumed`. Both copies go through the same operations, the `consumed` copy later. If
+//! the same entry was the last to change a chunk in both copies, the two chunks are equal and share their memory.
 //!
 //! All maps are ordered, so that replicas forget owners in the same order.
 
@@ -26,15 +25,15 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Version of both layouts: chunks, and heads of windows.
 const VERSION: u8 = 1;
 
-/// Whose sequences they are: a producer's name or an ingest node's number, as bytes.
+/// The owner of a window: a producer's name or an ingest node's number, as bytes.
 pub type Owner = Arc<[u8]>;
 
 /// The remembered sequences of one owner in one aligned range.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Chunk<T: Slot> {
-    /// Offset of the entry that changed it last; zero after loading. Not stored.
+    /// The offset of the entry that last changed the chunk. It is not stored, so it is zero after loading.
     touched: u64,
-    /// The places of its sequences, ascending.
+    /// The positions of the remembered sequences within the chunk, ascending.
     places: Vec<u8>,
     /// One slot for each place.
     slots: T::List,
@@ -43,7 +42,7 @@ pub struct Chunk<T: Slot> {
 /// The remembered sequences of one owner.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SequenceWindow<T: Slot> {
-    /// Sequences below it are forgotten.
+    /// Sequences below the floor are forgotten.
     floor: u64,
     /// How many sequences are remembered.
     count: u64,
@@ -56,7 +55,7 @@ pub struct SequenceWindow<T: Slot> {
 /// Names a row of a window: its head, or one of its chunks.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Piece {
-    /// Whose window.
+    /// The owner of the window.
     pub owner: Owner,
     /// The chunk, or `None` for the window's head.
     pub chunk: Option<u64>,
@@ -76,8 +75,8 @@ pub struct SequenceWindows<T: Slot> {
 }
 
 impl<T: Slot> Chunk<T> {
-    /// Writes its row: a sealed layout (version 1, CRC32C) of the number of slots (varint), then for each its place (u8) and its
-    /// bytes.
+    /// Encodes the chunk as a row: a sealed layout (version 1, CRC32C) with the number of slots (varint), and then each slot's place (u8)
+    /// and bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = codec::begin(VERSION);
         put_varint(&mut out, self.places.len() as u128);
@@ -117,7 +116,7 @@ impl<T: Slot> Chunk<T> {
 }
 
 impl<T: Slot> SequenceWindow<T> {
-    /// Writes the row of its head: a sealed layout (version 1, CRC32C) of floor and hour (varints).
+    /// Encodes the window's head as a row: a sealed layout (version 1, CRC32C) with the floor and the hour (varints).
     pub fn encode_head(&self) -> Vec<u8> {
         let mut out = codec::begin(VERSION);
         put_varint(&mut out, u128::from(self.floor));
@@ -134,78 +133,78 @@ impl<T: Slot> SequenceWindow<T> {
         Ok((floor, hour))
     }
 
-    /// A chunk by its number.
+    /// Returns the chunk with this number.
     pub fn chunk(&self, number: u64) -> Option<&Arc<Chunk<T>>> {
         self.chunks.get(&number)
     }
 
-    /// Sequences below it are forgotten.
+    /// Returns the floor, below which all sequences are forgotten.
     pub fn floor(&self) -> u64 {
         self.floor
     }
 
-    /// How many sequences are remembered.
+    /// Returns how many sequences are remembered.
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// The hour in which its owner was last seen.
+    /// Returns the hour in which the owner was last seen.
     pub fn seen_hour(&self) -> u32 {
         self.seen_hour
     }
 
-    /// Its chunks by number, lowest first.
+    /// Returns the chunks with their numbers, lowest first.
     pub fn chunks(&self) -> impl Iterator<Item = (u64, &Arc<Chunk<T>>)> {
         self.chunks.iter().map(|(number, chunk)| (*number, chunk))
     }
 
-    /// What is remembered of a sequence.
+    /// Returns the slot of a sequence, if the sequence is remembered.
     pub fn get(&self, sequence: u64) -> Option<SlotRef<'_, T>> {
         let chunk = self.chunks.get(&(sequence / T::CHUNK_SEQUENCES))?;
         Some(chunk.slots.at(chunk.places.binary_search(&place_of::<T>(sequence)).ok()?))
     }
 
-    /// The remembered sequences, lowest first.
+    /// Returns the remembered sequences with their slots, lowest first.
     pub fn slots(&self) -> impl DoubleEndedIterator<Item = (u64, SlotRef<'_, T>)> {
         self.chunks
             .iter()
             .flat_map(|(number, chunk)| chunk.iter().map(|(place, slot)| (sequence_of::<T>(*number, place), slot)))
     }
 
-    /// The lowest remembered sequence.
+    /// Returns the lowest remembered sequence.
     pub fn lowest(&self) -> Option<u64> {
         self.slots().next().map(|(sequence, _)| sequence)
     }
 }
 
 impl<T: Slot> SequenceWindows<T> {
-    /// An empty table that records changes for [`SequenceWindows::take_dirty`].
+    /// Creates an empty table that records changes for [`SequenceWindows::take_dirty`].
     pub fn new() -> SequenceWindows<T> {
         let dirty = Some(BTreeSet::new());
         SequenceWindows { owners: BTreeMap::new(), ages: BTreeSet::new(), remembered: 0, digest: 0, dirty }
     }
 
-    /// A copy that shares all chunks with this one, and does not record changes.
+    /// Returns a copy that shares all chunks with this table, and does not record changes.
     pub fn untracked(&self) -> SequenceWindows<T> {
         SequenceWindows { dirty: None, ..self.clone() }
     }
 
-    /// The window of an owner.
+    /// Returns the window of an owner.
     pub fn window(&self, owner: &[u8]) -> Option<&SequenceWindow<T>> {
         self.owners.get(owner).map(|window| &**window)
     }
 
-    /// All owners with their windows, in the order of the owners' bytes. Cheap to clone.
+    /// Returns all owners with their windows, in the order of the owners' bytes. The map is cheap to clone.
     pub fn owners(&self) -> &BTreeMap<Owner, Arc<SequenceWindow<T>>> {
         &self.owners
     }
 
-    /// How many sequences are remembered in all.
+    /// Returns how many sequences are remembered in all windows together.
     pub fn remembered(&self) -> u64 {
         self.remembered
     }
 
-    /// XOR of the hashes of all heads and slots.
+    /// Returns the XOR of the hashes of all heads and slots.
     pub fn digest(&self) -> u64 {
         self.digest
     }
@@ -227,7 +226,7 @@ impl<T: Slot> SequenceWindows<T> {
         assert!(previous.is_none(), "an owner is admitted once");
     }
 
-    /// Adds a stored chunk; false if it contradicts the window's head or another chunk.
+    /// Adds a stored chunk. Returns false if the chunk contradicts the window's head or another chunk.
     #[must_use]
     pub fn load_chunk(&mut self, owner: &[u8], number: u64, slots: Vec<(u8, T)>) -> bool {
         let Some(window) = self.owners.get_mut(owner) else { return false };
@@ -260,7 +259,7 @@ impl<T: Slot> SequenceWindows<T> {
         }
     }
 
-    /// Like [`SequenceWindows::see`], but also for an earlier hour.
+    /// Sets the hour in which an owner was last seen. Unlike [`SequenceWindows::see`], this can also move the hour back.
     pub fn set_seen_hour(&mut self, owner: &[u8], hour: u32) {
         let (owner, window) = self.entry(owner);
         let old = window.seen_hour;
@@ -269,7 +268,7 @@ impl<T: Slot> SequenceWindows<T> {
         self.ages.insert((hour, owner));
     }
 
-    /// Remembers a sequence that came with the entry at `offset`. It must be new and not below the floor (asserted).
+    /// Remembers a sequence that came with the entry at `offset`. The sequence must be new and not below the floor (asserted).
     pub fn insert(&mut self, owner: &[u8], sequence: u64, slot: T, offset: u64) {
         let (owner, window) = self.entry(owner);
         assert!(sequence >= window.floor, "sequence {sequence} is below the floor {}", window.floor);
@@ -285,7 +284,7 @@ impl<T: Slot> SequenceWindows<T> {
         self.mark(&owner, Some(number));
     }
 
-    /// Forgets one sequence, because of the entry at `offset`. It must be remembered (asserted).
+    /// Forgets one sequence, because of the entry at `offset`. The sequence must be remembered (asserted).
     pub fn remove(&mut self, owner: &[u8], sequence: u64, offset: u64) {
         let (owner, window) = self.entry(owner);
         let number = sequence / T::CHUNK_SEQUENCES;
@@ -336,7 +335,7 @@ impl<T: Slot> SequenceWindows<T> {
         later.take_while(|(hour, _)| *hour < hours.end).map(|(_, owner)| Arc::clone(owner)).collect()
     }
 
-    /// The owner that was silent for longest, with the hour in which it was last seen. Of several, the first by name.
+    /// Returns the owner that has been silent for longest, and the hour in which it was last seen. In a tie, the lowest name wins.
     pub fn oldest(&self) -> Option<(u32, Owner)> {
         self.ages.first().cloned()
     }
@@ -356,25 +355,26 @@ impl<T: Slot> SequenceWindows<T> {
         }
     }
 
-    /// Takes the names of the rows that changed since the last call. Those that no longer exist here have to be removed.
+    /// Takes the names of the rows that changed since the last call. If a row no longer exists in this table, the caller must remove it
+    /// from storage.
     pub fn take_dirty(&mut self) -> BTreeSet<Piece> {
         self.dirty.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// Gives back what [`SequenceWindows::take_dirty`] returned, because it could not be written.
+    /// Marks the rows from [`SequenceWindows::take_dirty`] as changed again, after they could not be written.
     pub fn return_dirty(&mut self, pieces: BTreeSet<Piece>) {
         if let Some(dirty) = &mut self.dirty {
             dirty.extend(pieces);
         }
     }
 
-    /// How many rows changed.
+    /// Returns how many rows have changed.
     pub fn dirty(&self) -> usize {
         self.dirty.as_ref().map_or(0, BTreeSet::len)
     }
 
-    /// Makes a chunk share its memory with that of `later`, the same table as of a later entry, if no entry in between has
-    /// changed it.
+    /// Makes a chunk share its memory with the same chunk in `later`, unless an entry in between has changed the chunk. `later` is the same
+    /// table as of a later entry.
     pub fn share(&mut self, later: &SequenceWindows<T>, piece: &Piece) {
         let Some(number) = piece.chunk else { return };
         let theirs = later.owners.get(&piece.owner).and_then(|window| window.chunks.get(&number));
@@ -412,7 +412,7 @@ pub fn chunk_hash<T: Slot>(owner: &[u8], number: u64, slots: &[(u8, T)]) -> u64 
     slots.iter().fold(0, |hash, (place, slot)| hash ^ slot_hash(owner, sequence_of::<T>(number, *place), slot))
 }
 
-/// The place of a sequence in its chunk.
+/// Returns the place of a sequence in its chunk.
 fn place_of<T: Slot>(sequence: u64) -> u8 {
     const { assert!(T::CHUNK_SEQUENCES > 0 && T::CHUNK_SEQUENCES <= 256, "a place is one byte") };
     u8::try_from(sequence % T::CHUNK_SEQUENCES).expect("a chunk has at most 256 sequences")

@@ -2,10 +2,10 @@
 //! entries, and backups have these hashes, so the rules must not change. Newer hashes are in `bodies.rs`.
 //!
 //! Hashes have no order, so the rule for producers ("remember the highest sequences") does not work for them. They are remembered in
-//! *generations* instead. A generation ends with its hour, or when it is full. Each is a window in the table of producers, under a name
-//! that no producer can have, so it is stored, snapshotted and digested like any other window.
+//! *generations* instead. A generation ends with its hour, or when it is full. Each generation is a window in the table of producers, under
+//! a name that no producer can have, so it is stored, snapshotted and digested like any other window.
 //!
-//! The newest [`GENERATIONS`] are kept. While no generation fills up, a hash is thus remembered for at least two hours. Otherwise it is
+//! The newest [`GENERATIONS`] are kept. While no generation fills up, a hash is thus remembered for at least two hours. Otherwise a hash is
 //! remembered for at least one hour or one full generation of newer requests, whichever is less. Hours without requests start no
 //! generation, so an outage does not count, but no hash is recognised after [`AGE_MAX_HOURS`]. A request is never rejected for lack of
 //! room: log shippers would retry it forever.
@@ -27,7 +27,7 @@ const AGE_MAX_HOURS: u32 = 24;
 /// The start of every generation's name. A producer ID has no control characters.
 const PREFIX: &str = "\0";
 
-/// The name of an empty window that marks the first lookup, and has its hour.
+/// The name of an empty window that marks the handover. The window is created by the first lookup, and keeps the hour of that lookup.
 const HANDOVER: &[u8] = b"\x01";
 
 /// Closes the shared home for new requests. Returns whether any of its requests must still be recognised.
@@ -40,12 +40,13 @@ pub fn hand_over<T: Slot>(table: &mut SequenceWindows<T>, hours: Hours) -> bool 
         && generations(table).any(|(_, window)| is_recent(window.seen_hour(), hour))
 }
 
-/// Returns whether new requests have homes of their own. A node that has not learned of the feature level must not use this one.
+/// Returns whether new requests have homes of their own. A node that has not learned of the feature level must then no longer use the
+/// shared home.
 pub fn is_closed<T: Slot>(table: &SequenceWindows<T>) -> bool {
     table.window(HANDOVER).is_some()
 }
 
-/// Forgets the generations of the hours before this one.
+/// Forgets the generations of all hours before `hour`.
 pub fn forget_before<T: Slot>(table: &mut SequenceWindows<T>, hour: u32) {
     let old = generations(table).filter(|(_, window)| window.seen_hour() < hour);
     for owner in old.map(|(owner, _)| owner.clone()).collect::<Vec<_>>() {
@@ -59,7 +60,8 @@ pub fn find<T: Slot>(table: &SequenceWindows<T>, hash: u64, hour: u32) -> Option
     recent.filter_map(|(_, window)| window.get(hash)).next()
 }
 
-/// Remembers the first attempt of a request that [`find`] does not know. `hour` is its date, and `offset` that of the entry.
+/// Remembers the first attempt of a request that [`find`] does not know. `hour` is the request's date, and `offset` is the offset of its
+/// entry.
 pub fn remember<T: Slot>(table: &mut SequenceWindows<T>, hash: u64, first: T, hour: u32, offset: u64) {
     let newest = generations(table).next_back();
     let current = newest.filter(|(_, window)| window.seen_hour() == hour && window.count() < GENERATION_REQUESTS_MAX);
@@ -90,13 +92,13 @@ fn begin_generation<T: Slot>(table: &mut SequenceWindows<T>, hour: u32, offset: 
     for oldest in existing.iter().rev().skip(GENERATIONS - 1) {
         table.evict(oldest);
     }
-    // Names are never used again. An entry has fewer parts than a generation, so it begins at most one.
+    // Names are never reused. An entry has fewer parts than a generation has requests, so an entry begins at most one generation.
     let owner = generation_name(offset);
     table.admit(&owner, hour);
     owner
 }
 
-/// The generations, oldest first.
+/// Returns the generations, oldest first.
 fn generations<T: Slot>(
     table: &SequenceWindows<T>,
 ) -> impl DoubleEndedIterator<Item = (&Owner, &Arc<SequenceWindow<T>>)> {

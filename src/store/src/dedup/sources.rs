@@ -1,9 +1,9 @@
 //! The offsets of sources: for each topic partition, the next offset whose events this partition needs. Pure.
 //!
-//! An offset is the floor of an empty window in the table of producers, so it is stored, snapshotted and digested like any other window.
-//! It is never forgotten, and a full table does not reject it, because only an admin can add sources. The origin of each offset and the
-//! fence of each source are such windows too. Backups keep the origins, but not the fences, because a restored cluster counts its own
-//! revisions.
+//! An offset is the floor of an empty window in the table of producers, so it is stored, snapshotted and digested like any other window. An
+//! offset is never forgotten, and a full table does not reject a new offset, because only an admin can add sources. The origin of each
+//! offset and the fence of each source are such windows too. Backups keep the origins, but not the fences, because a restored cluster
+//! counts its own revisions.
 
 use super::sequence_windows::{SequenceWindows, Slot};
 use cluster_base::planted;
@@ -11,7 +11,7 @@ use hourmark_model::domain::DedupResult;
 use hourmark_model::format::{RecordOrigin, SourceId, SourceRow, TopicOffsets};
 use std::ops::{Bound, Range};
 
-/// As the hour in which an owner was last seen, this keeps it from ever being idle.
+/// An owner that was last seen in this hour never becomes idle, so its window is never forgotten.
 pub const NEVER_IDLE: u32 = u32::MAX;
 
 /// The rows of one source, as one log entry changes them.
@@ -29,7 +29,8 @@ impl<T: Slot> SourceRows<'_, T> {
         DedupResult::Accepted
     }
 
-    /// Accepts a range that is not fenced, and that continues at the stored offset of its topic partition, if there is one.
+    /// Accepts a range unless it is empty or fenced. If its topic partition has a stored offset, the range must also begin there. For
+    /// example, after `0..100` was accepted, `100..150` is accepted, but `90..150` and `110..150` are rejected as expired.
     pub fn commit(
         &mut self,
         topic_partition: i32,
