@@ -1,7 +1,7 @@
 //! Finds deploys in the traffic of an app's versions. Pure. Incidents and `/v1/deploys` share this definition.
 //!
-//! A deploy is the first appearance of a version, or its return to the *lead*. A version takes the lead with the first window from which
-//! on it has most of the events that have a version.
+//! A deploy is the first appearance of a version, or its return to the *lead*. A version takes the lead in the first window in which it
+//! gains a lasting majority of the events that have a version.
 
 use crate::measures::statistics::counts_differ;
 use crate::tuning::{DEPLOY_SAMPLES_ENOUGH, DEPLOY_SAMPLES_MIN, LEAD_SHARE, RETURN_SHARE, SHARE_CHANGE_MIN};
@@ -10,14 +10,14 @@ use hourmark_scan::SeriesRollups;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The events with a version in one window. There is at least one.
+/// The events that have a version, in one window. There is at least one such event.
 #[derive(Debug)]
 pub struct Traffic {
-    /// Its first minute.
+    /// The first minute of the window.
     pub start: Minute,
-    /// How precise its start is.
+    /// The precision of `start`.
     pub resolution: Resolution,
-    /// With weights, and including `(other)`.
+    /// The weighted number of events of each version, including `(other)`.
     pub counts: BTreeMap<LabelValue, u64>,
     /// The number of received events.
     pub samples: u64,
@@ -28,9 +28,9 @@ pub struct Traffic {
 pub struct Found<'a> {
     /// The deployed version.
     pub version: &'a LabelValue,
-    /// When it appeared or returned.
+    /// When the version appeared or returned.
     pub first_seen: usize,
-    /// When it took the lead.
+    /// When the version took the lead.
     pub took_over: Option<usize>,
     /// The version that led before.
     pub previous: Option<&'a LabelValue>,
@@ -40,11 +40,11 @@ pub struct Found<'a> {
 
 /// What the windows so far say about a version.
 struct Seen {
-    /// The index of its first deploy, until it takes the lead.
+    /// The index of the version's first deploy, until the version takes the lead.
     pending: Option<usize>,
-    /// The window in which it appeared, or last returned from an absence.
+    /// The window in which the version appeared, or last returned from an absence.
     arrived: usize,
-    /// The received events of all versions, up to and including its latest window.
+    /// The received events of all versions, up to and including the latest window that has this version.
     samples_through: u64,
 }
 
@@ -105,7 +105,8 @@ pub fn needs_minutes(hours: &[Traffic], index: usize) -> bool {
     hours[..index].last().is_none_or(differs) || (hour.counts.len() > 1 && hours.get(index + 1).is_none_or(differs))
 }
 
-/// Returns the share of a version in the first windows, and their received events; `None` unless it keeps a majority throughout.
+/// Returns the share of a version in the first windows, and the number of received events in those windows. Windows are added until they
+/// have enough events. Returns `None` if the version lacks a majority at any point.
 fn majority(version: &LabelValue, windows: &[Traffic]) -> Option<(f64, u64)> {
     let mut own = 0.0;
     let mut total = 0.0;
@@ -125,7 +126,7 @@ fn majority(version: &LabelValue, windows: &[Traffic]) -> Option<(f64, u64)> {
 }
 
 impl Traffic {
-    /// Returns a window without events. Remove it unless [`Traffic::add`] gives it some.
+    /// Returns a window without events. The caller must remove the window unless [`Traffic::add`] adds events to it.
     pub fn of(period: &Range<Minute>) -> Traffic {
         let resolution = if period.end.0 - period.start.0 == 1 { Resolution::Minute } else { Resolution::Hour };
         Traffic { start: period.start, resolution, counts: BTreeMap::new(), samples: 0 }

@@ -31,7 +31,7 @@ const FAST_RULES: [FastRule; 2] = [
     FastRule { rate_min: 6.0, long: Window::SixHours, short: Window::HalfHour },
 ];
 
-/// A burn rate of 1 for so long spends 10% of a 30-day budget.
+/// A burn rate of 1 for this long spends 10% of a 30-day budget.
 const SLOW_WINDOW_MINUTES: u32 = 3 * DAY_MINUTES;
 
 /// The rate at which a budget lasts exactly for its period.
@@ -46,7 +46,7 @@ pub struct Burn {
     objective: Objective,
     /// The stored name of the objective's route.
     route: Option<Route>,
-    /// For each [`Window`], the requests that the next shorter one does not have.
+    /// For each [`Window`], the requests that are not in the next shorter window.
     parts: [Tally; Window::ALL.len()],
 }
 
@@ -56,14 +56,15 @@ pub type Burns = BTreeMap<(AppId, u32), Burn>;
 /// A period that ends now. The longest comes first.
 #[derive(Clone, Copy)]
 enum Window {
-    /// It is extended back to the beginning of an hour.
+    /// This window is extended back to the beginning of an hour.
     SixHours,
     OneHour,
     HalfHour,
     FiveMinutes,
 }
 
-/// A burn rate that two windows must both reach. The long one shows that much is spent, and the short one that this goes on.
+/// A burn rate that two windows must both reach. The long window shows that much of the budget is spent, and the short window shows that
+/// the burn continues.
 struct FastRule {
     rate_min: f64,
     long: Window,
@@ -89,7 +90,7 @@ impl Reader<'_> {
 
     /// Updates the rate of an open incident, and returns why it has ended, if it has.
     ///
-    /// `burn` is that of the finding's objective. It is `None` if the objective is gone, or has had no requests for hours.
+    /// `burn` belongs to the finding's objective. It is `None` if the objective is gone, or has had no requests for hours.
     pub fn follow_burn(&self, finding: &mut Finding, burn: Option<&Burn>) -> Option<Ending> {
         assert_eq!(finding.problem, Problem::Burning, "only a burn is followed by its objective");
         let Some(burn) = burn else {
@@ -97,7 +98,7 @@ impl Reader<'_> {
         };
         assert_eq!(burn.objective.key(), finding.objective_key(), "the burn belongs to another objective");
 
-        // A fast burn has another subject and another start.
+        // A fast burn needs its own incident, because its subject and its start differ from those of the slow burn.
         if finding.is_slow_burn() && burn.is_fast() {
             return Some(Ending::Superseded);
         }
@@ -120,7 +121,7 @@ impl Reader<'_> {
         let rate = if is_slow { burn.slow_rate() } else { burn.fast_rate() };
         let Some(burn_rate) = rate else { return Ok(None) };
 
-        // The windows are too coarse to show when it began, so this reads single minutes.
+        // The windows are too coarse to show when the burn began, so this reads single minutes.
         let scope = burn.scope();
         let today = self.today(app, scope.as_ref(), HISTORY_MINUTES).await?;
         let tallies: Vec<Tally> =
@@ -140,13 +141,13 @@ impl Reader<'_> {
         }))
     }
 
-    /// Returns whether some requests by themselves have the rate of a fast burn.
+    /// Returns whether `requests`, taken alone, have the rate of a fast burn.
     pub fn burns_fast_in(&self, finding: &Finding, requests: &Rollup) -> bool {
         self.objective_of(finding)
             .is_some_and(|objective| Burn::of(objective, tally(objective, requests, self.sketch())).is_fast())
     }
 
-    /// Returns whether most of the bad ones among some requests have failed, instead of being slow.
+    /// Returns whether at least half of the bad requests in `requests` are failures, as opposed to slow requests.
     pub fn burns_by_failures(&self, finding: &Finding, requests: &Rollup) -> bool {
         let failures = requests.count_of(OutcomeKind::Error);
         self.objective_of(finding).is_none_or(|objective| 2 * failures >= objective.bad_count(requests, self.sketch()))
@@ -174,7 +175,8 @@ impl Reader<'_> {
         burns
     }
 
-    /// Returns whether the minutes of a burn, or a part of them that ends now, have the rate of a fast one.
+    /// Returns whether any run of `tolls` that ends with the newest minute has the rate of a fast burn. For example, with three minutes,
+    /// this tests the last minute, the last two minutes, and all three.
     pub fn burns_fast_by(&self, finding: &Finding, tolls: &[Toll]) -> bool {
         let tallies: Vec<_> = tolls.iter().map(|toll| Tally { hits: toll.bad, trials: toll.requests }).collect();
         self.objective_of(finding)
@@ -186,14 +188,15 @@ impl Reader<'_> {
         all.iter().find(|one| one.key() == finding.objective_key() && one.applies_to(finding.app.as_str(), all))
     }
 
-    /// Returns whether a burn is a slow one. Only a suspicious burn costs a read.
+    /// Returns whether a burn is a slow burn. The last days are read only if the last hours look suspicious.
     async fn has_burned_for_days(&self, app: &AppId, burn: &Burn) -> Result<bool, Error> {
-        // Version 1 of the records would store it as a fast burn.
+        // Version 1 of the records would store a slow burn as a fast burn.
         if self.known.is_upgrading {
             return Ok(false);
         }
 
-        // The last hour and the hours before it must both show it. Otherwise an outage would be a slow burn before it is a fast one.
+        // The last hour and the hours before it must both burn. Otherwise an outage would be reported as a slow burn before it counts as a
+        // fast burn.
         let earlier_hours = burn.parts[Window::SixHours as usize];
         let last_hour = burn.window(Window::OneHour);
         if burn.rate(earlier_hours).min(burn.rate(last_hour)) < SUSTAINABLE_RATE {
@@ -226,7 +229,7 @@ impl Burn {
         burn
     }
 
-    /// Returns it with the requests of a series, whose periods are [`Window::parts`].
+    /// Returns a copy of this burn with the requests of `series`, whose periods are [`Window::parts`].
     fn with(&self, series: &SeriesRollups, sketch: &SketchConfig) -> Burn {
         let part = |place| series.of(place).map(|rollup| tally(&self.objective, rollup, sketch)).unwrap_or_default();
         Burn { parts: std::array::from_fn(part), ..self.clone() }
@@ -236,7 +239,7 @@ impl Burn {
         self.route.clone().map(Group::Route).or(self.objective.target.label().map(Group::Label))
     }
 
-    /// Returns whether both windows of a rule have its rate, which opens an incident.
+    /// Returns whether both windows of any rule reach the rule's rate. Such a burn opens an incident.
     fn is_fast(&self) -> bool {
         FAST_RULES.iter().any(|rule| {
             let long = self.window(rule.long);
@@ -245,7 +248,8 @@ impl Burn {
         })
     }
 
-    /// Returns the rate of a short window that has half the rate of its rule, which keeps an incident open.
+    /// Returns the rate of a short window that keeps a fast burn open, if there is one. Half of the rule's rate is enough: usually 7.2 in
+    /// the last five minutes, or 3 in the last half hour.
     fn fast_rate(&self) -> Option<f64> {
         FAST_RULES.iter().find_map(|rule| {
             let rate = self.rate(self.window(rule.short));
@@ -260,14 +264,15 @@ impl Burn {
         (rate >= SLOW_END_RATE).then_some(rate)
     }
 
-    /// Returns the rate that meets a rule. It is lowered for an objective that allows too many bad requests ever to reach it.
+    /// Returns the rate that meets a rule. The rate is lowered for an objective that could hardly reach it. For example, an objective of
+    /// 80% burns at a rate of 5 if all requests are bad, so its rules are met at a rate of 4.
     fn opening_rate(&self, rule: &FastRule) -> f64 {
         let allowed = allowed_share(&self.objective);
         let reachable = 1.0 + MISSED_PART_MAX * (1.0 - allowed) / allowed;
         rule.rate_min.min(reachable)
     }
 
-    /// Returns the position from which `burn_rate` best explains some minutes, and their sum from there on.
+    /// Returns the position in `tallies` at which a burn with `burn_rate` most likely began, and the sum of the tallies from there on.
     fn likeliest_start(&self, tallies: &[Tally], burn_rate: f64) -> Option<(usize, Tally)> {
         let allowed = allowed_share(&self.objective);
         highest(bad_minutes(tallies), |(_, sum)| sum.evidence_for(burn_rate * allowed, allowed))
@@ -294,7 +299,7 @@ impl Window {
         }
     }
 
-    /// Returns the minutes of each window that the next shorter one does not have, because the periods of a scan must not overlap.
+    /// Returns the minutes of each window that are not in the next shorter window, because the periods of a scan must not overlap.
     fn parts(now: Now) -> Vec<Range<u32>> {
         let mut borders: Vec<u32> = Window::ALL.iter().map(|window| now.ago(window.minutes())).collect();
         // Whole hours can be read without their minutes.
@@ -323,7 +328,7 @@ fn allowed_share(objective: &Objective) -> f64 {
     1.0 - objective.percent / 100.0
 }
 
-/// Returns the filter for those of some apps that an objective names; `None` if there can be none.
+/// Narrows a filter to the apps that an objective names. Returns `None` if no app can match both.
 fn narrowed(apps: &AppFilter, objective: &Objective) -> Option<AppFilter> {
     let named = AppFilter {
         text: objective.target.app.clone(),

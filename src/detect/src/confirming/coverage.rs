@@ -1,4 +1,4 @@
-//! An incident covers only what it names. These rules say which further problems of its app are news. Pure.
+//! Decides which further problems of an app need an incident of their own. An incident covers only what it names. Pure.
 
 use crate::records::incident::{Criterion, Finding, Group, Incident, Problem};
 use crate::tuning::{
@@ -18,7 +18,8 @@ impl Finding {
         !self.leaves_out(route, is_total && scope.is_some() && later.start.0 > self.start.0 + LASTING_MINUTES)
     }
 
-    /// Returns whether it says nothing about the same problem on a route. `is_total`: whether nearly all of the route's requests are bad.
+    /// Returns whether this finding does not cover the same problem on `route`. `is_total` says whether nearly all of that route's requests
+    /// are bad.
     pub(crate) fn leaves_out(&self, route: &Route, is_total: bool) -> bool {
         match self.named_route() {
             Some(named) => named != route,
@@ -27,12 +28,13 @@ impl Finding {
         }
     }
 
-    /// Returns the route to which its bad requests are confined.
+    /// Returns the route to which the finding's bad requests are confined.
     pub(crate) fn named_route(&self) -> Option<&Route> {
         self.route.as_ref().filter(|_| self.of_route && matches!(self.criterion, Criterion::Share { .. }))
     }
 
-    /// Names the route in which it was found. The explanation may have chosen a route that already has an incident.
+    /// Makes the finding name the route in which it was found, because the explanation may have chosen a route that already has an
+    /// incident.
     pub(crate) fn confine_to_scope(&mut self) {
         self.route = self.scope.as_ref().and_then(Group::route).cloned();
         assert!(self.route.is_some(), "only the finding of a route can be confined, not one of {:?}", self.scope);
@@ -48,7 +50,8 @@ impl Finding {
 }
 
 impl Incident {
-    /// Returns whether the partial failure that it has announced is total in a later state of its finding.
+    /// Returns whether the incident was announced as a partial failure, and `followed`, a later state of its finding, shows a total
+    /// failure.
     pub(crate) fn has_become_total(&self, followed: &Finding) -> bool {
         let announced = self.announced_share.or(self.finding.peak.map(|peak| peak.degree));
         announced.is_some_and(|share| share <= PARTIAL_FAILURE_SHARE)
@@ -56,14 +59,14 @@ impl Incident {
             && followed.current.count >= READING_SAMPLES_MIN
     }
 
-    /// Returns whether it has just opened as an outage. Its first numbers then still include healthy seconds.
+    /// Returns whether the incident has just opened as an outage. Its first numbers then still include healthy seconds.
     pub(crate) fn is_settling(&self, now: EventTime) -> bool {
         now.0 < self.opened.0 + SETTLING_MS
             && self.finding.failed_share() >= Some(OUTAGE_SHARE)
             && self.announced_share.is_none_or(|share| share >= OUTAGE_SHARE)
     }
 
-    /// Records that receivers know its current error rate.
+    /// Records that receivers know the incident's current error rate.
     pub(crate) fn note_announced_share(&mut self) {
         self.announced_share = self.finding.failed_share();
         let rate = self.finding.current.count as f64 / self.finding.span_minutes;

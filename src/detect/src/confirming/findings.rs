@@ -18,7 +18,7 @@ pub struct Confirmation<'a> {
     pub screen: &'a Screen,
     /// The apps that are sending events.
     pub sending: &'a [AppId],
-    /// Whether the senders may still use the cluster from whose backup this one comes.
+    /// Whether this cluster was restored from a backup, and the senders may still write to the original cluster.
     pub is_restored: bool,
 }
 
@@ -51,9 +51,9 @@ impl Confirmation<'_> {
                 Some(finding) if !self.is_vetoed(&finding, &known).await? => self.complete(finding, |_| {}).await?,
                 _ => None,
             };
-            // What an incident already says must not keep the other routes from being examined.
+            // A finding that an open incident already covers must not keep the other routes from being examined.
             for suspicion in &elsewhere {
-                // Beside a route that is known to be broken, a second one does not stand out in the app as a whole.
+                // While one route is known to be broken, a second broken route does not stand out in the app as a whole.
                 let lacks_route =
                     |finding: &Finding| elsewhere.len() == 1 && finding.cause.is_none() && !finding.on_all_routes;
                 if found.as_ref().is_none_or(|finding| !is_news(finding) || lacks_route(finding)) {
@@ -83,7 +83,7 @@ impl Confirmation<'_> {
         let Some(incident) = covering else {
             return Some(if suspicion.is_outage { Urgency::Always } else { Urgency::EachMinute });
         };
-        // The evidence for a cause grows, but nobody waits for it.
+        // Later minutes may reveal a cause. Nobody is waiting for that cause, so spare work is enough.
         let is_young = self.reader.now.0.0 < incident.opened.0 + YOUNG_MS;
         (is_young && incident.finding.cause.is_none() && suspicion.problem != Problem::Silent).then_some(Urgency::Spare)
     }
@@ -93,7 +93,8 @@ impl Confirmation<'_> {
         self.is_restored || self.reader.known.watch.had_outage(self.reader.now.0, ms)
     }
 
-    /// Adds the explanation, the numbers and the harm, unless closed incidents account for the finding. `correct` may change the explanation.
+    /// Adds the explanation, the numbers and the harm to a finding. Returns `None` if closed incidents account for the finding, or if a
+    /// veto applies. `correct` may change the explanation.
     pub async fn complete(
         &self,
         finding: Finding,
@@ -103,7 +104,7 @@ impl Confirmation<'_> {
         let Some(mut finding) = known.admit(finding, now) else { return Ok(None) };
         self.reader.explain(&mut finding).await?;
         correct(&mut finding);
-        // The worst of many instances is always somewhat worse than usual, so it must also differ from the others.
+        // The worst of many instances is always somewhat worse than usual, so that instance must also differ from the others.
         let is_like_others = matches!(finding.scope, Some(Group::Label(_))) && finding.cause.is_none();
         if known.vetoes.apply(Veto::LabelLikeOthers, is_like_others && finding.problem != Problem::Burning) {
             return Ok(None);
@@ -113,13 +114,13 @@ impl Confirmation<'_> {
             return Ok(Some(finding));
         }
         self.reader.judge(&mut finding).await?;
-        // Only now is it known whether this is an accepted problem of staging.
+        // An operator may have accepted this problem in staging. Whether the finding is in staging is known only after the judgment.
         Ok(if finding.reason() == Some(Reason::Staging) { known.admit(finding, now) } else { Some(finding) })
     }
 
     /// Examines the suspicions about one problem: the whole app, then its routes, and then its labels.
     async fn first(&self, app: &AppId, suspicions: &[&Suspicion]) -> Result<Option<Finding>, Error> {
-        // A region that has stopped says more than the drop that it causes.
+        // If a region has stopped, that is more useful to report than the resulting drop of the whole app.
         let is_drop =
             suspicions.first().is_some_and(|first| first.problem == Problem::Quieter && first.scope.is_none());
         let mut silences = self.reader.known.standing(app, Problem::Silent);
@@ -155,7 +156,7 @@ impl Confirmation<'_> {
     ) -> Result<Option<Finding>, Error> {
         let correct = |finding: &mut Finding| match finding.measured() {
             named if named == finding.scope => {}
-            // A problem that has spread to many routes needs one more incident, and not one for each.
+            // A problem that has spread to many routes gets one more incident in total, not one per route.
             None if count > 1 => {}
             _ => finding.confine_to_scope(),
         };
@@ -193,7 +194,8 @@ impl Confirmation<'_> {
         Ok(vetoes.apply(Veto::ForgottenPattern, is_pattern))
     }
 
-    /// Traffic that the cluster could not accept is no evidence about an app.
+    /// Returns whether a suspicion may result from an outage of Hourmark. Traffic that the cluster could not accept says nothing about an
+    /// app.
     fn lacks_evidence(&self, suspicion: &Suspicion) -> bool {
         match suspicion.problem {
             Problem::Silent if suspicion.scope.is_none() => self.is_excused(SILENCE_AFTER_MS),
@@ -207,9 +209,9 @@ fn leaves_out(finding: &Finding, suspicion: &Suspicion) -> bool {
     suspicion.scope.as_ref().and_then(Group::route).is_some_and(|route| finding.leaves_out(route, suspicion.is_total))
 }
 
-/// Returns whether a finding is only another side of a more severe one, as when an overloaded app is both failing and slow.
+/// Returns whether `finding` is only a side effect of `severe`, as when an overloaded app is both failing and slow.
 fn is_side_effect(finding: &Finding, severe: &Finding) -> bool {
-    // The earlier problems of an app that has died will expire, and nothing would be left to say that it is down.
+    // The silence of a whole app is always reported. Its other incidents will expire, and then none would say that the app is down.
     if finding.problem == Problem::Silent && finding.scope.is_none() {
         return false;
     }

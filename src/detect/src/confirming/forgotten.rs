@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 /// The hours that are read of each day: the one before the problem began, the one in which it began, and the next two.
 const HOURS: usize = 4;
 
-/// Updates which partitions lack minutes that a check would read. A partition counts its bytes only if it has lost further hours.
+/// Updates which partitions lack minutes that a check would read. A partition counts the bytes of its largest apps only if it has lost
+/// further hours since the last update.
 pub async fn refresh(
     forgotten: &mut BTreeMap<u16, Forgotten>,
     source: &dyn RollupSource,
@@ -40,7 +41,7 @@ pub async fn refresh(
 }
 
 impl Reader<'_> {
-    /// Returns whether a finding is a pattern that its examination has missed, because earlier days have no minutes.
+    /// Returns whether a finding is a daily pattern that the examination has missed, because the earlier days no longer have their minutes.
     pub async fn is_forgotten_pattern(&self, finding: &Finding) -> Result<bool, Error> {
         let scope = finding.scope.as_ref();
         let starts = DAYS_AGO.map(|days| hour_of(finding.start.0 - days * DAY_MINUTES).start - MINUTES);
@@ -75,7 +76,8 @@ fn has_happened(criterion: Criterion, minutes: f64, hours: &[Rollup; HOURS], ske
             let [before, first, second, after] = hours.each_ref().map(|hour| hour.count() as f64 / hour_minutes);
             let level = before.max(first);
             let has_ended = second <= left.midpoint(1.0) * level;
-            // A pause is below both of its neighbors, which an evening is not.
+            // A pause has less traffic than the hours before and after it. That distinguishes a pause from an evening, when traffic keeps
+            // falling.
             let lacking = |hour: f64| hour_minutes * (before.min(after) - hour).max(0.0) / level;
             let paused = lacking(first) + lacking(second);
             let has_paused = paused >= PAUSE_MINUTES_MIN && PAUSE_FACTOR_MAX * paused >= minutes * (1.0 - left);

@@ -42,7 +42,7 @@ impl Reader<'_> {
         Ok((!is_vetoed).then_some(finding))
     }
 
-    /// Returns whether a veto applies, given whether its condition holds. It never discards what would be critical.
+    /// Returns whether a veto applies, given whether its condition holds. The veto never discards a finding that would be critical.
     pub async fn vetoes_if_harmless(&self, veto: Veto, holds: bool, finding: &Finding) -> Result<bool, Error> {
         // Boxing keeps the futures of all examinations small.
         let applies = holds && !Box::pin(self.would_be_critical(finding)).await?;
@@ -76,11 +76,11 @@ impl Reader<'_> {
                 rise.level.symptom.tallies(timeline.within(minutes), sketch).into_iter().sum::<Tally>()
             };
             let during = rise.start..own.now.end();
-            // A new instance that only replaces an equally slow one adds no bad requests to its app.
+            // A new instance that only replaces an equally slow instance adds no bad requests to its app.
             let added = tally(&whole.today, during.clone()).excess(tally(&whole.today, before(rise.start)).share());
             let is_added = added >= MOST * tally(&own.today, during).excess(rise.level.usual);
             let is_live = own.today.samples(own.now.last(NEWEST_MINUTES)) > 0.0;
-            // Regions and machines differ, so a value without a history of its own gets more room.
+            // Regions and machines differ, so a value without a history of its own gets a higher tolerance.
             let is_large = !own.days.is_empty() || rise.share >= rise.level.for_part().tolerated;
             let is_vetoed = own.vetoes.apply(Veto::ReplacedLabel, !is_added)
                 || own.vetoes.apply(Veto::RemovedLabel, !is_live)
@@ -170,7 +170,7 @@ impl Reader<'_> {
                     .iter()
                     .filter_map(|value| Some((value, screen.excess_of_value(problem, value, whole, sketch)?)));
                 let (value, excess) = highest(excesses, |(_, excess)| *excess)?;
-                // Of a bad instance and its region, the instance has the same excess in fewer requests.
+                // A bad instance and its region have the same excess. The instance scores higher, because it has fewer requests.
                 let score = excess * excess / recent_count(value);
                 Some((Label { name, value: value.route.clone()? }, score))
             };
@@ -190,7 +190,7 @@ impl Reader<'_> {
         let find = if problem == Problem::Silent { traffic::silence } else { traffic::drop };
         let vetoes = &self.known.vetoes;
         let gap = find(&today, now, &Burstiness::NONE, vetoes);
-        // Most suspects are jobs, which end here.
+        // Most suspects are jobs, which have no gap and need no further reads.
         let may_be_absent = problem == Problem::Silent
             && scope.is_none()
             && today.samples(now.last(HISTORY_MINUTES - BEFORE_MINUTES)) == 0.0;
@@ -229,7 +229,7 @@ impl Reader<'_> {
             Finding { scope, began_earlier: start == history.today.start, excess: rate * (1.0 - left), ..finding };
 
         let mut is_daily = gap.is_some() && traffic::is_expected(found, &history);
-        // One earlier outage at this time must not hide a crash. An app that closes early on Fridays gets quieter first.
+        // A single earlier outage at this time must not hide a crash. Unlike a crash, an early close on Fridays begins with a decline.
         let usual_rate = traffic::daily_rate(&history.days, &(start..now.end())).unwrap_or(0.0);
         let is_dead = problem == Problem::Silent && finding.scope.is_none();
         let may_be_crash = scale.is_some_and(|scale| scale >= TOLERATED_FRACTION)
@@ -238,7 +238,7 @@ impl Reader<'_> {
             } else {
                 traffic::is_sudden(found, &history.today) && left * rate <= TOLERATED_FRACTION * usual_rate
             };
-        // The harm of a crash loop shows only after several silences, so last week's loop must not hide the first one.
+        // The harm of a crash loop shows only after several silences, so last week's loop must not hide today's first silence.
         if is_daily && may_be_crash && is_dead && self.known.judges_harm {
             is_daily = traffic::is_expected_without_last_week(found, history);
         }
@@ -250,7 +250,7 @@ impl Reader<'_> {
         Ok((!is_vetoed).then_some(finding))
     }
 
-    /// Returns whether a route has all but stopped, while the rest of its app has gone on.
+    /// Returns whether a route has almost stopped, while the rest of its app has kept its traffic.
     async fn has_stopped_alone(&self, app: &AppId, gap: Gap) -> Result<bool, Error> {
         if gap.left > ROUTE_FRACTION || self.now.since(gap.start) < f64::from(LASTING_MINUTES) {
             return Ok(false);

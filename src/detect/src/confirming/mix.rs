@@ -30,7 +30,7 @@ impl Reader<'_> {
         Ok(added_by_mix >= MOST * tally(whole, 1).excess(usual))
     }
 
-    /// Returns whether most of the missing traffic of a route has moved to new routes, or that of a label's value to other values.
+    /// Returns whether most of the missing traffic has only moved: from a route to new routes, or from a label's value to other values.
     pub async fn is_replaced(&self, app: &AppId, part: &Group, gap: Gap) -> Result<bool, Error> {
         if matches!(part, Group::Label(_)) {
             let whole = self.today(app, None, HISTORY_MINUTES).await?;
@@ -63,7 +63,7 @@ impl Reader<'_> {
         Ok(gained > MOST * finding.excess)
     }
 
-    /// Returns the app and then its routes, or nothing if the earlier period has no minutes.
+    /// Returns the series of the whole app, followed by those of its routes. The result is empty if the earlier period has no minutes.
     async fn routes(&self, app: &AppId, periods: [Range<u32>; 2]) -> Result<Vec<SeriesRollups>, Error> {
         match self.series(Selection { routes: RouteFilter::Each, ..select(app, None, &periods) }).await {
             Err(Error::NoMinutes(_)) => Ok(Vec::new()),

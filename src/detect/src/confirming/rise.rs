@@ -1,7 +1,8 @@
 //! Decides from the minutes of a series whether its share of bad requests has risen, and since when. Pure.
 //!
-//! A rise must be certain, which protects quiet series, and larger than tolerated, which protects busy ones: their traffic varies far
-//! more than independent samples would. It must also have lasted, and go on.
+//! A rise must be statistically certain, which prevents false alarms in quiet series. It must exceed the tolerated share, which prevents
+//! false alarms in busy series, whose traffic varies far more than independent samples would. The rise must also have lasted for some
+//! minutes, and not be over.
 
 use crate::confirming::veto::Veto;
 use crate::input::history::{History, Timeline, merged};
@@ -22,7 +23,7 @@ pub struct Rise {
     pub level: Level,
     pub start: u32,
     pub share: f64,
-    /// Whether earlier days had it too.
+    /// Whether earlier days had the same rise at about this time.
     pub is_daily: bool,
     /// Whether the series often has spikes of this length.
     pub is_spike: bool,
@@ -53,18 +54,18 @@ pub fn find(problem: Problem, today: &Timeline, history: &History, sketch: &Sket
         let rise = spikes.iter().any(|minutes| *minutes > 0).then(|| clearest(&|_| 0))??;
         Some(Rise { is_spike: true, ..rise })
     };
-    // A usual slowdown sometimes reaches the next level too.
+    // A usual spike at one level sometimes reaches the next level too, so each level also allows for the spikes of the previous level.
     let rise = clearest(&|index| spikes[index].max(spikes[index.saturating_sub(1)])).or_else(as_spike)?;
     Some(Rise { is_daily: is_pattern(&rise, history, sketch), ..rise })
 }
 
-/// Like [`find`] for the failures of a whole app, which are also too many if they have been so from its start.
+/// Finds a rise in the failures of a whole app. Unlike [`find`], this also reports an app that has failed too often since it began to send.
 pub fn find_failures(history: &History, sketch: &SketchConfig) -> Option<Rise> {
     let today = &history.today;
     let first_day = history.days.is_empty().then_some(FIRST_DAY);
     // An outage comes first, so that it gets its own start even if it follows a smaller rise.
     if let Some(outage) = above(OUTAGE, today, history, is_outage, sketch) {
-        // The app has to return to its own level, unless that is an outage too.
+        // To recover, the app must return to its own usual level, unless that level would itself tolerate an outage.
         let mut levels = usual_levels(Problem::Failing, history, sketch).into_iter().chain(first_day);
         return Some(Rise { level: levels.find(|level| level.tolerated < OUTAGE_SHARE).unwrap_or(OUTAGE), ..outage });
     }
@@ -91,7 +92,7 @@ struct Window<'a> {
     usual: f64,
 }
 
-/// Tests every window that ends now, and takes the one with the most evidence.
+/// Tests every window that ends now, and returns the rise in the window with the most evidence.
 fn above(
     level: Level,
     today: &Timeline,
@@ -125,7 +126,8 @@ fn above(
     Some(Rise { level, start, share: sum.share(), is_daily: false, is_spike: false, evidence })
 }
 
-/// Returns for how long a series usually exceeds its tolerance by a noticeable part of what it does now; 0 if it does not.
+/// Returns how many minutes the usual spikes of a series last, or 0 if it has none. A minute is part of a spike if its share exceeds both
+/// the tolerated share and a noticeable part of the current share.
 fn spike_minutes(level: Level, today: &Timeline, history: &History, sketch: &SketchConfig) -> u32 {
     let newest = level.symptom.tally(&merged(today.within(history.now.last(LASTING_MINUTES)), sketch), sketch);
     let share_min = level.tolerated.max(NOTICEABLE_PART * newest.share());
@@ -136,7 +138,8 @@ fn spike_minutes(level: Level, today: &Timeline, history: &History, sketch: &Ske
     usual_episode_minutes(reference_minutes(history).into_iter().map(spikes))
 }
 
-/// Returns the newest episode of a window that begins at `first`, if the series had recovered from an earlier one.
+/// Returns the start and the sum of the newest episode in the window that begins at `first`, if the series had recovered from an earlier
+/// episode in that window.
 fn last_episode(tallies: &[Tally], first: usize, level: Level) -> Option<(usize, Tally)> {
     let follows_recovery = |&(index, sum): &(usize, Tally)| {
         let Some(from) = index.checked_sub(CURRENT_MINUTES as usize).filter(|from| *from > first) else { return false };
@@ -151,7 +154,8 @@ fn is_outage(window: &Window<'_>) -> bool {
     window.sum.share() >= OUTAGE_SHARE && window.elapsed_minutes >= minutes_min
 }
 
-/// The rise must remain without its worst minutes, or healthy minutes after a spike would make that spike look lasting.
+/// Returns whether a rise has lasted for `minutes_min`. The rise must remain visible without its worst minutes, or the healthy minutes
+/// after a spike would make the spike look lasting. For example, to count as three minutes long, a rise must show without its worst two.
 fn has_lasted(window: &Window<'_>, minutes_min: u32) -> bool {
     let mut tallies = window.tallies.to_vec();
     tallies.sort_by(|one, other| other.excess(window.usual).total_cmp(&one.excess(window.usual)));
@@ -162,7 +166,7 @@ fn has_lasted(window: &Window<'_>, minutes_min: u32) -> bool {
 }
 
 impl Window<'_> {
-    /// Returns whether some of its minutes have a noticeable part of its rise.
+    /// Returns whether `part`, the sum of some of the window's minutes, shows a noticeable part of the window's rise.
     fn shows_in(&self, part: Tally) -> bool {
         part.excess(self.usual + (self.sum.share() - self.usual) * NOTICEABLE_PART) >= 0.0
     }

@@ -1,6 +1,6 @@
 //! Decides from the minutes of a series whether its traffic has stopped or dropped, and since when. Pure.
 //!
-//! Today's minutes show a [`Gap`]. Earlier days then tell an incident from the end of a job, of a spike or of office hours.
+//! Today's minutes show a [`Gap`]. Earlier days then distinguish an incident from the end of a job, of a spike or of office hours.
 
 use crate::confirming::veto::{Veto, Vetoes};
 use crate::input::history::{History, Now, Timeline, WEEK_DAYS};
@@ -17,9 +17,9 @@ use std::ops::Range;
 #[derive(Debug, Clone, Copy)]
 pub struct Gap {
     pub start: u32,
-    /// The requests per minute before it.
+    /// The requests per minute before the gap.
     pub rate: f64,
-    /// The fraction of them that is left.
+    /// The fraction of that rate that remains during the gap.
     pub left: f64,
 }
 
@@ -36,7 +36,7 @@ pub fn silence(today: &Timeline, now: Now, burstiness: &Burstiness, vetoes: &Vet
     let rate = today.rate(before(start));
     // The count of the last minute tells when in that minute the events stopped.
     let pause = now.since(last) - (today.rate(last..start) / rate).min(1.0);
-    // The second quietest block counts, so that a job that has just ended does not raise what is expected of the remaining traffic.
+    // The expected rate comes from the second quietest block, so that a job that has just ended does not raise it.
     let blocks = before(last).step_by(CURRENT_MINUTES as usize);
     let mut samples: Vec<f64> = blocks.map(|minute| today.samples(minute..minute + CURRENT_MINUTES)).collect();
     samples.sort_by(f64::total_cmp);
@@ -60,7 +60,7 @@ pub fn absence(history: &History) -> Option<Gap> {
     Some(Gap { start, rate: steady(1)?.min(steady(WEEK_DAYS)?), left: 0.0 })
 }
 
-/// Returns the clearest drop that goes on. A drop to nothing is left to [`silence`].
+/// Returns the clearest drop that still continues. A drop to zero is handled by [`silence`].
 pub fn drop(today: &Timeline, now: Now, burstiness: &Burstiness, vetoes: &Vetoes) -> Option<Gap> {
     let end = now.settled();
     let steady_from = today.active().nth(BEFORE_MINUTES as usize)?;
@@ -89,7 +89,7 @@ pub fn drop(today: &Timeline, now: Now, burstiness: &Burstiness, vetoes: &Vetoes
     (end - gap.start >= lasting_minutes(burstiness.dip_minutes)).then_some(gap)
 }
 
-/// Removes the days that had hardly any traffic, unless all did. Otherwise a weekend would explain any gap on the two days after it.
+/// Removes the days that had hardly any traffic, unless all did. Otherwise a weekend would explain any gap on Monday and Tuesday.
 pub fn remove_days_off(days: &mut Vec<Timeline>, gap: Gap) {
     let was_busy = |day: &Timeline| day.rate(day.start..day.end()) >= DAY_OFF_FRACTION * gap.rate;
     if days.iter().any(was_busy) {
@@ -100,11 +100,11 @@ pub fn remove_days_off(days: &mut Vec<Timeline>, gap: Gap) {
 /// Returns whether a gap is part of the series' daily rhythm.
 pub fn is_expected(gap: Gap, history: &History) -> bool {
     if history.days.is_empty() {
-        // Without earlier days, only a sudden drop can be told from an evening.
+        // Without earlier days, only a sudden drop can be distinguished from an evening.
         return !is_sudden(gap, &history.today);
     }
     let length = history.now.settled().saturating_sub(gap.start).max(1);
-    // What is left may be all that is usual, after an unusually busy hour.
+    // After an unusually busy hour, the remaining traffic may simply be the usual traffic.
     let usual = daily_rate(&history.days, &(gap.start..gap.start + length)).unwrap_or(0.0);
     gap.left * gap.rate > TOLERATED_FRACTION * usual
         || history.is_pattern(|day| {
@@ -116,7 +116,8 @@ pub fn is_expected(gap: Gap, history: &History) -> bool {
         })
 }
 
-/// Like [`is_expected`] for a gap that is expected, but without the day a week ago if several other days remain.
+/// Returns whether a gap that [`is_expected`] is still expected without the day a week ago. Returns true if fewer than two other days
+/// remain.
 pub fn is_expected_without_last_week(gap: Gap, mut history: History) -> bool {
     history.days.retain(|day| day.days_ago != WEEK_DAYS);
     history.days.len() < 2 || is_expected(gap, &history)

@@ -1,14 +1,15 @@
-//! The reasons to discard a change that the statistics have found. The scoreboard turns each off, to show that something needs it.
+//! The reasons to discard a change that the statistics have found. The scoreboard turns off each veto in turn, to show that some case needs
+//! it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// A reason why a certain change is no incident.
+/// A reason why a statistically certain change is not an incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Veto {
     /// Earlier days had the same rise at about this time, and it is not critical.
     DailyRise,
-    /// The series often has spikes of this length, and this one is not critical.
+    /// The series often has spikes of this length, and this spike is not critical.
     UsualSpike,
     /// The newest minutes are healthy again.
     RiseIsOver,
@@ -28,9 +29,9 @@ pub enum Veto {
     UsualPause,
     /// The series often has dips of this size.
     UsualDip,
-    /// The traffic is only back from a spike.
+    /// The traffic has only returned to normal after a spike.
     EndOfSpike,
-    /// A route has lost its traffic together with the rest of its app, or only a part of it.
+    /// A route has lost its traffic together with the rest of its app, or has lost only a part of its traffic.
     RouteWithApp,
     /// New routes, or other values of a label, have taken over the missing traffic.
     RenamedRoute,
@@ -42,7 +43,7 @@ pub enum Veto {
     LateSender,
     /// The cluster itself could not accept the missing events.
     OwnOutage,
-    /// It is only another side of a more severe problem.
+    /// The finding is only a side effect of a more severe problem.
     SideEffect,
 }
 
@@ -79,7 +80,7 @@ impl Veto {
 }
 
 impl Vetoes {
-    /// Returns all vetoes but one.
+    /// Returns a set in which every veto except `veto` applies.
     pub fn without(veto: Veto) -> Vetoes {
         Vetoes { disabled: Some(veto), ..Vetoes::default() }
     }

@@ -71,7 +71,8 @@ impl Reader<'_> {
         Ok((share > CONTRAST_MIN * others_share).then_some(Contrast { share, others_share }))
     }
 
-    /// Returns minutes from before a problem. It may have begun within the minute before its start, or at an unknown time today.
+    /// Returns a period from before a problem. The problem may have begun within the minute before its start, so that minute is left out.
+    /// If the start is unknown, the period is the current hour of yesterday.
     pub fn healthy_period(&self, finding: &Finding) -> Range<u32> {
         if finding.began_earlier { hour_of(self.now.ago(DAY_MINUTES)) } else { before(finding.start.0 - 1) }
     }
@@ -105,7 +106,7 @@ impl Reader<'_> {
         Ok(deploy.filter(|deploy| deploy.first_seen > finding.start && Some(deploy) != finding.deploy.as_ref()))
     }
 
-    /// Returns the newest deploy shortly before a minute. The first version of an app is not one.
+    /// Returns the newest deploy shortly before a minute. The first version of an app does not count as a deploy.
     async fn deploy_before(&self, app: &AppId, minute: u32) -> Result<Option<Deploy>, Error> {
         let mentioned = Minute(minute - MENTIONED_MINUTES)..=Minute(minute + LATER_MINUTES);
         let first = hour_of(mentioned.start().0).start;
@@ -141,12 +142,12 @@ impl Reader<'_> {
 /// Names the group with the most evidence, or a new version that explains as much.
 fn choose(finding: &mut Finding, routes: &Breakdown, labels: &[(LabelName, Breakdown)]) {
     let group_count = routes.group_count() + labels.iter().map(|(_, values)| values.group_count()).sum::<usize>();
-    // Bonferroni's correction: the more groups are compared, the sooner one stands out by chance.
+    // Bonferroni's correction: the more groups are compared, the more likely it is that some group stands out by chance.
     let evidence_min = LIKELY + (group_count.max(1) as f64).ln();
     let standing_out =
         |breakdown: &Breakdown| breakdown.standing_out().filter(|(_, evidence)| *evidence >= evidence_min);
     let route = match (&finding.scope, finding.criterion) {
-        // These are about their route by definition.
+        // A gap or a burn that was found on a route is about that route by definition.
         (Some(Group::Route(route)), Criterion::Traffic { .. } | Criterion::Budget { .. }) => {
             Some((route.clone(), f64::INFINITY))
         }

@@ -21,16 +21,16 @@ const DURING: usize = 1;
 pub enum Effect {
     /// There are more requests with a symptom.
     Bad(Symptom),
-    /// There are fewer requests. The period during the problem is so many times as long as the one before it.
+    /// There are fewer requests. The number is the length of the period during the problem, divided by the length of the period before it.
     Missing(f64),
 }
 
 /// Whether the groups of a breakdown have response times of their own.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Speeds {
-    /// As routes have. A common limit would always blame the slowest one.
+    /// Each group has its own response times, as routes do. A common limit would always blame the slowest route.
     Own,
-    /// As instances and versions have, which serve the same requests.
+    /// All groups should be equally fast, as instances and versions are, because they serve the same requests.
     Shared,
 }
 
@@ -46,14 +46,14 @@ pub struct Breakdown {
 struct Cell {
     /// The bad requests, or for [`Effect::Missing`] all requests.
     observed: f64,
-    /// How many of them are usual.
+    /// The usual value of `observed`.
     expected: f64,
     /// The requests that could be affected.
     exposed: f64,
 }
 
 impl Breakdown {
-    /// `series` are the total of an app, followed by its groups.
+    /// Compares the groups of an app. `series` holds the total of the app, followed by its groups.
     pub fn new(effect: Effect, series: &[SeriesRollups], speeds: Speeds, sketch: &SketchConfig) -> Breakdown {
         let as_found = Breakdown::by(effect, series, |series, whole| Cell::of(effect, series, whole, sketch));
         let (Effect::Bad(Symptom::SlowerThan(_)), Some(usual)) = (effect, series.first().and_then(reference)) else {
@@ -73,7 +73,7 @@ impl Breakdown {
             breakdown
         });
         let clearest = highest(by_step, Breakdown::clarity);
-        // The same delay on all routes exceeds only the limits of the quick ones.
+        // If all routes get the same delay, only the fast routes exceed their own limits, and would wrongly be blamed.
         clearest
             .filter(|clearest| !as_found.is_everywhere() || clearest.clarity() > CLEARER_FACTOR * as_found.clarity())
             .unwrap_or(as_found)
@@ -121,7 +121,8 @@ impl Breakdown {
         highest(self.groups.iter().filter_map(test), |(_, evidence)| *evidence)
     }
 
-    /// Returns whether a group has the problem and the rest shows no sign of it, if only because there is no rest.
+    /// Returns whether a group has the problem and the rest of the app shows no sign of it. That includes a group that has all of the app's
+    /// requests.
     pub fn is_confined_to(&self, value: &LabelValue) -> bool {
         self.groups.iter().any(|(other, cell)| {
             let rest = self.total.plus(*cell, -1.0);
@@ -131,12 +132,12 @@ impl Breakdown {
         })
     }
 
-    /// Returns whether several groups are affected, and none with enough requests to tell is spared.
+    /// Returns whether several groups are affected, and no group with enough requests to judge is unaffected.
     pub fn is_everywhere(&self) -> bool {
         let overall = self.rate(self.total);
         let is_affected = |cell: Cell| self.rate(cell) >= overall / CONTRAST_MIN;
         let mut cells = self.groups.iter().map(|(_, cell)| *cell);
-        // A route that always exceeds the limit of a quicker one seems affected by chance.
+        // A route that always exceeds the limit of a faster route can seem affected by chance.
         let is_telling = |cell: Cell| cell.exposed >= cell.expected || cell.misfit(0.0) >= LIKELY;
         cells.clone().filter(|cell| is_affected(*cell) && is_telling(*cell)).count() >= 2
             && cells.all(|cell| is_affected(cell) || overall * cell.exposed < HITS_MIN)
@@ -182,7 +183,7 @@ impl Breakdown {
 }
 
 impl Cell {
-    /// `whole` stands in for a series that has few requests before the problem.
+    /// Builds the cell of a series. If the series had few requests before the problem, its usual share comes mostly from `whole`.
     fn of(effect: Effect, series: &SeriesRollups, whole: &SeriesRollups, sketch: &SketchConfig) -> Cell {
         match effect {
             Effect::Bad(symptom) => {
@@ -216,12 +217,12 @@ impl Cell {
         Tally { hits: self.observed, trials: self.expected + self.exposed }
     }
 
-    /// Returns the share of bad requests if this fraction of the exposed ones were affected.
+    /// Returns the share of bad requests if the fraction `rate` of the exposed requests were affected.
     fn share_at(self, rate: f64) -> f64 {
         Tally { hits: self.expected + rate * self.exposed, ..self.tally() }.share()
     }
 
-    /// Returns the evidence against that share.
+    /// Returns the evidence against the hypothesis that the fraction `rate` of the exposed requests is affected.
     fn misfit(self, rate: f64) -> f64 {
         self.tally().evidence_for(self.tally().share(), self.share_at(rate))
     }

@@ -14,7 +14,7 @@ impl Reading {
 }
 
 impl Finding {
-    /// Takes a reading from the minutes of the series that its numbers describe.
+    /// Takes a new reading. `history` must hold the minutes of the series that the finding's numbers describe.
     pub(crate) fn measure(&mut self, history: &History, sketch: &SketchConfig) {
         let History { now, today, .. } = history;
         let recent = self.start.0.max(now.ago(CURRENT_MINUTES));
@@ -25,7 +25,7 @@ impl Finding {
             Criterion::Share { symptom, .. } => {
                 let from = recent.max(today.start);
                 let tallies = symptom.tallies(today.within(from..now.end()), sketch);
-                // A problem usually begins within its first minute, so less evidence excludes that minute.
+                // A problem usually begins partway through its first minute, so less evidence is needed to exclude that minute.
                 from + last_change(&tallies, if from == self.start.0 { LIKELY } else { CLEAR })
             }
             Criterion::Traffic { .. } | Criterion::Budget { .. } => recent,
@@ -66,7 +66,7 @@ impl Finding {
         }
     }
 
-    /// Returns whether its readings are worth a write to a record.
+    /// Returns whether the finding's readings differ enough from those of `recorded` to justify a write.
     pub(crate) fn has_news_for(&self, recorded: &Finding) -> bool {
         let differ = |(new, old): (Reading, Reading)| new.differs_from(&old) || new.is_stale != old.is_stale;
         self.peak != recorded.peak || self.latest.zip(recorded.latest).is_some_and(differ)
@@ -84,7 +84,7 @@ impl Finding {
         }
     }
 
-    /// Returns the latest reading. A record of version 1 has none, but its other fields give most of one.
+    /// Returns the latest reading. A record of version 1 stores no reading, so most of it is then derived from the other fields.
     pub(crate) fn reading(&self) -> Reading {
         let degree = match self.criterion {
             Criterion::Share { symptom: Symptom::Failed, .. } => self.current.error_rate.unwrap_or(0.0),
@@ -103,7 +103,8 @@ impl Finding {
 
     fn degree(&self, rollup: &Rollup, history: &History, sketch: &SketchConfig) -> f64 {
         match self.criterion {
-            // The share of slow requests ends at 100%. This mean grows with a general slowdown, and with a slow tail.
+            // The share of slow requests cannot exceed 100%. The geometric mean of the median and p99 keeps growing, both with a general
+            // slowdown and with a slow tail.
             Criterion::Share { symptom: Symptom::SlowerThan(_), .. } if rollup.count() > 0 => {
                 (quantile_ms(rollup, 0.5, sketch) * quantile_ms(rollup, 0.99, sketch)).sqrt()
             }
@@ -117,8 +118,8 @@ impl Finding {
     }
 }
 
-/// Returns the position from which the share has clearly been different; 0 if it has not changed. `first_evidence_min` is the evidence
-/// that sets the first tally apart.
+/// Returns the position of the last clear change of the share, or 0 if the share has not changed. `first_evidence_min` is the evidence that
+/// is needed for a change directly after the first tally.
 fn last_change(tallies: &[Tally], first_evidence_min: f64) -> u32 {
     let changes = (1..tallies.len()).filter_map(|index| {
         let [before, after]: [Tally; 2] = [&tallies[..index], &tallies[index..]].map(|part| part.iter().copied().sum());
@@ -126,7 +127,7 @@ fn last_change(tallies: &[Tally], first_evidence_min: f64) -> u32 {
         let evidence_min = if index == 1 { first_evidence_min } else { CLEAR };
         (evidence >= evidence_min && after.trials >= READING_SAMPLES_MIN as f64).then_some((index, evidence))
     });
-    // The minute of a change has both shares, so the rest is searched again.
+    // The minute of a change mixes the old and the new share, so the search is repeated from that minute on.
     highest(changes, |(_, evidence)| *evidence)
         .map_or(0, |(index, _)| index as u32 + last_change(&tallies[index..], LIKELY))
 }

@@ -1,4 +1,4 @@
-//! Follows an open incident: decides whether its series is as it was before the incident began.
+//! Follows an open incident: decides whether its series has returned to the state before the incident.
 //!
 //! The series is compared with the finding's [`Criterion`], and not with its recent past, in which a lasting problem would look usual.
 //! A recovery counts once it has lasted for [`CURRENT_MINUTES`]. Budgets are followed with their objectives, in `burn`.
@@ -17,7 +17,7 @@ use hourmark_model::domain::{Minute, SketchConfig};
 // A check must read enough minutes to see that a recovery has lasted.
 const _: () = assert!(CURRENT_MINUTES < FOLLOWED_MINUTES && RELAPSE_MINUTES <= FOLLOWED_MINUTES);
 
-/// The first minute without a problem, and why it has ended.
+/// The first minute without the problem, and why the problem has ended.
 pub type End = (u32, Ending);
 
 /// The shares of bad requests of a [`Criterion::Share`].
@@ -53,7 +53,7 @@ impl Reader<'_> {
             end = Some(self.end_of_gap(finding, back_from).await?);
         }
 
-        // An expired incident has nothing to measure, and a withdrawn one was no problem.
+        // An expired incident has nothing to measure, and a withdrawn incident was a false alarm.
         if end.is_none_or(|(_, ending)| ending == Ending::Recovered) {
             self.refresh(finding, history).await?;
         }
@@ -63,7 +63,7 @@ impl Reader<'_> {
         Ok(end)
     }
 
-    /// Updates the cause and the readings of a finding. `history` is that of its scope.
+    /// Updates the cause and the readings of a finding. `history` holds the minutes of the finding's scope.
     async fn refresh(&self, finding: &mut Finding, mut history: History) -> Result<(), Error> {
         // An incident of version 1 has no peak yet.
         if finding.latest.is_none() {
@@ -93,7 +93,7 @@ impl Reader<'_> {
     async fn has_outlasted_cause(&self, finding: &Finding) -> Result<bool, Error> {
         let blames_label = matches!(finding.cause, Some(Group::Label(_)));
         let has_bad_requests = matches!(finding.criterion, Criterion::Share { .. });
-        // If the label is also the scope, the incident ends with it.
+        // If the label is also the scope, the incident ends when the label disappears.
         if !blames_label || !has_bad_requests || finding.cause == finding.scope {
             return Ok(false);
         }
@@ -101,7 +101,8 @@ impl Reader<'_> {
         Ok(recent.active().next().is_none())
     }
 
-    /// Late events can fill more of a gap than one check reads, so this repeats earlier checks for as long as they find an earlier end.
+    /// Returns the end of a long gap. Late events can fill more of a gap than one check reads, so this repeats earlier checks as long as
+    /// they find an earlier end.
     async fn end_of_gap(&self, finding: &Finding, mut back_from: u32) -> Result<End, Error> {
         let age = self.age(finding);
         assert!(age > FOLLOWED_MINUTES, "one check reads all of a gap that began {age} minutes ago");
@@ -121,7 +122,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads the last minutes of a finding's scope. Only traffic that has returned needs earlier days to be compared with.
+    /// Reads the last minutes of a finding's scope. Earlier days are read only for a gap whose series has events again.
     async fn followed_history(&self, finding: &Finding) -> Result<History, Error> {
         let scope = finding.scope.as_ref();
         let minutes = self.followed_minutes(finding);
@@ -176,7 +177,7 @@ fn end(finding: &Finding, history: &History, sketch: &SketchConfig) -> Option<En
     }
 }
 
-/// Returns the end of a rise of bad requests. `tallies` has one for each of today's minutes.
+/// Returns the end of a rise of bad requests. `tallies` has one tally for each of today's minutes.
 fn end_of_bad_requests(finding: &Finding, history: &History, tallies: &[Tally], shares: Shares) -> Option<End> {
     let History { now, today, .. } = history;
     assert_eq!(tallies.len(), today.minutes.len(), "positions in the tallies stand for minutes");
@@ -202,14 +203,15 @@ fn lasting_recovery(minute: u32, now: Now) -> Option<End> {
     (minute <= now.ago(CURRENT_MINUTES)).then_some((minute, Ending::Recovered))
 }
 
-/// Returns the position from which the share is tolerable, and clearly the usual one.
+/// Returns the position from which the share is tolerable and clearly back at its usual level.
 fn healthy_from(tallies: &[Tally], Shares { usual, tolerated, found }: Shares) -> Option<usize> {
-    // A relapse in the newest minutes would be diluted by the healthy ones before it.
+    // A relapse in the newest minutes would be diluted by the healthy minutes before the relapse.
     if suffixes(tallies).take(CURRENT_MINUTES as usize).any(|(_, sum)| sum.evidence_for(found, usual) >= CLEAR) {
         return None;
     }
 
-    // A problem is found when it is at its worst, so half of it is still a problem.
+    // A problem is usually found at its worst, so a recovery is tested against half of the rise. For example, after a rise from 1% to 21%,
+    // the share must fit 1% clearly better than 11%.
     let halved = found.midpoint(usual);
     let tolerable = suffixes(tallies).filter(|(_, sum)| sum.share() <= tolerated);
     let (index, sum) = highest(tolerable, |(_, sum)| sum.evidence_for(usual, halved))?;
@@ -222,7 +224,7 @@ fn healthy_from(tallies: &[Tally], Shares { usual, tolerated, found }: Shares) -
     (sum.evidence_for(usual, halved) >= CLEAR).then_some(index)
 }
 
-/// Returns the minute from which the rate is closer to the expected one than to the dropped one.
+/// Returns the minute from which the rate is closer to the expected rate than to the rate during the gap.
 ///
 /// `rate`, `scale` and `left` are those of a [`Criterion::Traffic`].
 fn traffic_back_from(history: &History, rate: f64, scale: Option<f64>, left: f64) -> Option<u32> {

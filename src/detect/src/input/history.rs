@@ -15,7 +15,7 @@ pub const DAYS_AGO: [u32; 4] = [WEEK_DAYS, 3, 2, 1];
 #[derive(Debug, Clone, Copy)]
 pub struct Now(pub EventTime);
 
-/// Consecutive minutes of a series. Those of an earlier day are moved to today.
+/// Consecutive minutes of a series. The minutes of an earlier day are shifted to today, so that equal numbers mean the same time of day.
 #[derive(Debug, Clone, Default)]
 pub struct Timeline {
     pub days_ago: u32,
@@ -30,7 +30,7 @@ pub struct History {
     pub today: Timeline,
     /// The earlier days that have events.
     pub days: Vec<Timeline>,
-    /// The minutes before this one belong to an incident that has ended.
+    /// The first minute that may be examined. Earlier minutes belong to an incident that has ended.
     pub from: u32,
     /// Whether the series is a route or a label, and not a whole app.
     pub is_part: bool,
@@ -38,7 +38,7 @@ pub struct History {
 }
 
 impl Now {
-    /// Returns the minute that is so many before the running one.
+    /// Returns the minute that is `minutes` before the running minute.
     pub fn ago(self, minutes: u32) -> u32 {
         Minute::at(self.0).0.saturating_sub(minutes)
     }
@@ -53,12 +53,12 @@ impl Now {
         Minute::at(EventTime(self.0.0.saturating_sub(DELAY_MS))).0
     }
 
-    /// Returns so many whole minutes and the running one.
+    /// Returns the last `minutes` whole minutes and the running minute. For example, at 10:07:30, `last(2)` covers 10:05, 10:06 and 10:07.
     pub fn last(self, minutes: u32) -> Range<u32> {
         self.ago(minutes)..self.end()
     }
 
-    /// Returns the minutes since the start of a minute. It is above 0, so that it can be a divisor.
+    /// Returns the time since the start of `minute`, in minutes. The result is above 0, so that it can be a divisor.
     pub fn since(self, minute: u32) -> f64 {
         self.0.0.saturating_sub(Minute(minute).start().0).max(1) as f64 / 60_000.0
     }
@@ -69,7 +69,7 @@ impl Timeline {
         self.start + self.minutes.len() as u32
     }
 
-    /// Returns those of these minutes that it has.
+    /// Returns the rollups of those `minutes` that the timeline covers.
     pub fn within(&self, minutes: Range<u32>) -> &[Rollup] {
         let index = |minute: u32| (minute.clamp(self.start, self.end()) - self.start) as usize;
         self.minutes.get(index(minutes.start)..index(minutes.end)).unwrap_or_default()
@@ -112,7 +112,7 @@ pub fn merged(rollups: &[Rollup], sketch: &SketchConfig) -> Rollup {
     sum
 }
 
-/// Returns the whole hour that has a minute.
+/// Returns the minutes of the hour that contains `minute`.
 pub fn hour_of(minute: u32) -> Range<u32> {
     let start = minute - minute % MINUTES;
     start..start + MINUTES

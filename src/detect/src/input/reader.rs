@@ -15,7 +15,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// Work is counted in rollups, so that it does not depend on the machine. Starting a scan costs about as much as this many.
+/// Work is counted in rollups, so that it does not depend on the machine. Starting a scan costs about as much as reading this many rollups.
 const SCAN_WORK: usize = 200;
 /// An edge needs the rollups and the links of a few hours.
 const EDGE_WORK: usize = 8;
@@ -35,7 +35,7 @@ pub struct Reader<'a> {
     remembered: Arc<Mutex<Remembered>>,
 }
 
-/// Selects an app or a companion, or a part of it as if there were no other.
+/// Selects an app or a companion. With a `scope`, selects only that route or label, as if it were the whole app.
 pub fn select(app: &AppId, scope: Option<&Group>, periods: &[Range<u32>]) -> Selection {
     let whole = Selection::new(vec![filter_of(app)], spans(periods));
     match scope {
@@ -51,7 +51,7 @@ pub fn filter_of(app: &AppId) -> AppFilter {
     if is_companion(app.as_str()) { owner.calls() } else { owner }
 }
 
-/// Only the last period may be empty, as the running minute is at its start.
+/// Converts periods to spans. Only the last period may be empty, as the running minute is when it has just begun.
 pub fn spans(periods: &[Range<u32>]) -> Spans {
     Spans(
         periods
@@ -67,7 +67,7 @@ impl<'a> Reader<'a> {
         Reader { source, now, known, work: Arc::default(), unchecked: Arc::default(), remembered: Arc::default() }
     }
 
-    /// Returns a reader for another time, whose work counts as this one's.
+    /// Returns a reader for another time. Both readers add to the same count of work.
     pub fn at(&self, now: Now) -> Reader<'a> {
         Reader {
             now,
@@ -167,7 +167,7 @@ impl<'a> Reader<'a> {
         Ok(names.into_iter().filter_map(|series| LabelName::try_from(series.route?.to_string()).ok()).collect())
     }
 
-    /// Returns so many whole minutes and the running one, as far as the cluster has minutes.
+    /// Returns the last `minutes` whole minutes and the running minute, as far as the cluster still has them.
     pub async fn today(&self, app: &AppId, scope: Option<&Group>, minutes: u32) -> Result<Timeline, Error> {
         let mut timelines = self.timelines(app, scope, self.now.last(minutes), &[0]).await?;
         timelines.pop().ok_or(Error::NoMinutes(self.now.0.hour()))

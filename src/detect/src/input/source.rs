@@ -17,7 +17,7 @@ pub trait RollupSource: Send + Sync {
     /// Returns the partition of an app.
     fn partition_of(&self, app: &str) -> u16;
 
-    /// Returns the series of a partition that have events. Those of one filter are ascending by app.
+    /// Returns the series of a partition that have events. The series that match one filter are in ascending order of their apps.
     async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, Error>;
 
     /// Returns whether the cluster stores calls.
@@ -29,7 +29,7 @@ pub trait RollupSource: Send + Sync {
     /// Returns the first hour that the retention of minutes covers.
     fn retained_from(&self) -> Hour;
 
-    /// Returns which minutes a partition has lost, if these include `hour`.
+    /// Returns which minutes a partition has lost, if the loss includes `hour`.
     async fn forgotten(&self, partition: u16, hour: Hour) -> Result<Option<Forgotten>, Error>;
 
     /// Runs work that takes too long for an async thread.
@@ -44,7 +44,7 @@ pub trait RollupSource: Send + Sync {
 pub struct Edge {
     /// The calling app.
     pub caller: AppId,
-    /// The name under which it has the calls.
+    /// The name under which the caller records these calls.
     pub target: Route,
     /// The apps behind that name, if any.
     pub apps: Vec<AppId>,
@@ -58,16 +58,17 @@ pub type RollupPages = BoxStream<'static, Result<RollupPage, Error>>;
 pub struct RollupPage {
     /// The total of an app comes before its groups, whose names are in `route`.
     pub series: Vec<SeriesRollups>,
-    /// The latest hour within which a period begins or ends, although some app has no minutes in it. These events are missing.
+    /// The latest hour that a period covers only in part, and for which some app has no minutes. That app's events of the hour are missing
+    /// from the result.
     pub undivided: Option<Hour>,
 }
 
 /// What a scan reads. Either `routes` or `labels` is `Merged`, except for the operations of one target.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Selection {
-    /// The apps. None fits two of the filters.
+    /// The apps. No app matches more than one filter.
     pub apps: Vec<AppFilter>,
-    /// Only the apps after this one.
+    /// If set, only the apps that sort after this app are read.
     pub after: Option<AppId>,
     /// Their routes.
     pub routes: RouteFilter,

@@ -15,14 +15,14 @@ use std::ops::Range;
 /// How the traffic of a series varies.
 #[derive(Debug, Clone, Copy)]
 pub struct Burstiness {
-    /// The [`dispersion`] of blocks of 1, 2, 3 and more minutes. It grows with their length if the traffic drifts.
+    /// The [`dispersion`] of blocks of 1, 2, 3 and more minutes. The dispersion grows with the length of the blocks if the traffic drifts.
     dispersions: [f64; DISPERSION_MINUTES_MAX],
     /// How long its usual dips last; 0 if it has none.
     pub dip_minutes: u32,
 }
 
 impl Burstiness {
-    /// That of independent requests.
+    /// The burstiness of independent requests.
     pub const NONE: Burstiness = Burstiness { dispersions: [1.0; DISPERSION_MINUTES_MAX], dip_minutes: 0 };
 
     /// Learns from the earlier days, and from today's minutes before `end`.
@@ -38,13 +38,13 @@ impl Burstiness {
         }
     }
 
-    /// Returns how many samples of a window say as much as one independent sample.
+    /// Returns how many samples in a window of this length carry as much evidence as one independent sample.
     pub fn dispersion(&self, minutes: u32) -> f64 {
         self.dispersions[(minutes as usize).clamp(1, DISPERSION_MINUTES_MAX) - 1]
     }
 }
 
-/// Returns how long the usual runs of abnormal minutes last, from whether each minute of some periods was abnormal.
+/// Returns how long the usual runs of abnormal minutes last. `periods` says for each minute of each period whether it was abnormal.
 ///
 /// This is the second longest run, because the longest may have been an incident. Single minutes do not count, because chance
 /// causes them in any series.

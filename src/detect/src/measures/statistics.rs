@@ -4,7 +4,8 @@ use crate::tuning::{CERTAIN, NEARLY_ALL, SHARE_MIN, STANDARD_ERRORS};
 use std::iter::Sum;
 use std::ops::Add;
 
-/// Bad requests among all requests, in samples: weights change the share, but add no certainty.
+/// The bad requests (`hits`) among all requests (`trials`). Both are counted in samples, because weights change the share but add no
+/// certainty.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Tally {
     pub hits: f64,
@@ -21,7 +22,7 @@ impl Tally {
         self.hits - share * self.trials
     }
 
-    /// Returns the evidence that its share is higher than that of another tally; 0 if it is not higher.
+    /// Returns the evidence that this tally has a higher share than `other`, or 0 if its share is not higher.
     pub fn evidence_above(self, other: Tally) -> f64 {
         if self.share() <= other.share() {
             return 0.0;
@@ -29,7 +30,7 @@ impl Tally {
         log_likelihood_ratio((self.hits, self.trials), (other.hits, other.trials))
     }
 
-    /// Returns the evidence for one share against another, which is negative if the other fits better.
+    /// Returns the evidence that the true share is `share` and not `other`. The result is negative if `other` fits better.
     pub fn evidence_for(self, share: f64, other: f64) -> f64 {
         let [share, other] = [share, other].map(|share| share.clamp(SHARE_MIN, NEARLY_ALL));
         self.hits * (share / other).ln() + (self.trials - self.hits) * ((1.0 - share) / (1.0 - other)).ln()
@@ -79,8 +80,8 @@ pub fn suffixes(tallies: &[Tally]) -> impl Iterator<Item = (usize, Tally)> {
     })
 }
 
-/// Returns the position at which the usual share most likely changed to the found one; the length if it did not. The search goes
-/// back until the tallies are certainly usual, so it does not reach an earlier incident.
+/// Returns the position at which the share most likely changed from `usual` to `found`, or the length of `tallies` if it did not change.
+/// The search goes back until the tallies are certainly usual, so it does not reach an earlier incident.
 ///
 /// Source: Page, "Continuous inspection schemes", Biometrika 1954.
 pub fn change_point(tallies: &[Tally], usual: f64, found: f64) -> usize {
@@ -96,7 +97,8 @@ pub fn change_point(tallies: &[Tally], usual: f64, found: f64) -> usize {
     best.0
 }
 
-/// Returns the standard deviation of some measurements that sampling does not explain. Each comes with its sampling variance.
+/// Returns the part of the standard deviation of some measurements that sampling does not explain. Each measurement is a value and its
+/// sampling variance.
 pub fn excess_deviation(measurements: impl Iterator<Item = (f64, f64)>) -> f64 {
     let (values, variances): (Vec<f64>, Vec<f64>) = measurements.unzip();
     if values.len() < 3 {
@@ -123,7 +125,7 @@ pub fn dispersion(periods: &[Vec<f64>], length: usize) -> f64 {
     median(squares).map_or(1.0, |square| square / CHI_SQUARED_MEDIAN)
 }
 
-/// Returns the middle value, or the higher of two.
+/// Returns the median. For an even number of values, returns the higher of the two middle values.
 pub fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);

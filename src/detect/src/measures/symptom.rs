@@ -11,9 +11,10 @@ const CLIENT_CLOSED_REQUEST: u16 = 499;
 pub enum Symptom {
     /// Failures.
     Failed,
-    /// Those with a status from 400 to 499 that do not count as failures.
+    /// Requests with a status from 400 to 499 that do not count as failures.
     Rejected,
-    /// Those that certainly took at least this long. Failures are left out, so that timeouts are only one problem.
+    /// Requests that certainly took at least this long. Failures are left out, so that timeouts are not reported as both errors and a
+    /// slowdown.
     SlowerThan(ResponseTime),
 }
 
@@ -54,12 +55,13 @@ impl Symptom {
     }
 }
 
-/// How some rollups were sampled. A sampler often keeps all failures and few successes. That is estimated for all rollups together,
-/// because otherwise those with failures would count for more than the others.
+/// How some rollups were sampled. A sampler often keeps all failures and few successes. The weights are estimated for all rollups together,
+/// because otherwise the rollups with failures would count for more than the others.
 struct Sampling {
     /// The average weight of the successes, if any have weights.
     success_weight: Option<f64>,
-    /// Turns the weight of the successes into the equal weight that would give the error rate as precisely.
+    /// A factor for the weight of the successes. If all events had the resulting weight, the error rate would be as precise as it is with
+    /// the real weights.
     error_factor: f64,
 }
 
@@ -95,7 +97,7 @@ pub fn weight(rollup: &Rollup) -> f64 {
     rollup.count().max(1) as f64 / rollup.events().max(1) as f64
 }
 
-/// `rollup` must not be empty.
+/// Returns the quantile `q` of the response times. `rollup` must not be empty.
 pub fn quantile_ms(rollup: &Rollup, q: f64, sketch: &SketchConfig) -> f64 {
     Statistic::Quantile(Quantile::new(q).expect("the constants are from 0 to 1")).of(rollup, sketch).value
 }
@@ -107,7 +109,8 @@ pub fn is_given_up(rollup: &Rollup) -> bool {
     2 * given_up.map(|(_, count)| count).sum::<u64>() > rejections().map(|(_, count)| count).sum()
 }
 
-/// Returns the most frequent status of the requests with a symptom, unless it is none or a good one, as in GraphQL.
+/// Returns the most frequent status of the requests with a symptom. Returns `None` if more of them have no status, or if the status is
+/// below 400, as with GraphQL errors.
 pub fn top_status(symptom: Symptom, rollup: &Rollup) -> Option<u16> {
     let has_symptom = |outcome: Outcome| match symptom {
         Symptom::Failed => outcome.kind() == Some(OutcomeKind::Error),

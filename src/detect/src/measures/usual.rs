@@ -1,6 +1,6 @@
 //! Derives from reference periods which share of bad requests is usual for a series, and which is still tolerated. Pure.
 //!
-//! Every figure is the median of the references, so a past incident in one of them changes nothing.
+//! Every statistic is the median over the references, so a past incident in one reference changes nothing.
 
 use crate::measures::statistics::{Tally, excess_deviation, median};
 use crate::measures::symptom::{Symptom, quantile_ms};
@@ -27,7 +27,7 @@ pub struct Level {
     pub symptom: Symptom,
     pub usual: f64,
     pub tolerated: f64,
-    /// How many samples they rest on.
+    /// How many samples the two shares are based on.
     trials: f64,
 }
 
@@ -43,7 +43,7 @@ impl Level {
         Level { symptom: Symptom::Failed, usual, tolerated, trials: ASSUMED_SAMPLES }
     }
 
-    /// Returns the problem of a series that exceeds it.
+    /// Returns the problem of a series that exceeds this level.
     pub fn problem(&self) -> Problem {
         match self.symptom {
             Symptom::Failed => Problem::Failing,
@@ -75,7 +75,7 @@ impl SlowStep {
         Symptom::SlowerThan(self.limit(usual, sketch))
     }
 
-    /// Returns the response time of that symptom.
+    /// Returns the response time from which a request has [that symptom](SlowStep::symptom).
     pub fn limit(&self, usual: &Rollup, sketch: &SketchConfig) -> ResponseTime {
         slow_limit(self.base_ms(usual, sketch), SLOWDOWN)
     }
@@ -94,7 +94,8 @@ pub fn levels(problem: Problem, references: &[Reference<'_>], sketch: &SketchCon
     }
 }
 
-/// Returns the multiple of a usual share that is no change. Near 100% there is no room for a multiple.
+/// Returns how far a usual share may grow without counting as a change. For example, 1% may grow to 2.5%. A high share has no room for that
+/// factor, and may grow halfway to 100%: from 60% to 80%.
 pub fn grown(usual: f64) -> f64 {
     (usual * SHARE_FACTOR).min(f64::midpoint(usual, 1.0))
 }
@@ -127,8 +128,8 @@ fn level(symptom: Symptom, margin: f64, references: &[Reference<'_>], sketch: &S
     Some(Level { symptom, usual, tolerated, trials })
 }
 
-/// Returns how far an error rate may swing. Rare errors vary by factors, and few of them cannot show that a series is steady, so a
-/// part of their sampling variance counts too.
+/// Returns the highest error rate that still counts as a normal swing. Rare errors vary by large factors, and a few errors cannot show that
+/// a series is steady, so a part of their sampling variance counts too.
 fn error_swing(usual: f64, deviation: f64, blocks_per_trial: f64) -> f64 {
     let relative_deviation = (deviation.powi(2) + usual * blocks_per_trial * UNSEEN_HITS).sqrt() / usual;
     (usual * (DEVIATIONS * relative_deviation).exp().clamp(SWING_FACTOR_MIN, SWING_FACTOR_MAX))
@@ -152,7 +153,7 @@ fn speed_deviation(reference: &Reference<'_>, sketch: &SketchConfig) -> f64 {
     let log_quantile = |rollup: &Rollup, q: f64| (1.0 + quantile_ms(rollup, q, sketch)).ln();
     let measure = |block: &Rollup| {
         let center = [0.25, 0.5, 0.75].map(|q| log_quantile(block, q)).iter().sum::<f64>() / 3.0;
-        // In a normal distribution, the square of half of this range is a little more than the variance that such a mean has.
+        // For a normal distribution, `spread` squared and divided by the number of events is slightly more than the variance of `center`.
         let spread = (log_quantile(reference.whole, 0.9) - log_quantile(reference.whole, 0.1)) / 2.0;
         (center, spread.powi(2) / block.events() as f64)
     };

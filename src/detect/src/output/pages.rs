@@ -11,20 +11,21 @@ use hourmark_model::domain::{AppId, EventTime};
 use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// A loss pages after ten minutes, and the few errors beside it can take twice as long.
+/// How long a critical problem counts as recent. A loss pages after ten minutes, and a few errors beside it can take twice as long to
+/// become critical.
 const RECENT_PAGE_MINUTES: u32 = 30;
 
 /// The open incidents by their page.
 type Members = BTreeMap<IncidentId, Vec<Finding>>;
 
-/// The pages that have an incident with each source, and with each place.
+/// The pages of the open incidents, indexed by the source and by the place of each incident.
 #[derive(Default)]
 struct Pages {
     by_source: BTreeMap<AppId, Members>,
     by_place: BTreeMap<Place, Members>,
 }
 
-/// Chooses the pages of the new incidents, of those whose problem now comes from elsewhere, and of those that have become critical.
+/// Assigns pages to new incidents, to incidents whose origin has moved, and to incidents that have become critical.
 pub fn assign(changes: &mut [Change], known: &Known, at: EventTime) {
     let open = known.incidents.iter().filter(|incident| incident.closure.is_none());
     let mut unchanged: BTreeMap<IncidentId, &Incident> = open.map(|incident| (incident.id, incident)).collect();
@@ -37,7 +38,7 @@ pub fn assign(changes: &mut [Change], known: &Known, at: EventTime) {
             _ if incident.closure.is_some() => {}
             None => arrivals.push(incident),
             Some(recorded) if has_moved(&recorded.finding, &incident.finding) => {
-                // Its own ID may be that of the page which it leaves.
+                // The incident needs a new page ID, because the page that it leaves may be named after the incident's own ID.
                 incident.page = Some(IncidentId(xxh3_64_with_seed(&incident.id.0.to_le_bytes(), at.0)));
                 arrivals.push(incident);
             }
@@ -98,10 +99,10 @@ fn has_moved(recorded: &Finding, current: &Finding) -> bool {
     current.origin.as_ref().is_some_and(|origin| recorded.is_displaced_by(origin))
 }
 
-/// Returns the page of the same fault. Of several, it takes the one with the nearest start.
+/// Returns the page of the same fault. If several pages match, the page with the nearest start wins.
 fn page_for(finding: &Finding, pages: &Pages) -> Option<IncidentId> {
     let is_shared = finding.origin.as_ref().is_some_and(|origin| origin.is_shared);
-    // Consequences can take a while. A later problem of the source itself is news.
+    // A consequence can begin well after its cause. A later problem of the source itself is a new fault, and needs its own page.
     let is_consequence = !finding.is_at_source() || finding.problem == Problem::Burning;
     let minutes_max = |can_lag: bool| if can_lag { SEPARATE_MINUTES } else { CURRENT_MINUTES };
 
@@ -117,13 +118,14 @@ fn page_for(finding: &Finding, pages: &Pages) -> Option<IncidentId> {
     of_place.min().or_else(|| of_source.min()).map(|(_, id)| id)
 }
 
-/// Returns how far the start of a finding is from that of the nearest related member, unless that is too far.
+/// Returns the minutes between the start of a finding and that of the nearest related member, or `None` if they exceed `minutes_max`.
 fn minutes_apart(finding: &Finding, members: &[Finding], minutes_max: u32) -> Option<u32> {
     let related = members.iter().filter(|member| is_related(member, finding));
     related.map(|member| member.start.0.abs_diff(finding.start.0)).min().filter(|minutes| *minutes <= minutes_max)
 }
 
-/// Without calls, only a burning budget is known to follow from another problem of its app, unless both have begun together.
+/// Returns whether two findings can have the same fault. If neither has an origin, they must have begun together, or one must be a burn
+/// that the other's errors or slowdown can explain.
 fn is_related(one: &Finding, other: &Finding) -> bool {
     let causes_burn = |cause: &Finding, burn: &Finding| {
         matches!(cause.problem, Problem::Failing | Problem::Slower) && burn.problem == Problem::Burning
@@ -135,13 +137,14 @@ fn is_related(one: &Finding, other: &Finding) -> bool {
         || have_begun_together(one, other)
 }
 
-/// A fault can show on several routes, and as a few errors beside a slowdown. These are found one after the other.
+/// Returns whether two alike findings of one app began at about the same time. A fault can show on several routes, or as a few errors
+/// beside a slowdown, and these findings are made one after the other.
 fn have_begun_together(one: &Finding, other: &Finding) -> bool {
     let is_alike = one.problem == other.problem || (one.harm.is_some() && one.measured() == other.measured());
     one.app == other.app && is_alike && one.start.0.abs_diff(other.start.0) <= LATER_MINUTES
 }
 
-/// One app can have two faults: in two of its targets, or on two of its routes.
+/// Returns whether two findings are separate faults. One app can have two faults: in two of its targets, or on two of its routes.
 fn is_other_fault(one: &Finding, other: &Finding) -> bool {
     let [targets, routes] = [
         [one, other].map(|finding| finding.origin.as_ref()?.target.as_ref()),

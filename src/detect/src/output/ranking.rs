@@ -10,7 +10,7 @@ use hourmark_model::domain::AppId;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the problems that stand together in a list come from.
+/// The common source of problems that are listed together.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Culprit {
     App(AppId),
@@ -19,23 +19,24 @@ enum Culprit {
 
 /// What all problems with one source add up to.
 struct Impact {
-    /// The most severe one. Calls alone are never worse than a slowdown.
+    /// The most severe problem. A problem that affects only calls counts as a slowdown.
     problem: Problem,
-    /// Whether most requests fail in one of the apps that usually work.
+    /// Whether most requests fail in an affected app that usually works.
     has_outage: bool,
-    /// The sum of the weights of those that have an origin.
+    /// The sum of the weights of the problems that have an origin.
     weight: f64,
-    /// The position of the first one, by severity.
+    /// The position of the first problem, in the order of severity.
     position: usize,
     /// Whether more than calls are affected.
     has_requests: bool,
-    /// Whether all of them are known to be in staging, or to be changes of demand.
+    /// Whether all problems are known to be in staging, or to be changes of demand.
     is_harmless: bool,
 }
 
-/// Keeps the worst problem of each app. Those with one origin are next to each other, beginning with the origin's own.
+/// Keeps the worst problem of each app, and orders the problems. Problems with the same origin are listed together, beginning with the
+/// problem of the origin itself.
 ///
-/// Of equal problems, the first one stays.
+/// If an app has several equal problems, the first is kept.
 pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, Option<IncidentId>)> {
     let mut impacts: BTreeMap<Culprit, Impact> = BTreeMap::new();
     for (finding, _) in &problems {
@@ -69,7 +70,7 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
         impact.has_requests |= finding.target().is_none();
         impact.position = impact.position.min(position);
     }
-    // A slowdown of many apps comes before a few errors of one, but never before an outage.
+    // A slowdown of many apps comes before a few errors of one app, but never before an outage.
     let mut traced: Vec<&mut Impact> =
         impacts.values_mut().filter(|impact| impact.weight > 0.0 && impact.has_requests).collect();
     traced.sort_by(|one, other| one.weight.total_cmp(&other.weight));
@@ -93,7 +94,8 @@ impl Impact {
     }
 }
 
-/// An app that fails often in any case must not hide the faults of others, so it is ranked by its weight alone.
+/// Returns whether a finding ranks as an outage. An app that usually fails often is ranked only by its weight, so that it does not hide the
+/// faults of other apps.
 fn is_outage(finding: &Finding) -> bool {
     let usual_share = finding.usual.and_then(|usual| usual.error_rate).unwrap_or(0.0);
     finding.problem == Problem::Failing
@@ -112,7 +114,8 @@ fn source(finding: &Finding) -> Culprit {
     place.map_or_else(|| Culprit::App(finding.source().clone()), Culprit::SharedTarget)
 }
 
-/// Returns the logarithm of the factor by which requests are slower, or good ones are fewer.
+/// Returns the logarithm of the factor by which requests have become slower, or good requests fewer. For example, a twofold slowdown and
+/// 50% errors both weigh ln 2.
 fn weight(finding: &Finding) -> f64 {
     let reading = finding.reading();
     let loss = |share: f64| -(1.0 - share.min(RANKED_SHARE_MAX)).ln();

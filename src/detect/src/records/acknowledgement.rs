@@ -1,4 +1,4 @@
-//! Who has taken an incident, and for which apps that person can speak.
+//! Who has acknowledged an incident, and which apps that acknowledgement can cover.
 
 use crate::records::objective::fingerprint;
 use hourmark_model::domain::AppId;
@@ -19,7 +19,8 @@ pub struct Acknowledgement {
     pub scope: KeyScope,
 }
 
-/// The fingerprints of a key's apps and prefixes, with the length of each prefix. An erasure need not change it. Empty for all apps.
+/// The fingerprints of a key's apps and prefixes, with the length of each prefix. The list holds no names, so an erasure need not change
+/// it. An empty list means all apps.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeyScope(pub Vec<(u32, Option<usize>)>);
 

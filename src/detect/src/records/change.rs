@@ -5,13 +5,13 @@ use crate::records::incident::Incident;
 /// The new state of an incident.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
-    /// It is new.
+    /// The incident is new.
     Opened(Incident),
-    /// It has become much worse.
+    /// The problem has become much worse.
     Escalated(Incident),
-    /// Its numbers have changed, or its cause has become known.
+    /// The numbers have changed, or the cause has become known.
     Updated(Incident),
-    /// It has ended.
+    /// The incident has ended.
     Closed(Incident),
 }
 

@@ -16,7 +16,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use utoipa::ToSchema;
 
-/// How long new events may take to show a problem again whose route or label was erased.
+/// After a problem's route or label was erased, new events may take this long to show the problem again.
 const REDISCOVERY_MS: u64 = 10 * 60_000;
 
 /// A finding that the cluster has recorded. It opens only if no open incident [covers](Finding::covers) it.
@@ -24,31 +24,31 @@ const REDISCOVERY_MS: u64 = 10 * 60_000;
 pub struct Incident {
     /// Never changes.
     pub id: IncidentId,
-    /// When it was found.
+    /// When the problem was found.
     pub opened: EventTime,
     /// What was found. Its app, problem and start never change.
     pub finding: Finding,
-    /// The [`Finding::excess`] when it opened or last escalated.
+    /// The [`Finding::excess`] when the incident opened or last escalated.
     pub announced_excess: f64,
     /// The error rate at that time, if the problem is about failures.
     pub announced_share: Option<f64>,
-    /// `None` while it is open.
+    /// `None` while the incident is open.
     pub closure: Option<Closure>,
-    /// The last deploy before it recovered.
+    /// The last deploy before the app recovered.
     pub remedy: Option<Deploy>,
-    /// The notice that is announced in its place.
+    /// The notice that is announced instead of this incident.
     pub part_of: Option<IncidentId>,
-    /// When an erasure removed its scope, unless a new finding has given it another one.
+    /// When an erasure removed the finding's scope. It is reset when a new finding provides another scope.
     pub scope_erased: Option<EventTime>,
     /// How many escalations were announced.
     pub escalations: u32,
-    /// The number of the escalation with which it became critical; 0 if its severity has not changed for any receiver.
+    /// The number of the escalation with which the incident became critical, or 0 if its severity has not changed for any receiver.
     pub critical_from: u32,
-    /// The ID of its page, unless that is its own.
+    /// The ID of the incident's page. `None` means that the page has the incident's own ID.
     pub page: Option<IncidentId>,
-    /// Who has taken it.
+    /// Who has acknowledged the incident.
     pub acknowledged: Option<Acknowledgement>,
-    /// In a reminder, its number.
+    /// In a reminder, the number of that reminder.
     pub reminder: Option<u64>,
 }
 
@@ -59,7 +59,7 @@ pub enum Subject {
     Problem(AppId, Problem),
     /// The fast burn of one objective of an app.
     FastBurn(AppId, u32),
-    /// Its slow burn.
+    /// The slow burn of one objective of an app.
     SlowBurn(AppId, u32),
     /// A kind of notice, and its start.
     Notice(&'static str, Minute),
@@ -100,27 +100,27 @@ pub enum Ending {
 /// A problem of an app, or a notice about Hourmark itself.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Finding {
-    /// What it was made from.
+    /// What the finding was made from.
     pub kind: FindingKind,
     /// The app.
     pub app: AppId,
     /// What is wrong.
     pub problem: Problem,
-    /// When it began.
+    /// When the problem began.
     pub start: Minute,
     /// Whether `start` is only the limit of the search.
     pub began_earlier: bool,
-    /// The part of the app in which it was found; `None` for the whole app.
+    /// The part of the app in which the problem was found, or `None` for the whole app.
     pub scope: Option<Group>,
-    /// What `scope` has to return to.
+    /// The state to which `scope` must return to count as recovered.
     pub criterion: Criterion,
     /// The affected requests per minute, beyond the usual ones.
     pub excess: f64,
-    /// The route or label that explains it best.
+    /// The route or label that explains the problem best.
     pub cause: Option<Group>,
     /// How the cause compares with the rest of the app. It counts only while the cause is a label's value.
     pub contrast: Option<Contrast>,
-    /// The route that it is confined to, or the app's only route.
+    /// The route to which the problem is confined, or the app's only route.
     pub route: Option<Route>,
     /// Whether the app has several routes, and they are all affected.
     pub on_all_routes: bool,
@@ -140,11 +140,11 @@ pub struct Finding {
     pub latest: Option<Reading>,
     /// The worst reading so far.
     pub peak: Option<Reading>,
-    /// Where the calls show that it comes from.
+    /// Where the problem comes from, according to the calls.
     pub origin: Option<Origin>,
-    /// The load that has grown meanwhile.
+    /// The load that has grown during the problem.
     pub load: Option<Load>,
-    /// `None` if its severity follows from its kind alone.
+    /// The harm that decides the severity. `None` if the severity depends only on the kind of the finding.
     pub harm: Option<Harm>,
 }
 
@@ -192,9 +192,9 @@ pub enum Problem {
 /// A part of an app's events.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
-    /// Those of a route.
+    /// The events of a route.
     Route(Route),
-    /// Those with one value of a label.
+    /// The events with one value of a label.
     Label(Label),
 }
 
@@ -248,7 +248,7 @@ pub struct Deploy {
     pub version: LabelValue,
     /// Its first minute with events.
     pub first_seen: Minute,
-    /// Whether the version has had most of the traffic before.
+    /// Whether the version had most of the traffic at some earlier time.
     pub is_rollback: bool,
 }
 
@@ -315,23 +315,24 @@ impl Incident {
         }
     }
 
-    /// Returns the ID that it shares with the other incidents of its fault.
+    /// Returns the ID of the page, which all incidents of one fault share.
     pub fn page_id(&self) -> IncidentId {
         self.page.unwrap_or(self.id)
     }
 
-    /// Returns whether it has just lost its scope. Its whole app may look healthy although the problem goes on, so it must not close yet.
+    /// Returns whether an erasure has just removed the incident's scope. The app as a whole may look healthy although the problem
+    /// continues, so the incident must not close yet.
     pub(crate) fn awaits_scope(&self, now: EventTime) -> bool {
         self.scope_erased.is_some_and(|erased| now.0 < erased.0 + REDISCOVERY_MS)
     }
 
-    /// Returns whether it is about the missing traffic of a part of its app, and `scope` is not that part.
+    /// Returns whether the incident is about the missing traffic of a part of its app, and `scope` is not that part.
     pub(crate) fn lacks_other_traffic(&self, scope: Option<&Group>) -> bool {
         matches!(self.finding.criterion, Criterion::Traffic { .. })
             && self.finding.scope.as_ref().is_some_and(|own| Some(own) != scope)
     }
 
-    /// Returns whether its problem is much worse with this scope and excess than was announced.
+    /// Returns whether a finding with this scope and excess is much worse than what the incident has announced.
     pub(crate) fn is_exceeded_by(&self, scope: Option<&Group>, excess: f64) -> bool {
         let has_all_stopped =
             self.finding.problem == Problem::Silent && self.finding.scope.is_some() && scope.is_none();
@@ -375,7 +376,7 @@ impl Finding {
         Finding { kind: FindingKind::Notice(notice), ..Finding::new(app, Problem::Silent, start, criterion) }
     }
 
-    /// Returns what it is about.
+    /// Returns what the finding is about.
     pub fn subject(&self) -> Subject {
         match &self.kind {
             FindingKind::Requests | FindingKind::Calls { .. } => Subject::Problem(self.app.clone(), self.problem),
@@ -385,17 +386,17 @@ impl Finding {
         }
     }
 
-    /// Returns the notice, if it is one.
+    /// Returns the notice, if the finding is a notice.
     pub fn notice(&self) -> Option<&Notice> {
         if let FindingKind::Notice(notice) = &self.kind { Some(notice) } else { None }
     }
 
-    /// Returns the target, if it is about calls.
+    /// Returns the target, if the finding is about calls.
     pub(crate) fn target(&self) -> Option<&Route> {
         if let FindingKind::Calls { target } = &self.kind { Some(target) } else { None }
     }
 
-    /// Returns whether it is about a budget that burns too slowly to wake anyone.
+    /// Returns whether the finding is about a budget that burns too slowly to wake anyone.
     pub(crate) fn is_slow_burn(&self) -> bool {
         matches!(self.kind, FindingKind::Burn { is_slow: true, .. })
     }
@@ -409,7 +410,7 @@ impl Finding {
         }
     }
 
-    /// Returns whether someone should be woken for it. A critical incident stays so.
+    /// Returns whether the finding should wake someone. A critical incident never becomes a warning again.
     pub fn is_critical(&self) -> bool {
         if let Some(reason) = self.reason() {
             return reason.is_critical();
@@ -423,7 +424,7 @@ impl Finding {
         }
     }
 
-    /// Returns why it is critical or not, if that follows from its harm.
+    /// Returns the reason for the finding's severity, if the severity is judged by harm.
     pub fn reason(&self) -> Option<Reason> {
         self.harm.map(|harm| harm.reason)
     }
@@ -433,7 +434,7 @@ impl Finding {
         self.problem == Problem::Silent && self.scope.is_none() && self.current.count == 0
     }
 
-    /// Returns the label's value that is the cause, if it is known how that compares with the others.
+    /// Returns the label's value that causes the problem, and how it compares with the other values, if both are known.
     pub(crate) fn contrasted(&self) -> Option<(&Label, Contrast)> {
         if let Some(Group::Label(label)) = &self.cause { Some((label, self.contrast?)) } else { None }
     }
@@ -452,7 +453,7 @@ impl Finding {
         key(self).cmp(&key(other)).then_with(|| self.by_severity(other))
     }
 
-    /// Orders what people are told. A critical notice comes first, because it says that other problems may go unreported.
+    /// Orders findings for announcement. A critical notice comes first, because it says that other problems may go unreported.
     pub fn by_urgency(&self, other: &Finding) -> Ordering {
         let is_harmful = |finding: &Finding| finding.reason().is_some_and(Reason::is_critical);
         let is_critical_notice = |finding: &Finding| finding.notice().is_some_and(Notice::is_critical);
@@ -483,7 +484,7 @@ impl FindingKind {
 }
 
 impl Group {
-    /// Returns whether it collects the events of erased or surplus names.
+    /// Returns whether the group is `(other)`, which collects the events of erased or surplus names.
     pub(crate) fn is_other(&self) -> bool {
         self.value().as_str() == LabelValue::OTHER
     }

@@ -27,13 +27,13 @@ pub struct Known {
     pub is_restored: bool,
     /// A number that grows after each erasure.
     pub erasures: u64,
-    /// What is wrong with the nodes at the moment. Only the evaluator asks them.
+    /// The current problems of the nodes. Only the evaluator queries the nodes for them.
     pub node_notices: Vec<Notice>,
     /// Whether the severity of new incidents follows their harm. Only the evaluator sets it.
     pub judges_harm: bool,
     /// Which environments can page. Only the evaluator sets it.
     pub environments: Environments,
-    /// A cluster applies all vetoes.
+    /// The vetoes that apply. In a cluster, all of them do.
     pub vetoes: Vetoes,
 }
 
@@ -56,7 +56,7 @@ impl Known {
         }
     }
 
-    /// Returns the findings about a problem that may still last: those that are open, and those that an operator has accepted.
+    /// Returns the findings about a problem that may still continue: those of open incidents, and those that an operator has dismissed.
     pub(crate) fn standing(&self, app: &AppId, problem: Problem) -> impl Iterator<Item = &Finding> {
         let standing = self
             .incidents
@@ -67,7 +67,7 @@ impl Known {
             .filter(move |finding| finding.problem == problem && finding.app == *app)
     }
 
-    /// Returns whether a finding names a route, and the same problem may last elsewhere in its app.
+    /// Returns whether a finding names a route, and the same problem may continue elsewhere in its app.
     pub(crate) fn has_sibling(&self, finding: &Finding) -> bool {
         let route = finding.named_route();
         route.is_some() && self.standing(&finding.app, finding.problem).any(|other| other.named_route() != route)
@@ -96,7 +96,8 @@ impl Known {
             .any(|objective| objective.applies_to(app.as_str(), std::slice::from_ref(objective)))
     }
 
-    /// Returns whether the same problem has recovered shortly before a finding. A label can disappear, so it could not be followed.
+    /// Returns whether the same problem recovered shortly before a finding began. A finding about a label is never a relapse, because the
+    /// label can disappear, and its incident could then not be followed.
     pub(crate) fn is_relapse(&self, finding: &Finding) -> bool {
         let is_recent =
             |closure: Closure| closure.ending == Ending::Recovered && finding.start.0 < closure.end.0 + RELAPSE_MINUTES;
@@ -127,7 +128,8 @@ impl Known {
         own.filter_map(|incident| Some(incident.closure?.end.0)).max().unwrap_or(0)
     }
 
-    /// Returns a finding unless closed incidents account for it. It begins after the last of them.
+    /// Returns the finding, unless closed incidents account for it. The start of the finding is moved to the end of the last closed
+    /// incident that covers it, if that end is later.
     pub(crate) fn admit(&self, mut finding: Finding, now: Now) -> Option<Finding> {
         let mut delays = Vec::new();
         for incident in self.incidents.iter().filter(|incident| incident.finding.app == finding.app) {
@@ -149,7 +151,7 @@ impl Known {
                 finding.start = finding.start.max(end);
             }
         }
-        // Events that were late twice today are late as a habit. A single time may have been an import.
+        // If events were late twice within a day, the sender is habitually late. A single delay may have been an import.
         delays.sort_by(f64::total_cmp);
         let is_late = delays
             .iter()

@@ -1,4 +1,4 @@
-//! More requests or calls than usual. They are no problem by themselves, but can explain one.
+//! More requests or calls than usual. More load is not a problem by itself, but can explain a problem.
 
 use crate::tuning::REVISED_PART;
 use hourmark_model::domain::{AppId, Route};
@@ -6,7 +6,7 @@ use hourmark_model::domain::{AppId, Route};
 /// The load that has grown while an app has a problem.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Load {
-    /// The target of the app that gets it; `None` for the app itself.
+    /// The app's target that gets the load, or `None` if the app itself gets it.
     pub target: Option<Route>,
     /// The only app behind that target.
     pub callee: Option<AppId>,
@@ -25,23 +25,23 @@ pub struct Load {
 pub struct Repetition {
     /// During the problem.
     pub now: f64,
-    /// Before it.
+    /// Before the problem.
     pub usual: f64,
 }
 
 impl Load {
-    /// Returns whether it differs enough from a recorded one to be written.
+    /// Returns whether this load differs enough from `recorded` to justify a write.
     pub(crate) fn has_news_for(&self, recorded: &Load) -> bool {
         (&self.target, &self.sender, self.repetition.is_some())
             != (&recorded.target, &recorded.sender, recorded.repetition.is_some())
             || (self.factor - recorded.factor).abs() > REVISED_PART * self.factor.max(recorded.factor)
     }
 
-    /// Returns it without what it says about some apps.
+    /// Returns the load without any information about hidden apps, or `None` if nothing can be shown.
     pub(crate) fn without(mut self, is_hidden: impl Fn(&AppId) -> bool) -> Option<Load> {
         self.callee.take_if(|callee| is_hidden(callee));
         match &self.sender {
-            // The calls of other apps to a target are theirs to know.
+            // A hidden app's calls to a target must not be revealed, so the load on a target is dropped entirely.
             Some(sender) if is_hidden(sender) => {
                 self.target.is_none().then_some(Load { sender: None, repetition: None, ..self })
             }

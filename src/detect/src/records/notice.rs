@@ -120,7 +120,7 @@ impl Notice {
         }
     }
 
-    /// Returns whether it needs a repair. The others end by themselves, or are an operator's choice.
+    /// Returns whether the notice needs a repair. The other notices end by themselves, or result from an operator's choice.
     pub fn is_critical(&self) -> bool {
         self.stops_writes() || matches!(self, Notice::Failing | Notice::Unstable | Notice::NoTelemetry { .. })
     }
@@ -130,13 +130,14 @@ impl Notice {
         matches!(self, Notice::Partitions(_) | Notice::WritesRejected(_))
     }
 
-    /// Returns whether it needs a message of its own after an earlier notice. Keys expire one by one, and often belong to different teams.
+    /// Returns whether this notice needs a message of its own after `earlier`. API keys expire one by one, and often belong to different
+    /// teams.
     pub(crate) fn adds_to(&self, earlier: &Notice) -> bool {
         matches!((self, earlier), (Notice::RunningOut(Limit::Key, keys), Notice::RunningOut(Limit::Key, known))
             if keys.iter().any(|key| !known.contains(key)))
     }
 
-    /// Returns what a message to a receiver may say: it names only a few apps, and only the receiver's own.
+    /// Returns the notice as a receiver may see it: with only a few app names, and only those of the receiver's own apps.
     pub fn for_apps(&self, is_own: impl Fn(&str) -> bool) -> Notice {
         let mut notice = self.clone();
         if let Some(names) = notice.names_mut() {

@@ -18,9 +18,9 @@ pub struct Objective {
 /// The events that an objective is about. With a prefix, each app has its own budget.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectiveTarget {
-    /// The name of an app, or its beginning.
+    /// The name of an app, or a prefix of names.
     pub app: String,
-    /// Whether it is the beginning.
+    /// Whether `app` is a prefix.
     pub is_prefix: bool,
     /// `None` for all events of the app.
     pub route: Option<Route>,
@@ -35,7 +35,8 @@ impl ObjectiveTarget {
         Some(Label { name: LabelName::ENVIRONMENT.parse().expect("it is a standard name"), value })
     }
 
-    /// Tells it from the other targets of its app. No route has a line break.
+    /// Returns a text that distinguishes this target from the other targets of its app. An environment gets a leading line break, which no
+    /// route contains.
     pub fn part(&self) -> String {
         match &self.environment {
             Some(environment) => format!("\n{environment}"),
@@ -50,12 +51,13 @@ pub fn fingerprint(name: &str) -> u32 {
 }
 
 impl Objective {
-    /// Identifies it among the objectives of one app.
+    /// Returns the key that identifies this objective among the objectives of one app.
     pub(crate) fn key(&self) -> u32 {
         fingerprint(&self.target.part())
     }
 
-    /// Returns whether it is the objective of an app for its route or environment. An exact name wins, and then the longest prefix.
+    /// Returns whether this objective is the one that applies to `app` for its route or environment. If several match, an exact name wins,
+    /// and then the longest prefix.
     pub fn applies_to(&self, app: &str, all: &[Objective]) -> bool {
         let has_app =
             |target: &ObjectiveTarget| if target.is_prefix { app.starts_with(&target.app) } else { app == target.app };
@@ -65,7 +67,7 @@ impl Objective {
         matching.max_by_key(|target| (!target.is_prefix, target.app.len())) == Some(&self.target)
     }
 
-    /// Returns the number of bad requests. A request that the sketch cannot tell from the limit is good.
+    /// Returns the number of bad requests. A request counts as good if the sketch cannot distinguish its response time from the limit.
     pub fn bad_count(&self, rollup: &Rollup, sketch: &SketchConfig) -> u64 {
         match self.below {
             Some(limit) => rollup.count().saturating_sub(count_good(rollup, limit, sketch).high),
@@ -85,7 +87,8 @@ pub fn count_good(rollup: &Rollup, limit: ResponseTime, sketch: &SketchConfig) -
     if unknown == 0 {
         return succeeded;
     }
-    // Requests without an outcome have no distribution of their own. The bounds of a difference cross over.
+    // Requests without an outcome have no distribution of their own, so the failures are subtracted from all requests. The lower bound of
+    // that difference uses the upper bound of the failures, and vice versa.
     let all = rollup.below(limit, sketch);
     let failed = below(OutcomeKind::Error);
     let low = all.low.saturating_sub(failed.high).max(succeeded.low);

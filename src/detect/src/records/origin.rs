@@ -4,20 +4,21 @@ use crate::records::place::{Place, is_generic};
 use crate::tuning::REVISED_PART;
 use hourmark_model::domain::{AppId, Route};
 
-/// The end of the calls that explain a problem.
+/// The end of the chain of calls that explains a problem.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Origin {
     /// The faulty app, or the app that calls `target`.
     pub app: AppId,
     /// A database or an outside API, or a service that only `app` has trouble with.
     pub target: Option<Route>,
-    /// The apps between the affected one and `app`, in that order.
+    /// The apps between the affected app and `app`, in that order.
     pub via: Vec<AppId>,
     /// What the last calls of that chain have shown.
     pub sign: Option<Sign>,
     /// The operation of the calls to `target` that explains the problem.
     pub operation: Option<Operation>,
-    /// What `target` is for all its callers. Without a target, the cycle of calls that `app` is in, if the problem goes around that.
+    /// Identifies `target` across all its callers. Without a target, identifies the cycle of calls that contains `app`, if the problem
+    /// travels around that cycle.
     pub place: Option<Place>,
     /// Whether other callers of `target` have been seen to suffer from it too.
     pub is_shared: bool,
@@ -61,22 +62,23 @@ impl Origin {
         Origin { app, target: None, via: Vec::new(), sign: None, operation: None, place: None, is_shared: false }
     }
 
-    /// Returns its place, if other origins there are the same fault. A generic name needs the agreement of the other callers.
+    /// Returns the origin's place, if other origins at that place are the same fault. For a generic name, this holds only if other callers
+    /// suffer too.
     pub(crate) fn common_place(&self) -> Option<Place> {
         self.place.filter(|_| self.is_shared || !self.target.as_ref().is_some_and(is_generic))
     }
 
-    /// Returns whether it says more about the same app and target than a recorded one.
+    /// Returns whether this origin adds information to `recorded`, which has the same app and target.
     pub(crate) fn adds_to(&self, recorded: &Origin) -> bool {
         (self.is_shared && !recorded.is_shared) || (self.operation.is_some() && recorded.operation.is_none())
     }
 
-    /// Returns whether the chain leads to an app or through it.
+    /// Returns whether the chain of calls leads to `app` or through it.
     pub fn involves(&self, app: &AppId) -> bool {
         self.app == *app || self.via.contains(app)
     }
 
-    /// Returns whether it differs enough from a recorded one with the same app and target to be written.
+    /// Returns whether this origin differs enough from `recorded`, which has the same app and target, to justify a write.
     pub(crate) fn has_news_for(&self, recorded: &Origin) -> bool {
         let [name, recorded_name] =
             [self, recorded].map(|origin| origin.operation.as_ref().map(|operation| &operation.name));
@@ -91,7 +93,7 @@ impl Origin {
             }
     }
 
-    /// Returns it without some apps; `None` if it is one of them.
+    /// Removes hidden apps from the chain of calls. Returns `None` if the origin's own app is hidden.
     pub fn without(mut self, is_hidden: impl Fn(&AppId) -> bool) -> Option<Origin> {
         self.via.retain(|app| !is_hidden(app));
         (!is_hidden(&self.app)).then_some(self)

@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 const POOLED_KINDS: &str =
     "postgresql postgres mysql mariadb mssql sqlserver oracle db2 cockroachdb redshift hanadb firebird other_sql";
 
-/// The other kinds in OpenTelemetry's conventions, and the words that people call any server by.
+/// The other kinds of servers in OpenTelemetry's conventions, and common words in the name of any server.
 const GENERIC_WORDS: &str = "\
     sqlite h2 hsqldb derby duckdb clickhouse trino hive spanner teradata informix redis valkey memcached mongodb mongo cassandra hbase \
     couchbase couchdb cosmosdb dynamodb neo4j influxdb elasticsearch opensearch kafka rabbitmq activemq nats jms mqtt pulsar servicebus \
@@ -25,7 +25,7 @@ const GENERIC_WORDS: &str = "\
 pub struct Place(pub u64);
 
 impl Place {
-    /// `system` is the first of the connected apps if the name is generic.
+    /// Returns the place of a target. For a generic name, `system` is the first of the apps that are connected with the caller.
     pub(crate) fn of_target(target: &Route, environment: &str, system: Option<&AppId>) -> Place {
         Place(xxh3_64([target.as_str(), environment, system.map_or("", AppId::as_str)].join("\n").as_bytes()))
     }

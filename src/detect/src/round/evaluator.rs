@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Bounds the size of the records.
 const OPEN_MAX: usize = 10_000;
 
-/// Runs the rounds of a cluster. A new one can take over at any time, because all that matters is in [`Known`].
+/// Runs the rounds of a cluster. A new evaluator can take over at any time, because all essential state is in [`Known`].
 #[derive(Default)]
 pub struct Evaluator {
     cache: Cache,
@@ -39,7 +39,7 @@ pub struct Round {
     pub unchecked: Unchecked,
     /// The record that replaces [`Known::watch`].
     pub watch: Watch,
-    /// What lists need of it; `None` if it has checked nothing.
+    /// The data that lists of problems need from this round. `None` if the round has checked nothing.
     pub latest: Option<LatestRound>,
 }
 
@@ -91,7 +91,7 @@ impl Evaluator {
 }
 
 impl Round {
-    /// Returns a round that has found nothing but that it could not check some apps.
+    /// Returns a round whose only result is that some apps could not be checked.
     pub fn of_notices(notices: Vec<Notice>, at: EventTime, known: &Known) -> Round {
         // An older leader would not record its rounds, which would look like an outage.
         if known.is_upgrading {
@@ -151,7 +151,8 @@ fn changes(mut report: Report, known: &Known, at: EventTime) -> Vec<Change> {
     changes
 }
 
-/// Returns the position of the incident that covers a finding. Of several, it prefers the one with the same route, and then the largest.
+/// Returns the position of the incident that covers a finding. If several incidents do, the one with the same route wins, and then the
+/// largest.
 fn nearest(incidents: &[Incident], finding: &Finding) -> Option<usize> {
     let covering = (0..incidents.len()).filter(|index| incidents[*index].finding.covers(finding));
     covering.max_by_key(|index| {
@@ -171,7 +172,7 @@ fn progress(recorded: &Incident, mut incident: Incident, at: EventTime) -> Optio
     (incident != *recorded).then_some(Change::Updated(incident))
 }
 
-/// Returns a record with what a check has learned by following it.
+/// Returns the recorded incident, updated with what the check has learned by following it.
 fn refreshed(recorded: &Incident, followed: &Incident, known: &Known) -> Incident {
     let Finding { origin, load, harm, cause, .. } = followed.finding.clone();
     let mut finding = Finding { origin, load, harm, ..recorded.finding.clone() };
@@ -188,7 +189,7 @@ fn refreshed(recorded: &Incident, followed: &Incident, known: &Known) -> Inciden
     Incident { finding, ..followed.clone() }
 }
 
-/// Returns what a new finding changes about the open incident with its app and problem.
+/// Returns the changes that a new finding causes in the open incident with the same app and problem.
 fn revise(incident: Incident, mut finding: Finding, known: &Known, at: EventTime) -> Vec<Change> {
     let Finding { start, began_earlier, .. } = incident.finding;
     let is_exceeded = incident.is_exceeded_by(finding.scope.as_ref(), finding.excess);
@@ -203,7 +204,7 @@ fn revise(incident: Incident, mut finding: Finding, known: &Known, at: EventTime
     if let Some(peak) = incident.finding.peak.filter(|_| incident.finding.measured() == finding.measured()) {
         finding.keep_peak(peak);
     }
-    // An incident keeps the way in which it is judged, also if the setting has changed.
+    // An incident keeps its method of judging severity, even if the setting has changed since it opened.
     finding.harm = incident
         .finding
         .harm
@@ -211,7 +212,7 @@ fn revise(incident: Incident, mut finding: Finding, known: &Known, at: EventTime
     finding.stop_blaming_staging(&known.environments);
     // A much worse problem may be another fault.
     finding.origin = finding.origin.filter(|_| is_exceeded).or_else(|| incident.finding.origin.clone());
-    // The erased events are in `(other)`, where no new ones will follow.
+    // The erased events are in `(other)`, where no new events will follow.
     let is_rediscovered = incident.scope_erased.is_some() && !finding.scope.as_ref().is_some_and(Group::is_other);
     if is_rediscovered && !is_exceeded {
         let finding = Finding { start, began_earlier, ..finding };

@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 /// What a round has seen beyond the changes of its records.
 #[derive(Debug)]
 pub struct LatestRound {
-    /// The time that it describes.
+    /// The time that the round describes.
     pub at: EventTime,
-    /// Its work, in rollups.
+    /// The work of the round, in rollups.
     pub work: usize,
-    /// [`Known::erasures`] at its start.
+    /// [`Known::erasures`] at the start of the round.
     erasures: u64,
     report: Report,
 }
@@ -28,7 +28,7 @@ impl LatestRound {
 
     /// Returns what a check of some apps would have reported. `known` must include the changes of the round.
     ///
-    /// The incidents come from `known`, so whatever has happened to them since the round has taken effect.
+    /// The incidents come from `known`, so the report includes their changes since the round.
     pub fn report(&self, source: &dyn RollupSource, apps: &[AppFilter], known: &Known) -> Report {
         let is_selected = |app: &AppId| apps.iter().any(|filter| filter.has(app.as_str()));
         let followed = self.report.followed.iter().filter(|incident| is_selected(&incident.finding.app));
@@ -66,7 +66,7 @@ impl LatestRound {
         }
     }
 
-    /// Returns whether it can still be reported. After an erasure, it may have erased names.
+    /// Returns whether the round can still be reported. After an erasure, the round may contain names that were erased.
     pub fn is_reportable(&self, known: &Known) -> bool {
         known.erasures == self.erasures
     }

@@ -20,16 +20,16 @@ const GAP_MS_MAX: u64 = 45_000;
 /// How long senders may take to return after an outage. The OpenTelemetry Collector waits up to 45 seconds between retries.
 const GRACE_MS: u64 = 2 * MS_PER_MINUTE;
 
-/// After the grace period, the silence of an app needs its usual time.
+/// How long after an outage the silence of an app is excused: the grace period, plus the usual time to detect a silence.
 pub const SILENCE_AFTER_MS: u64 = GRACE_MS + (SILENT_MINUTES * MS_PER_MINUTE as f64) as u64;
 
-/// Any other loss of traffic needs whole minutes after the grace period.
+/// How long after an outage any other loss of traffic is excused: the grace period, plus the whole minutes that show a drop.
 pub const DROP_AFTER_MS: u64 = GRACE_MS + (LASTING_MINUTES as u64 + 1) * MS_PER_MINUTE;
 
 /// Receivers are told of a lapse that lasts this long. An outage of an app would have been announced by then.
 const LASTING_MS: u64 = 90_000;
 
-/// So many outages in a row are a notice, however short each was, because their grace periods could hide a silence forever.
+/// This many outages in a row open a notice, however short each was, because their grace periods could hide a silence forever.
 const UNSTABLE_OUTAGES: u32 = 3;
 
 /// The evaluator's record.
@@ -40,13 +40,13 @@ pub struct Watch {
     /// The outages whose grace periods have not ended. A request can need any partition, for its identity or for another of its apps,
     /// so the outage of one partition can hold up the senders of all apps.
     pub outages: Option<Outages>,
-    /// At most one of each kind.
+    /// The lapses, with at most one for each kind of notice.
     pub lapses: Vec<Lapse>,
     /// The partitions that have lost the minutes of days that a check compares with.
     pub forgotten: BTreeMap<u16, Forgotten>,
 }
 
-/// Outages of which each began in the grace period of the one before.
+/// A series of outages, each of which began in the grace period of the previous outage.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Outages {
     /// When the first was seen.
@@ -62,11 +62,11 @@ pub struct Outages {
 pub struct Lapse {
     /// What is not checked.
     pub notice: Notice,
-    /// The first round that had it.
+    /// The first round that had the notice.
     pub since: EventTime,
-    /// The first round that no longer had it.
+    /// The first round that no longer had the notice.
     pub until: Option<EventTime>,
-    /// For how much of that time the fault had paused.
+    /// The total time since `since` during which the fault had paused.
     pub paused_ms: u64,
 }
 
@@ -86,7 +86,8 @@ impl Watch {
         self.outages.map(|outages| EventTime(outages.last.0 + DROP_AFTER_MS))
     }
 
-    /// Notes when its round has finished, so that a slow round is not an outage. A process that was paused gets no more than one interval.
+    /// Records when the round has finished, so that a slow round does not look like an outage. The time moves by at most one interval, so
+    /// that a long pause of the process still counts as an outage.
     pub fn finish(&mut self, now: EventTime) {
         let interval_ms = ROUND_INTERVAL.as_millis() as u64;
         self.checked = self.checked.map(|began| now.clamp(began, EventTime(began.0 + interval_ms)));
@@ -101,12 +102,12 @@ impl Watch {
 
     /// Returns whether senders may have been unable to write in the last `ms`.
     pub(crate) fn had_outage(&self, now: EventTime, ms: u64) -> bool {
-        // The clock of the node that has recorded it may be ahead.
+        // The clock of the node that recorded the outage may be ahead.
         let is_recent = |outages: Outages| outages.first.0 < now.0 + MS_PER_MINUTE && now.0 < outages.last.0 + ms;
         self.overdue_since(now).is_some() || self.outages.is_some_and(is_recent)
     }
 
-    /// Returns the record after a round that could not check what the notices say.
+    /// Returns the record after a round. `notices` say what the round could not check.
     pub(crate) fn after(&self, at: EventTime, notices: Vec<Notice>) -> Watch {
         let gap_start = self.overdue_since(at);
         let mut next = Watch { checked: Some(at), ..self.clone() };
@@ -156,7 +157,7 @@ impl Watch {
         changes
     }
 
-    /// Opens an incident for each lapse that has lasted, unless it has had one.
+    /// Opens an incident for each lapse that has lasted long enough, unless the lapse has already had an incident.
     pub(crate) fn openings(&self, incidents: &[Incident], at: EventTime) -> impl Iterator<Item = Change> {
         let is_due = move |lapse: &&Lapse| {
             lapse.has_lasted(at) && !incidents.iter().any(|incident| lapse.is_recorded_as(incident))
@@ -186,7 +187,7 @@ impl Watch {
 }
 
 impl Lapse {
-    /// Returns whether receivers should know of it by this time.
+    /// Returns whether the lapse has lasted long enough by `time` to be announced.
     pub fn has_lasted(&self, time: EventTime) -> bool {
         self.until.map_or(time, |until| until.min(time)).0 >= self.since.0 + self.paused_ms + LASTING_MS
     }

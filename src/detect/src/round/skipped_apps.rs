@@ -57,8 +57,8 @@ impl Reader<'_> {
         }
     }
 
-    /// A page does not name these apps, but their minutes add up to less than their hour. The hour is read first, so that new
-    /// events cannot cause such a difference.
+    /// Returns the apps that lack minutes in an hour. A page of a scan does not name these apps, but their minutes add up to less than
+    /// their hour. The hour is read first, so that new events cannot cause such a difference.
     async fn apps_without_minutes(&self, partition: u16, apps: &[AppFilter], hour: Hour) -> Result<Vec<AppId>, Error> {
         let Range { start: Minute(start), end: Minute(end) } = Minute::all_of(hour);
         let whole = start..end;

@@ -24,13 +24,13 @@ const APPS_AT_ONCE: usize = 8;
 /// The most suspicious routes of an app that are examined for one problem.
 const ROUTES_MAX: usize = 3;
 
-/// The work of each step if someone waits for the check: about 30,000 routes, or 100 new findings.
+/// The work limit of each step if a client waits for the check: about 30,000 routes, or 100 new findings.
 const REQUEST_WORK_MAX: usize = 200_000;
 
-/// The work of each step of a round that only keeps up: about 60,000 routes, or 1,000 open incidents.
+/// The work limit of each routine step of a round: about 60,000 routes, or 1,000 open incidents.
 const ROUTINE_WORK_MAX: usize = 300_000;
 
-/// The work of each step of a round that leads to new incidents: about 500 of them.
+/// The work limit of each step of a round that leads to new incidents: about 500 new incidents.
 const FINDING_WORK_MAX: usize = 1_500_000;
 
 /// The result of a check.
@@ -42,7 +42,7 @@ pub struct Report {
     pub sending: Vec<AppId>,
     /// The incidents that were open, with their current numbers or their closure.
     pub followed: Vec<Incident>,
-    /// The new findings. One may have the problem of an open incident, if that is young or has become much worse.
+    /// The new findings. A finding may have the same problem as an open incident, if that incident is young or has become much worse.
     pub findings: Vec<Finding>,
     /// The failing and slow calls. They are listed, but open no incidents.
     pub bad_calls: Vec<Finding>,
@@ -71,7 +71,7 @@ pub struct Cache {
 /// Who a check is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Someone waits for its list, which can be about any time.
+    /// A client waits for the list of problems. The check can be about any time.
     Request,
     /// The evaluator records its result.
     Round,
@@ -84,9 +84,10 @@ struct Check<'a> {
     confirmation: Confirmation<'a>,
 }
 
-/// Checks some apps at a time, without any state. All apps are screened as a whole, and the other steps end early in a large cluster.
+/// Checks some apps as of the time `at`, without any state. Every app is screened as a whole, but the other steps end early in a large
+/// cluster.
 ///
-/// What cannot be read is skipped and reported, so it fails only for a time that has no week before it.
+/// Data that cannot be read is skipped and reported. The check fails only if `at` is within eight days of the Unix epoch.
 pub async fn check(
     source: &dyn RollupSource,
     apps: &[AppFilter],
@@ -96,7 +97,7 @@ pub async fn check(
     run(source, apps, at, known, Purpose::Request, &mut Cache::default()).await
 }
 
-/// Runs a check that continues the earlier ones with the same cache and apps. It may be cancelled at any point.
+/// Runs a check that continues the earlier checks with the same cache and apps. The future may be cancelled at any point.
 pub async fn run(
     source: &dyn RollupSource,
     apps: &[AppFilter],
@@ -197,7 +198,8 @@ impl Check<'_> {
     }
 
     async fn follow(&self, incident: &mut Incident) {
-        // A check cannot judge an incident that a node with a faster clock has opened in its future.
+        // A node with a faster clock may have opened an incident that begins after the time of this check. Such an incident cannot be
+        // judged yet.
         if incident.finding.start.0 >= self.reader.now.end() || incident.awaits_scope(self.reader.now.0) {
             return;
         }
@@ -235,7 +237,7 @@ impl Check<'_> {
         followed.iter().for_each(|incident| by_app.entry(&incident.finding.app).or_default().push(incident));
         let incidents_of = |app: &AppId| by_app.get(app).map(Vec::as_slice).unwrap_or_default();
 
-        // If the step ends early, it has seen the apps without an incident, and of those the worst.
+        // The step may end early, so apps without an incident come first, and among them the worst.
         let mut suspects = Vec::from_iter(suspects);
         suspects.sort_by_cached_key(|(app, suspicions)| {
             let severity =
@@ -263,7 +265,7 @@ impl Check<'_> {
         findings
     }
 
-    /// Closes the incidents of budgets that no longer burn, and returns the findings for new ones.
+    /// Closes the incidents of budgets that no longer burn, and returns the findings for new burns.
     async fn follow_budgets(&self, followed: &mut [Incident]) -> Vec<Finding> {
         let now = self.reader.now;
         let mut burns = self.reader.burns(self.apps).await;
@@ -306,7 +308,7 @@ fn with_worst_routes(
         let mut sorted = Vec::from_iter(suspicions);
         sorted.sort_by(|one, other| one.problem.cmp(&other.problem).then(other.excess.total_cmp(&one.excess)));
         let by_problem = sorted.chunk_by(|one, next| one.problem == next.problem);
-        // Routes that are known to be broken must not use up the places.
+        // Routes that are already known to be broken must not count against the limit.
         let worst =
             by_problem.flat_map(|alike| alike.iter().take(ROUTES_MAX + known.standing(app, alike[0].problem).count()));
         suspects.entry(app.clone()).or_default().extend(worst.map(|suspicion| (*suspicion).clone()));

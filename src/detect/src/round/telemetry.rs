@@ -19,9 +19,10 @@ use hourmark_scan::AppFilter;
 use std::collections::BTreeMap;
 
 impl Reader<'_> {
-    /// Adds a notice before the findings if most apps have stopped together. While that is not certain, removes their findings instead.
+    /// Inserts a notice before the findings if most apps have stopped together. While a common silence is likely but not yet certain,
+    /// removes the findings of those apps instead.
     pub async fn notice_common_silence(&self, apps: &[AppFilter], findings: &mut Vec<Finding>) {
-        // Apps that have gone quiet behind a failing or slow one have not lost their telemetry.
+        // Apps that have gone quiet behind a failing or slow app have not lost their telemetry.
         let open = self.known.incidents.iter().filter(|incident| incident.closure.is_none());
         let all = open.map(|incident| &incident.finding).chain(findings.iter());
         let rises =
@@ -51,7 +52,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns whether a part of a notice has outlasted it, and must be announced by itself.
+    /// Returns whether an incident has outlasted the notice of which it is a part, and must be announced by itself.
     pub fn has_outlasted(&self, part: &Incident) -> bool {
         let Some(notice) = self.known.incidents.iter().find(|other| Some(other.id) == part.part_of) else {
             return true;
@@ -105,7 +106,8 @@ pub fn group(changes: &mut Vec<Change>, known: &Known, at: EventTime) {
         });
         let (mut end, mut ending) =
             returns.max().map_or((Minute::at(at), Ending::Expired), |end| (end, Ending::Recovered));
-        // A slow import looks like an outage until it has caught up. Receivers have heard of the delay, but otherwise nothing is left of it.
+        // A slow import looks like an outage until it has caught up. The notice is then withdrawn, unless receivers have already heard of
+        // it.
         if !known.has_receivers
             && !closures.is_empty()
             && closures.iter().all(|closure| closure.ending == Ending::Withdrawn)

@@ -14,13 +14,14 @@ pub const SPARE_WORK: usize = 50_000;
 pub enum Urgency {
     /// In every round, and before all others.
     Always,
-    /// In the first round of each minute. That is when a problem has lasted long enough, because it begins with a minute.
+    /// In the first round of each minute. Problems begin at the start of a minute, so this is the round in which they have lasted long
+    /// enough.
     EachMinute,
-    /// Never.
+    /// Never. The item gets only spare work.
     Spare,
 }
 
-/// When each item of one step has last had its turn. Items that shared a key could starve each other.
+/// When each item of one step last had its turn. Items need distinct keys, or they could starve each other.
 pub struct Turns<K>(BTreeMap<K, EventTime>);
 
 /// The items of one step in one round.
@@ -41,7 +42,7 @@ impl<K> Default for Turns<K> {
 }
 
 impl<K: Ord> Turns<K> {
-    /// Queues items. Those that have waited equally long keep their order. The due ones are served until the work reaches `due_end`.
+    /// Queues items. Items that have waited equally long keep their order. Due items are served until the work reaches `due_end`.
     pub fn queue<T>(&mut self, mut items: Vec<(K, Urgency, T)>, now: EventTime, due_end: usize) -> Queue<'_, K, T> {
         self.0.retain(|_, turn| turn.0.abs_diff(now.0) < MS_PER_HOUR);
         items.sort_by_key(|(key, urgency, _)| (*urgency != Urgency::Always, self.0.get(key).copied()));
@@ -58,7 +59,7 @@ impl<K: Ord> Turns<K> {
 }
 
 impl<K: Ord, T> Queue<'_, K, T> {
-    /// Returns up to `count` items whose turn it is; `None` if the step is over. `work` is that of the check so far.
+    /// Returns up to `count` items whose turn it is, or `None` if the step is over. `work` is the check's total work so far.
     pub fn next(&mut self, work: usize, count: usize) -> Option<Vec<T>> {
         let (items, work_end) = if self.due.is_empty() {
             (&mut self.spare, *self.spare_end.get_or_insert(work + SPARE_WORK))

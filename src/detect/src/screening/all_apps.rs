@@ -1,4 +1,5 @@
-//! Screens each app as a whole. Every round does this for all apps, so it also tells which apps exist, and which have changed their hours.
+//! Screens each app as a whole. Every round does this for all apps, so the result also shows which apps exist, and whose earlier hours have
+//! changed.
 
 use crate::input::reader::{Reader, spans};
 use crate::input::source::Selection;
@@ -14,7 +15,7 @@ use std::collections::BTreeMap;
 pub struct Totals {
     /// The apps that have events in any period.
     pub versions: BTreeMap<AppId, Version>,
-    /// Those that are sending events.
+    /// The apps that are sending events.
     pub sending: Vec<AppId>,
     /// The latest hour of each partition in which some app lacks minutes.
     pub undivided: BTreeMap<u16, Hour>,

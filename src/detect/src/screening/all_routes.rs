@@ -3,7 +3,8 @@
 //! Routes outnumber apps by far, so a round reads as little of them as it can:
 //!
 //! - The [`Baseline`]s of an app's routes are kept for as long as the app has the same [`Version`]. Only the last minutes are read then.
-//! - The work of a round is bounded. The apps that it does not reach keep their suspicions, which the examination tests anyway.
+//! - The work of a round is bounded. Apps that a round does not reach keep their old suspicions, which is safe because the examination
+//!   tests each suspicion.
 
 use crate::input::reader::{Reader, filter_of, spans};
 use crate::input::source::{Error, Selection};
@@ -27,7 +28,7 @@ const BASELINE_BYTES_MAX: usize = 128 << 20;
 /// What a route takes in a map, besides its name and its baseline.
 const ENTRY_BYTES: usize = 64;
 
-/// Fewer consecutive apps are read by their names, because the last page of a longer scan would be mostly wasted.
+/// A shorter run of consecutive apps is read app by app, because the last page of a range scan would be mostly wasted.
 const STRETCH_APPS_MIN: usize = 16;
 
 /// How many stretches are read at a time.
@@ -54,7 +55,7 @@ struct Baselines {
 /// Apps that follow each other in a partition, have waited equally long, and either all have baselines or all lack them.
 struct Stretch {
     partition: u16,
-    /// Its first series is that of the first app.
+    /// The scan, which begins with the first app of the stretch.
     selection: Selection,
     /// The time of the last screening.
     last: Option<EventTime>,
@@ -122,12 +123,12 @@ impl Sweep {
         all.filter(|(_, suspicions)| !suspicions.is_empty())
     }
 
-    /// Drops all baselines. The erasure of a route moves its events within their app, which no version shows.
+    /// Drops all baselines. The erasure of a route moves its events within their app, which does not change the app's [`Version`].
     pub fn forget_baselines(&mut self) {
         self.0.values_mut().for_each(|screened| screened.baselines = None);
     }
 
-    /// Divides all apps that a filter has in a partition.
+    /// Divides the apps that a filter matches in one partition into stretches.
     fn stretches(
         &self,
         partition: u16,
@@ -168,7 +169,7 @@ impl Screened {
 }
 
 impl Stretch {
-    /// Returns the apps that it has screened before the work has reached `work_end`.
+    /// Screens the apps of the stretch until the work reaches `work_end`, and returns the apps that are finished.
     async fn read(self, reader: &Reader<'_>, work_end: usize) -> Vec<(AppId, Screened)> {
         let partition = self.partition;
         if reader.work() >= work_end || reader.unchecked().partitions.contains_key(&partition) {
@@ -184,7 +185,7 @@ impl Stretch {
     async fn try_read(self, reader: &Reader<'_>, work_end: usize) -> Result<Vec<(AppId, Screened)>, Error> {
         let Stretch { partition, selection, mut progress, .. } = self;
         let mut pages = reader.pages(partition, selection).await?;
-        // The first app is always finished, or one with very many routes would hold up all later ones.
+        // The first app is always finished, or an app with very many routes would hold up all later ones.
         while !progress.waiting.is_empty() && (progress.done.is_empty() || reader.work() < work_end) {
             let page = pages.try_next().await?;
             let add = move |sketch: &SketchConfig| {
@@ -228,7 +229,7 @@ impl Progress {
 }
 
 impl Baselines {
-    /// `series` are the total and the routes of an app, with their hours.
+    /// Computes the baselines of an app's routes. `series` holds the total and the routes of the app, including their hours.
     fn of(app: &AppId, series: &[SeriesRollups], screen: &Screen, sketch: &SketchConfig) -> Baselines {
         let nothing = without_events(app, None);
         let version = screen.version(series.first().filter(|first| first.route.is_none()).unwrap_or(&nothing));
@@ -239,7 +240,7 @@ impl Baselines {
         Baselines { version, bytes: size_of::<Baselines>() + sizes.sum::<usize>(), routes }
     }
 
-    /// Screens the routes among `series`, and those that have only hours. The suspicions are ordered by route.
+    /// Screens the routes in `series`, and the routes that have a baseline but no recent events. The suspicions are ordered by route.
     fn suspicions(
         &self,
         app: &AppId,

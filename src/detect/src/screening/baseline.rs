@@ -1,4 +1,5 @@
-//! What the screening needs of the earlier hours of a series. It is much smaller than their rollups, and is kept between rounds. Pure.
+//! A summary of the earlier hours of a series, for the screening. The summary is much smaller than the rollups, and is kept between rounds.
+//! Pure.
 
 use crate::measures::usual::{Level, RISES, Reference, levels};
 use crate::records::incident::Problem;
@@ -12,7 +13,7 @@ pub const HOURS: usize = 4;
 /// The place of the running minute, which is the last of the six periods after the hours.
 pub const RUNNING: usize = HOURS + 5;
 
-/// The default is that of a series without events in these hours.
+/// The summary of a series' earlier hours. The default describes a series without events in these hours.
 #[derive(Default)]
 pub struct Baseline {
     pub yesterday: Volume,
@@ -36,7 +37,7 @@ enum References {
 }
 
 impl Baseline {
-    /// Derives it from a series that was read with its hours.
+    /// Derives the baseline from a series that was read with its hours.
     pub fn of(series: &SeriesRollups, sketch: &SketchConfig) -> Baseline {
         let days = (0..HOURS - 1).filter_map(|place| usable(series, place));
         let references = match usable(series, HOURS - 1) {
@@ -61,7 +62,7 @@ impl Baseline {
         }
     }
 
-    /// Returns about how many bytes it takes in memory.
+    /// Returns the approximate size of the baseline in memory.
     pub fn memory_bytes(&self) -> usize {
         size_of::<Baseline>()
             + match &self.references {

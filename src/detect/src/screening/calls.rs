@@ -18,7 +18,7 @@ const KEPT_MS: u64 = 2 * MS_PER_MINUTE;
 pub struct BadCalls {
     targets: Sweep,
     turns: Turns<Key>,
-    /// By caller, target and problem, each with the time of its examination.
+    /// The findings by caller, target and problem, each with the time of its examination.
     findings: BTreeMap<Key, (EventTime, Finding)>,
 }
 
@@ -82,7 +82,7 @@ impl BadCalls {
         self.findings.values().map(|(_, finding)| finding.clone()).collect()
     }
 
-    /// Drops what an erasure may have made wrong, or what could show an erased name.
+    /// Drops the state that an erasure may have invalidated, or that could show an erased name.
     pub fn forget_names(&mut self) {
         self.targets.forget_baselines();
         self.findings.clear();
@@ -94,7 +94,7 @@ impl Reader<'_> {
     async fn examine_calls(&self, caller: &AppId, suspicion: &Suspicion) -> Result<Option<Finding>, Error> {
         let finding = match self.examine(&caller.companion(), suspicion).await {
             Ok(Some(finding)) => finding,
-            // The caller's requests may still have minutes.
+            // The app is not skipped if its calls lack minutes, because its requests may still have them.
             Ok(None) | Err(Error::NoMinutes(_)) => return Ok(None),
             Err(error) => return Err(error),
         };

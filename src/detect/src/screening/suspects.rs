@@ -1,6 +1,6 @@
 //! Picks the series that are worth examining, from a few coarse periods. Pure.
 //!
-//! It applies the tests of the examination with half of the evidence. A wrong suspicion only costs time.
+//! The screening applies the tests of the examination with half of the evidence. A wrong suspicion only costs time.
 
 use crate::input::history::{DAY_MINUTES, Now, WEEK_DAYS, hour_of};
 use crate::measures::statistics::{Tally, evidence_below, highest, suffixes};
@@ -15,7 +15,7 @@ use hourmark_model::domain::{Route, SketchConfig, UNMATCHED};
 use hourmark_scan::SeriesRollups;
 use std::ops::Range;
 
-/// How many minutes ago the hours are, the oldest first. With today's hour, two earlier days outvote one that had an incident.
+/// How many minutes ago each reference hour is, oldest first. Two healthy earlier days and today's hour outvote a day that had an incident.
 const HOURS_AGO: [u32; HOURS] = [WEEK_DAYS * DAY_MINUTES, 2 * DAY_MINUTES, DAY_MINUTES, WINDOW_MINUTES_MAX + 60];
 
 /// How many minutes ago the later periods begin.
@@ -25,7 +25,7 @@ const STARTS_AGO: [u32; RUNNING + 1 - HOURS] =
 /// The place of the period with which the last five minutes begin.
 const LAST_FIVE: usize = RUNNING - 3;
 
-/// The periods of a screening, ascending: whole hours, which are cheap to read, and then ever shorter ones up to the running minute.
+/// The periods of a screening, ascending: whole hours, which are cheap to read, and then ever shorter periods up to the running minute.
 #[derive(Debug, Clone)]
 pub struct Screen {
     now: Now,
@@ -46,7 +46,8 @@ pub struct Suspicion {
     pub excess: f64,
     /// Whether the app as a whole is within its tolerance. One of its versions or instances may not be.
     pub is_faint: bool,
-    /// Whether the app fails most requests or has just stopped. That can be certain at any second.
+    /// Whether the app fails most requests or has just stopped. Such a problem can become certain at any second, so every round examines
+    /// it.
     pub is_outage: bool,
     /// Whether a route fails nearly all requests.
     pub is_total: bool,
@@ -101,7 +102,7 @@ impl Screen {
             }
         }
 
-        // These two collect erased routes and scanners, whose end is no problem.
+        // These two routes collect erased routes and the requests of scanners, so the end of their traffic is not a problem.
         let is_catch_all = matches!(series.route.as_ref().map(Route::as_str), Some(Route::OTHER | UNMATCHED));
         if !is_catch_all && let Some(missing) = self.missing(series, baseline) {
             if series.of(RUNNING).is_none() {
@@ -165,7 +166,7 @@ impl Screen {
             (left <= left_max && evidence_below(left * expected, expected) >= CLEAR).then_some(rate * (1.0 - left))
         };
 
-        // Each has the place and the volume of a period, and the first place of the window.
+        // Each comparison has the place and the volume of the earlier period, and the first place of the window that is compared with it.
         let after = |before: usize, first: usize| (before, Volume::of(series, before), first);
         let mut comparisons = vec![(HOURS - 1, baseline.today, HOURS)];
         comparisons.extend((HOURS..LAST_FIVE).map(|before| after(before, before + 1)));

@@ -12,7 +12,7 @@ use std::ops::Range;
 /// The floor looks this far ahead, so that an evening or the end of a job is no outage when the clocks have changed.
 pub const REACH_MINUTES: u32 = 90;
 
-/// The quietest time of a day is two neighboring blocks of this length.
+/// The quietest stretch of an earlier day is measured over two neighboring blocks of this length.
 const BLOCK_MINUTES: u32 = 5;
 
 /// A series is dependable if its floor is at least this fraction of its rate before the problem.
@@ -38,13 +38,13 @@ impl EarlierDays {
     /// Returns the floor if the series is dependable. `rate_before` is today's rate before the problem.
     pub fn floor(&self, rate_before: f64) -> Option<f64> {
         let floor = self.typical(|day| day.quietest).map_or(rate_before, |rate| rate.min(rate_before));
-        // A peak must not raise what the floor has to match.
+        // A traffic peak before the problem must not make the floor look too low to be dependable.
         let usual_before = self.typical(|day| day.before).map_or(rate_before, |rate| rate.min(rate_before));
         (floor > 0.0 && floor >= DEPENDABLE_FRACTION * usual_before).then_some(floor)
     }
 
-    /// Like [`EarlierDays::floor`], hours after an app has stopped. Today may be a day off, so the oldest day must agree: after a week, it
-    /// is the same weekday.
+    /// Returns the floor like [`EarlierDays::floor`], but for a time hours after an app has stopped. Today may be a day off, so the oldest
+    /// day must have had traffic too. With a week of history, that day is the same weekday as today.
     pub fn later_floor(&self, rate_before: f64) -> Option<f64> {
         let oldest = self.0.first().filter(|_| self.0.len() >= WORKING_DAYS_MIN)?;
         self.floor(rate_before).filter(|floor| oldest.quietest >= DEPENDABLE_FRACTION * floor)
@@ -67,7 +67,7 @@ impl EarlierDays {
 }
 
 impl Day {
-    /// `rates` are those of the blocks from [`BEFORE_MINUTES`] before the time.
+    /// Summarizes one day. `rates` has the rate of each block, beginning [`BEFORE_MINUTES`] before the time of day.
     fn of(rates: &[f64]) -> Day {
         let (before, ahead) = rates.split_at((BEFORE_MINUTES / BLOCK_MINUTES) as usize);
         let mean = |rates: &[f64]| rates.iter().sum::<f64>() / rates.len() as f64;
@@ -98,7 +98,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns the requests per minute in each period. For a whole app, they are those of production without a 4xx status.
+    /// Returns the requests per minute in each period. For a whole app, only production requests without a 4xx status count.
     pub async fn served_rates(
         &self,
         app: &AppId,

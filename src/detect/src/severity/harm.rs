@@ -5,7 +5,8 @@
 /// Failing this share of an app's requests is critical immediately.
 const CRITICAL_SHARE: f64 = 0.5;
 
-/// Errors worth this many minutes of traffic within an hour are the fast burn of a 99.9% objective.
+/// Errors are critical once they add up to this many minutes of traffic within an hour: 0.864 minutes, or 52 seconds of a total outage.
+/// That is the fast burn of a 99.9% objective.
 const ERROR_MINUTES: f64 = 14.4 * 0.001 * 60.0;
 
 /// A shorter silence ends before anyone can react.
@@ -14,9 +15,9 @@ pub const HARMFUL_SILENT_MINUTES: f64 = 3.0;
 /// The harm of an incident.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Harm {
-    /// Why it is critical or not.
+    /// Why the incident is critical or not.
     pub reason: Reason,
-    /// For lost traffic, the requests per minute that the app dependably has at this time. `None` if it is not dependable.
+    /// For lost traffic, the requests per minute that the app dependably has at this time. `None` if the app's traffic is not dependable.
     pub floor: Option<f64>,
     /// Whether the problem has returned soon after a recovery. The incident then stays open between its episodes.
     pub is_relapse: bool,
@@ -33,7 +34,7 @@ pub enum Reason {
     Minor,
     /// Half of the app's requests fail.
     Outage,
-    /// Fewer errors have added up.
+    /// A smaller share of errors has lasted long enough to add up to the limit.
     Errors,
     /// The app or a part of it has lost most of its good requests, because they are several times slower.
     Slowdown,

@@ -16,21 +16,21 @@ use std::ops::Range;
 /// Fewer requests alone may be less demand, unless they fall below this fraction of the floor.
 const LOST_FRACTION: f64 = 0.25;
 
-/// A loss that leaves this fraction of the good requests is a change of demand.
+/// If at least this fraction of the good requests is left, the loss counts as a change of demand.
 const DEMAND_FRACTION: f64 = 0.7;
 
-/// A floor takes a week of rollups to read, so a silent app without one is looked at only this often.
+/// Computing a floor reads a week of rollups, so a silent app without a floor is checked for one only this often.
 const FLOOR_INTERVAL_MINUTES: u32 = 10;
 
-/// The extra errors of at most so many routes are left out, because each costs a scan.
+/// Extra errors are subtracted for at most this many routes, because each route costs a scan.
 const EXTRA_ROUTES_MAX: usize = 5;
 
 /// The minutes of a problem, up to the running one.
 struct Minutes {
     range: Range<u32>,
-    /// The requests of the app in each of them.
+    /// The requests of the app in each minute.
     counts: Vec<Counts>,
-    /// How many of them have all their events.
+    /// How many of the minutes have received all their events.
     whole: usize,
 }
 
@@ -57,7 +57,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Raises the severity of a finding, if it follows the harm and that has grown.
+    /// Raises the severity of a finding if its harm has grown. Does nothing if the finding is not judged by its harm.
     pub async fn judge_again(&self, finding: &mut Finding) -> Result<(), Error> {
         self.raise(finding, Reason::Demand).await
     }
@@ -145,7 +145,7 @@ impl Reader<'_> {
             return Ok(if symptom == Symptom::Rejected { Reason::Demand } else { Reason::Minor });
         }
         let (periods, counts) = minutes.halves();
-        // A route that has a later incident of its own is judged there.
+        // A route that has a later incident of its own is judged in that incident.
         let later = self.known.standing(&finding.app, finding.problem).filter(|other| other.start > finding.start);
         let elsewhere: Vec<&Route> = later.filter_map(Finding::named_route).collect();
         let parts = self.parts(finding, &periods).await?;
@@ -158,7 +158,7 @@ impl Reader<'_> {
         })
     }
 
-    /// Judges errors by their number, without those that have cost no good requests.
+    /// Judges errors by their number. Errors that have not displaced good requests, such as those of a scanner, are left out.
     async fn reason_of_errors(&self, finding: &Finding, minutes: &Minutes, tolls: &[Toll]) -> Result<Reason, Error> {
         let of_errors = |tolls: &[Toll]| {
             let newest = &tolls[tolls.len().saturating_sub(finding.span_minutes.ceil() as usize)..];
@@ -186,23 +186,24 @@ impl Reader<'_> {
         Ok(of_errors(&tolls))
     }
 
-    /// Judges missing traffic. `floor` is that of the app when the problem began.
+    /// Judges missing traffic. `floor` is the app's floor when the problem began.
     async fn reason_of_gap(&self, finding: &Finding, minutes: &Minutes, floor: Option<f64>) -> Result<Reason, Error> {
         let reason = self.reason_by_floor(finding, minutes, floor).await?;
         // An app that is nearly dead can be both silent and quieter, which must not page twice.
         if reason.is_critical() && !finding.is_dead() && self.known.has_lost_app(&finding.app) {
             return Ok(Reason::Minor);
         }
-        // An evening can begin like a loss, so the floor of its start holds only until a real loss would have paged.
+        // An evening can begin like a loss. The floor from the start of the problem is therefore valid only until a real loss would have
+        // paged.
         let valid_minutes = if finding.is_dead() { REACH_MINUTES } else { 2 * HARMFUL_MINUTES as u32 };
         if finding.began_earlier || finding.start.0 >= self.now.ago(valid_minutes) {
             return Ok(reason);
         }
         let days = self.earlier_days(&finding.app, None, self.now.ago(0));
         let current_floor = match floor {
-            // Later, the night would pass for a further loss.
+            // After that time, the severity rises only against the current floor. Otherwise the night would look like a further loss.
             Some(floor) if finding.harm.is_some_and(|harm| harm.reason < reason) => days.await?.floor(floor),
-            // An app that has died in the night is missed when its day begins.
+            // An app that died during the night becomes critical when its daily traffic should begin.
             None if finding.is_dead() && self.now.ago(0).is_multiple_of(FLOOR_INTERVAL_MINUTES) => {
                 days.await?.later_floor(finding.excess)
             }
@@ -253,7 +254,7 @@ impl Reader<'_> {
             - Counts::sum(minutes.last()).staging_requests / HARMFUL_MINUTES as f64;
         let parts = self.parts(finding, &periods).await?;
         let Some((part, rate)) = parts.stopped(staging_rate.max(0.0), self.sketch()) else { return Ok(false) };
-        // The silence of that part pages.
+        // If that part has its own incident for its silence, that incident pages.
         let mut silences = self.known.standing(&finding.app, Problem::Silent);
         if finding.problem == Problem::Quieter && silences.any(|silence| silence.scope.as_ref() == Some(&part)) {
             return Ok(false);
@@ -261,7 +262,7 @@ impl Reader<'_> {
         Ok(self.earlier_days(&finding.app, Some(&part), periods[0].start).await?.floor(rate).is_some())
     }
 
-    /// An objective without an environment counts staging too. It still pages only for what production spends.
+    /// Judges a burn. An objective without an environment counts staging too, but pages only if production alone burns fast.
     fn reason_of_burn(&self, finding: &Finding, tolls: &[Toll], minutes: &Minutes) -> Reason {
         let environment = self.objective_of(finding).and_then(|objective| objective.target.environment.as_ref());
         let is_of_staging = environment.map_or_else(
@@ -309,7 +310,7 @@ impl Minutes {
         &self.counts[self.whole.saturating_sub(HARMFUL_MINUTES)..self.whole]
     }
 
-    /// Divides these minutes into periods of half that length, and returns the periods and their requests.
+    /// Divides the last whole minutes into periods of half of [`HARMFUL_MINUTES`], and returns the periods and their requests.
     fn halves(&self) -> (Vec<Range<u32>>, Vec<Counts>) {
         let length = HARMFUL_MINUTES / 2;
         let first = self.range.start + (self.whole - self.last().len()) as u32;

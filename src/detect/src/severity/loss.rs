@@ -1,7 +1,7 @@
 //! Measures the good requests that an app, a route or a label's value has lost. Pure.
 //!
 //! A request is *served* if it has neither failed nor got a 4xx status, and *good* if it is also not [too slow](Usual::limit). Bad requests
-//! are a loss only if they have taken the place of good ones. For example, a route that serves its usual 50 requests a minute has lost
+//! are a loss only if they have taken the place of good requests. For example, a route that serves its usual 50 requests a minute has lost
 //! nothing to the 100 requests of a crawler that it rejects.
 
 use crate::measures::symptom::{Symptom, quantile_ms};
@@ -17,10 +17,11 @@ const HARMFUL_SLOWDOWN: f64 = 4.0;
 /// A route or a label's value is steadily used if it usually serves this many requests per minute.
 const STEADY_RATE: f64 = 1.0;
 
-/// A lower error rate of a route is within the variation of its traffic, which then cannot show whether the errors came on top.
+/// Errors can count as additional requests only above this error rate. Below it, they are within the normal variation of the route's
+/// traffic.
 const EXTRA_SHARE_MIN: f64 = 0.2;
 
-/// A route whose served requests have grown by this factor has more users, and they get its errors.
+/// If a route's served requests have grown by this factor, the route has more real users, and its errors affect them.
 const GROWTH_FACTOR: f64 = 1.5;
 
 /// A count has changed if it differs by this many standard deviations of a Poisson count.
@@ -28,7 +29,7 @@ const COUNT_DEVIATIONS: f64 = 2.0;
 
 /// The requests of a series before a problem. A period without events has an empty rollup.
 pub struct Before<'a> {
-    /// The hour in which the problem began, a week and a day ago.
+    /// The hour of the day in which the problem began, one week earlier and one day earlier.
     pub week_ago: &'a Rollup,
     pub day_ago: &'a Rollup,
     /// The last [`HARMFUL_MINUTES`] before the problem, and the rest of that hour.
@@ -41,10 +42,10 @@ pub struct Before<'a> {
 pub struct Usual {
     /// The highest rate that can be expected now. The start of a gradual problem is found late, so the last minutes alone would be too low.
     pub expected_rate: f64,
-    /// The rate in the last minutes, and in the last hour.
+    /// The rates in the last [`HARMFUL_MINUTES`] and in the last hour before the problem.
     pub recent_rate: f64,
     pub hour_rate: f64,
-    /// Whether it has served any request.
+    /// Whether the series has served any request.
     pub has_worked: bool,
     median_ms: Option<f64>,
     /// The share of requests that is too slow even in a healthy period, such as the misses of a cache.
@@ -55,7 +56,7 @@ pub struct Usual {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Requests {
     pub all: f64,
-    /// Those with the symptom of the problem.
+    /// The requests with the symptom of the problem.
     pub bad: f64,
 }
 
@@ -105,18 +106,20 @@ impl Usual {
         self.expected_rate >= STEADY_RATE
     }
 
-    /// Returns the symptom of its requests that are too slow, as if its median were at least `median_ms_min`; `None` for a new series.
+    /// Returns the symptom of requests that are too slow for this series, or `None` if it has no usual median. A median below
+    /// `median_ms_min` is raised to that value.
     pub fn limit(&self, median_ms_min: f64) -> Option<Symptom> {
         self.median_ms.map(|median_ms| too_slow(median_ms.max(median_ms_min)))
     }
 
-    /// Returns the fraction of its good requests that a series has kept in a period of so many minutes.
+    /// Returns the fraction of its good requests that a series has kept in a period of `minutes`. For example, a route that usually serves
+    /// 50 requests a minute, and now serves 20 and fails 100, has kept 0.4.
     pub fn kept(&self, symptom: Symptom, requests: Requests, minutes: f64) -> f64 {
         let good = requests.all - requests.bad;
         let wanted = match symptom {
-            // A slow request was served, so someone has wanted it.
+            // A slow request was served, so it was real demand.
             Symptom::SlowerThan(_) => requests.all * (1.0 - self.slow_share),
-            // Without a past, nothing shows that the bad requests are additional ones.
+            // Without history, nothing shows that the bad requests are additional traffic.
             _ if !self.has_worked => requests.all,
             Symptom::Failed | Symptom::Rejected => (self.expected_rate * minutes).max(good).min(requests.all),
         };
@@ -124,8 +127,8 @@ impl Usual {
     }
 }
 
-/// Returns for each route whether its errors have cost no good requests. Those of a scanner are on routes that have never worked. Those
-/// of a retrying client, or of the probes of a pod that is not ready, come on top of what their route serves.
+/// Returns for each route whether its errors have cost no good requests. A scanner's errors are on routes that have never worked. The
+/// errors of a retrying client, or of the probes of a pod that is not ready, come on top of the requests that their route serves.
 pub fn has_extra_errors(routes: &[FailingRoute]) -> Vec<bool> {
     if !routes.iter().any(|route| route.usual.has_worked && route.served + route.failed > 0.0) {
         return vec![false; routes.len()];
@@ -158,7 +161,7 @@ impl Sum {
     }
 }
 
-/// Returns whether the failing routes serve as many requests as the traffic of the healthy ones predicts.
+/// Returns whether the failing routes serve as many requests as the traffic of the healthy routes predicts.
 fn are_on_top(failing: &Sum, healthy: &Sum) -> bool {
     let is_comparable = failing.rate_before > 0.0
         && healthy.rate_before > 0.0

@@ -40,7 +40,7 @@ pub struct Parts {
 }
 
 impl Reader<'_> {
-    /// Reads the parts of a finding's app. No period is empty.
+    /// Reads the parts of a finding's app. The periods must not be empty.
     pub async fn parts(&self, finding: &Finding, periods: &[Range<u32>]) -> Result<Parts, Error> {
         let each_route = Selection { routes: RouteFilter::Each, ..select(&finding.app, None, periods) };
         let mut by_route = self.before_and_during(finding, each_route).await?;
@@ -112,8 +112,8 @@ impl Parts {
         extra.into_iter().map(|((name, _), _)| name.clone()).collect()
     }
 
-    /// Returns the lowest fraction of its good requests that the app or a steadily used part of it has kept. Each series counts with its
-    /// best period, or five very bad minutes would pass for ten. `app` has the bad requests of production in each period.
+    /// Returns the lowest fraction of its good requests that the app or a steadily used part of it has kept. Each series is judged by its
+    /// best period, so that five very bad minutes do not count as ten bad minutes. `app` has the bad requests of production in each period.
     ///
     /// If a route is `named`, only its bad requests count. The routes that are judged `elsewhere` count only as a part of the app.
     pub fn kept(
@@ -150,8 +150,8 @@ impl Parts {
         parts.filter(|series| series.usual.is_steady()).filter_map(of_part).fold(of_app, f64::min)
     }
 
-    /// Returns the largest part that has stopped with its earlier rate, if the stopped parts together had much of the app's traffic.
-    /// `staging_rate` is the traffic that staging has lost meanwhile.
+    /// Returns the largest part that has stopped, and that part's earlier rate. Returns `None` unless the stopped parts together had much
+    /// of the app's traffic. `staging_rate` is the traffic that staging has lost meanwhile.
     pub fn stopped(&self, staging_rate: f64, sketch: &SketchConfig) -> Option<(Group, f64)> {
         let minutes: f64 = self.minutes.iter().sum();
         let rate = |series: &Series| series.served(sketch) / minutes;
@@ -175,13 +175,14 @@ impl Parts {
             .then(|| (Group::Route((*route).clone()), *largest))
     }
 
-    /// Returns the most requests that can be too slow for their own route. A new route, such as one for long polls, has none.
+    /// Returns an upper bound for the requests that are too slow for their own route. The requests of a new route, such as a route for long
+    /// polls, never count as too slow.
     fn slow_for_their_routes(&self, place: usize, sketch: &SketchConfig) -> f64 {
         let fast = |series: &Series| {
             let all = series.periods.get(place).map_or(0, Rollup::count) as f64;
             match series.usual.limit(0.0) {
                 Some(limit) => all - series.requests(place, limit, sketch).bad,
-                // A route that is too rare for a median is judged by that of its app.
+                // A route that is too rare for a median is judged by the median of its app.
                 None if series.usual.has_worked || !self.total.usual.has_worked => 0.0,
                 None => all,
             }

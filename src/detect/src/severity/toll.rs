@@ -15,7 +15,7 @@ pub type CountBad<'a> = &'a (dyn Fn(&Rollup) -> u64 + Sync);
 /// The requests of an app in one period.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Counts {
-    /// These two are of production, which includes the events without an environment.
+    /// `requests` and `bad` count production, which includes the events without an environment.
     pub requests: f64,
     pub bad: f64,
     pub staging_requests: f64,
@@ -35,7 +35,8 @@ impl Counts {
 }
 
 impl Reader<'_> {
-    /// Returns whether events around the start of a problem name an environment of production. That overrules the app's name.
+    /// Returns whether events around the start of a problem name an environment of production. Such a label overrides the environment in
+    /// the app's name.
     pub async fn has_production_label(&self, finding: &Finding) -> Result<bool, Error> {
         let hours = [finding.start.0.saturating_sub(MINUTES), finding.start.0].map(hour_of);
         let series = self.series(by_environment(&finding.app, &hours)).await?;
@@ -99,7 +100,7 @@ impl Group {
         matches!(self, Group::Label(label) if label.name.as_str() == LabelName::ENVIRONMENT)
     }
 
-    /// Returns whether its traffic should go on. That of an instance or a version ends with each deploy.
+    /// Returns whether the group's traffic should continue after a deploy. The traffic of an instance or a version ends with each deploy.
     pub(crate) fn outlives_deploys(&self) -> bool {
         !matches!(self, Group::Label(label) if label.name.is_version() || label.name.as_str() == LabelName::INSTANCE)
     }

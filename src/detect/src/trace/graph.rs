@@ -1,4 +1,4 @@
-//! The numbers of who calls whom. Those of an app are read when a walk first reaches it.
+//! The call graph with its numbers. An app's numbers are read when a walk first reaches the app.
 
 use super::shift::Shift;
 use crate::input::reader::{Reader, select};
@@ -71,7 +71,8 @@ impl<'a> Graph<'a> {
                 .groups(Selection { routes: RouteFilter::Each, ..periods.select(&app.companion(), None) }, periods)
                 .await?;
         }
-        // The calls of a sidecar to its app explain all of its requests. If the app sends no spans, they would hide the other targets.
+        // The calls of a sidecar to its app explain all of its requests. If the app sends no spans, these calls would hide the other
+        // targets.
         calls.retain(|target, _| target.as_str() != OWN_APP_TARGET || !self.topology.callees(app, target).is_empty());
         let node = Arc::new(Node { app: app.clone(), requests, calls });
         self.nodes.insert(key, node.clone());

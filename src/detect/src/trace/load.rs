@@ -25,7 +25,8 @@ impl Graph<'_> {
         }
     }
 
-    /// Returns the target that an app spends the most time on by calling it more often for each request.
+    /// Returns the load on a target that the app now calls more often per request. If there are several such targets, the one whose further
+    /// calls take the most time wins.
     async fn repeated_calls(&self, node: &Node, problem: Problem, periods: Periods) -> Result<Option<Load>, Error> {
         // All calls of an app that has only just begun to report them would look new.
         if node.calls.values().all(|calls| calls.before.count() == 0) {
@@ -72,7 +73,7 @@ impl Graph<'_> {
     }
 }
 
-/// `grown` are all requests or calls that the app or the target gets.
+/// Describes the load on an app or a target. `grown` holds all requests or calls that it gets.
 fn load_on(target: Option<&Route>, grown: &Shift, callers: Vec<Caller>) -> Load {
     let sender =
         highest(callers, |(_, calls)| -calls.missing()).filter(|(_, calls)| calls.missing() <= MOST * grown.missing());

@@ -1,7 +1,7 @@
 //! Finds the [`Origin`] of problems, and the load beside them, in the rollups of requests and calls. No span is joined with another.
 //!
-//! An open incident keeps its origin until that has recovered, or a second fault has added to it. Otherwise noise could move it from page
-//! to page.
+//! An open incident keeps its origin until the origin has recovered, or a second fault has made the problem worse. Otherwise noise could
+//! move the incident from page to page.
 
 mod graph;
 mod load;
@@ -33,7 +33,7 @@ enum Occasion {
     New,
     /// The incident has just opened, so more events may lead further.
     Young,
-    /// Its origin has no open incident, and may have recovered.
+    /// The incident's origin has no open incident itself, and may have recovered.
     Orphaned,
     /// Any other incident with an origin or a load.
     Lasting,
@@ -50,7 +50,8 @@ impl Occasion {
 }
 
 impl Reader<'_> {
-    /// Gives findings their origins, and revises those of open incidents. What cannot be read within `work_max` stays as it is.
+    /// Gives findings their origins, and revises the origins of open incidents. Findings that are not reached within `work_max` stay
+    /// unchanged.
     pub async fn trace(
         &self,
         new: Vec<&mut Finding>,
@@ -74,7 +75,7 @@ impl Reader<'_> {
         }
         wanted.retain(|(finding, _)| !finding.is_slow_burn());
 
-        // The graph needs all partitions, and a page must not wait for one that is down.
+        // The graph needs all partitions, and a page must not wait for a partition that is down.
         if wanted.is_empty() || !self.unchecked().partitions.is_empty() {
             return;
         }
@@ -101,7 +102,8 @@ impl Reader<'_> {
         if let Some(origin) = self.revised_origin(graph, finding, occasion).await? {
             finding.origin = Some(origin);
         }
-        // Hours later, the time of day would pass for more load, so an older incident only keeps its load up to date.
+        // Hours later, the daily rhythm could look like more load. An older incident therefore gains no load, and only updates the load
+        // that it has.
         let may_gain_load = matches!(occasion, Occasion::New | Occasion::Young)
             && !matches!(finding.criterion, Criterion::Traffic { .. })
             && finding.target().is_none();
@@ -114,7 +116,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Returns `None` if the recorded origin stays as it is.
+    /// Returns the new origin of a finding, or `None` if the recorded origin stays unchanged.
     async fn revised_origin(
         &self,
         graph: &mut Graph<'_>,
@@ -131,9 +133,9 @@ impl Reader<'_> {
         };
         let is_same = (&found.app, &found.target) == (&recorded.app, &recorded.target);
         if is_same {
-            // Under a generic name, a caller that suffers much later has another server.
+            // If the name is generic, a caller that begins to suffer much later is assumed to use another server.
             found.is_shared &= is_young || !found.target.as_ref().is_some_and(is_generic);
-            // The other callers may recover first, and the page is still theirs too.
+            // The other callers may recover first, but the page still includes their incidents.
             found.is_shared |= recorded.is_shared;
             found.place = recorded.place.or(found.place);
         }
@@ -148,7 +150,7 @@ impl Reader<'_> {
         }
         let is_replaced = match occasion {
             Occasion::Orphaned => is_deeper || !self.has_bad_calls(graph, finding, recorded).await?,
-            // The first caller of a dead database has had no witnesses.
+            // When the first caller of a dead database was traced, no other caller could confirm the fault yet.
             _ if is_deeper && found.app == recorded.app && found.is_shared => true,
             _ => {
                 found.app == recorded.app
@@ -159,7 +161,7 @@ impl Reader<'_> {
         Ok(is_replaced.then_some(found))
     }
 
-    /// Returns the origin of what the last minutes have added to a problem, if that is much.
+    /// Returns the origin of the additional harm, if the last minutes have made a problem much worse.
     async fn second_fault(&self, graph: &mut Graph<'_>, finding: &Finding) -> Result<Option<Origin>, Error> {
         let recent = self.now.ago(LASTING_MINUTES);
         let earlier = (finding.start.0 + 1).max(recent - CURRENT_MINUTES);
@@ -235,7 +237,7 @@ impl Reader<'_> {
         Periods { before: (usual.start, usual.end), during: (first, end.max(first + 1)) }
     }
 
-    /// Returns what a problem adds to the requests; `None` if it is a lack of them.
+    /// Returns the kind of harm that a problem does to requests, or `None` if the problem is missing traffic.
     fn harm(&self, finding: &Finding, seen: &Shift) -> Option<Harm> {
         Some(match finding.criterion {
             Criterion::Traffic { .. } => return None,
@@ -246,7 +248,7 @@ impl Reader<'_> {
         })
     }
 
-    /// Returns whether the last minutes still have the problem. An incident stays open for longer.
+    /// Returns whether the last minutes still have the problem. An incident stays open for some time after its problem has ended.
     fn goes_on(&self, finding: &Finding, seen: &Shift) -> bool {
         match finding.criterion {
             Criterion::Share { symptom, usual, tolerated, .. } => {

@@ -5,32 +5,32 @@ use crate::records::origin::Origin;
 use hourmark_model::domain::AppId;
 
 impl Finding {
-    /// Returns the app of its origin, or else its own.
+    /// Returns the app of the finding's origin, or the finding's own app if it has no origin.
     pub fn source(&self) -> &AppId {
         self.origin.as_ref().map_or(&self.app, |origin| &origin.app)
     }
 
-    /// Returns whether no other app is known to cause it.
+    /// Returns whether no other app is known to cause the problem.
     pub fn is_at_source(&self) -> bool {
         *self.source() == self.app
     }
 
-    /// Returns whether both lead to the same database or host, or into the same cycle.
+    /// Returns whether the origins of both findings lead to the same database or host, or into the same cycle.
     pub fn shares_place_with(&self, other: &Finding) -> bool {
         other.origin.as_ref().is_some_and(|origin| self.leads_to_place_of(origin))
     }
 
-    /// Returns how many calls lie between its app and its source.
+    /// Returns how many calls lie between the finding's app and its source.
     pub(crate) fn distance(&self) -> usize {
         self.origin.as_ref().filter(|_| !self.is_at_source()).map_or(0, |origin| origin.via.len() + 1)
     }
 
-    /// Returns whether another origin is its source, or lies behind it.
+    /// Returns whether `origin` is the finding's source, or lies further along the same chain of calls.
     pub(crate) fn is_deepened_by(&self, origin: &Origin) -> bool {
         self.is_at_source() || origin.involves(self.source())
     }
 
-    /// Returns whether another origin is a different fault: in an app that is not behind its source, or in another target.
+    /// Returns whether `origin` is a different fault: in an app that is not behind the finding's source, or in another target.
     pub(crate) fn is_displaced_by(&self, origin: &Origin) -> bool {
         let targets = self
             .origin
@@ -41,7 +41,7 @@ impl Finding {
             && (!self.is_deepened_by(origin) || targets.is_some_and(|(own, other)| own != other))
     }
 
-    /// Removes other apps from its origin and its load, for a reader who may not know of them.
+    /// Removes hidden apps from the finding's origin and load, for a user who may not see those apps.
     pub fn conceal(&mut self, is_hidden: impl Fn(&AppId) -> bool) {
         self.origin = self.origin.take().and_then(|origin| origin.without(&is_hidden));
         self.load = self.load.take().and_then(|load| load.without(&is_hidden));

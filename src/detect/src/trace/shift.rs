@@ -10,7 +10,7 @@ use crate::tuning::{
 };
 use hourmark_model::domain::{OutcomeKind, Rollup, SketchConfig, ms_from_ns};
 
-/// What a problem adds to a series. Unlike quantiles, these add up along calls.
+/// What a problem adds to a series. Unlike quantiles, these quantities can be summed along a chain of calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Harm {
     Failures,
@@ -56,17 +56,17 @@ impl Shift {
         (!known.is_empty()).then(|| bad as f64 / known.len() as f64)
     }
 
-    /// Returns the errors or the time that as many events as now would have had before.
+    /// Returns the errors or the total time that the current number of events would have had before the problem.
     pub fn expected_harm(&self, harm: Harm, sketch: &SketchConfig) -> f64 {
         harm.mean(&self.before, sketch).unwrap_or(0.0) * self.during.count() as f64
     }
 
-    /// Returns the errors or the time beyond the usual ones.
+    /// Returns the errors or the total time in excess of [`Shift::expected_harm`].
     pub fn added(&self, harm: Harm, sketch: &SketchConfig) -> f64 {
         harm.mean(&self.during, sketch).unwrap_or(0.0) * self.during.count() as f64 - self.expected_harm(harm, sketch)
     }
 
-    /// Returns whether it has more bad events than chance would give, however few.
+    /// Returns whether the series has more bad events than chance explains, however small the rise is.
     pub fn has_risen(&self, harm: Harm, sketch: &SketchConfig) -> bool {
         if self.before.count() == 0 || self.during.count() == 0 {
             return false;
@@ -85,17 +85,17 @@ impl Shift {
         })
     }
 
-    /// Returns whether it has also risen by as much as an incident needs.
+    /// Returns whether the series has risen beyond chance, and by as much as an incident requires.
     pub fn is_bad(&self, harm: Harm, sketch: &SketchConfig) -> bool {
         self.has_risen(harm, sketch) && !self.is_tolerable(harm, sketch)
     }
 
-    /// Returns whether it clearly fails or is slow.
+    /// Returns whether the series clearly fails or is slow.
     pub fn is_harmed(&self, sketch: &SketchConfig) -> bool {
         [Harm::Failures, Harm::Time].into_iter().any(|harm| self.is_bad(harm, sketch))
     }
 
-    /// Returns whether it has enough events to show that it is as it was.
+    /// Returns whether the series has enough events to show that it is as healthy as before.
     pub fn is_fine(&self, sketch: &SketchConfig) -> bool {
         self.during.events() as f64 >= HITS_MIN
             && self.is_tolerable(Harm::Time, sketch)
@@ -103,7 +103,7 @@ impl Shift {
             && self.added(Harm::Failures, sketch) < NOTICEABLE_PART * self.during.count() as f64
     }
 
-    /// Returns whether it was already failing or slow before the problem began, and has become no worse.
+    /// Returns whether the series was already failing or slow before the problem began, and has not become worse since.
     pub fn was_harmed_before(&self, sketch: &SketchConfig) -> bool {
         let earlier = Shift { before: self.before.clone(), during: self.shortly_before.clone(), ..Shift::default() };
         let since = Shift { before: self.shortly_before.clone(), during: self.during.clone(), ..Shift::default() };
@@ -127,14 +127,15 @@ impl Shift {
         is_clear && self.before.count() > 0 && self.added(harm, sketch) >= MOST * self.expected_harm(harm, sketch)
     }
 
-    /// Returns whether its errors take much longer than its events did just before. An earlier slowdown has not caused them.
+    /// Returns whether the errors take much longer than all events did just before the problem. Comparing with that recent time rules out
+    /// an earlier slowdown as the cause.
     pub fn has_slow_errors(&self, harm: Harm, sketch: &SketchConfig) -> bool {
         let failures = self.during.part(OutcomeKind::Error).filter(|_| harm == Harm::Failures);
         let during = failures.unwrap_or(&self.during).clone();
         Shift { before: self.shortly_before.clone(), during, ..Shift::default() }.is_bad(Harm::Time, sketch)
     }
 
-    /// Returns which part of the harm to some calls these requests of the callee show too.
+    /// Returns the fraction of the harm to `calls` that also shows in this series, which holds the callee's own requests.
     pub fn confirms(&self, calls: &Shift, harm: Harm, sketch: &SketchConfig) -> f64 {
         let part = |own: Harm, theirs: Harm| self.added(own, sketch) / calls.added(theirs, sketch).max(1.0);
         match harm {
@@ -146,23 +147,24 @@ impl Shift {
         }
     }
 
-    /// Returns how many events it would have at its usual rate.
+    /// Returns how many events the series would have at its usual rate.
     pub fn expected(&self) -> f64 {
         self.before.count() as f64 * self.scale
     }
 
-    /// Returns how many events it lacks.
+    /// Returns how many events the series lacks.
     pub fn missing(&self) -> f64 {
         self.expected() - self.during.count() as f64
     }
 
-    /// Returns whether it clearly has many more events than `expected`.
+    /// Returns whether the series clearly has many more events than `expected`.
     pub fn exceeds(&self, expected: f64) -> bool {
         let (count, weight) = (self.during.count() as f64, weight(&self.during));
         count >= LOAD_FACTOR * expected && evidence_below(expected / weight, count / weight) >= CLEAR
     }
 
-    /// Returns how many of these calls their app makes for each of its `requests`, if that has clearly grown.
+    /// Returns the calls per request, now and before the problem, if that number has clearly grown. `requests` are those of the calling
+    /// app.
     pub fn repetition(&self, requests: &Shift) -> Option<Repetition> {
         (requests.before.count() > 0 && requests.during.count() > 0 && self.exceeds(self.expected() * requests.left()))
             .then(|| Repetition {
@@ -171,7 +173,7 @@ impl Shift {
             })
     }
 
-    /// Returns whether their app still makes these calls for a fair part of its `requests`.
+    /// Returns whether the app still makes a substantial part of the calls that are usual for its `requests`.
     pub fn goes_on(&self, requests: &Shift) -> bool {
         self.before.count() > 0 && self.left() > STOPPED_FRACTION * requests.left()
     }
@@ -181,12 +183,12 @@ impl Shift {
         requests.during.count() > 0 && self.has_fallen_to(STOPPED_FRACTION * requests.left().min(1.0))
     }
 
-    /// Returns its rate as a fraction of the usual one; 1 if that is unknown.
+    /// Returns the current rate as a fraction of the usual rate, or 1 if the usual rate is unknown.
     pub fn left(&self) -> f64 {
         if self.before.count() == 0 { 1.0 } else { self.during.count() as f64 / self.expected() }
     }
 
-    /// Returns whether its rate has clearly fallen to this fraction or less.
+    /// Returns whether the rate has clearly fallen to this fraction of the usual rate, or lower.
     pub fn has_fallen_to(&self, fraction: f64) -> bool {
         let expected = self.before.events() as f64 * self.scale;
         self.left() <= fraction && evidence_below(self.left() * expected, expected) >= CLEAR

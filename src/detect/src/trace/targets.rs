@@ -12,19 +12,20 @@ use hourmark_model::domain::{AppId, OutcomeKind, Route};
 /// How many apps with a target of the same name are tested for being in the same environment.
 const NAMESAKES_MAX: usize = 4 * NEIGHBORS_MAX;
 
-/// What the other callers of a target see. Those with too few calls do not count.
+/// What the other callers of a target see. Callers with too few calls do not count.
 #[derive(Default)]
 pub struct Witnesses {
     pub place: Option<Place>,
     is_generic: bool,
     suffering: usize,
     fine: usize,
-    /// Those that still get responses as usual, however few.
+    /// The callers that still get responses as usual, however few calls they make.
     reaching: usize,
 }
 
 impl Witnesses {
-    /// Returns whether the target is bad for several apps. Under a generic name, one that is fine shows that these are different servers.
+    /// Returns whether the target is bad for several apps. If the name is generic, a single healthy caller shows that the apps use
+    /// different servers.
     pub fn agree(&self) -> bool {
         self.suffering > 0 && !(self.is_generic && self.fine > 0)
     }
@@ -56,7 +57,7 @@ impl<'a> Graph<'a> {
         Ok(witnesses)
     }
 
-    /// Returns the place of a target, and the busiest of its other callers; `None` if it is an app, or has no name.
+    /// Returns the place of a target, and its busiest other callers. Returns `None` if the target is an app, or has no name.
     pub async fn other_callers(
         &mut self,
         caller: &AppId,
@@ -69,7 +70,7 @@ impl<'a> Graph<'a> {
 
         let mut namesakes: Vec<&'a Edge> = self.topology.namesakes(target).to_vec();
         namesakes.retain(|edge| edge.caller != *caller);
-        // The callers in production must not use up the tests of a caller in staging.
+        // The number of tests is limited, so callers in the same environment come first. Otherwise production could crowd out staging.
         namesakes.sort_by_key(|edge| environment_in_name(&edge.caller) != environment_in_name(caller));
         let mut edges = Vec::new();
         let mut tested = 0;
@@ -85,17 +86,19 @@ impl<'a> Graph<'a> {
         Ok(Some((place, self.callers_of(edges, periods).await?)))
     }
 
-    /// Returns the database or host that a failing app no longer calls because it cannot connect, which most drivers do not report.
+    /// Returns the database or host that a failing app no longer calls because the app cannot connect. Most drivers do not report failed
+    /// connections.
     ///
-    /// An app that fails before a call stops making it too, and so does one with an exhausted pool. So the target's other callers decide.
-    /// Without any, all other calls of the app must go on.
+    /// Calls also stop if the app fails before it makes them, or if its pool is exhausted. The target's other callers therefore decide. If
+    /// there are none, the app must still make its other calls.
     pub async fn stopped_target(&mut self, node: &Node, periods: Periods) -> Result<Option<(Route, Witnesses)>, Error> {
         if !node.requests.is_bad(Harm::Failures, self.reader.sketch()) {
             return Ok(None);
         }
         let mut stopped = Vec::from_iter(node.calls.iter().filter(|(_, calls)| calls.has_stopped(&node.requests)));
         let is_alone = stopped.len() == 1 && node.calls.values().any(|calls| calls.goes_on(&node.requests));
-        // The calls that come after the broken one stop too, also in the other apps. A dead cache or host would have failed calls.
+        // The calls that follow the broken call stop too, even in other apps. Pooled databases come first, because a dead cache or host
+        // would show failed calls instead.
         stopped.sort_by_key(|(target, _)| !is_pooled(target));
         stopped.retain(|(target, _)| self.topology.callees(&node.app, target).is_empty());
         for (target, _) in stopped.into_iter().take(NEIGHBORS_MAX) {
@@ -108,7 +111,7 @@ impl<'a> Graph<'a> {
         Ok(None)
     }
 
-    /// Returns the operation that has most of the harm to some calls, unless most of the others are bad too.
+    /// Returns the operation that accounts for most of the harm to a target's calls, unless most other operations are bad too.
     pub async fn explaining_operation(
         &self,
         node: &Node,

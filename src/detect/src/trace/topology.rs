@@ -12,9 +12,9 @@ pub struct Topology<'a> {
     incoming: BTreeMap<&'a AppId, Vec<&'a Edge>>,
     /// The edges that lead to no app.
     outside: BTreeMap<&'a Route, Vec<&'a Edge>>,
-    /// For the apps that were asked for so far, the first app that is connected with them in any direction.
+    /// For each app that was looked up so far, the first by name of the apps that are connected with it by calls in any direction.
     systems: BTreeMap<&'a AppId, &'a AppId>,
-    /// The same for the apps that reach each other in both directions; `None` for an app in no cycle.
+    /// Like `systems`, for apps that reach each other in both directions. The value is `None` for an app that is in no cycle.
     cycles: BTreeMap<&'a AppId, Option<&'a AppId>>,
 }
 
@@ -24,7 +24,7 @@ enum Direction {
     Up,
 }
 
-/// Returns the place of each edge that leads to a named database or host. The environment is that in the caller's name.
+/// Returns the place of each edge that leads to a named database or host. The environment is taken from the caller's name.
 pub fn places(edges: &[Edge]) -> Vec<Option<Place>> {
     let mut topology = Topology::new(edges);
     edges.iter().map(|edge| topology.place(edge, environment_in_name(&edge.caller))).collect()
@@ -67,7 +67,7 @@ impl<'a> Topology<'a> {
         self.outside.get(target).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns what an edge leads to, unless that is an app or has no name.
+    /// Returns the place of an edge's target, unless the target is an app or has no name.
     pub fn place(&mut self, edge: &'a Edge, environment: &str) -> Option<Place> {
         (edge.apps.is_empty() && !is_unnamed(&edge.target)).then(|| {
             let system = is_generic(&edge.target).then(|| self.system(&edge.caller));
@@ -75,7 +75,7 @@ impl<'a> Topology<'a> {
         })
     }
 
-    /// Returns the place of all apps that reach this one and are reached from it, if there are any.
+    /// Returns the place of the cycle of calls that contains `app`, if there is such a cycle.
     pub fn cycle(&mut self, app: &AppId) -> Option<Place> {
         let (&app, _) = self.outgoing.get_key_value(app)?;
         if !self.cycles.contains_key(app) {
@@ -95,7 +95,7 @@ impl<'a> Topology<'a> {
         self.systems[app]
     }
 
-    /// Returns an app, and all that it reaches.
+    /// Returns `start` and all apps that can be reached from it in these directions.
     fn reach(&self, start: &'a AppId, directions: &[Direction]) -> BTreeSet<&'a AppId> {
         let mut reached = BTreeSet::from([start]);
         let mut waiting = vec![start];

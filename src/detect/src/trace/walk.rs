@@ -18,10 +18,10 @@ pub struct Walk<'g, 'a> {
     graph: &'g mut Graph<'a>,
     sketch: &'a SketchConfig,
     periods: Periods,
-    /// The apps that it has left, each once.
+    /// The apps that the walk has left, each listed once.
     path: Vec<Arc<Node>>,
     here: Arc<Node>,
-    /// The calls that it has followed. It follows none twice, so it leaves every cycle.
+    /// The calls that the walk has followed. No call is followed twice, so the walk leaves every cycle.
     followed: Vec<(AppId, Route)>,
     /// Whether these calls have led in a circle.
     has_circled: bool,
@@ -85,7 +85,7 @@ impl<'g, 'a> Walk<'g, 'a> {
         Ok(())
     }
 
-    /// Moves to the app behind a target, if that is to blame, and returns the calls to it. Otherwise the walk is over.
+    /// Moves to the app behind a target if that app is to blame, and returns the calls to it. Returns `None` if the walk is over.
     pub async fn follow(&mut self, target: &Route, harm: Harm) -> Result<Option<Shift>, Error> {
         let caller = self.here.clone();
         let Some(calls) = caller.calls.get(target) else { return Ok(None) };
@@ -131,8 +131,8 @@ impl<'g, 'a> Walk<'g, 'a> {
         self.here = next;
     }
 
-    /// Each app of a cycle can blame the next one, so the walk goes on from the app that adds the most to what it gets. If they all only
-    /// pass the harm on, it goes on from the `first` one that it has reached.
+    /// Chooses where to continue in a cycle, in which each app can blame the next. The walk continues from the app that adds the most harm
+    /// of its own. If all apps only pass the harm on, the walk continues from `first`, where it entered the cycle.
     fn leave_cycle(&mut self, first: &AppId, harm: Harm) {
         let own = |node: &&Arc<Node>| {
             let followed = self.followed.iter().filter(|(app, _)| *app == node.app);
@@ -146,7 +146,7 @@ impl<'g, 'a> Walk<'g, 'a> {
         self.return_to(next);
     }
 
-    /// A walk that has run out of steps in a cycle has found nothing there, so it returns to where it has entered the cycle.
+    /// Returns to the app at which the walk entered the current cycle. A walk that has run out of steps in a cycle has found nothing there.
     fn leave_long_cycle(&mut self) {
         let topology = &mut self.graph.topology;
         let Some(cycle) = topology.cycle(&self.here.app) else { return };
@@ -165,7 +165,7 @@ impl<'g, 'a> Walk<'g, 'a> {
     fn explaining_target(&self, harm: Harm, seen: &Shift) -> Option<Route> {
         let Node { app, requests, calls } = &*self.here;
         let added = |calls: &Shift| match calls.before.count() {
-            // Calls without a history cannot have taken more than the whole requests did.
+            // For calls without history, the usual harm of the whole requests is an upper bound for the usual harm of the calls.
             0 => calls.added(harm, self.sketch) - requests.expected_harm(harm, self.sketch),
             _ if calls.has_risen(harm, self.sketch) => calls.added(harm, self.sketch),
             _ => 0.0,
@@ -205,7 +205,8 @@ impl<'g, 'a> Walk<'g, 'a> {
         Ok(highest(callees, confirmed).filter(|callee| confirmed(callee) >= NOTICEABLE_PART))
     }
 
-    /// Bad calls may be the fault of the caller. So the callee's own requests or its other callers must agree, if there are any.
+    /// Returns the app behind a target, if that app is to blame. Bad calls may be the fault of the caller, so the callee's own requests
+    /// must confirm the harm, or its other callers if it has any.
     async fn blamed_callee(
         &mut self,
         target: &Route,
@@ -224,7 +225,7 @@ impl<'g, 'a> Walk<'g, 'a> {
         Ok(agreeing.map_or(stands_out, |share| share >= MAJORITY).then(|| callee.clone()))
     }
 
-    /// Looks for the fault among the calls that were not reported, because none of the reported ones explains it.
+    /// Looks for the fault among the calls that were not reported, because no reported call explains the problem.
     async fn follow_missing_calls(&mut self, is_slow: bool) -> Result<(), Error> {
         let caller = self.here.clone();
         if let Some((name, witnesses)) = self.graph.stopped_target(&caller, self.periods).await? {
@@ -236,7 +237,8 @@ impl<'g, 'a> Walk<'g, 'a> {
         Ok(())
     }
 
-    /// A call that never finishes is never reported. So a slow app is waiting for a callee if that one alone has stopped.
+    /// Moves to a callee that hangs. A call that never finishes is never reported, so if exactly one callee of a slow app has stopped, the
+    /// app is assumed to be waiting for that callee.
     async fn enter_hanging(&mut self) -> Result<(), Error> {
         let caller = self.here.clone();
         let left_max = STOPPED_FRACTION.min(MOST * caller.requests.left());

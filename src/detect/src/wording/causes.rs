@@ -18,7 +18,7 @@ pub fn origin_detail(origin: &Origin) -> Option<String> {
     })
 }
 
-/// Returns nothing if the origin adds nothing to the problem.
+/// Describes the origin of a finding. Returns `None` if the origin adds nothing to the description of the problem.
 pub fn origin_summary(finding: &Finding, closure: Option<Closure>) -> Option<String> {
     let origin = finding
         .origin

@@ -36,7 +36,8 @@ pub fn summary(finding: &Finding, closure: Option<Closure>) -> String {
     joined([Some(problem_summary(finding, closure)), origin_summary(finding, closure), load_summary(finding, closure)])
 }
 
-/// Describes a fault by its foremost incident and the `others` of its apps. The origin comes first, because a preview is short.
+/// Describes a fault by its foremost incident, and lists `others`, the other affected apps. The origin comes first, because a preview is
+/// short.
 pub fn page_summary(incident: &Incident, others: &[AppId]) -> String {
     let Incident { finding, closure, .. } = incident;
     let load = load_summary(finding, *closure);
@@ -145,7 +146,7 @@ pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
     {
         return format!("no events, usually {} a minute", rounded(rate));
     }
-    // The few errors at the end of an incident say nothing about it.
+    // At the end of an incident, the few remaining errors are not typical, so a closed incident shows the status of its peak.
     let status = latest.status.filter(|_| closure.is_none()).or(peak.status);
     if let Some((label, contrast)) = finding.contrasted() {
         return contrast_detail(finding.problem, label, contrast, status, closure);
@@ -213,7 +214,7 @@ fn gauge(finding: &Finding, readings: [Reading; 2], status: Option<u16>) -> Gaug
     let degrees = readings.map(|reading| reading.degree);
     let with_unit = |unit: String, values, usual| Gauge { words: [String::new(), unit], values, usual };
     let share = |name: &str, usual: fn(Numbers) -> Option<f64>| {
-        // The message has just named a label, but the share is not that of its requests alone.
+        // The message has just named a label, but the share covers more than that label's requests, so the text says what it covers.
         let whose = match &finding.cause {
             Some(Group::Label(_)) if finding.of_route => " on the route as a whole".to_owned(),
             Some(Group::Label(_)) => " overall".to_owned(),
