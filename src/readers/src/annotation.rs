@@ -9,7 +9,8 @@ use std::borrow::Cow;
 pub const TRACE_ID_FIELD: &str = "trace_id";
 pub const MESSAGE_FIELD: &str = "error_message";
 
-/// What a field contributes. Of several messages, the greatest kind wins, and then the greatest text, so their order does not matter.
+/// What a field contributes. If a record has several messages, the last variant of this enum wins, and then the greatest text, so the order
+/// of the fields does not matter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Contribution {
     TraceId,

@@ -1,14 +1,15 @@
-//! App names that are URLs, as load tests and some logs have them. They lose what routes lose, but keep their scheme and host.
+//! Normalizes app names that are URLs, as in load tests and some logs. They are cleaned like routes, but keep their scheme and host.
 
 use crate::formats::logs::Request;
 use crate::optional::request_parts;
 use hourmark_model::domain::Url;
 use std::collections::BTreeSet;
 
-/// Short numbers are replaced if that makes at least this many fewer apps. A few URLs that differ in a number stay apart.
+/// Short numbers are replaced only if that reduces the number of apps by at least this many. A few URLs that differ in a number stay
+/// separate.
 const MERGED_APPS_MIN: usize = 10;
 
-/// What is removed from an app name that is a URL. Each variant also removes what those before it do.
+/// What is removed from an app name that is a URL. Each variant also removes everything that the earlier variants remove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AppNames {
     /// Nothing: the sender has chosen the name, and queries by it.
@@ -46,7 +47,7 @@ impl AppNames {
         }
         // Other names with a slash, such as `team/service-10230`, are not URLs.
         let is_url = text.contains("://") || request_parts(text).is_some();
-        // A label such as `Login ann@example.com`, unlike the unit `getty@tty1.service`.
+        // A label such as `Login ann@example.com` is cleaned too, but a systemd unit such as `getty@tty1.service` is not.
         let is_label = self != AppNames::WithoutQuery && text.contains('@') && text.contains(' ');
         if !is_url && !is_label && !text.split_once('?').is_some_and(|(_, query)| query.contains('=')) {
             return app;

@@ -1,9 +1,10 @@
-//! Numbers the labels of outgoing calls: their operation and their site. Most calls repeat both, so the text of a site is seldom made.
+//! Numbers the labels of outgoing calls: their operation and their site. Most calls repeat both, so the text of a site seldom has to be
+//! built.
 
 use hourmark_model::domain::{Attribution, CALL_SITE_LABEL, CallSite, LabelName};
 use hourmark_model::format::{BatchBuilder, LabelSet};
 
-/// This byte does not occur in UTF-8, so no format writes its labels like a key.
+/// This byte does not occur in UTF-8, so a key never equals the text of any format's labels.
 const SEPARATOR: u8 = 0xff;
 
 /// Returns the labels of a call. `key` is scratch memory.
@@ -27,7 +28,7 @@ pub fn number(
     }
     let site = request.and_then(|Attribution { route, risk }| {
         let site = CallSite { route: builder.routes().name(route), target, operation, risk };
-        // If the name of its route does not fit, the call must still not be estimated for other routes.
+        // If the route's name does not fit, the site gets an empty route. Without any site, the call would be estimated for other routes.
         site.value().or_else(|| CallSite { route: "", ..site }.value())
     });
     let labels = [(LabelName::OPERATION, operation), (CALL_SITE_LABEL, site.as_deref().unwrap_or_default())];

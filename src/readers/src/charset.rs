@@ -5,7 +5,7 @@ use std::borrow::Cow;
 /// What Windows-1252 has at 0x80 to 0x9F. All its other bytes are the code points of Unicode.
 const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
 
-/// The text of UTF-8, or else of Windows-1252, in which spreadsheets save. Owned only in the second case.
+/// Decodes UTF-8, or else Windows-1252, in which spreadsheets save. Only Windows-1252 needs an allocation.
 #[inline]
 pub fn text(bytes: &[u8]) -> Cow<'_, str> {
     std::str::from_utf8(bytes).map_or_else(|_| Cow::Owned(windows_1252(bytes)), Cow::Borrowed)

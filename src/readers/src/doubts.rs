@@ -1,4 +1,4 @@
-//! Warns about counted records that may not mean what they are read as. This is the safety net for formats without rules of their own.
+//! Warns about counted records that may have been misinterpreted. This is the safety net for formats without rules of their own.
 
 use crate::Rejections;
 use crate::cells::record::{Cells, KIND, KindField, shown};
@@ -17,12 +17,12 @@ const MIXED: &str = "the counted records are of different kinds";
 pub struct Doubts {
     option_style: OptionStyle,
     is_load_test: bool,
-    /// The name of the status field, or else of the route's, if records with and without it should be reported.
+    /// The name of the status field, or else of the route field. It is set if a mix of records with and without that field needs a warning.
     request_field: Option<String>,
     has_status_field: bool,
     /// Whether the route of a request comes from an earlier line, so that a request without one should be reported.
     pub needs_routes: bool,
-    /// The field of which several values should be reported.
+    /// The field that needs a warning if it has several different values.
     kind_field: Option<(KindField, String)>,
 }
 
@@ -33,7 +33,7 @@ pub struct Seen {
     kind: Option<Vec<u8>>,
 }
 
-/// All that the warnings about a record depend on. A second record with the same profile adds none.
+/// Everything that the warnings about a record depend on. A second record with the same profile adds no warning.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Profile {
     lacks_weight: bool,

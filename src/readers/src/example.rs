@@ -38,7 +38,8 @@ pub fn detect(options: &Options, text: &[u8]) -> Result<Plan, String> {
     Err(format!("the input looks like {}, but {why}", if plan.name.is_empty() { "NDJSON" } else { &plan.name }))
 }
 
-/// Returns the example for the layout that was [detected](detect) in `sample`. It reads the sample exactly as that layout does.
+/// Returns the example for the layout that was [detected](detect) in `sample`. The layout that is detected in the example reads the sample
+/// with exactly the same result.
 pub fn reduce(options: &Options, sample: &[u8], layout: &Layout) -> Result<String, String> {
     let result = |layout: &Layout| {
         let (encoded, left_out) = layout.encode_counting(sample);
@@ -79,7 +80,10 @@ fn expecting_fields(options: &Options) -> Options {
     expecting
 }
 
-/// Gives up as many of `count` parts as possible, by halving the ranges that are needed. `build` makes the text with the kept parts.
+/// Removes as many of `count` parts as possible while the text stays equivalent. `build` makes the text from the parts that are kept.
+///
+/// It first tries to remove a whole range of parts. If the text is then no longer equivalent, it restores the range and tries each half.
+/// For example, if only part 0 of four is needed, it tries `0..4`, removes `2..4`, tries `0..2`, removes part 1, and keeps part 0.
 fn simplify(count: usize, build: impl Fn(&[bool]) -> Vec<u8>, is_equivalent: &mut dyn FnMut(&[u8]) -> bool) -> Vec<u8> {
     let mut is_kept = vec![true; count];
     let mut ranges = Vec::from([Range { start: 0, end: count }]);
@@ -125,7 +129,7 @@ fn values(text: &[u8]) -> Vec<Range<usize>> {
         };
         let start = end + escape_bytes;
         end += run.len();
-        // Longer text is no name, and the limit keeps this loop linear.
+        // No name is longer than 64 bytes, and the limit keeps this loop linear.
         let name_bytes =
             text[end..].iter().take(64).take_while(|byte| is_letter(byte) || b"_.-".contains(byte)).count();
         let is_name = matches!(text[end + name_bytes..], [b'"', b':', ..] | [b'\\', b'"', b':', ..]);

@@ -1,17 +1,17 @@
-//! Tells events that are older than the retention of their app.
+//! Identifies events that are older than the retention of their app.
 
 use hourmark_model::domain::{EventTime, Expiry};
 
 /// The check for one request. By default nothing has expired.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Expired<'a> {
-    /// Nearly all events are newer, so that their app's rule need not be looked up.
+    /// Every app keeps its events from this time on. Nearly all events are newer, so their app's rule need not be looked up.
     all_kept_from: EventTime,
     expiry: Option<&'a Expiry>,
 }
 
 impl<'a> Expired<'a> {
-    /// Goes by this expiry.
+    /// Creates the check for this expiry.
     pub fn by(expiry: Option<&'a Expiry>) -> Expired<'a> {
         Expired { all_kept_from: expiry.map(Expiry::all_kept_from).unwrap_or_default(), expiry }
     }

@@ -52,7 +52,7 @@ pub fn value(text: &[u8], at: usize) -> Option<usize> {
     }
 }
 
-/// The text of a string, a number as it is written, nothing for all else.
+/// Returns the text of a string, or a number as it is written. Returns an empty text for any other value.
 #[inline]
 pub fn scalar(value: &str) -> Cow<'_, str> {
     match value.as_bytes() {
@@ -78,7 +78,7 @@ fn string(text: &[u8], mut at: usize) -> Option<(usize, bool)> {
     let mut has_escapes = false;
     loop {
         let word = word(text, at);
-        // Flipping bit 1 turns the quote into 0x20, and keeps control characters below it. Only the lowest mark is reliable.
+        // Flipping bit 1 turns the quote into 0x20, and keeps control characters below 0x20. Only the lowest mark is reliable.
         let below_quote = (word ^ (ONES * 0x02)).wrapping_sub(ONES * 0x21);
         let backslashes = (word ^ (ONES * 0x5c)).wrapping_sub(ONES);
         let marks = (below_quote | backslashes) & !word & HIGHS;

@@ -13,7 +13,7 @@ pub const LABELS_FIELD: &str = "labels";
 /// Enough for three or four typical labels, so that a record allocates once.
 const FIELDS_BYTES_TYPICAL: usize = 128;
 
-/// The labels of a record, as it has written them.
+/// The labels of a record, as the record has written them.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RawLabels<'a> {
     /// The valid JSON of [`LABELS_FIELD`], which may have any type; empty if the record does not have the field.
@@ -55,7 +55,7 @@ impl RawLabels<'_> {
     }
 
     fn add(&mut self, name: &LabelName, value: &str) {
-        // Other words for a missing value can be real ones, such as the region `NA`.
+        // Only these two texts count as missing. Other spellings of a missing value can be real values, such as the region `NA`.
         if matches!(value, "" | "-") {
             return;
         }

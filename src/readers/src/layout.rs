@@ -25,7 +25,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The form of an input's lines. By default that of the usual lines of NDJSON.
+/// The form of an input's lines. The default is the native format.
 #[derive(Debug, Clone, Default)]
 pub struct Layout {
     /// `None` for the native format.
@@ -35,18 +35,18 @@ pub struct Layout {
     /// What the routes of the native format are.
     route_kind: RouteKind,
     is_retained: bool,
-    /// Clones share it. The executors of the native format are in a pool of their own.
+    /// Clones of the layout share this pool. The executors of the native format are in a pool of their own.
     pool: Arc<Pool>,
 }
 
 /// The events of some lines.
 #[derive(Debug)]
 pub struct Encoded {
-    /// As a batch, without regard to clocks and retention; empty if there are none.
+    /// The events as a batch, without checks against the clock or the retention. It is empty if there are no events.
     pub batch: Bytes,
-    /// How many.
+    /// The number of events.
     pub events: u64,
-    /// The other lines, by their numbers from 1.
+    /// The rejected lines, numbered from 1.
     pub rejections: Rejections,
 }
 
@@ -125,17 +125,18 @@ impl Layout {
         self.weight_field.is_some()
     }
 
-    /// Whether these are the lines that nodes read as they are.
+    /// Returns whether the lines are in the native format, which nodes read without conversion.
     pub fn is_usual(&self) -> bool {
         self.reader.is_none()
     }
 
-    /// Where the parts of events come from, in words; `None` for the usual lines.
+    /// Describes which fields the events are read from. Returns `None` for native lines.
     pub(crate) fn describe(&self) -> Option<String> {
         self.mapped().map(|mapped| mapped.describe())
     }
 
-    /// The order in dates and the decimal mark, as far as they were given or learned. A part of the input may not show them.
+    /// Returns the order of dates and the decimal mark, as far as they were given or learned. A part of the input may be too short to show
+    /// them.
     pub fn spelling(&self) -> (Option<DateOrder>, Option<DecimalMark>) {
         let Some(Mapped { rules, .. }) = self.mapped() else { return (None, None) };
         (rules.times.order, if let Marks::Known(mark) = rules.marks { Some(mark) } else { None })
@@ -209,13 +210,13 @@ impl Layout {
         Some(&self.reader.as_ref()?.main)
     }
 
-    /// Also forgets the executors, which a change would outdate.
+    /// Returns the main layout for a change. Also drops the cached executors, which the change would make stale.
     fn mapped_mut(&mut self) -> Option<&mut Mapped> {
         self.pool = Arc::default();
         Some(&mut self.reader.as_mut()?.main)
     }
 
-    /// The table whose rows the lines are. Within a wrapper, each line is read on its own instead.
+    /// Returns the table whose rows are the lines. Returns `None` within a wrapper, where each line is read on its own.
     fn table(&self) -> Option<&Table> {
         self.reader.as_ref().filter(|reader| reader.wrapper.is_none())?.main.table()
     }
@@ -258,8 +259,8 @@ impl Layout {
         self.joins().are_needed()
     }
 
-    /// Completes each line with what the earlier ones say about it. It must get all lines of an input, in order, and returns as many.
-    /// Not part of the stable interface.
+    /// Completes each line with information from earlier lines. The caller must pass all lines of an input, in order. The result has the
+    /// same number of lines. Not part of the stable interface.
     #[doc(hidden)]
     pub fn join<'t>(&self, lines: &'t [u8], unfinished: &mut Unfinished) -> Cow<'t, [u8]> {
         self.joins().apply(lines, unfinished)
@@ -397,8 +398,8 @@ impl Layout {
         (sink.finish().1, left_out)
     }
 
-    /// The line of each event in the batch of a text: apps in the order in which they first occur, the events of an app in the order
-    /// of their lines.
+    /// Returns the line number of each event, in the order of the text's batch. Apps are in the order of their first occurrence, and each
+    /// app's events are in the order of their lines.
     pub fn places(&self, text: &[u8]) -> Vec<u64> {
         let (mut numbers, mut groups) = (BTreeMap::<String, usize>::new(), Vec::<Vec<u64>>::new());
         self.for_each(text, &mut |line, app, _, _| match numbers.get(app) {

@@ -37,7 +37,8 @@ pub enum LeftOut {
     EventStream,
     /// Another program has logged the same request.
     Repeated,
-    /// The same for a failure. It has its own count, because an outage is when one of two programs stops logging.
+    /// Another program has logged the same failed request. Failures have their own count, because one of two programs may stop logging
+    /// during an outage.
     RepeatedFailure,
     /// It is a consumer span within another span of the same service that processes messages.
     NestedMessage,
@@ -109,7 +110,7 @@ impl LeftOut {
     }
 }
 
-/// How many records of each kind an input has lost, with the first example of each. Not part of the stable interface.
+/// How many records of each kind were left out of an input, with the first example of each. Not part of the stable interface.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct LeftOutSummary(BTreeMap<LeftOut, (u64, Option<String>)>);
@@ -131,7 +132,7 @@ impl LeftOutSummary {
         }
     }
 
-    /// Returns a message for each kind. `input` stands after the level.
+    /// Returns a message for each kind. `input` is inserted after the message's level, such as `warning: `.
     pub fn messages(&self, input: &str) -> impl Iterator<Item = String> {
         self.0.iter().map(move |(kind, (count, example))| {
             let level = if kind.is_requested() { "" } else { "warning: " };

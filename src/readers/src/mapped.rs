@@ -29,11 +29,12 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::num::NonZeroU16;
 
-/// Rows of a table from which the order in dates and the decimal mark are learned. In other inputs programs write them.
+/// How many rows of a table are read to learn the order of dates and the decimal mark. Other formats are written by programs, not
+/// spreadsheets, so [`LEARNED_OTHERS`] records are enough.
 const LEARNED_ROWS: usize = 20_000;
 const LEARNED_OTHERS: usize = 50;
 
-/// Requests of other inputs that are looked at if their apps are URLs, or if some are transactions or outbound.
+/// How many requests of other formats are read instead if their apps are URLs, or if some are transactions or sidecar records.
 const LEARNED_OTHERS_MAX: usize = 2000;
 
 /// The app of a request whose detected app field is empty. Text logs have the same name for a request without a path.
@@ -97,17 +98,17 @@ pub struct Line<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Attempt {
     Only,
-    /// A line that lacks a field is left to them.
+    /// Other layouts may follow, and get any line that lacks a field.
     First,
-    /// The layout was chosen by the whole line, so its used fields alone do not decide what it means.
+    /// The layout was chosen by looking at the whole line, so the result must not be cached by the used fields alone.
     Second,
 }
 
 /// Why a layout has not read a line.
 pub enum Unread {
-    /// It has a response time, but lacks the app, the route or the status.
+    /// The line has a response time, but lacks the app, the route or the status.
     Incomplete,
-    /// It has no response time, in a log with messages.
+    /// The line has no response time, in a log with messages.
     Message,
     Invalid {
         error: RowError,
@@ -141,7 +142,7 @@ pub fn trimmed(mut line: &[u8]) -> Option<&[u8]> {
 }
 
 impl Shape {
-    /// Returns the syntax of its lines. Those of a table count as words, because they do not name their fields.
+    /// Returns the syntax of the lines. The rows of a table count as words, because they do not name their fields.
     pub fn family(&self) -> Family {
         match self {
             Shape::Objects(_) => Family::Json,
@@ -150,7 +151,8 @@ impl Shape {
         }
     }
 
-    /// The cells of a line; `None` for one that is not meant to be an event. Sets the `optional` fields that the format has.
+    /// Returns the cells of a line, and sets the `optional` fields that the format has. Returns `None` for a line that is not meant to be
+    /// an event.
     #[inline]
     fn cells<'a>(
         &self,
@@ -306,7 +308,7 @@ impl Mapped {
         self.requests.has_messages
     }
 
-    /// Returns whether a line has a number in the place of the response time, and no field that the user's condition excludes.
+    /// Returns whether a line has a number as its response time, and is not excluded by the user's filter.
     pub fn is_request(&self, line: &[u8]) -> bool {
         self.sample(line).is_some_and(|(cells, _)| {
             cells[VALUE].first().is_some_and(u8::is_ascii_digit)
@@ -518,7 +520,7 @@ impl TextState<'_> {
     }
 }
 
-/// A response time other than 0, if none of them has a fraction or a unit.
+/// Returns a response time other than 0 as an example, if no response time has a fraction or a unit.
 fn whole_number<'a>(records: &'a [Cells<'_>]) -> Option<&'a [u8]> {
     let mut numbers =
         records.iter().map(|cells| &cells[VALUE][..]).filter(|value| value.first().is_some_and(u8::is_ascii_digit));
@@ -526,7 +528,8 @@ fn whole_number<'a>(records: &'a [Cells<'_>]) -> Option<&'a [u8]> {
     numbers.find(|value| are_whole && value.iter().any(|digit| *digit != b'0'))
 }
 
-/// The events of a row that has the sum of several response times: one for its successes and one for its failures, with the average.
+/// Splits a row that has the sum of several response times into one event for its successes and one for its failures. Both get the average
+/// time. For example, 10 samples with 2 failures in 500 ms become two events of 50 ms, with the weights 8 and 2.
 #[cold]
 fn split_sum<'a>(sum: Event<'a>, optional: &Optional<'_>) -> Vec<Event<'a>> {
     let Optional { samples, failures, .. } = *optional;

@@ -4,7 +4,7 @@ use hourmark_model::zone::Zone;
 use std::fmt;
 use std::str::FromStr;
 
-/// The options of a reader. What is not given is found in the input, or asked for.
+/// The options of a reader. A missing option is detected from the input, or else an error asks for it.
 #[derive(Debug, Clone, Default)]
 pub struct Mapping {
     /// The field that has the app.
@@ -15,9 +15,9 @@ pub struct Mapping {
     pub time: Option<String>,
     /// The field that has the response time.
     pub value: Option<String>,
-    /// The unit of response times that name none.
+    /// The unit of response times that have no unit of their own.
     pub unit: Option<Unit>,
-    /// The zone of times that name none.
+    /// The zone of times that have no zone of their own.
     pub timezone: Option<Zone>,
     /// How to read 01/02/2026.
     pub date_order: Option<DateOrder>,
@@ -38,20 +38,20 @@ impl Mapping {
     }
 }
 
-/// Who reads a message.
+/// How a message spells options, which depends on who reads it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum OptionStyle {
     /// A user of the command line.
     Flags,
     /// A client of the HTTP API.
     Parameters,
-    /// Either: a node cannot tell who has sent lines.
+    /// Either kind of user, because a node cannot tell who has sent the lines.
     #[default]
     Both,
 }
 
 impl OptionStyle {
-    /// An option with its value, as this reader writes it.
+    /// Formats an option with its value in this style.
     pub fn option(self, flag: &str, value: &str) -> String {
         let parameter = format!("?{}={value}", flag.replace('-', "_"));
         match self {
@@ -92,7 +92,7 @@ impl Unit {
         })
     }
 
-    /// The power of ten that makes nanoseconds of it.
+    /// Returns the power of ten that converts this unit to nanoseconds.
     pub(crate) fn exponent(self) -> u32 {
         match self {
             Unit::Seconds => 9,

@@ -18,7 +18,7 @@ impl Format {
         look_up(&FORMATS, essence.trim())
     }
 
-    /// Bytes that are hashed after a body: the same text in another format is another body.
+    /// Returns the bytes that are hashed after a body, so that the same text in another format counts as a different body.
     pub fn hash_suffix(self) -> &'static [u8] {
         match self {
             Format::Lines => b"",
@@ -36,7 +36,7 @@ const FORMATS: [(&str, Format); 8] = [
     ("application/vnd.hourmark.batch", Format::Batch),
     // Nodes that cannot read version 2 reject this type before they use up the sequence number.
     ("application/vnd.hourmark.batch.v2", Format::Batch),
-    // The same for nodes that cannot read the column of labels.
+    // Nodes that cannot read the column of labels reject this type in the same way.
     ("application/vnd.hourmark.batch.v2.labels", Format::Batch),
     ("application/vnd.hourmark.batch.v3", Format::Batch),
 ];

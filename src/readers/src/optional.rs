@@ -1,4 +1,4 @@
-//! The rules for the optional fields of an event, which all formats share. No value is a reason to reject an event.
+//! The rules for the optional fields of an event, which all formats share. An invalid optional value never causes an event to be rejected.
 //!
 //! A reader gives each value that it finds to [`Optional`], which turns them into [`Details`].
 
@@ -11,7 +11,7 @@ use crate::outcome::{self, Evidence, Status, Statuses, has_error};
 use hourmark_model::domain::{Details, EventTime, Outcome, ResponseTime, RouteKind, Weight};
 use std::borrow::Cow;
 
-/// An optional field. The first eight are those of the native format. The others are the ways in which tools say the same.
+/// An optional field. The first eight variants are the fields of the native format. The others are tool-specific ways to say the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OptionalField {
     Route,
@@ -22,7 +22,7 @@ pub enum OptionalField {
     /// A JSON object of labels.
     Labels,
     TraceId,
-    /// It does not make the request a failure.
+    /// An error message, which by itself does not make the request a failure.
     ErrorMessage,
     /// A request line such as `GET /cart HTTP/1.1`, a URL or a path. Other text, such as `-`, is ignored.
     Request,
@@ -32,7 +32,7 @@ pub enum OptionalField {
     Exception,
     /// The number of requests whose response times are summed in the record.
     Samples,
-    /// How many of those have failed.
+    /// How many of those requests have failed.
     Failures,
     /// JMeter's response message, which marks transactions.
     Message,
@@ -94,7 +94,7 @@ impl OptionalField {
         }
     }
 
-    /// Returns whether it contributes to nothing else.
+    /// Returns whether the field is used only for the annotation of an event.
     pub fn only_annotates(self) -> bool {
         matches!(self, Self::TraceId | Self::ErrorMessage)
     }
@@ -168,7 +168,7 @@ impl<'a> Optional<'a> {
         self.is_sampled && self.weight.is_none()
     }
 
-    /// Returns whether the weight needs no rounding, which differs from event to event.
+    /// Returns whether the weight is a whole number. A fraction is rounded differently for each event, so its result cannot be cached.
     pub fn has_whole_weight(&self) -> bool {
         self.weight.is_none_or(|weight| requests(weight).fract() == 0.0)
     }
@@ -195,8 +195,10 @@ impl<'a> Optional<'a> {
         !self.route.is_empty() || self.status().is_some()
     }
 
-    /// Without a handler, Caddy sends an empty response at once, and logs no status. Older versions do not mark that with `NOP`. Returns
-    /// whether the status depends on the response time, which is in seconds.
+    /// Gives status 200 to a request that no handler of Caddy has matched. Caddy then immediately sends an empty response, and logs no
+    /// status. Older versions do not mark such a request with `NOP`, so it is recognized by a response time below 1 ms.
+    ///
+    /// `response_time` is in seconds. Returns whether the status depends on the response time.
     #[inline]
     pub fn correct_unhandled(&mut self, response_time: &[u8]) -> bool {
         let Some(is_marked) = self.is_unhandled.filter(|_| self.status() == Some(outcome::NO_RESPONSE)) else {
@@ -219,7 +221,7 @@ impl<'a> Optional<'a> {
             OptionalField::Error => self.evidence.has_error = has_error(value.as_bytes()),
             OptionalField::Weight => self.weight = float(value.as_bytes()),
             OptionalField::Request => self.set_request(value),
-            // A request without a host has taken its time too. Text logs have the same name for it.
+            // A request without a host still counts. It gets the app `-`, as in text logs.
             OptionalField::OtherApp if value.is_empty() => self.other_app = Some("-"),
             OptionalField::OtherApp => self.other_app = if let Cow::Borrowed(app) = value { Some(app) } else { None },
             OptionalField::Thread => {
@@ -380,7 +382,7 @@ impl<'a> Optional<'a> {
     }
 }
 
-/// Returns how many requests a weight stands for. No event stands for less than one, so such a number is the probability of sampling.
+/// Returns how many requests a weight stands for. A weight below 1 is read as the probability of sampling, so 0.1 means 10 requests.
 #[inline]
 fn requests(weight: f64) -> f64 {
     if weight > 0.0 && weight < 1.0 { weight.recip() } else { weight }

@@ -19,7 +19,7 @@ pub struct Options {
     pub mapping: Mapping,
     /// The format string of the nginx or Apache server that has written the log.
     pub log_format: Option<String>,
-    /// The time at which the offsets in an input without timestamps begin. It also gives timestamps without a year theirs.
+    /// The start time of an input that has offsets instead of timestamps. It also supplies the year for timestamps that lack it.
     pub start: Option<EventTime>,
     /// The field that has the route.
     pub route: Option<String>,
@@ -46,7 +46,7 @@ pub struct Options {
     /// The field that has the message of a failure. Not part of the stable interface.
     #[doc(hidden)]
     pub error_message: Option<String>,
-    /// Gives timestamps without a year theirs, unless there is a `start`. Not part of the stable interface.
+    /// Supplies the year for timestamps that lack it, unless `start` is set. Not part of the stable interface.
     #[doc(hidden)]
     pub clock: Option<Clock>,
     pub(crate) context: Context,
@@ -163,7 +163,7 @@ impl FieldFilter {
         &self.field
     }
 
-    /// A `*` alone asks whether the record has the field.
+    /// Returns whether a value meets the condition. A `*` alone tests whether the record has the field.
     pub(crate) fn matches(&self, value: &str) -> bool {
         let matches = |pattern: &str| {
             if pattern == "*" { !is_missing(value.as_bytes()) } else { matches_wildcards(pattern, value) }

@@ -49,7 +49,7 @@ const GRPC_CODES: [(&str, bool); 17] = [
     ("unauthenticated", false),
 ];
 
-/// The same for the status of a span.
+/// The status codes of a span in the order of their numbers, and whether they mean a failure.
 const SPAN_CODES: [(&str, bool); 3] = [("unset", false), ("ok", false), ("error", true)];
 
 /// What the fields of one record say about the end of its request.
@@ -59,7 +59,7 @@ pub struct Evidence {
     pub has_succeeded: Option<bool>,
     /// What the `error` field says.
     pub has_error: Option<bool>,
-    /// An empty error text leaves the decision to the status. Without a status, it is a success.
+    /// Whether the error text is empty. The status then decides, and a request without a status is a success.
     pub is_error_empty: bool,
     /// Whether any further field reports a failure.
     has_fault: Option<bool>,
@@ -103,7 +103,7 @@ impl Evidence {
         self.has_succeeded.is_none() && self.has_error.is_none() && self.has_fault.is_none()
     }
 
-    /// Applies the table, except for its first row.
+    /// Returns the outcome by the table in the module's documentation. [`ErrorStatuses::apply`] adds the table's first row.
     #[inline(always)]
     pub fn outcome(&self, statuses: Statuses) -> Outcome {
         let implied = self.status.has_failed(statuses).max(self.has_fault).or(self.is_error_empty.then_some(false));
@@ -141,7 +141,7 @@ impl Status {
         if let Status::Number(number) = self { Some(number) } else { None }
     }
 
-    /// Returns whether it means a failure; `None` if it means nothing that is known.
+    /// Returns whether the status means a failure, or `None` if its meaning is unknown.
     #[inline(always)]
     pub fn has_failed(self, statuses: Statuses) -> Option<bool> {
         match (self, statuses) {
@@ -262,7 +262,7 @@ pub fn envoy_was_cut_off(flags: &[u8]) -> bool {
     flags.split(|byte| *byte == b',').any(|flag| matches!(flag, b"UC" | b"UR" | b"UT" | b"UPE"))
 }
 
-/// The same for HAProxy's termination state: the server or the proxy has ended the transfer of the data.
+/// Returns whether HAProxy's termination state says that the server or the proxy has aborted the transfer of the data.
 pub fn haproxy_was_cut_off(state: &[u8]) -> bool {
     matches!(state, [b'S' | b's' | b'P' | b'R' | b'I' | b'D', b'D', _, _])
 }

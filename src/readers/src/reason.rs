@@ -24,7 +24,7 @@ impl Field {
     }
 }
 
-/// The rule that a refused line breaks. If it breaks several, the first one in the order of the variants.
+/// The rule that a rejected line breaks. If the line breaks several rules, the first variant in this list wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
     /// The whole body is not a batch.

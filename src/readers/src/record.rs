@@ -16,15 +16,16 @@ pub struct Record<'a> {
     pub optional: &'a Optional<'a>,
     /// What decides the warnings about the record, if it can have any.
     pub profile: Option<&'a Profile>,
-    /// Whether every line with the same fields means the same, whatever its time, its response time and its neighbors are.
+    /// Whether the record can be cached: every line with the same fields has the same meaning, whatever its time, its response time and its
+    /// neighbors are.
     pub is_repeatable: bool,
 }
 
-/// Why a record is no event.
+/// Why a record does not become an event.
 #[derive(Debug, Clone, Copy)]
 pub enum Skip {
     LeftOut(LeftOut),
-    /// It is not about requests at all, so the user is not told.
+    /// The record is not about requests at all, so it is not reported to the user.
     OtherMetric,
 }
 

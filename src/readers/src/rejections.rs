@@ -12,29 +12,29 @@ use std::fmt;
 /// Rejected lines that are listed; further ones are only counted. `hourmark send` puts at most this many lines into a body.
 pub const REJECTIONS_LISTED_MAX: usize = 16_384;
 
-/// Lines that are read once more, to say where they are not JSON, or what is wrong with their app or time.
+/// At most this many rejected lines are parsed again for a detailed message about their JSON, their app or their time.
 const EXPLAINED_MAX: usize = 100;
 
-/// Pairs of app and reason that are counted apart in one request.
+/// At most this many pairs of app and reason are counted separately in one request.
 const TALLIES_MAX: usize = 100;
 
 /// The lines that were rejected, and warnings about the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rejections {
-    /// How many.
+    /// The number of rejected lines.
     pub count: u64,
-    /// Number and reason of the first [`REJECTIONS_LISTED_MAX`].
+    /// The line number and the reason of the first [`REJECTIONS_LISTED_MAX`] rejected lines.
     pub listed: Vec<(u64, Reason)>,
-    /// Of some of those, the number and a message that says more than the reason.
+    /// For some listed lines, the line number and a message that says more than the reason.
     pub explained: Vec<(u64, String)>,
-    /// How many each app has for each reason. The app is empty where it is not known, or there are too many.
+    /// The number of rejected lines by app and reason. The app is empty if it is unknown, or if there are too many pairs.
     pub tallies: BTreeMap<(String, Reason), u64>,
     /// What may be wrong with events that were accepted, once for each kind. The kind stands before the first colon.
     pub warnings: Vec<String>,
 }
 
 impl Rejections {
-    /// Whether a line may have been rejected for this reason: it is listed so, or not all are listed.
+    /// Returns whether any line may have been rejected for this reason: either a listed line was, or some rejected lines are not listed.
     pub fn may_have(&self, reason: Reason) -> bool {
         self.count > self.listed.len() as u64 || self.listed.iter().any(|(_, listed)| *listed == reason)
     }
@@ -45,7 +45,8 @@ impl Rejections {
         explained.map_or_else(|_| reason.to_string(), |place| self.explained[place].1.clone())
     }
 
-    /// Says of the line that was added last where its `text` is not JSON, if that is why it was rejected. `what` the text is.
+    /// Adds the position of the JSON error in `text` to the last rejected line, if that line was rejected as invalid JSON or UTF-8. `what`
+    /// names the text in the message, such as "the line".
     pub fn explain(&mut self, what: impl fmt::Display, text: &[u8]) {
         if let Some((line, Reason::InvalidJson | Reason::InvalidUtf8)) = self.listed.last()
             && self.count == self.listed.len() as u64
@@ -77,7 +78,8 @@ impl Rejections {
         }
     }
 
-    /// Adds a line of the native format that was rejected, and reads its `text` for the app and the cause. `what` the text is.
+    /// Adds a line of the native format that was rejected, and reads its `text` for the app and the cause. `what` names the text in the
+    /// message.
     #[cold]
     pub fn add_text(&mut self, line: u64, reason: Reason, what: &str, text: &[u8]) {
         let [app, time] = if reason.field().is_some() { app_and_time(text) } else { Default::default() };

@@ -100,7 +100,7 @@ impl Requests {
         {
             return Some(LeftOut::WebSocket);
         }
-        // The stream that answers a `POST` ends with its answer.
+        // A stream in response to a `POST` ends when the response is complete, so its duration is a real response time.
         if optional.is_event_stream && !self.is_load_test && optional.method() == "GET" {
             return Some(LeftOut::EventStream);
         }
@@ -138,7 +138,7 @@ impl Requests {
     }
 
     fn is_excluded(&self, app: &[u8], optional: &Optional<'_>, name: &mut String) -> bool {
-        // A field that is the app is not also the route.
+        // If the path is used as the app, the record has no route, so the patterns are matched against the app.
         let route = match optional.route() {
             "" if app.contains(&b'/') => text(app),
             route => Cow::Borrowed(route),
@@ -155,7 +155,8 @@ fn is_other_row(cells: &Cells<'_>, optional: &Optional<'_>) -> bool {
     }
 }
 
-/// Without a response time, such a record is rejected. Leaving it out would hide a failure from a CI job.
+/// Returns whether a record is a failed request. If such a record has no response time, it is rejected instead of left out, because leaving
+/// it out would hide a failure from a CI job.
 fn is_failed_request(optional: &Optional<'_>) -> bool {
     optional.status().is_some()
         && optional.evidence.status.has_failed(Statuses::Http) == Some(true)

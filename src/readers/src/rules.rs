@@ -1,4 +1,4 @@
-//! Makes an event's time and response time of the cells that a layout has found, or says why they are none.
+//! Parses an event's time and response time from the cells that a layout has found, or says why the cells are invalid.
 
 use crate::cells::date;
 use crate::cells::number::NumberError;
@@ -14,7 +14,7 @@ use crate::{Field, Reason};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppIdError, EventTime, NS_PER_MS, ResponseTime};
 use std::borrow::Cow;
 
-/// Why a record is no event.
+/// Why a record does not become an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowError {
     pub reason: Reason,
@@ -76,7 +76,8 @@ impl Rules {
         }
     }
 
-    /// Takes from the first records what the user has not said: the order in dates, the decimal mark. `separator`: that of CSV.
+    /// Learns the order of dates and the decimal mark from the first records, unless the user has given them. `separator` is the separator
+    /// of a table.
     pub fn learn(&mut self, records: &[Cells<'_>], separator: Option<u8>) {
         let times = records
             .iter()
@@ -89,8 +90,8 @@ impl Rules {
         let values = records.iter().map(|cells| &cells[VALUE]);
         self.marks = match (all_alike(values.filter_map(|value| number::shown_mark(&text(value)))), separator) {
             (Some(Some(mark)), _) => Marks::Known(mark),
-            // Spreadsheets write these also where the comma is the decimal mark. The first rows of a pipe, or a file of rejected ones,
-            // may have 1.020 alone.
+            // Spreadsheets also use these separators where the comma is the decimal mark. A value such as 1.020 is then ambiguous, and the
+            // first rows of a pipe or a file of rejected rows may have no other values.
             (Some(None), _) | (None, Some(b';' | b'\t' | b'|')) => Marks::Unknown,
             (None, _) => Marks::PointAssumed,
         };
@@ -122,7 +123,8 @@ impl Rules {
         Ok((time, value.map_err(|error| self.value_error(&cells[VALUE], error, detail))?))
     }
 
-    /// Timestamps in nanoseconds keep all their digits, and others their milliseconds.
+    /// Returns the time from `start` to the end time in the value's cell. Unix times in nanoseconds keep their full precision, and other
+    /// timestamps keep milliseconds.
     fn until_end(&self, cells: &Cells<'_>, start: EventTime) -> Result<ResponseTime, NumberError> {
         let end = self.times.read(&cells[VALUE], &mut None).map_err(|_| NumberError::NoNumber)?;
         let ns = |cell: &[u8], time: EventTime| {
@@ -278,7 +280,7 @@ pub fn app_fault(error: AppIdError) -> String {
     }
 }
 
-/// Says more about the `timestamp` of a usual line that was refused, where there is more to say than the rule.
+/// Explains what is wrong with the `timestamp` of a rejected native line. Returns `None` if the general message is enough.
 pub fn explain_time(time: &str) -> Option<String> {
     match Times::default().read(time.as_bytes(), &mut None) {
         Ok(_) | Err(TimeError::NoTime | TimeError::OutOfRange) => None,

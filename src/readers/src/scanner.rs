@@ -30,7 +30,8 @@ impl Scanner {
         }
     }
 
-    /// Calls `each` with every event, in order. Later events of a series usually come with the [`Series::numbers`] that it sets.
+    /// Calls `each` with every event, in order. If `each` sets [`Series::numbers`], later events of that series usually come with these
+    /// numbers.
     ///
     /// Returns the rejected lines, and how many records of each kind were left out.
     pub fn read(

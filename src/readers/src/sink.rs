@@ -40,7 +40,7 @@ pub struct Sink<'s> {
     has_renamed_apps: bool,
     /// Scratch memory for the name of an app with its environment.
     app_name: String,
-    /// Scratch memory for what the labels of a call are remembered by.
+    /// Scratch memory for the key under which the labels of a call are remembered.
     call_key: Vec<u8>,
     route_kind: RouteKind,
     has_dropped_weights: bool,
@@ -89,7 +89,7 @@ impl<'s> Sink<'s> {
         Sink::new(builder, TimeLimits::NONE, Expired::default(), &|_| 0)
     }
 
-    /// Names routes by these templates. It must not have events yet. Not part of the stable interface.
+    /// Names routes by these templates. The sink must not have events yet. Not part of the stable interface.
     #[doc(hidden)]
     pub fn use_templates(&mut self, templates: RouteTemplates) {
         self.builder.routes().templates = templates;
@@ -110,7 +110,7 @@ impl<'s> Sink<'s> {
         self.builder.drop_details();
     }
 
-    /// Keeps only these parts of annotations. It must not have events yet. Not part of the stable interface.
+    /// Keeps only these parts of annotations. The sink must not have events yet. Not part of the stable interface.
     #[doc(hidden)]
     pub fn restrict_annotations(&mut self, policy: AnnotationPolicy) {
         if self.keeps_details {
@@ -118,19 +118,19 @@ impl<'s> Sink<'s> {
         }
     }
 
-    /// Drops the labels of all events. It must not have events yet. Not part of the stable interface.
+    /// Drops the labels of all events. The sink must not have events yet. Not part of the stable interface.
     #[doc(hidden)]
     pub fn drop_labels(&mut self) {
         self.keeps_labels = false;
     }
 
-    /// Keeps only this much of each call. It must not have events yet. Not part of the stable interface.
+    /// Keeps only this much of each call. The sink must not have events yet. Not part of the stable interface.
     #[doc(hidden)]
     pub fn restrict_calls(&mut self, detail: CallDetail) {
         self.call_detail = detail;
     }
 
-    /// Names apps `ENVIRONMENT/APP`, even if the labels are dropped. It must not have events yet. Not part of the stable interface.
+    /// Names apps `ENVIRONMENT/APP`, even if the labels are dropped. The sink must not have events yet. Not part of the stable interface.
     #[doc(hidden)]
     pub fn split_environments(&mut self) {
         self.splits_environments = true;
@@ -142,14 +142,14 @@ impl<'s> Sink<'s> {
         self.has_renamed_apps
     }
 
-    /// Returns what numbers the sets of labels for [`Sink::push_labeled`]. Not part of the stable interface.
+    /// Returns the table that assigns numbers to sets of labels for [`Sink::push_labeled`]. Not part of the stable interface.
     #[doc(hidden)]
     #[inline]
     pub fn label_sets(&mut self) -> &mut LabelSets {
         self.builder.label_sets()
     }
 
-    /// Returns whether an event has lost its weight since [`Sink::drop_details`]. Its count would be wrong.
+    /// Returns whether an event has lost its weight since [`Sink::drop_details`]. The request counts would then be wrong.
     pub fn has_dropped_weights(&self) -> bool {
         self.has_dropped_weights
     }
@@ -230,9 +230,9 @@ impl<'s> Sink<'s> {
         self.admits_caller.is_some()
     }
 
-    /// Accepts an outgoing call. Its route is the final name of its target, and its method is that of its operation, or empty. Of the
-    /// labels, only the environment matters. The route of `request` is what [`Sink::push_linked`] has returned for it. Not part
-    /// of the stable interface.
+    /// Accepts an outgoing call. The call's route is the final name of its target, and its method is the name of its operation, or empty.
+    /// Of the labels, only the environment matters. The route of `request` is the number that [`Sink::push_linked`] has returned for that
+    /// request. Not part of the stable interface.
     #[doc(hidden)]
     pub fn push_call(
         &mut self,
@@ -287,8 +287,9 @@ impl<'s> Sink<'s> {
         (route != 0).then_some(Attribution { route, risk: LossRisk::default() })
     }
 
-    /// Like [`Sink::push_annotated`] for a request that a call may have caused. It must precede all calls, because its name could otherwise
-    /// pass as that of a known companion. Returns the number of its route, 0 if it has none, or `None` if it was rejected. Not part of the stable interface.
+    /// Like [`Sink::push_annotated`] for a request that a call may have caused. All requests must be pushed before any call, because a
+    /// request's app name could otherwise be accepted as the name of a known companion. Returns the number of its route, 0 if it has none,
+    /// or `None` if it was rejected. Not part of the stable interface.
     #[doc(hidden)]
     #[inline]
     pub fn push_linked(
@@ -441,13 +442,14 @@ impl<'s> Sink<'s> {
             .then(|| self.builder.name_last(if self.keeps_details { route } else { "" }))
     }
 
-    /// Returns whether an event may have expired or be renamed, which takes the name of its app.
+    /// Returns whether an event may have expired or may need renaming. Both decisions need the name of its app.
     #[inline(always)]
     pub(crate) fn needs_app(&self, time: EventTime, labels: LabelSet) -> bool {
         self.expired.may_contain(time) || (self.splits_environments && labels != LabelSet::EMPTY)
     }
 
-    /// Accepts an event within the limits, with numbers from [`Sink::push_named`]. Neither event may [need its app](Sink::needs_app).
+    /// Accepts an event that is within the time limits, using numbers that [`Sink::push_named`] has returned for an earlier event. Neither
+    /// of the two events may [need its app](Sink::needs_app).
     #[inline(always)]
     pub(crate) fn push_numbered(
         &mut self,

@@ -1,6 +1,6 @@
 //! The rules that turn spans into requests, for every encoding of traces. The rules do not allocate.
 //!
-//! **One unit of work is one request.** A span that waits, or that stays open around many units, is no request: see [`not_work`]. If
+//! **One unit of work is one request.** A span that waits, or that stays open around many units, is not a request: see [`not_work`]. If
 //! several spans describe the same unit, one of them counts: see `nesting`.
 //!
 //! A reader skips the spans that are not requests, and gives the attributes of the others to [`Attributes`]. The table in `keys` has
@@ -101,7 +101,7 @@ impl Kind {
 /// Returns a hash that identifies a server span within its service.
 ///
 /// A server span is nested if the key of its parent is the key of another server span. Both are then the same request, and only the outer
-/// one counts. Keys must not be stored, because they may differ between builds.
+/// span counts. Keys must not be stored, because they may differ between builds.
 pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
     [service.as_bytes(), trace_id, span_id].into_iter().fold(0, |hash, part| xxh3_64_with_seed(part, hash))
 }

@@ -1,4 +1,4 @@
-//! Says where and why a text is not JSON, for the message of a refusal.
+//! Explains where and why a text is not valid JSON, for the message of a rejection.
 
 use serde::de::IgnoredAny;
 

@@ -84,7 +84,7 @@ impl<'r, 's> TextReader<'r, 's> {
 /// Visits the elements of an array without collecting them.
 struct Elements<'e, 'r, 's> {
     reader: &'e mut TextReader<'r, 's>,
-    /// That of the element which is read next.
+    /// The number of the element that is read next.
     number: u64,
 }
 

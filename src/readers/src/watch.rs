@@ -1,4 +1,4 @@
-//! Looks at a log from start to end, for what no single chunk shows: a unit that changes, a label whose field never appears, and
+//! Watches a log from start to end for problems that no single chunk shows: a unit that changes, a label whose field never appears, and
 //! weights that are not read.
 
 use crate::cells::record::VALUE;
@@ -10,14 +10,14 @@ use memchr::{memchr, memmem};
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// Between two sampled lines, this fraction of the bytes so far is skipped, up to a limit.
+/// After each sampled line, the number of bytes so far divided by this value is skipped, but at most [`GAP_BYTES_MAX`].
 const GAP_DIVISOR: usize = 64;
 const GAP_BYTES_MAX: usize = 256 << 10;
 
 /// Longer lines are not sampled.
 const LINE_BYTES_MAX: usize = 64 << 10;
 
-/// So many samples are compared with as many before them.
+/// This many of the newest samples are compared with the same number of samples before them.
 const WINDOW: usize = 12;
 
 /// Units differ by 1,000 or 1,000,000. The ratio of two medians of few samples can be off by a factor of 4.
@@ -39,7 +39,7 @@ pub struct Watch {
     position: usize,
     /// The next sample is the line after the first line feed from here on.
     next: usize,
-    /// The start of that line, once it has begun.
+    /// The part of that line that has arrived so far, once the line has begun.
     line: Option<Vec<u8>>,
     samples: VecDeque<(EventTime, ResponseTime)>,
 }
@@ -67,7 +67,7 @@ impl Watch {
         }
     }
 
-    /// Takes the next bytes of the lines, or none at their end. Returns new warnings.
+    /// Takes the next bytes of the input, and returns new warnings. An empty slice marks the end of the input.
     pub fn see(&mut self, bytes: &[u8]) -> Vec<String> {
         if bytes.is_empty() {
             let warning = |(field, _)| format!("no line has the field {field}, so no event has its label");
@@ -101,7 +101,7 @@ impl Watch {
 
     fn sample(&mut self, line: &[u8]) -> Option<String> {
         self.layout.for_each_event(line, &mut |_, event| {
-            // Timeouts also take a thousand times as long.
+            // Failures are not sampled, because timeouts can also take a thousand times as long as usual.
             if event.details.outcome.kind() != Some(OutcomeKind::Error) && event.response_time.0 > 0 {
                 self.samples.push_back((event.time, event.response_time));
             }
@@ -113,7 +113,7 @@ impl Watch {
         before.sort_unstable();
         after.sort_unstable();
         let [from, to] = [before[WINDOW / 2], after[WINDOW / 2]];
-        // A mix of fast and slow routes moves the median too, but not every value.
+        // A change in the mix of fast and slow routes can move the median too. Only a change of unit moves every value.
         let are_apart = before[WINDOW - 1] < after[0] || after[WINDOW - 1] < before[0];
         let field =
             self.field.take_if(|_| are_apart && SUSPICIOUS_RATIOS.contains(&(from.max(to).0 / from.min(to).0)))?;

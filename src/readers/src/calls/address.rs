@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr};
 
-/// Schedulers such as ECS and Nomad choose the ports of containers from here on.
+/// Schedulers such as ECS and Nomad assign container ports from this number upwards.
 const DYNAMIC_PORTS_FROM: u16 = 20_000;
 
 /// A valid host, and its port if that is known.
@@ -37,7 +37,7 @@ impl<'a> Address<'a> {
         self.ip().is_none() && self.host != "localhost"
     }
 
-    /// Appends `HOST:PORT`. The addresses of pods change, so they become `{ip}`, also as a part of a name.
+    /// Appends `HOST:PORT`. The addresses of pods change, so they become `{ip}`, even within a host name.
     pub fn push_to(self, name: &mut String) {
         let start = name.len();
         let label = self.host.split('.').next().unwrap_or_default();
@@ -55,7 +55,8 @@ impl<'a> Address<'a> {
         }
     }
 
-    /// Appends a space and the host of a server that keeps its address, such as a database. Loopback addresses tell no two apart.
+    /// Appends a space and the host of a server that keeps its address, such as a database. A loopback address is left out, because it does
+    /// not distinguish servers.
     pub fn push_server_to(self, name: &mut String) {
         match self.ip() {
             Some(ip) if !ip.is_loopback() => write!(name, " {ip}").expect("a string accepts any text"),

@@ -8,7 +8,7 @@ use crate::sink::Sink;
 use crate::spans::json::fields;
 use serde::de::IgnoredAny;
 
-/// Gives `sink` each call. An error rejects the whole body, which may have been meant as requests.
+/// Passes each call to `sink`. An error rejects the whole body, because the sender may have meant its records as requests.
 pub fn read_json(body: &[u8], sink: &mut Sink<'_>) -> Result<(), String> {
     let text = str::from_utf8(body).map_err(|_| "the body is not UTF-8")?.trim_start_matches('\u{feff}');
     let mut number = 0;

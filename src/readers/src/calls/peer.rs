@@ -11,7 +11,7 @@ use hourmark_model::domain::{ROUTE_BYTES_MAX, Route, redact};
 /// The target of a call whose span has no usable address.
 const UNKNOWN: &str = "(unknown)";
 
-/// The stable names of databases whose old name is not their last part.
+/// The stable and the old names of databases. For all other databases, the old name is the last part of the stable name.
 const RENAMED_DATABASES: [(&str, &str); 5] = [
     ("microsoft.sql_server", "mssql"),
     ("oracle.db", "oracle"),
@@ -45,7 +45,7 @@ pub struct Peer<'a> {
     /// The type and the name of a messaging operation.
     operations: [&'a str; 2],
     is_temporary: bool,
-    /// The same by the attribute's old name.
+    /// Whether the old name of the same attribute marks the destination as temporary.
     was_temporary: bool,
     is_task: bool,
     is_proxy: bool,
@@ -105,12 +105,12 @@ impl<'a> Peer<'a> {
         Peer { service, summary: operation, ..Peer::default() }
     }
 
-    /// Returns the text of its query; empty if there is none.
+    /// Returns the text of the span's query, or an empty string if there is none.
     pub fn statement(&self) -> &'a str {
         self.commands[1]
     }
 
-    /// Returns whether it is a database, which reports no requests of its own.
+    /// Returns whether the peer is a database, which reports no requests of its own.
     pub fn is_database(&self) -> bool {
         !self.database.is_empty()
     }
@@ -132,7 +132,7 @@ impl<'a> Peer<'a> {
             || (self.is_queue() && (method.starts_with("Send") || method.starts_with("Publish")))
     }
 
-    /// Replaces `name` by that of the target, which is a valid route.
+    /// Overwrites `name` with the name of the target, which is a valid route.
     pub fn write_target(&self, name: &mut String) {
         name.clear();
         let (rpc_service, _) = self.rpc();
@@ -162,14 +162,15 @@ impl<'a> Peer<'a> {
         }
     }
 
-    /// Returns whether a pattern matches the name of its target, or its RPC method as `SERVICE/METHOD`.
+    /// Returns whether a pattern matches `target`, or the span's RPC method as `SERVICE/METHOD`.
     pub fn matches(&self, pattern: &str, target: &str) -> bool {
         let (service, method) = self.rpc();
         let is_method = || !method.is_empty() && matches_wildcards(pattern, &[service, "/", method].concat());
         matches_wildcards(pattern, target) || (pattern.contains('/') && is_method())
     }
 
-    /// An agent or a tool runs in the app itself, and its span would hide the calls within it.
+    /// Returns whether the span calls a language model. Agents and tools do not count: they run in the app itself, and their spans would
+    /// hide the calls within them.
     fn is_model(&self) -> bool {
         !self.model_provider.is_empty() && !self.model[0].starts_with("invoke_") && self.model[0] != "execute_tool"
     }
@@ -194,7 +195,8 @@ impl<'a> Peer<'a> {
         (service.trim_start_matches('/'), method)
     }
 
-    /// The name of the database itself is left out, because there can be one for each customer.
+    /// Appends the kind and the host of a database. The database's own name is left out, because each customer can have a separate
+    /// database.
     fn push_database(&self, name: &mut String) {
         let renamed = RENAMED_DATABASES.iter().find(|(stable, _)| *stable == self.database).map(|(_, old)| *old);
         name.extend(renamed.or_else(|| self.database.rsplit('.').next()));

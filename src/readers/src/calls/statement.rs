@@ -1,7 +1,7 @@
 //! Finds the verb and the first table of an SQL statement, without ever mistaking a value for either.
 //!
 //! Dialects disagree about where strings and comments end. So reading stops at anything that two dialects read differently, and the
-//! statement then has no table. That is also why this uses no parser, which needs a dialect and a complete statement.
+//! statement then has no table. For the same reason this module uses no SQL parser, which would need a dialect and a complete statement.
 
 /// The verbs that name a table or a procedure.
 const VERBS_WITH_TABLES: &[&str] = &[
@@ -43,7 +43,7 @@ const MODIFIERS: &[&str] = &[
     "FAIL",
 ];
 
-/// The schemas that a database has from the start. Any other one may be named after a tenant.
+/// The schemas that a database has from the start. Any other schema may be named after a tenant.
 const BUILT_IN_SCHEMAS: &[&str] = &["dbo", "public", "sys", "pg_catalog", "information_schema"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -84,7 +84,7 @@ pub fn push_summary(statement: &str, name: &mut String) {
     let Some(verb) = verb else { return name.extend(preparation.or_else(|| first.among(OTHER_VERBS))) };
     name.push_str(verb);
     let table = match verb {
-        // The main query of `WITH` reads from a name that is no table.
+        // The main query of `WITH` reads from a common table expression, so the real table is looked for in the first query.
         "SELECT" => first_query
             .and_then(|query| query.after_from(true))
             .or_else(|| tokens.clone().after_from(false).or_else(|| Some(tokens).filter(Tokens::is_at_function))),
@@ -97,7 +97,8 @@ pub fn push_summary(statement: &str, name: &mut String) {
     }
 }
 
-/// Gives the summaries of one query the same spelling: the verb in upper case, no name in upper case, and no schema of a tenant.
+/// Normalizes a summary, so that all spellings of one query are equal. The verb becomes upper case, a name that is all upper case becomes
+/// lower case, and a tenant's schema is removed. For example, `select acme.ORDERS` becomes `SELECT orders`.
 pub fn normalize(name: &mut String) {
     let (verb, tables) = name.split_at(name.bytes().position(|byte| byte == b' ').unwrap_or(name.len()));
     let has_lower_case = |text: &str| text.bytes().any(|byte| byte.is_ascii_lowercase());
@@ -130,7 +131,7 @@ fn without_tenant(name: &str) -> &str {
     if Token::Word(&prefix[start..]).among(BUILT_IN_SCHEMAS).is_some() { &name[start..] } else { table }
 }
 
-/// No statement begins with a minus sign, so two of them are a comment there in every dialect.
+/// Skips leading comments. No statement begins with a minus sign, so a leading `--` starts a comment in every dialect.
 fn after_leading_comments(statement: &str) -> &str {
     let mut rest = statement.trim_ascii_start();
     while rest.starts_with("--") {
@@ -156,7 +157,8 @@ impl<'a> Tokens<'a> {
         (is_name && rest.0.trim_ascii().is_empty()).then(|| ("EXEC", self.clone()))
     }
 
-    /// Returns the position of the query of a cursor, or of a change whose result `WITH` only selects. It is after the word `first`.
+    /// Returns the position of a statement within another: the query of a cursor, or a change whose result `WITH` only selects. `first` is
+    /// the outer statement's first word, which has already been read.
     fn inner_statement(&self, first: Token<'a>) -> Option<Tokens<'a>> {
         let mut rest = self.clone();
         if first.is("DECLARE") {
@@ -202,7 +204,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// Returns the position of the real table in `UPDATE o SET … FROM orders AS o`, if it is at the alias.
+    /// Returns the position of the real table in `UPDATE o SET … FROM orders AS o`, if the next token is the alias.
     fn behind_alias(&self) -> Option<Tokens<'a>> {
         let alias = self.clone().next()?.identifier()?;
         let table = self.clone().after_from(false)?;
@@ -216,9 +218,11 @@ impl<'a> Tokens<'a> {
         (named?.identifier()? == alias).then_some(table)
     }
 
-    /// Returns the position of the table that a query reads. That of a subquery counts if there is no other, or with `takes_first`.
+    /// Returns the position of the table that a query reads. The table of a subquery is used if the query has no table of its own. With
+    /// `takes_first`, the first table is used in any case.
     fn after_from(mut self, takes_first: bool) -> Option<Tokens<'a>> {
-        // A bit for each level of parentheses, the innermost one lowest. `EXTRACT(YEAR FROM born)` has no query.
+        // Each level of parentheses has a bit that says whether it holds a query, with the innermost level in the lowest bit. This rules
+        // out the `FROM` in `EXTRACT(YEAR FROM born)`.
         let mut queries: u64 = 1;
         let mut depth = 0;
         let mut previous = Token::Other;
@@ -235,7 +239,7 @@ impl<'a> Tokens<'a> {
                     }
                     of_subquery.get_or_insert_with(|| self.clone());
                 }
-                // A derived table says more than a subquery among the columns.
+                // A subquery after `FROM` describes the statement better than a subquery among the columns.
                 _ if token.is("FROM") && depth == 0 && self.clone().next() == Some(Token::Open) => {
                     earlier = earlier.or(of_subquery.take());
                 }
@@ -334,7 +338,7 @@ impl<'a> Token<'a> {
         matches!(self, Token::Word(word) if word.eq_ignore_ascii_case(keyword))
     }
 
-    /// Returns the one of some keywords that it is.
+    /// Returns the keyword from `keywords` that this token matches.
     fn among(self, keywords: &[&'static str]) -> Option<&'static str> {
         keywords.iter().copied().find(|keyword| self.is(keyword))
     }
@@ -352,7 +356,7 @@ impl<'a> Token<'a> {
     }
 }
 
-/// Returns what stands between the quote at the start and its end. A doubled quote is a part of it.
+/// Returns the text between the opening quote and its closing quote. A doubled quote does not end the text.
 fn quoted(text: &str, quote: char) -> Option<&str> {
     let mut end = 1;
     loop {

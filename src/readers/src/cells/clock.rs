@@ -1,4 +1,4 @@
-//! The current time, from which a timestamp without a year gets one.
+//! The current time, which supplies the year for timestamps that lack it.
 
 use hourmark_model::domain::EventTime;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Takes a date and a time of day apart, in the spellings of programs and spreadsheets.
+//! Parses a date and a time of day, in the spellings of programs and spreadsheets.
 
 use crate::mapping::DateOrder;
 use hourmark_model::domain::{days_from_civil, days_in_month};
@@ -19,7 +19,7 @@ pub const MONTHS: [&str; 12] = [
 ];
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
-/// A date, as far as its spelling tells it.
+/// A date, as far as its spelling determines it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Date {
     Known {
@@ -58,7 +58,7 @@ pub fn days(year: u32, month: u32, day: u32) -> Option<i64> {
 }
 
 impl Date {
-    /// The order that this date shows beyond doubt.
+    /// Returns the order of day and month, if this date shows it beyond doubt.
     pub fn shown_order(self) -> Option<DateOrder> {
         match self {
             Date::Open { second: 13.., .. } => Some(DateOrder::MonthFirst),
@@ -70,7 +70,7 @@ impl Date {
     }
 }
 
-/// Takes a time apart; `None` if it is no date with a time of day.
+/// Parses a date with a time of day. Returns `None` for any other text.
 pub fn spelled(text: &str) -> Option<DateTimeParts> {
     let text = with_separators(text.to_lowercase());
     let (before, rest) = text.split_at(start_of_clock(text.as_bytes())?);
@@ -89,7 +89,7 @@ pub fn spelled(text: &str) -> Option<DateTimeParts> {
     Some(DateTimeParts { date, ms_of_day, zone: zone.trim().to_owned() })
 }
 
-/// `20261222t201503z` with the separators that ISO 8601 lets it do without; any other text as it is.
+/// Adds separators to a time in the basic format of ISO 8601, such as `20261222t201503z`. Returns any other text unchanged.
 fn with_separators(text: String) -> String {
     let is_digits = |range| text.get(range).is_some_and(|part: &str| part.bytes().all(|byte| byte.is_ascii_digit()));
     if !(is_digits(0..8) && text.get(8..9) == Some("t") && is_digits(9..15)) {
@@ -98,7 +98,8 @@ fn with_separators(text: String) -> String {
     format!("{}-{}-{}:{}:{}", &text[..4], &text[4..6], &text[6..11], &text[11..13], &text[13..])
 }
 
-/// The first number of one or two digits before a colon. In `22/Dec/2026:20:15:03` the year has more.
+/// Returns the position of the hour, which is the first number of one or two digits before a colon. This skips the year in
+/// `22/Dec/2026:20:15:03`.
 fn start_of_clock(text: &[u8]) -> Option<usize> {
     memchr::memchr_iter(b':', text).find_map(|colon| {
         let digits = text[..colon].iter().rev().take_while(|byte| byte.is_ascii_digit()).count();

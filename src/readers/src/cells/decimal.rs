@@ -3,7 +3,7 @@
 use crate::Reason;
 use hourmark_model::domain::ResponseTime;
 
-/// A response time of a day is more likely a shorter one in another unit.
+/// A response time of a day or more is probably a shorter time in another unit.
 pub const AMBIGUOUS_MIN: ResponseTime = ResponseTime(86_400_000_000_000);
 
 const NANOSECONDS_MAX: u64 = ResponseTime::MAX.0;
@@ -78,7 +78,8 @@ pub fn fast_short(text: &[u8; 8], length: usize) -> Option<u64> {
     Some(eight_digits(whole << 8 | fraction) * POWERS[point / 8 - 1])
 }
 
-/// Returns the highest bit of each byte that is above its limit, which must be below 0x80. A byte that is not ASCII may mark the next too.
+/// Returns a mask with the highest bit of each byte that exceeds its limit. The limits must be below 0x80. A byte that is not ASCII may
+/// also set the bit of the next byte.
 #[inline(always)]
 pub fn above(word: u64, limits: [u8; 8]) -> u64 {
     const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
@@ -99,7 +100,8 @@ pub fn eight_digits(digits: u64) -> u64 {
     fours.wrapping_mul(10_000 << 32 | 1) >> 32
 }
 
-/// Appends the leading digits of `text` to `mantissa`, and returns the text after them. Wraps: the caller limits their number.
+/// Appends the leading digits of `text` to `mantissa`, and returns the text after them. The mantissa wraps on overflow, so the caller must
+/// limit the number of digits.
 #[inline]
 pub fn digits(text: &[u8], mut mantissa: u64) -> (u64, &[u8]) {
     let mut rest = text;
@@ -110,7 +112,7 @@ pub fn digits(text: &[u8], mut mantissa: u64) -> (u64, &[u8]) {
     (mantissa, rest)
 }
 
-/// Rounds `whole` and a remainder, which is given by its comparison to a half. `None` beyond the longest response time.
+/// Rounds half to even. `to_half` compares the remainder after `whole` with one half. Returns `None` beyond the longest response time.
 #[inline]
 fn round_half_even(whole: u64, to_half: std::cmp::Ordering, is_exact: bool) -> Option<u64> {
     if whole > NANOSECONDS_MAX || (whole == NANOSECONDS_MAX && !is_exact) {
@@ -139,7 +141,7 @@ pub fn nanoseconds(number: &str) -> Result<u64, Reason> {
     if significant_digits == 0 {
         return Ok(0);
     }
-    // The value is the significant digits, a point before the first one, times ten to this power.
+    // The value in nanoseconds is `0.DIGITS` times ten to this power, where `DIGITS` are the significant digits.
     let power = saturating_exponent(exponent)
         .saturating_add(EXPONENT_NANOSECONDS)
         .saturating_sub(length(fraction.len()))
@@ -164,7 +166,7 @@ fn whole_nanoseconds(mut digits: impl Iterator<Item = u8>, power: i64) -> Option
     round_half_even(whole, to_half, tenth == b'0' && is_tail_zero)
 }
 
-/// The exponent's value, limited to ±10^15: no line has enough digits to make up for a larger one.
+/// Returns the exponent's value, limited to ±10^15. No line has enough digits to compensate for a larger exponent.
 fn saturating_exponent(exponent: &str) -> i64 {
     const LIMIT: i64 = 1_000_000_000_000_000;
     let (is_negative, digits) = match exponent.as_bytes() {

@@ -6,22 +6,22 @@ use crate::Reason;
 use crate::mapping::{DecimalMark, Unit};
 use hourmark_model::domain::ResponseTime;
 
-/// What is known of the marks in an input's numbers. It decides only those that could be either: 1,234 and 1.234.
+/// What is known about the decimal mark of an input. This matters only for ambiguous numbers, such as 1,234 and 1.234.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Marks {
-    /// The user has said it, or other numbers show it.
+    /// The user has specified the mark, or other numbers show it.
     Known(DecimalMark),
     /// Programs write this format, and they write decimal points.
     PointAssumed,
-    /// Nothing.
+    /// Nothing is known about the mark.
     Unknown,
 }
 
-/// Why a text is no response time.
+/// Why a text is not a response time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NumberError {
     NoNumber,
-    /// Its mark may be a decimal one, or group thousands.
+    /// The mark may be a decimal mark or a thousands separator.
     AmbiguousDecimalMark,
     NoUnit,
     Invalid(Reason),
@@ -30,7 +30,7 @@ pub enum NumberError {
 /// Blanks and apostrophes, which never stand before a fraction.
 const GROUPING: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '\u{2019}'];
 
-/// Reads a response time. `unit`: that of a number that names none.
+/// Reads a response time. `unit` applies if the text has no unit of its own.
 #[inline]
 pub fn response_time(text: &[u8], unit: Option<Unit>, marks: Marks) -> Result<ResponseTime, NumberError> {
     match quick(text, unit, marks) {
@@ -39,7 +39,7 @@ pub fn response_time(text: &[u8], unit: Option<Unit>, marks: Marks) -> Result<Re
     }
 }
 
-/// Up to 19 digits with at most one mark, and perhaps a short unit. `None` leaves the text to [`spelled`].
+/// Parses the common case: up to 19 digits with at most one mark, and perhaps a short unit. `None` leaves the text to [`spelled`].
 #[inline]
 fn quick(text: &[u8], unit: Option<Unit>, marks: Marks) -> Option<u64> {
     let (mantissa, rest) = digits(text, 0);
@@ -152,13 +152,13 @@ fn duration(text: &str) -> Option<(u64, &str)> {
     Some(((days * 24 + hours) * 60 + minutes, seconds))
 }
 
-/// A comma after a value separates it from the next field. It is never a decimal comma.
+/// Removes surrounding spaces and a trailing comma. Such a comma separates the value from the next field, and is never a decimal comma.
 fn trimmed(text: &str) -> &str {
     let text = text.trim();
     text.strip_suffix(',').unwrap_or(text)
 }
 
-/// The number of a text, and the unit after it; `None` if other letters follow.
+/// Splits a text into its number and the unit after it. Returns `None` if the letters after the number are not a unit.
 pub fn without_unit(text: &str) -> Option<(&str, Option<Unit>)> {
     let text = trimmed(text);
     let number = text.trim_end_matches(char::is_alphabetic);
@@ -168,14 +168,14 @@ pub fn without_unit(text: &str) -> Option<(&str, Option<Unit>)> {
     }
 }
 
-/// A number as JSON writes it, but for leading zeros.
+/// A number in the syntax of JSON, except that it may have leading zeros.
 pub struct Plain {
     /// With sign and point.
     pub digits: String,
     pub exponent: i32,
 }
 
-/// Takes the grouping out of a number, and makes its decimal mark a point.
+/// Removes the thousands separators from a number, and turns its decimal mark into a point.
 pub fn plain(text: &str, marks: Marks) -> Result<Plain, NumberError> {
     let (sign, unsigned) = match text.strip_prefix(['-', '\u{2212}']) {
         Some(unsigned) => ("-", unsigned),
@@ -212,7 +212,7 @@ pub fn plain(text: &str, marks: Marks) -> Result<Plain, NumberError> {
 enum Mark {
     None,
     At(usize, char),
-    /// There, unless the mark groups thousands.
+    /// The fraction begins at this position, unless the mark is a thousands separator.
     Either(usize, char),
 }
 

@@ -5,14 +5,14 @@ use std::borrow::Cow;
 /// The text of a field; empty if the record has none.
 pub type Cell<'a> = Cow<'a, [u8]>;
 
-/// The fields of a record that matter, by the constants below.
+/// The used fields of a record, indexed by the constants below.
 pub type Cells<'a> = [Cell<'a>; CELLS];
 pub const APP: usize = 0;
 pub const TIME: usize = 1;
-/// The time of day, where [`TIME`] has the date alone.
+/// The time of day, if [`TIME`] has only the date.
 pub const CLOCK: usize = 2;
 pub const VALUE: usize = 3;
-/// What tells requests from other records, see [`KindField`].
+/// The field that distinguishes requests from other records, see [`KindField`].
 pub const KIND: usize = 4;
 /// The field of the user's [filter](crate::Options::filter).
 pub const FILTER: usize = 5;
@@ -29,12 +29,12 @@ pub enum KindField {
     SpanKind,
 }
 
-/// A user's text for a message: in quotes, without control characters, and not too long.
+/// Formats a user's text for a message: in quotes, without control characters, and shortened.
 pub fn shown(text: &str) -> String {
     shortened(text, 60)
 }
 
-/// Like [`shown`] for a line of a log, whose start has little more than the time.
+/// Formats a log line like [`shown`], but keeps more of it, because the start of a line has little more than the time.
 pub fn shown_line(line: &str) -> String {
     shortened(line, 160)
 }

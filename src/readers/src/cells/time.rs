@@ -13,10 +13,10 @@ use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 
 const MS_PER_DAY: i64 = 86_400_000;
 
-/// No time is spelled longer.
+/// No valid time is longer than this.
 const TEXT_BYTES_MAX: usize = 100;
 
-/// Why a text is no time.
+/// Why a text is not a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeError {
     NoTime,
@@ -25,7 +25,7 @@ pub enum TimeError {
     TooSmall,
     /// A number between the ranges of two units.
     AmbiguousUnit,
-    /// Twelve digits that are milliseconds, or a date without separators.
+    /// Twelve digits that could be either milliseconds or a date without separators.
     AmbiguousDigits,
     /// A spreadsheet has cut digits off, as in 1.79797E+12.
     Rounded,
@@ -48,12 +48,12 @@ pub struct Times {
     pub order: Option<DateOrder>,
     /// Whether a spreadsheet may have saved the input.
     pub may_be_rounded: bool,
-    /// A date without a year is the first such day from `start` on, or else the last one up to now.
+    /// A date without a year resolves to the first such day from `start` on. Without `start`, it resolves to the last such day up to now.
     pub start: Option<EventTime>,
     pub clock: Option<Clock>,
 }
 
-/// The date that was read last, and its start. The next one is mostly the same, and needs no calendar then.
+/// The last date that was read, and the start of that day. The next date is usually the same, and then needs no calendar arithmetic.
 pub type LastDay = Option<([u8; 12], i64)>;
 
 impl Times {
@@ -89,7 +89,8 @@ impl Times {
             return self.since_1970(&number);
         }
         let DateTimeParts { date, ms_of_day, zone } = date::spelled(text).ok_or(TimeError::NoTime)?;
-        // A text with other words after its time is no time at all, whatever its date lacks.
+        // If unknown words follow the time, the error must be `NoTime`. An error about the date is therefore returned only after the zone
+        // is checked.
         let local = self.days(date).map(|days| days * MS_PER_DAY + ms_of_day);
         // Go writes `+0100 CET`, Java `+01:00[Europe/Paris]`, JavaScript `GMT+0100 (Central European Time)`.
         let first = zone.split([' ', '[', '(']).next().unwrap_or_default();
@@ -106,7 +107,7 @@ impl Times {
     fn since_1970(&self, Plain { digits, exponent }: &Plain) -> Result<i64, TimeError> {
         let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
         let whole = whole.trim_start_matches('0');
-        // Ten digits tell the second, whatever the unit is.
+        // In any unit, the first ten digits determine the second, so a number with fewer digits has lost precision.
         if self.may_be_rounded && *exponent >= 9 && whole.len() + fraction.len() < 10 {
             return Err(TimeError::Rounded);
         }
@@ -151,7 +152,8 @@ impl Times {
         found.ok_or(TimeError::NoTime)
     }
 
-    /// The moment at which the clocks of the user's zone showed `local`. `letters`: the abbreviation beside the time, if any.
+    /// Returns the instant at which the clocks of the user's zone showed `local`. `letters` is the zone's abbreviation beside the time, if
+    /// any.
     fn in_zone(&self, local: i64, letters: &str) -> Result<i64, TimeError> {
         let zone = &self
             .zone
@@ -179,7 +181,8 @@ fn is_real(time: DateTimeParts) -> bool {
     matches!(time.date, Date::Known { year, month, day } if date::days(year, month, day).is_some())
 }
 
-/// Whether a text is a time, be it one that needs an option. Small numbers are more likely something else.
+/// Returns whether a text is a time, even if reading it needs an option. Small numbers do not count, because they are more likely something
+/// else.
 pub fn looks_like_time(text: &str) -> bool {
     let read = Times { may_be_rounded: true, ..Times::default() }.read(text.as_bytes(), &mut None);
     !matches!(read, Err(TimeError::NoTime | TimeError::TooSmall | TimeError::OutOfRange) | Ok(EventTime(0)))
@@ -209,7 +212,7 @@ fn common_log<'a>(text: &'a [u8], last_day: &mut LastDay) -> Option<(i64, &'a [u
     clock(rest).map(|(ms, rest)| (start + ms, rest))
 }
 
-/// The start of the day that is written as `day`. `days` is called only if that is not the last day.
+/// Returns the start of the day that is written as `day`. Calls `days` only if `day` differs from `last_day`.
 #[inline(always)]
 fn start_of_day(day: [u8; 12], last_day: &mut LastDay, days: impl FnOnce() -> Option<i64>) -> Option<i64> {
     match *last_day {

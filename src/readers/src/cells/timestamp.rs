@@ -10,7 +10,7 @@ pub const ISO_BYTES: usize = 24;
 /// The length of `2026-11-22T`.
 const DATE_BYTES: usize = 11;
 
-/// Remembers the minute of the last timestamp. The next one is mostly of the same minute, and needs no calendar then.
+/// Remembers the minute of the last timestamp. The next timestamp is usually in the same minute, and then needs no calendar arithmetic.
 #[derive(Debug, Default)]
 pub struct Minute {
     /// `YYYY-MM-DDThh:mm` of a valid UTC time.
@@ -19,7 +19,7 @@ pub struct Minute {
 }
 
 impl Minute {
-    /// [`rfc3339`], faster for UTC times of the remembered minute.
+    /// Reads a time like [`rfc3339`], but faster for UTC times in the remembered minute.
     #[inline]
     pub fn rfc3339(&mut self, text: &[u8]) -> Result<u64, Reason> {
         if let Some((prefix, within)) = text.split_first_chunk::<16>()
@@ -77,7 +77,7 @@ impl Day {
 #[inline(always)]
 fn since(midnight: &[u8; ISO_BYTES], time: &[u8; ISO_BYTES]) -> Option<u64> {
     let word = |text: &[u8; ISO_BYTES], index: usize| u64::from_le_bytes(text.as_chunks().0[index]);
-    // Of `YYYY-MM-`, `DDThh:mm` and `:ss.mmmZ`, this leaves only the digits of the time of day.
+    // The three words hold `YYYY-MM-`, `DDThh:mm` and `:ss.mmmZ`. XOR with midnight leaves only the digits of the time of day.
     let digits = |index: usize| word(time, index) ^ word(midnight, index);
     let (date, minutes, seconds) = (digits(0), digits(1), digits(2));
     if date | above(minutes, [0, 0, 0, 2, 9, 0, 5, 9]) | above(seconds, [0, 5, 9, 0, 9, 9, 9, 0]) != 0 {
@@ -122,8 +122,8 @@ pub fn with_any_offset(text: &[u8]) -> Result<u64, Reason> {
     }
 }
 
-/// Reads a decimal number of seconds, milliseconds, microseconds or nanoseconds since the epoch. From March 1973 to 2261 these do not
-/// overlap, so its size tells the unit. Fractions of a millisecond are cut off.
+/// Reads a decimal number of seconds, milliseconds, microseconds or nanoseconds since the epoch. From March 1973 to 2261, the ranges of
+/// these units do not overlap, so the size of the number determines the unit. Fractions of a millisecond are cut off.
 ///
 /// Errors: `ambiguous_timestamp` below 1e8, which is before 1974 in every unit, except for 0; otherwise `timestamp_out_of_range`.
 pub fn epoch_ms(number: &str) -> Result<u64, Reason> {

@@ -1,4 +1,4 @@
-//! Finds the fields that the user selects as labels, and those to suggest. No field becomes a label by its name alone.
+//! Finds the fields that the user selects as labels, and the fields to suggest as labels. No field becomes a label by its name alone.
 
 use super::{Choice, Fields};
 use crate::options::{LABEL_FIELDS_MAX, LabelField};
@@ -15,7 +15,7 @@ const LIKELY_NAMES: [(&str, &[&str]); 4] = [
     (LabelName::ENVIRONMENT, &["environment", "env", "deploymentenvironment", "serviceenvironment"]),
 ];
 
-/// The objects in which these fields are looked for. In others, they mean something else, as in `http.version`.
+/// The objects in which these fields are looked for. In other objects, the same names mean something else, as in `http.version`.
 const LIKELY_OBJECTS: [&str; 6] = ["", "labels", "tags", "datatags", "resource", "kuberneteslabels"];
 
 impl Fields<'_> {

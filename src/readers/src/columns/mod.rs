@@ -1,4 +1,4 @@
-//! Chooses the fields of an event: those that the user names, those of a known tool, or by their names and values.
+//! Chooses the fields of an event: the fields that the user names, the fields of a known tool, or a guess from their names and values.
 
 mod labels;
 mod optional;
@@ -19,7 +19,7 @@ use tools::{
     VALUE_WORDS, WRAPPERS,
 };
 
-/// Fields of a record that are looked at.
+/// The maximum number of fields of a record that are examined.
 pub const COLUMNS_MAX: usize = 2048;
 
 /// A field of an input.
@@ -28,7 +28,7 @@ pub struct Column {
     pub name: String,
     /// One of its values; empty if none was seen.
     pub sample: String,
-    /// How many of the first records have it; 0 where all have the same fields.
+    /// How many of the first records have the field. It is 0 in formats where all records have the same fields.
     pub records: usize,
 }
 
@@ -46,11 +46,11 @@ pub struct Choice {
     pub tool: Option<&'static str>,
     /// The number of the column for each of the [cells](crate::cells::record::Cells).
     pub columns: [Option<usize>; CELLS],
-    /// Their names, fit for messages.
+    /// The names of these columns, formatted for messages.
     pub names: [String; CELLS],
-    /// `None` if each value names its own.
+    /// The unit of the response time. `None` if each value has its own unit.
     pub unit: Option<Unit>,
-    /// Whether the response time is the time from the timestamp until another one.
+    /// Whether the cell of the response time holds an end time, from which the timestamp must be subtracted.
     pub is_value_end: bool,
     /// Whether the app is only the first segment of the path in its cell.
     pub is_app_section: bool,
@@ -58,7 +58,7 @@ pub struct Choice {
     pub kind: Option<KindField>,
     /// What the statuses are; `None` if the format is not known.
     pub statuses: Option<Statuses>,
-    /// The names of the fields with the status and the route, fit for messages.
+    /// The names of the fields with the status and the route, formatted for messages.
     pub status_name: Option<String>,
     pub route_name: Option<String>,
     /// Whether a record without a method, a path and a response is a TCP connection.
@@ -75,11 +75,11 @@ pub struct Choice {
     pub unseen: Vec<(OptionalField, String)>,
     /// The labels that the user has selected, and the numbers of their columns. A column may have other purposes too.
     pub labels: Vec<(LabelName, usize)>,
-    /// The other fields that look like labels. They are only pointed out.
+    /// Other fields that look like labels. They are only suggested to the user.
     pub likely_labels: Vec<LabelField>,
     /// The name of the field that the tool counts requests in.
     pub weight_name: Option<String>,
-    /// The name of a field that looks like a weight, but is not read as one.
+    /// The name of a field that looks like a weight, but is not read as a weight.
     pub unread_weight: Option<String>,
     /// See [`Tool::has_messages`].
     pub has_messages: bool,
@@ -104,8 +104,8 @@ impl Choice {
         Choice { statuses: Some(statuses), kind: None, has_messages: false, ..self }
     }
 
-    /// For records that name their fields: adds the optional fields that only later records may have, such as `error`, to `columns` and
-    /// to [`Choice::optional`].
+    /// Adds the optional fields that only later records may have, such as `error`, to `columns` and to [`Choice::optional`]. This is only
+    /// for formats in which each record names its fields.
     pub fn add_unseen(&mut self, columns: &mut Vec<Column>) {
         for (field, name) in self.unseen.drain(..) {
             self.optional.push((field, columns.len()));
@@ -114,7 +114,7 @@ impl Choice {
     }
 }
 
-/// What people call an input, and why its fields cannot be chosen.
+/// The name of an input's format, and why its fields cannot be chosen.
 pub type AmbiguousColumns = (&'static str, String);
 
 /// The known tool that has these fields.
@@ -129,7 +129,8 @@ pub fn tool_of(columns: &[Column]) -> Option<&'static Tool<'static>> {
     })
 }
 
-/// Whether a timestamp has a fraction, or digits other than 0 after the ten of a Unix time in seconds.
+/// Returns whether a timestamp is more precise than a second: it has a fraction, or a digit other than 0 after the first ten of a Unix
+/// time.
 fn has_subseconds(time: &str) -> bool {
     time.contains('.') || (time.parse::<u64>().is_ok() && time.trim_end_matches('0').len() > 10)
 }
@@ -140,8 +141,8 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     let fields = Fields { columns, keys: columns.iter().map(|column| Key::of(&column.name)).collect(), mapping };
     let of_tool = |name: &str| columns.iter().position(|column| column.name == name && !name.is_empty());
 
-    // Choose the required fields. The user's names win over the tool's, and those over guesses. The named fields come first, so
-    // that no guess takes their columns.
+    // Choose the required fields. The user's names win over the tool's, and the tool's names win over guesses. The named fields come first,
+    // so that no guess takes their columns.
     let mut chosen = [None; CELLS];
     chosen[VALUE] = fields.named(&mapping.value, "value")?;
     let outer = &options.context.outer;
@@ -226,7 +227,7 @@ pub fn likely_labels(columns: &[Column]) -> Vec<LabelField> {
     Fields { columns, keys, mapping: &Mapping::default() }.likely_labels(&Choice::default())
 }
 
-/// The message for a field whose unit nothing shows. It has the value of `sample` in each unit.
+/// Returns the message for a field with an unknown unit. The message shows what `sample` would mean in each unit.
 pub fn unknown_unit(name: &str, sample: &str, option_style: OptionStyle) -> String {
     let reading = |unit: Unit| {
         let value = response_time(sample.as_bytes(), Some(unit), Marks::PointAssumed).ok()?;
@@ -241,14 +242,14 @@ pub fn unknown_unit(name: &str, sample: &str, option_style: OptionStyle) -> Stri
     format!("the unit of {name} is unknown ({example}); pass {}", option_style.option("unit", "s|ms|us|ns"))
 }
 
-/// Whether headers have such a name.
+/// Returns whether a name is common in the header of a table.
 pub fn is_usual_name(name: &str) -> bool {
     let (whole, unit) = stem(without_wrapper(name));
     (unit.is_some() && !name.starts_with(|first: char| first.is_ascii_digit()))
         || [APP_NAMES, TIME_NAMES, VALUE_NAMES].iter().any(|names| names.contains(&whole.as_str()))
 }
 
-/// What the name of a field suggests that it has.
+/// What a field probably holds, judging by its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     Route,
@@ -339,7 +340,7 @@ struct Fields<'a> {
 type Chosen = [Option<usize>; CELLS];
 
 impl Fields<'_> {
-    /// The column that the user names: exactly, in another case, or by its number from 1.
+    /// Returns the column that the user names: by its exact name, by its name in another case, or by its number, counted from 1.
     fn find(&self, name: &str) -> Option<usize> {
         let by = |is_it: &dyn Fn(&str) -> bool| self.columns.iter().position(|column| is_it(&column.name));
         let by_number = || name.parse::<usize>().ok()?.checked_sub(1).filter(|number| *number < self.columns.len());
@@ -380,8 +381,8 @@ impl Fields<'_> {
         (0..self.columns.len()).filter(|column| !chosen.contains(&Some(*column)))
     }
 
-    /// The free column with the likeliest of these names. One that few records have comes last, like that of a line at a program's
-    /// start; one within another comes after the record's own, like `db.duration`.
+    /// Returns the free column with the likeliest of these names. A column that few records have is skipped, such as a field of a startup
+    /// message. A nested field, such as `db.duration`, ranks after the record's own fields.
     fn likeliest(&self, names: &[&str], chosen: &Chosen, fits: impl Fn(usize) -> bool) -> Option<usize> {
         let rank = |column: usize| {
             let Key { whole, last, unit } = &self.keys[column];
@@ -391,7 +392,7 @@ impl Fields<'_> {
         let ranked: Vec<_> = self.free(chosen).filter_map(rank).filter(|(.., column)| fits(*column)).collect();
         let records = |column: usize| self.columns[column].records;
         let most = ranked.iter().map(|(.., column)| records(*column)).max()?;
-        // Requests may be a small part of a log.
+        // Requests may be a small part of a log, so a column is not rare if it is as common as the response time.
         let most = chosen[VALUE].map_or(most, |value| most.min(records(value)));
         let is_rare = |column: usize| records(column) < most && records(column) <= (most / 10).max(1);
         ranked.into_iter().filter(|(.., column)| !is_rare(*column)).min().map(|(.., column)| column)
@@ -429,7 +430,7 @@ impl Fields<'_> {
             if self.is_part_of_duration(column) {
                 return false;
             }
-            // A duration of .NET looks like a time of day, so only its name can tell.
+            // A .NET duration looks like a time of day, so only the column's name can distinguish them.
             !sample.contains(':') || (!["time", "value"].contains(&self.keys[column].last.as_str()) && has_unit(sample))
         })
     }
@@ -462,7 +463,8 @@ impl Fields<'_> {
         }
     }
 
-    /// The only column with a unit, if its name has a word for a response time, or nothing else: `timeout_ms` has a unit, too.
+    /// Returns the only column with a unit in its name, if the rest of the name is empty or has a word for a response time. A unit alone is
+    /// not enough, because `timeout_ms` has a unit too.
     fn vague_value(&self, chosen: &Chosen) -> Option<usize> {
         let names_unit = |column: &usize| {
             let Column { name, sample, .. } = &self.columns[*column];
@@ -487,7 +489,7 @@ impl Fields<'_> {
         self.likeliest(APP_NAMES, chosen, is_name).or_else(|| rest().filter(is_text))
     }
 
-    /// In the logs for alp and in Fluent Bit's records, `host` is the visitor.
+    /// Returns whether a column named `host` holds the client's address, as in the logs for alp and in Fluent Bit's records.
     fn is_client(&self, column: usize) -> bool {
         self.keys[column].whole == "host"
             && self.columns[column].sample.parse::<IpAddr>().is_ok()
@@ -514,7 +516,7 @@ impl Fields<'_> {
         })
     }
 
-    /// Returns the column of the response time, if all that an event needs is chosen and clear.
+    /// Checks that all required fields are chosen and unambiguous, and returns the column of the response time.
     fn check(&self, chosen: &Chosen, outer: &[Option<String>; CELLS]) -> Result<usize, String> {
         let lacks = |place: usize| chosen[place].is_none() && outer[place].is_none();
         if let Some((_, what)) = [(VALUE, "response time"), (TIME, "timestamp")]

@@ -1,4 +1,4 @@
-//! Chooses the fields that an event can do without, and those that tell requests from other records.
+//! Chooses the optional fields of an event, and the fields that distinguish requests from other records.
 
 use super::{Choice, Chosen, Fields, fit_name};
 use crate::annotation::{MESSAGE_FIELD, TRACE_ID_FIELD};
@@ -91,7 +91,8 @@ impl Fields<'_> {
         self.choose_annotations(choice, options)
     }
 
-    /// These fields are chosen last, so that they never take a column on which a statistic depends.
+    /// Chooses the fields of the trace ID and the error message. They come last, so that they never take a column on which a statistic
+    /// depends.
     fn choose_annotations(&self, choice: &mut Choice, options: &Options) -> Result<(), String> {
         for (field, given, native, names) in [
             (TraceId, self.named(&options.trace_id, "trace-id-field")?, TRACE_ID_FIELD, TRACE_ID_NAMES),
@@ -223,7 +224,7 @@ impl Fields<'_> {
     }
 }
 
-/// What a field tells about a request. Only one field is read for each.
+/// Returns the purpose of a field. Only one field is read for each purpose.
 fn purpose(field: OptionalField) -> OptionalField {
     match field {
         Request => Route,

@@ -1,4 +1,4 @@
-//! The fields of the programs whose results are known by their names, and the names that other programs commonly use.
+//! The field names of known programs, and the field names that other programs commonly use.
 
 use crate::cells::record::KindField;
 use crate::mapping::Unit;
@@ -11,40 +11,40 @@ use crate::optional::OptionalField::{
 #[derive(Debug, Clone, Copy)]
 pub struct Tool<'a> {
     pub name: &'static str,
-    /// Fields that it has besides the time and the response time.
+    /// The fields that identify the tool, in addition to the time and the response time.
     pub signs: &'a [&'a str],
-    /// The first of these that is there. If none is, and for an empty name of the time or the value, the field is looked for as in any
-    /// input.
+    /// The candidates for the app's field, of which the first that exists is used. If none exists, the field is guessed as in any other
+    /// input. An empty `time` or `value` is guessed in the same way.
     pub app: &'a [&'a str],
     pub time: &'a str,
     pub value: &'a str,
     pub unit: Option<Unit>,
     pub numbers: Numbers,
-    /// The field that tells its requests from its other records.
+    /// The field that distinguishes the tool's requests from its other records.
     pub kind: Option<(&'a str, KindField)>,
-    /// Its optional fields, where they have other names or meanings than the common ones.
+    /// The optional fields whose names or meanings differ from the common ones.
     pub optional: &'a [(OptionalField, &'a str)],
-    /// Whether it measures at the client. Status 101 is then a handshake.
+    /// Whether the tool measures at the client. Status 101 is then a handshake.
     pub is_load_test: bool,
-    /// Whether it logs other messages among its requests. They have no response time.
+    /// Whether the tool logs other messages among its requests. These messages have no response time.
     pub has_messages: bool,
     /// The unit of its times, if they count from the start of the run.
     pub offset_unit: Option<Unit>,
-    /// Whether it writes no record for some failed requests.
+    /// Whether the tool writes no record for some failed requests.
     pub omits_failures: bool,
     /// What users must know about its numbers.
     pub caveat: Option<&'static str>,
 }
 
-/// How a tool writes response times. Other programs use the same field names with other units, and differ in this.
+/// How a tool writes response times. This distinguishes the tool from other programs that use the same field names with other units.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Numbers {
     Any,
-    /// With a fraction, the input is not from this tool.
+    /// Whole numbers. If a value has a fraction, the input is not from this tool.
     Whole,
-    /// If no value has a fraction, the unit is unknown.
+    /// Numbers with fractions. If no value has a fraction, the unit is unknown.
     Fractions,
-    /// As the time at which the request has ended. Timestamps in whole seconds are of no use for that.
+    /// The time at which the request ended. Timestamps in whole seconds are too coarse for this.
     EndTimes,
 }
 
@@ -136,7 +136,7 @@ const W3C_APPS: &[&str] = &["s-sitename", "cs-host", "cs-uri-stem", "cs-uri"];
 const W3C: &[(OptionalField, &str)] = &[(Request, "cs-uri-stem")];
 const ECS: &[(OptionalField, &str)] = &[(Success, "event.outcome")];
 
-/// The first that fits is taken.
+/// The known tools. If several match, the first wins.
 pub const TOOLS: &[Tool<'static>] = &[
     tool("JMeter", &[], &["label"], ["timeStamp", "elapsed"], MS).kind("label", KindField::Label).load_test(&[
         (Thread, "threadName"),
@@ -278,7 +278,7 @@ pub const ROUTE_NAMES: &[&str] = &[
     "path",
 ];
 
-/// The same for the method.
+/// Names of the method's field, in the same form as [`ROUTE_NAMES`].
 pub const METHOD_NAMES: &[&str] = &[
     "method",
     "httpmethod",
@@ -291,7 +291,7 @@ pub const METHOD_NAMES: &[&str] = &[
     "verb",
 ];
 
-/// The same for the status.
+/// Names of the status field.
 pub const STATUS_NAMES: &[&str] = &[
     "status",
     "statuscode",
@@ -308,21 +308,21 @@ pub const STATUS_NAMES: &[&str] = &[
     "httprequeststatus",
 ];
 
-/// The same for the address of the client.
+/// Names of the field with the client's address.
 pub const CLIENT_NAMES: &[&str] =
     &["remote", "remoteaddr", "remoteaddress", "remoteip", "client", "clientip", "clientaddr", "ip"];
 
-/// The same for a gRPC code.
+/// Names of the field with a gRPC code.
 pub const GRPC_NAMES: &[&str] = &["grpcstatus", "grpccode", "grpcstatuscode", "grpcstatusnumber", "rpcgrpcstatuscode"];
 
-/// The same for the part of a program that has written a line.
+/// Names of the field with the part of a program that has written a line.
 pub const LOGGER_NAMES: &[&str] = &["logger", "loggername", "loglogger", "sourcecontext"];
 
-/// The same for the level and the text of a log message. Serilog's `@mt` implies a level.
+/// Names of the fields with the level and the text of a log message. Serilog's `@mt` implies a level.
 pub const LEVEL_NAMES: &[&str] = &["level", "lvl", "levelname", "loglevel", "severity", "severitytext", "mt"];
 pub const MESSAGE_NAMES: &[&str] = &["message", "msg", "event", "body", "messagetemplate", "mt"];
 
-/// The same for the number of requests that a record may stand for.
+/// Names of the field with the number of requests that a record may stand for.
 pub const WEIGHT_NAMES: &[&str] = &["samplerate", "sampleinterval", "samplecount", "itemcount", "count"];
 
 /// Names of an app's field, in lower case and without separators, the likeliest first.
@@ -350,7 +350,7 @@ pub const APP_NAMES: &[&str] = &[
     "url",
 ];
 
-/// The same for the time.
+/// Names of the timestamp's field.
 pub const TIME_NAMES: &[&str] = &[
     "timestamp",
     "datetime",
@@ -367,7 +367,7 @@ pub const TIME_NAMES: &[&str] = &[
     "epoch",
 ];
 
-/// The same for the response time, without its unit.
+/// Names of the response time's field, without a unit.
 pub const VALUE_NAMES: &[&str] = &[
     "responsetime",
     "duration",
@@ -407,5 +407,5 @@ pub const VALUE_WORDS: &[&str] = &[
     "durata",
 ];
 
-/// Objects in which agents put the fields of a record itself.
+/// The objects into which log agents move a record's own fields.
 pub const WRAPPERS: &[&str] = &["fields.", "tags.", "labels.", "attributes.", "data."];

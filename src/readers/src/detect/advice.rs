@@ -1,4 +1,4 @@
-//! Tries the options that an error asks for, so that the user learns at once all that is needed, or that no option helps.
+//! Tries the options that an error asks for, so that the user learns all needed options from one message, or that no option helps.
 
 use super::trial::NO_EVENT;
 use super::{DetectError, Head};
@@ -13,7 +13,7 @@ const SAMPLE_BYTES: usize = 16 << 10;
 struct Question {
     option: &'static str,
     values: &'static str,
-    /// Sets any value. Whether the input can be read hardly depends on which.
+    /// Sets the option to an arbitrary value. Whether the input can be read hardly depends on the value.
     answer: fn(&mut Mapping),
 }
 
@@ -33,7 +33,8 @@ const QUESTIONS: [Question; 5] = [
     Question { option: "decimal", values: "point|comma", answer: |mapping| mapping.decimal = Some(DecimalMark::Point) },
 ];
 
-/// Follows the advice of an error, and of each error after it. Returns the error with what that has shown.
+/// Tries the option that an error asks for, and then the options that further errors ask for. Returns the first error, revised with what
+/// these attempts have shown.
 pub fn with_all_needed_options(mut error: DetectError, head: &[u8], is_whole: bool, options: &Options) -> DetectError {
     let style = options.mapping.voice;
     let sample = &head[..head.len().min(SAMPLE_BYTES)];
@@ -57,7 +58,8 @@ pub fn with_all_needed_options(mut error: DetectError, head: &[u8], is_whole: bo
         None if answered.len() > 1 => {
             error.message += &format!(". The input also needs {}", answered[1..].join(" and "))
         }
-        // All fields are found then, but a value is invalid. A time zone that does not fit an abbreviation is our own mistake.
+        // All fields are now found, but a value is invalid. An error that asks for an option again is ignored, because our arbitrary value
+        // caused it, as when UTC does not match a zone's abbreviation.
         Some(DetectError { message, plan: Some(_) })
             if !answered.is_empty() && !QUESTIONS.iter().any(|question| asks_for(&message, question.option)) =>
         {

@@ -26,12 +26,12 @@ const LINES_MAX: usize = 1000;
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Archive {
-    /// Its lines have another form.
+    /// The lines do not have the form of an archive.
     #[default]
     No,
-    /// Its lines have that form, but any program might write them.
+    /// The lines have the form of an archive, but any program might write them.
     Possibly,
-    /// Some of them also have a weight.
+    /// The lines have that form, and some also have a weight.
     Yes,
 }
 
@@ -71,7 +71,7 @@ fn has_form(line: &[u8]) -> bool {
         fits &= expected.any(|field| *field == name);
         match name {
             "timestamp" => fits &= value.len() == r#""2026-12-22T20:15:03.000Z""#.len() && value.ends_with("Z\""),
-            // A route with a query has not been named.
+            // An archive has normalized routes, which never contain a query.
             "route" => fits &= !value.split_once('?').is_some_and(|(_, query)| query.contains('=')),
             "status" | "error" => lacks_error = name == "status",
             _ => {}

@@ -21,7 +21,7 @@ use std::io::{BufRead, BufReader, Read};
 const FEW: usize = 20;
 
 impl<'a> Head<'a> {
-    /// An input that begins with an object.
+    /// Returns the plan for an input that begins with an object.
     pub(super) fn json(&self) -> Result<Plan, DetectError> {
         let mut values = serde_json::Deserializer::from_slice(self.start()).into_iter::<IgnoredAny>();
         let is_by_lines = match values.next() {
@@ -30,7 +30,7 @@ impl<'a> Head<'a> {
                 !first.contains(&b'\n')
                     && !matches!(rest.iter().find(|byte| !matches!(byte, b' ' | b'\t')), Some(b'{' | b','))
             }
-            // A broken first line of NDJSON is more than a brace.
+            // An invalid first line still counts as NDJSON, unless it is a lone brace, which begins an indented document.
             _ => self.start()[0] == b'{' && self.lines().next().is_some_and(|line| line.trim_ascii().len() > 1),
         };
         let plain = match is_by_lines {
@@ -46,7 +46,8 @@ impl<'a> Head<'a> {
         let has_list = opened.bytes.len() > 1 && memchr::memmem::find(&self.bytes, b"[").is_some();
         match opened.records("a nested JSON array") {
             Ok(plan) if has_list && plan.has_event => Ok(plan),
-            // One object that has many is an envelope, and the message is about those.
+            // An object with an array of records, such as `{"events":[…]}`, is an envelope. The useful error is then about the records, not
+            // about the outer object.
             Err(unread) if has_list && self.after(Step::JsonValues { opens_envelopes: false })?.is_envelope() => {
                 Err(unread)
             }
@@ -54,7 +55,8 @@ impl<'a> Head<'a> {
         }
     }
 
-    /// Whether the first line goes on after the head, or has an array of objects and few other fields.
+    /// Returns whether the first object looks like an envelope: it continues beyond the head, or has an array of objects and at most two
+    /// other fields.
     fn is_envelope(&self) -> bool {
         let Some(first) = self.lines().next().map(text) else { return true };
         let (mut has_list, mut others) = (false, 0);
@@ -70,7 +72,7 @@ impl<'a> Head<'a> {
         self.with_any_wrapper(|head| head.objects(name))
     }
 
-    /// An input with a JSON object a line. `name`: what it was before the steps; empty for NDJSON.
+    /// Returns the plan for an input with one JSON object per line. `name` is the format before the steps, and is empty for NDJSON.
     pub(super) fn objects(&self, name: &'static str) -> Result<Plan, DetectError> {
         let recognised = self.sampled_objects(name);
         let plan = recognised.as_ref().map_or_else(|error| error.plan.as_deref(), Some);
@@ -100,12 +102,13 @@ impl<'a> Head<'a> {
             bytes.clear();
             reader.by_ref().take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut bytes).ok().filter(|read| *read > 0)?;
         }
-        // The caller gets the same error when it reads the input, and a last line that is cut short is only a bad sample.
+        // A read error is ignored here, because the caller gets the same error when it reads the input. A truncated last line only spoils
+        // one sample.
         let _ = reader.take(HEAD_BYTES as u64).read_to_end(&mut bytes);
         Some(Head { bytes: Cow::Owned(bytes), is_whole: true, steps: self.steps.clone(), lines_skipped, ..*self })
     }
 
-    /// Like [`Head::objects`], by the fields of the first lines alone.
+    /// Returns a plan like [`Head::objects`], but looks only at the fields of the first lines.
     fn sampled_objects(&self, name: &'static str) -> Result<Plan, DetectError> {
         let is_few = self.lines().nth(FEW).is_none();
         if self.lines().next().is_none() || (self.may_be_native() && self.lines().any(has_own_names)) {
@@ -145,7 +148,8 @@ impl<'a> Head<'a> {
         }
     }
 
-    /// Whether these are the fields of native lines. Other programs put anything into a field named `labels`.
+    /// Returns whether these are the fields of native lines. Only then is `labels` read, because other programs put anything into a field
+    /// of that name.
     fn has_native_fields(&self, columns: &[Column]) -> bool {
         let has = |name: &str| columns.iter().any(|column| column.name == name);
         (has("app_id") || self.options.mapping.fixed_app.is_some()) && has("timestamp") && has("response_time_ms")

@@ -1,4 +1,4 @@
-//! Finds out from the head of an input what it is, and whether it can be read.
+//! Detects the format of an input from its first bytes, the *head*, and checks that the input can be read.
 
 mod advice;
 pub mod archive;
@@ -34,10 +34,10 @@ use std::borrow::Cow;
 /// Bytes at the start of an input that decide what it is.
 pub const HEAD_BYTES: usize = 1 << 20;
 
-/// The most that a step may make of the head. Text formats grow by less, and more lines would only cost time and memory.
+/// The maximum size of the head after a step. Text formats expand by less than this, and more lines would only cost time and memory.
 const STAGED_HEAD_BYTES_MAX: usize = 4 * HEAD_BYTES;
 
-/// Lines that are looked at for their form, and at most, if those do not have all fields.
+/// How many lines are sampled to detect the format. If these lack some fields, up to [`SAMPLED_MAX`] lines are sampled.
 const SAMPLED: usize = 100;
 const SAMPLED_MAX: usize = 5000;
 
@@ -49,7 +49,7 @@ const PARQUET_NAME: &str = "Parquet";
 pub struct DetectError {
     /// Begins with "the input", in lower case.
     pub message: String,
-    /// How it would be read if its later lines were worth trying; `None` if nothing of it is known.
+    /// The plan, in case the caller wants to try the input's later lines. `None` if the format is unknown.
     pub plan: Option<Box<Plan>>,
 }
 
@@ -67,7 +67,7 @@ impl DetectError {
 #[derive(Clone)]
 struct Head<'a> {
     bytes: Cow<'a, [u8]>,
-    /// Whether the input ends with it.
+    /// Whether `bytes` reaches the end of the input.
     is_whole: bool,
     steps: Vec<Step>,
     /// All bytes that the caller has passed, before the steps. They may go on after the head.
@@ -76,7 +76,7 @@ struct Head<'a> {
     lines_skipped: u64,
     options: &'a Options,
     provenance: Provenance,
-    /// The lines of which `bytes` has only one kind.
+    /// If `bytes` was filtered to one kind of line, the lines before that filtering.
     all_kinds: Option<&'a [u8]>,
     /// The wrapper that was removed, and the lines that had it.
     wrapped: Option<(&'a Wrapper, &'a [u8])>,
@@ -101,7 +101,7 @@ impl Provenance {
     }
 }
 
-/// Recognises an input by its first [`HEAD_BYTES`], after decompression. `is_whole`: it has no more.
+/// Recognises an input by its first [`HEAD_BYTES`], after decompression. `is_whole` says that `head` is the whole input.
 ///
 /// Further bytes of `head` are searched only if the first lines have no request, or lack the JSON fields that the mapping names.
 pub fn recognise(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
@@ -234,7 +234,7 @@ impl<'a> Head<'a> {
         self.bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&self.bytes).trim_ascii_start()
     }
 
-    /// Without a last line that is cut short.
+    /// Returns the bytes of the head, without a truncated last line.
     fn whole_lines(&self) -> &[u8] {
         if self.is_whole {
             &self.bytes
@@ -279,7 +279,7 @@ impl<'a> Head<'a> {
 
     fn document(&self, document: Document) -> Result<Plan, DetectError> {
         let records = self.after(Step::JsonValues { opens_envelopes: document.opens_envelopes() })?;
-        // As if the input ended here: the stage holds spans back until their parents may have come.
+        // The head is treated as the whole input, because the stage would otherwise hold spans back to wait for their parents.
         let head = Head { is_whole: true, ..records }.after(Step::Document(document))?;
         let (objects, choice) =
             document.fields(head.lines(), self.options).map_err(|why| DetectError::unclear((document.name(), why)))?;

@@ -10,7 +10,7 @@ use crate::formats::{gatling, logs, table};
 use crate::mapped::Shape;
 
 impl Head<'_> {
-    /// The plan for a text log; `None` if the lines are not one.
+    /// Returns the plan for a text log, or `None` if the lines are not a text log.
     pub(super) fn log(&self, sample: &[&[u8]]) -> Option<Result<Plan, DetectError>> {
         logs::recognise(sample, self.options).map(|recognised| self.of_log(recognised))
     }
@@ -21,7 +21,7 @@ impl Head<'_> {
         self.mapped(Shape::Log(log), &Choice { tool: None, ..choice }, &name)
     }
 
-    /// An input that is not JSON from its first byte on.
+    /// Returns the plan for an input that does not begin with JSON.
     pub(super) fn words(&self, sample: &[&[u8]]) -> Result<Plan, DetectError> {
         if let Some(columns) = gatling::columns(self.lines()) {
             let choice = choose(&columns, tool_of(&columns), self.options)
@@ -51,7 +51,7 @@ impl Head<'_> {
         let free_text = logs::free_text::recognise(sample, self.options).filter(|_| !logs::is_header(sample[0]));
         let log = match free_text.map(|recognised| self.of_log(recognised)) {
             Some(Ok(plan)) if log.is_none() || self.is_mostly_read(&plan) => return Ok(plan),
-            // An error with a plan asks only for an option.
+            // An error that has a plan is preferred, because it only asks for an option.
             Some(Err(error)) if log.as_ref().is_none_or(|log| log.plan.is_none() && error.plan.is_some()) => {
                 Some(error)
             }

@@ -11,7 +11,7 @@ use crate::stages::json_values::JsonValues;
 use crate::stages::{Stage, Staged};
 use std::io::Read;
 
-/// How an input is read. By default as the usual lines.
+/// How an input is read. The default plan reads native lines.
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
     pub(super) steps: Vec<Step>,
@@ -19,11 +19,11 @@ pub struct Plan {
     pub(crate) later_fields: Vec<String>,
     /// The form of the lines that [`Plan::lines`] gives.
     pub layout: Layout,
-    /// What people call the input; empty for the usual lines.
+    /// The name of the format for users. It is empty for native lines.
     pub name: String,
     /// Whether the head has an event. If not, more of a live input may lead to another plan.
     pub has_event: bool,
-    /// The field of JSON that is taken for the response time by a part of its name alone. Later lines may have a better one.
+    /// The JSON field that was chosen as the response time by only a part of its name. Later lines may have a better field.
     pub vague: Option<String>,
     /// Not part of the stable interface.
     #[doc(hidden)]
@@ -33,9 +33,9 @@ pub struct Plan {
 /// The whole records at the start of some lines.
 #[derive(Debug, Default)]
 pub struct Records {
-    /// One a line.
+    /// The records, one per line.
     pub lines: Vec<u8>,
-    /// The bytes that they take in the input.
+    /// How many bytes of the input the records take.
     pub used: usize,
     /// Whether a header with other columns follows them.
     pub is_before_header: bool,
@@ -67,7 +67,7 @@ impl Step {
 }
 
 impl Plan {
-    /// The input, from its first byte, as one record a line.
+    /// Converts the input, from its first byte, to one record per line.
     pub fn lines<'a>(&self, input: impl Read + Send + 'a) -> Box<dyn Read + Send + 'a> {
         let lines = self.unjoined_lines(input);
         if self.layout.has_joins() {
@@ -86,12 +86,13 @@ impl Plan {
         stages.fold(Box::new(input), |input, stage| Box::new(Staged::new(input, stage)))
     }
 
-    /// Whether the input has one record a line as it is, so that it can be read from any of them on.
+    /// Returns whether the input already has one record per line, so that reading can begin at any record.
     pub fn is_by_lines(&self) -> bool {
         self.steps.is_empty()
     }
 
-    /// For an input that [is by lines](Plan::is_by_lines): the records at the start of `input`. `is_end`: no open quote will be closed.
+    /// Returns the whole records at the start of `input`, which must be [by lines](Plan::is_by_lines). `is_end` says that no more input
+    /// follows that could close an open quote.
     pub fn records(&self, input: &[u8], is_end: bool) -> Records {
         let mut records = self.rows(input, is_end);
         if let Some(mut stage) = self.layout.request_rows() {
@@ -113,7 +114,7 @@ impl Plan {
         }
     }
 
-    /// What is recognised, in words; `None` for the usual lines.
+    /// Describes the detected format in words. Returns `None` for native lines.
     pub fn describe(&self) -> Option<String> {
         let title = self.title(&self.name);
         match self.layout.describe() {

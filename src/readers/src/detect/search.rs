@@ -13,15 +13,15 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// The most kinds of lines that are tried as the main one.
+/// At most this many kinds of lines are tried as the main kind.
 const KINDS_MAX: usize = 4;
 
-/// The request lines that are sorted into kinds.
+/// At most this many request lines are sorted into kinds.
 const MENTIONS_MAX: usize = 1000;
 
 impl Options {
     /// Returns whether a head in which [`Options::recognise`] has found no event may be the start of a log whose timed requests begin
-    /// later. It then searches up to [`HELD_BYTES_MAX`]. Not part of the stable interface.
+    /// later. If so, detection searches up to [`HELD_BYTES_MAX`]. Not part of the stable interface.
     #[doc(hidden)]
     pub fn needs_longer_head(head: &[u8]) -> bool {
         let mut lines = lines(head).map(|(_, line)| line).peekable();
@@ -32,7 +32,8 @@ impl Options {
 }
 
 impl Head<'_> {
-    /// Like [`Head::recognise`], from the first timed request on if the first lines have none.
+    /// Detects the format like [`Head::recognise`]. If the first lines have no timed request, detection starts at the first line that has
+    /// one.
     pub(super) fn search(self) -> Result<Plan, DetectError> {
         let at_start = self.allowing_later_labels();
         let rest = &self.input[..self.input.len().min(HELD_BYTES_MAX)];
@@ -57,7 +58,8 @@ impl Head<'_> {
         }
     }
 
-    /// Like [`Head::text`]. If that finds no requests, it is tried on each kind of request line alone, the most frequent first.
+    /// Detects the format like [`Head::text`]. If that finds no requests, tries each kind of request line alone, the most frequent kind
+    /// first.
     pub(super) fn among_other_lines(&self) -> Result<Plan, DetectError> {
         let mut result = self.text();
         if result.as_ref().is_ok_and(|plan| plan.has_event && !plan.layout.is_doubtful())
@@ -98,7 +100,8 @@ impl Head<'_> {
         result
     }
 
-    /// Like [`Head::recognise`]. A label is an error only if its field cannot be anywhere in the input.
+    /// Detects the format like [`Head::recognise`], but allows the field of a label to appear only in later lines. A label is an error only
+    /// if its field cannot be anywhere in the input.
     fn allowing_later_labels(&self) -> Result<Plan, DetectError> {
         let may_follow = |field: &&String| {
             !self.is_whole
@@ -124,7 +127,7 @@ impl Head<'_> {
     }
 }
 
-/// Returns whether a line tells of a request, with or without a wrapper.
+/// Returns whether a line mentions a request, with or without a wrapper.
 fn has_request(line: &[u8]) -> bool {
     let is_request = |line: &[u8]| Outline::of(line).is_some_and(|outline| outline.mention().is_some());
     line.contains(&b'/') && (is_request(line) || Wrapper::find_within(line, is_request).is_some())

@@ -59,12 +59,12 @@ impl Head<'_> {
 
     /// Returns the plan, unless the plan rejects lines of the head and finds no event there.
     pub(super) fn checked_on_head(&self, mut plan: Plan) -> Result<Plan, DetectError> {
-        // As if it ended here: an open quote in the first row must not hide the events below it.
+        // The head is treated as the whole input, so that an open quote in the first row does not hide the events below it.
         let records = plan.records(self.original_lines(), true).lines;
         let records = plan.layout.join(&records, &mut Unfinished::default());
         // Most inputs show an event in their first lines.
         let start = memchr::memchr_iter(b'\n', &records).nth(SAMPLED).map(|end| &records[..end]);
-        // A record that is left out shows the format as well as an event does, unless it is only a message.
+        // A record that is deliberately left out confirms the format as well as an event does, unless it is only a message or a repetition.
         let has_event = |(encoded, left_out): &(Encoded, BTreeMap<LeftOut, u64>)| {
             encoded.events > 0
                 || left_out.keys().any(|kind| {
@@ -81,7 +81,7 @@ impl Head<'_> {
         let counted = plan.layout.encode_counting(&records);
         plan.has_event = has_event(&counted);
         let (encoded, _) = counted;
-        // A line that has the layout says more about what is missing than a line of another kind.
+        // For the message, prefer a line that matches the layout. Its error says more about what is missing than that of an unrelated line.
         let first = encoded
             .rejections
             .listed

@@ -1,4 +1,4 @@
-//! Says what an input is that has no events, and what to do with it.
+//! Identifies inputs that have no events, and tells the user what to do with them.
 
 use crate::Encoding;
 use memchr::memmem;
@@ -16,7 +16,7 @@ pub fn compression_of(head: &[u8]) -> Encoding {
     }
 }
 
-/// First bytes, and what a file is that has them.
+/// The first bytes of unsupported files, each with a description and advice.
 const MAGIC: [(&[u8], &str); 15] = [
     (PARQUET_MAGIC, "Parquet, which the HTTP API does not accept; use `hourmark send FILE`"),
     (b"\xD0\xCF\x11\xE0", "an Excel workbook; save the sheet as CSV and send the CSV file"),
@@ -35,7 +35,7 @@ const MAGIC: [(&[u8], &str); 15] = [
     (b"\0\0\xFE\xFF", "UTF-32 text; run `iconv -f UTF-32 -t UTF-8 FILE | hourmark send`"),
 ];
 
-/// Words near the start of a text that has sums and no single requests, or is something else, and what it is then.
+/// Words near the start of a text that has no individual requests, such as a summary report. Each comes with a description and advice.
 const WORDS: [(&str, &str); 10] = [
     (
         "Request Count",
@@ -55,7 +55,7 @@ const WORDS: [(&str, &str); 10] = [
     ("<!DOCTYPE html", "a web page, such as a report or a download error; send the raw results instead"),
 ];
 
-/// What a file is that its first bytes show to be no text.
+/// Returns the description of an unsupported file that can be identified by its first bytes.
 pub fn by_magic(head: &[u8]) -> Option<&'static str> {
     let start = &head[..head.len().min(4096)];
     let has = |word: &str| memmem::find(start, word.as_bytes()).is_some();
@@ -71,7 +71,7 @@ pub fn by_magic(head: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// What a JSON text is if it is a report with times and averages, which would pass for requests.
+/// Returns the description of a JSON report whose times and averages could be mistaken for requests.
 pub fn by_first_key(json: &[u8]) -> Option<&'static str> {
     let start = json[..json.len().min(4096)].strip_prefix(b"{")?.trim_ascii_start();
     let has = |key: &str| memmem::find(start, key.as_bytes()).is_some();
@@ -81,7 +81,7 @@ pub fn by_first_key(json: &[u8]) -> Option<&'static str> {
         .then_some("an Artillery report, which has no individual requests; send the service's access log instead")
 }
 
-/// What a text is that no reader takes, if that is known.
+/// Returns the description of a text that no reader accepts, if the text can be identified.
 pub fn by_words(text: &[u8]) -> Option<&'static str> {
     let start = &text[..text.len().min(4096)];
     let known = WORDS.iter().find(|(word, _)| memmem::find(start, word.as_bytes()).is_some()).map(|(_, what)| *what);

@@ -28,7 +28,7 @@ const APP_FIELDS: &[&str] = &[
 ];
 
 impl Head<'_> {
-    /// Returns the first plan that finds an event: within a container's log, by `plain`, or within any other wrapper.
+    /// Returns the first plan that finds an event. It tries a container's log first, then `plain`, and then any other wrapper.
     pub(super) fn with_any_wrapper(
         &self,
         plain: impl FnOnce(&Self) -> Result<Plan, DetectError>,
@@ -38,7 +38,7 @@ impl Head<'_> {
             Some(Ok(plan)) if plan.has_event => return Ok(plan),
             other => other,
         };
-        // A line that starts like a wrapper may be a whole record, as that of a load balancer which starts with its time.
+        // A line that starts like a wrapper may be a whole record. For example, the line of a load balancer starts with its time.
         let mut best = plain(self).or_else(|error| in_container.unwrap_or(Err(error)));
         if best.as_ref().is_ok_and(is_final) || !self.may_be_wrapped() {
             return best;
@@ -63,8 +63,8 @@ impl Head<'_> {
         outer.guesses(&Vec::from_iter(self.lines().take(SAMPLED_MAX)))
     }
 
-    /// Returns the first plan that finds an event within one of the wrappers. Otherwise returns the error about the layer with the
-    /// most requests, which is the one that helps. `best` is the result so far, for a layer with `most` requests.
+    /// Returns the first plan that finds an event within one of the wrappers. Otherwise returns the error about the layer with the most
+    /// requests, because that error is the most helpful. `best` is the result so far, for a layer with `most` requests.
     fn first_within(
         &self,
         wrappers: impl IntoIterator<Item = Wrapper>,
@@ -85,7 +85,7 @@ impl Head<'_> {
         best
     }
 
-    /// Returns the head with each of the program's lines in one record of the wrapper.
+    /// Returns the head with split lines rejoined, so that each record of the wrapper holds one whole line of the program.
     pub(super) fn joined(&self, wrapper: &Wrapper) -> Head<'_> {
         let bytes = if let Some(table) = wrapper.table() {
             let mut rows = Vec::new();
@@ -128,7 +128,7 @@ impl Head<'_> {
     }
 
     fn may_be_wrapped(&self) -> bool {
-        // With `first`, the name of the container is the app.
+        // With the app `first`, the container's name at the start of the line is the app, so the wrapper must not be removed.
         self.wrapped.is_none()
             && matches!(self.provenance, Provenance::Input)
             && self.options.mapping.app.as_deref() != Some("first")
@@ -155,7 +155,8 @@ impl Head<'_> {
         fields
     }
 
-    /// Returns the wrapper with the fields that the user has named, then also with its time, with its app, and with both.
+    /// Returns variants of a wrapper that supply fields to the lines within it. The first supplies only the fields that the user has named.
+    /// The others add the wrapper's time, its app, or both.
     fn lenders(&self, wrapper: &Wrapper, fields: &BTreeSet<String>) -> Vec<Wrapper> {
         let (options, mapping) = (self.options, &self.options.mapping);
         let mut named = wrapper.clone();
@@ -212,7 +213,7 @@ impl Head<'_> {
     }
 }
 
-/// Returns whether no other wrapper, and none of its fields, could give a better plan.
+/// Returns whether a plan is good enough that no other wrapper, and no field of a wrapper, could improve it.
 fn is_final(plan: &Plan) -> bool {
     plan.has_event && !plan.layout.is_last_resort()
 }

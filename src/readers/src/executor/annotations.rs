@@ -5,7 +5,7 @@ use super::values::without_escapes;
 use crate::annotation::is_message;
 use hourmark_model::domain::Annotation;
 
-/// The starts and lengths of both within the text of a run, which is shorter than 64 KiB.
+/// The start and the length of the trace ID and of the message, within the text of a run. That text is shorter than 64 KiB.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Locations([u16; 4]);
 

@@ -1,4 +1,4 @@
-//! Maps keys to what the reference reader made of them, in bounded memory.
+//! Maps keys to the results of the reference reader, in bounded memory.
 
 use super::key::Word;
 use crate::doubts::Profile;
@@ -11,13 +11,13 @@ use hourmark_model::format::LabelSet;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 
-/// The limit for the series, and the same for the labels: about 75,000 of each.
+/// The memory limit for the series, and separately for the labels. It allows about 75,000 of each.
 const BYTES_MAX: usize = 16 << 20;
 
 /// The memory of an entry apart from its texts.
 const ENTRY_BYTES: usize = 128;
 
-/// A full cache is emptied after so many further misses. That makes room for the keys that are current.
+/// A full cache is emptied after this many further misses, to make room for the keys that are now in use.
 const OVERFLOWS_MAX: usize = 1 << 17;
 
 /// With more keys, the entries no longer fit into the processor's own caches.
@@ -49,7 +49,7 @@ pub struct Cache {
     labels: Index,
     /// The index of each app and route in [`Entries::names`].
     names: [BTreeMap<String, u32>; 2],
-    /// They are numbered from 1.
+    /// The known profiles, numbered from 1.
     profiles: Vec<Profile>,
     /// A bit for each profile that the reference reader has seen in this text. The first line of a profile raises its warnings.
     checked: u64,
@@ -75,9 +75,9 @@ pub struct Series {
     pub outcome: Outcome,
     /// How many requests an event stands for.
     pub weight: Weight,
-    /// What the receiver of the events has looked up by the names.
+    /// The numbers that the receiver of the events has looked up for the app and the route.
     pub numbers: Option<[u32; 2]>,
-    /// The indexes of the app and the route in [`Entries::names`]. They lie beyond its end if the lines are skipped.
+    /// The indexes of the app and the route in [`Entries::names`]. Both are out of range if the lines of this series are skipped.
     pub(super) name_indexes: [u32; 2],
 }
 
@@ -128,7 +128,7 @@ impl Cache {
 
     /// Loads the memory that [`Cache::confirm`] and the output will need, and returns a meaningless number that depends on it.
     ///
-    /// Safe Rust has no instruction to prefetch. But no branch depends on these loads, so those of consecutive calls overlap.
+    /// Safe Rust has no instruction to prefetch. But no branch depends on these loads, so the loads of consecutive calls overlap.
     #[inline(always)]
     pub fn load(&self, guess: Guess) -> u32 {
         let series = self.entries.series.get(guess.series.number as usize).map_or(0, |series| series.name_indexes[0]);
@@ -167,7 +167,7 @@ impl Cache {
         }
     }
 
-    /// `kind` is 0 for an app, and 1 for a route.
+    /// Returns the index of a name in [`Entries::names`], and adds the name if it is new. `kind` is 0 for an app, and 1 for a route.
     fn name_index(&mut self, kind: usize, name: &str) -> u32 {
         if let Some(index) = self.names[kind].get(name) {
             return *index;
@@ -208,7 +208,7 @@ impl Series {
         self.weight = event.details.weight;
     }
 
-    /// Returns itself if its lines are events, and tells the sink of a line that is left out.
+    /// Returns the series if its lines are events. Otherwise returns `None`, and reports a left-out line to the sink.
     #[inline(always)]
     pub(crate) fn unless_skipped(&mut self, sink: &mut Sink<'_>) -> Option<&mut Series> {
         let Some(skip) = self.skip else { return Some(self) };
@@ -238,7 +238,7 @@ impl Index {
         }
     }
 
-    /// Returns the first entry that may have this key, or one with an empty key.
+    /// Returns the first entry that may have this key, or else an entry with an empty key.
     #[inline(always)]
     fn guess(&self, key: &[Word]) -> Entry {
         let hash = if let Some(four) = key.as_array::<4>() { hash(four, self.seeds) } else { hash(key, self.seeds) };
@@ -257,7 +257,7 @@ impl Index {
         self.table.find(hash(key, self.seeds), |entry| is_equal(entry.key(&self.words), key))
     }
 
-    /// Returns whether the key has got the next number.
+    /// Adds a key with the next number. Returns false if the key is already known, or the index is full.
     fn insert(&mut self, key: &[Word], profile: u8) -> bool {
         if self.is_full() || self.find(key).is_some() {
             return false;
@@ -269,7 +269,7 @@ impl Index {
         true
     }
 
-    /// The texts of a value are about as long as its key.
+    /// Returns whether the memory limit is reached. Keys count twice, because the texts of a value are about as long as its key.
     fn is_full(&self) -> bool {
         2 * size_of_val(&self.words[..]) + ENTRY_BYTES * self.table.len() >= BYTES_MAX
     }

@@ -13,27 +13,27 @@ use std::ops::Range;
 pub struct Deferred {
     lines: Vec<Line>,
     words: Vec<Word>,
-    /// One for each line, once the lookups have begun.
+    /// One guess for each line, once the lookups have begun.
     guesses: Vec<Guess>,
     /// How many of `lines` have been looked up.
     done: usize,
 }
 
 struct Line {
-    /// Its place among the hits of the run.
+    /// The line's index among the hits of the run.
     hit: usize,
-    /// Where it is in the text of the run.
+    /// The line's position in the text of the run.
     span: Range<usize>,
-    /// Where its key begins and ends in `words`, and where that of its labels ends.
+    /// Three positions in `words`: the start of the series key, its end, and the end of the labels' key.
     key_borders: [u32; 3],
     is_other_metric: bool,
 }
 
 /// A line whose keys are not in the cache.
 pub struct Miss<'a> {
-    /// Its place among the hits of the run.
+    /// The line's index among the hits of the run.
     pub hit: usize,
-    /// Where it is in the text of the run.
+    /// The line's position in the text of the run.
     pub span: Range<usize>,
     pub keys: Keys<'a>,
     /// Whether its key has only the name of a metric.
@@ -53,7 +53,7 @@ impl Deferred {
     #[inline(always)]
     pub fn push(&mut self, Miss { hit, span, keys, is_other_metric }: Miss<'_>) {
         let start = self.words.len() as u32;
-        // A copy of a constant length needs no call.
+        // A copy of a constant length needs no call of `memcpy`.
         match keys.series.as_array::<4>() {
             Some(four) => self.words.extend_from_slice(four),
             None => self.words.extend_from_slice(keys.series),

@@ -12,7 +12,7 @@ const KEY_BYTES_MAX: usize = 1024;
 const TEXT_BYTES: usize = 32;
 const PATH_BYTES: usize = 64;
 
-/// The length from which a hexadecimal segment with a digit is always an ID, without and with hyphens.
+/// A hexadecimal segment with a digit is always an ID from this length on. A segment with hyphens needs [`UUID_BYTES_MIN`].
 const HEX_BYTES_MIN: usize = 8;
 const UUID_BYTES_MIN: usize = 13;
 
@@ -23,7 +23,7 @@ const MESSAGE: u8 = 0xfa;
 const ID: u8 = 0xfb;
 const QUERY: u8 = 0xfc;
 const REMARKS: u8 = 0xfd;
-/// These two end a field, and its slot follows.
+/// These two markers end a field, and are followed by the field's slot.
 const QUOTED_END: u8 = 0xfe;
 const END: u8 = 0xff;
 
@@ -93,7 +93,8 @@ impl Writer<'_> {
         self.mark([END, slot as u8])
     }
 
-    /// Appends an error field. Messages often have IDs, and all mean the same.
+    /// Appends an error field. A long message becomes a marker, because messages often contain IDs, and they all mean that the request
+    /// failed.
     #[inline(always)]
     pub fn message<P: Split>(&mut self, slot: usize, cell: Cell<'_>) -> Option<()> {
         match P::content(cell).bytes().first_chunk::<MESSAGE_BYTES_MIN>() {
@@ -124,7 +125,7 @@ impl Writer<'_> {
         Some(())
     }
 
-    /// Appends the segments within the first 64 bytes. Returns how many bytes are done.
+    /// Appends the segments within the first 64 bytes. Returns how many bytes were consumed.
     #[inline(always)]
     fn segments<S: Simd, P: Split>(&mut self, simd: S, path: Cell<'_>, ids: Ids) -> Option<usize> {
         let block = load_64(simd, path.padded, 0)?;
@@ -186,8 +187,8 @@ impl Writer<'_> {
     }
 }
 
-/// Returns whether masking is right for a route as the reference reader has found it: every text that differs only in what is masked
-/// gets the same name. That is not so for the host of a database URL, a password with a slash, or a regular expression.
+/// Returns whether masking is safe for a route that the reference reader has found. It is safe if all texts that differ only in the masked
+/// parts get the same name. That does not hold for the host of a database URL, a password with a slash, or a regular expression.
 pub fn may_mask(route: &str, ids: Ids) -> bool {
     let (url, query) = route.split_once('?').map_or((route, None), |(url, query)| (url, Some(query)));
     let Some(slash) = url.find('/') else { return route.is_empty() };
@@ -232,13 +233,13 @@ fn is_long_enough(hex: &[u8]) -> bool {
     hex.len() >= UUID_BYTES_MIN || (hex.len() >= HEX_BYTES_MIN && !hex.contains(&b'-'))
 }
 
-/// Before other characters, a question mark may be part of a template.
+/// Returns whether a byte can begin a query parameter. Before any other byte, a question mark may be part of a template.
 #[inline(always)]
 fn starts_parameter(byte: &u8) -> bool {
     byte.is_ascii_alphanumeric() || *byte == b'_'
 }
 
-/// Not inlined, or the compiler would turn the short copy into the same call.
+/// Copies a long text. If this were inlined, the compiler would merge the short copy into the same call of `memcpy`.
 #[cold]
 #[inline(never)]
 fn copy_long(room: &mut [u8], text: &[u8]) -> Option<()> {

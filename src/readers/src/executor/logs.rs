@@ -15,7 +15,7 @@ use std::borrow::Cow;
 /// The splitter.
 pub struct Logs {
     log: Log,
-    /// By slot.
+    /// The part of the line for each slot.
     parts: Vec<Part>,
     spans: [[u32; 2]; SLOTS],
     value_slot: usize,
@@ -33,7 +33,7 @@ impl Logs {
         let is_route = |(_, target): &&(Part, Target)| {
             matches!(target, Target::Optional(OptionalField::Route | OptionalField::Request))
         };
-        // The key has the whole request, which covers its parts as long as their IDs are kept.
+        // The key contains the whole request. That also covers the path and the section, as long as their IDs are not masked.
         for (part, target) in &of_path {
             plan.ids = match (part, target) {
                 (_, Target::Label(_) | Target::Cell(TIME | CLOCK | VALUE)) => return None,

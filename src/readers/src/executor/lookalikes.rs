@@ -1,6 +1,6 @@
 //! Finds the native lines in which the reference reader may find a [look-alike](crate::ndjson::Meanings) of the route or the status.
 //!
-//! Each such name gets a bit that no slot uses, so a line without one costs nothing more.
+//! Each such name gets a bit that no slot uses, so a line without a look-alike costs nothing extra.
 
 use super::plan::UNUSED;
 use crate::ndjson::Meanings;
@@ -13,7 +13,7 @@ pub const ALL: u64 = (1 << UNUSED) - (1 << FIRST);
 
 /// The look-alikes that an executor has met.
 pub struct Lookalikes {
-    /// In the order of their bits. Further names share the last bit.
+    /// The names, in the order of their bits. If the bits run out, further names share the last bit.
     names: Vec<String>,
     /// For the route and for the status: the bit of its slot, and the bits of its look-alikes.
     fields: [(u64, u64); 2],
@@ -24,7 +24,7 @@ impl Lookalikes {
         Lookalikes { names: Vec::new(), fields: [(route_bit, 0), (status_bit, 0)] }
     }
 
-    /// Returns the bit of an unused top-level field, or 0 if it is no look-alike.
+    /// Returns the bit of an unused top-level field, or 0 if the field is not a look-alike.
     pub fn bit_of(&mut self, name: &str) -> u64 {
         let meanings = Meanings::within(name);
         if !meanings.has_any() {
@@ -41,7 +41,7 @@ impl Lookalikes {
         bit
     }
 
-    /// Returns the `watched` look-alikes of a line that lacks the field which they resemble.
+    /// Returns the `watched` look-alikes that a line has, for which the line lacks the real field. `present` holds the line's bits.
     pub fn suspects(&self, present: u64, watched: u64) -> u64 {
         let lacking = self.fields.iter().filter(|(slot, _)| present & slot == 0);
         lacking.fold(0, |all, (_, bits)| all | bits) & present & watched

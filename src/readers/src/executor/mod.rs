@@ -17,8 +17,8 @@
 //! | one lookup gives the app, the route, the outcome and the weight, and a second one the labels | `cache` |
 //! | in a large cache, the lookups of many lines are done together | `deferred` |
 //!
-//! A line that fails a step goes to the reference reader, and fills the cache. So the rules of formats and tools exist only there, and
-//! the result never depends on what the cache holds. `tests/executor` checks that.
+//! A line that fails a step goes to the reference reader, and fills the cache. So the rules of formats and tools exist only in the
+//! reference reader, and the result never depends on what the cache holds. `tests/executor` checks that.
 
 mod annotations;
 mod cache;

@@ -15,7 +15,7 @@ use crate::optional::OptionalField;
 use crate::vector::{find, first, load_32};
 use fearless_simd::Simd;
 
-/// Predictions are kept for so many places in a line, and for so many ways to get to each place.
+/// Predictions are kept for this many positions in a line, and for [`HISTORIES`] different ways to reach each position.
 const PLACES: usize = 64;
 const HISTORIES: usize = 16;
 
@@ -27,7 +27,7 @@ pub struct Objects {
     steps: Box<[Step; PLACES * HISTORIES]>,
     /// The line's object, and the objects within it that lead to a used field.
     objects: Vec<Object>,
-    /// For each slot, the set of slots that may overwrite what it says, including itself.
+    /// For each slot, its *rivals*: the slots whose order in a line can change the result, including the slot itself.
     rivals: [u64; SLOTS],
     required: u64,
     /// The required slots, and the look-alikes that the reference reader has not seen in this text.
@@ -35,7 +35,7 @@ pub struct Objects {
     lookalikes: Option<Lookalikes>,
     spans: [[u32; 2]; SLOTS],
     present: u64,
-    /// The slots that came after a rival, each plus 1 in a byte.
+    /// The slots that came after a rival in this line, in their order. Each takes one byte, which holds the slot plus 1.
     order: u64,
 }
 
@@ -44,14 +44,14 @@ struct Object {
     members: Vec<Member>,
 }
 
-/// A field that is used, or leads to one.
+/// A field that is used, or that contains a used field.
 struct Member {
     name: String,
     slot: u8,
     object: Option<u8>,
 }
 
-/// Where a step can be: twice the index of its object, plus 1 before the opening brace.
+/// The parser's position: twice the index of the current object, plus 1 before that object's opening brace.
 type State = u16;
 
 const NOWHERE: State = State::MAX;
@@ -65,11 +65,12 @@ struct Step {
     to: State,
     /// The index of the prediction for the next step.
     next: u32,
-    /// Whether a value follows. Otherwise it closes an object.
+    /// Whether a value follows the step. Otherwise the step closes an object.
     has_value: bool,
     slot: u8,
     object: Option<u8>,
-    /// The set that has only the slot, and its rivals. Both are empty for an unused field, but a look-alike has a bit.
+    /// `bit` is the set that has only this slot, and `rivals` is the set of its rivals. Both are empty for an unused field, except that a
+    /// look-alike has a bit.
     bit: u64,
     rivals: u64,
 }
@@ -107,7 +108,7 @@ impl Objects {
         self.watched = self.required | if self.lookalikes.is_some() { lookalikes::ALL } else { 0 };
     }
 
-    /// Returns whether a line with a watched slot or without a required one can still be read here.
+    /// Returns whether a line that has a watched look-alike, or lacks a required slot, can still be read without the reference reader.
     #[inline(never)]
     fn may_keep_unusual(&mut self) -> bool {
         let lookalikes = self.lookalikes.as_ref();
@@ -328,7 +329,8 @@ fn after(text: &[u8], at: usize, byte: u8) -> Option<usize> {
     (*text.get(at)? == byte).then(|| spaces(text, at + 1))
 }
 
-/// Skips a string, from after its opening quote. It declines surrogates, because a lone one in a query makes the whole path invalid.
+/// Skips a string, starting after its opening quote. Returns `None` for a surrogate, because a lone surrogate in a query makes the whole
+/// path invalid.
 #[inline(always)]
 fn string_end<S: Simd>(simd: S, text: &[u8], mut at: usize) -> Option<usize> {
     loop {
@@ -357,7 +359,7 @@ fn short_value<S: Simd>(simd: S, text: &[u8; VALUE_BYTES]) -> Option<usize> {
     }
     let block = load_32(simd, text, 0)?;
     let digits = block.within(b'0'..=b'9');
-    // Whether a number has a fraction is seldom predictable, so that takes no branch.
+    // Whether a number has a fraction is seldom predictable, so this avoids a branch.
     let point = block.any_of([b'.']) & (digits + 1) & (digits >> 1);
     let end = ((digits | point) as u32).trailing_ones() as usize;
     let leading_digits = digits & (1 | u64::from(text[0] == b'0') << 1);

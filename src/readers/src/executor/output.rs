@@ -9,9 +9,9 @@ use hourmark_model::format::{Detail, LabelSet};
 
 /// A line that was found in the cache.
 pub struct Hit {
-    /// It is within the limits of the sink.
+    /// The time, which is within the limits of the sink.
     pub time: EventTime,
-    /// It needs no warning.
+    /// The response time, which needs no warning.
     pub response_time: ResponseTime,
     /// An index into [`Entries::series`].
     pub series: u32,
@@ -32,7 +32,8 @@ pub trait Output {
     fn finish(&mut self, _entries: &mut Entries) {}
 }
 
-/// Appends to the columns of the sink's batch. It lists the entries that hold numbers of this batch.
+/// Appends to the columns of the sink's batch. Its fields list the cache entries that hold numbers of this batch, so that they can be
+/// reset.
 #[derive(Default)]
 pub struct Columns {
     names: Vec<u32>,

@@ -6,7 +6,7 @@ use crate::formats::target::Target;
 use crate::optional::OptionalField;
 use fearless_simd::Simd;
 
-/// Each used field has a *slot*, which is a number below this one. A set of slots has a bit for each.
+/// Each used field has a *slot*, which is a number below this limit. A set of slots is a mask with one bit per slot.
 pub const SLOTS: usize = 64;
 
 /// Stands for all fields that are not used.
@@ -18,30 +18,31 @@ pub struct Plan {
     pub time: usize,
     pub clock: Option<usize>,
     pub value: usize,
-    /// The set that is part of the key as it is.
+    /// The slots whose text goes into the key unchanged.
     pub texts: u64,
-    /// The set that is part of the key without IDs and queries.
+    /// The slots whose text goes into the key without IDs and queries.
     pub paths: u64,
-    /// The set of error messages. Their words make no difference to the key.
+    /// The slots of error messages. The wording of a message does not affect the key.
     pub messages: u64,
-    /// The slot with the name of a metric, and the metrics that are requests. The key of another metric has only its name.
+    /// The slot with the name of a metric, and the metrics that are requests. For any other metric, the key has only the metric's name.
     pub kind: usize,
     pub metrics: &'static [&'static str],
-    /// The set that is the key of the labels.
+    /// The slots that form the key of the labels.
     pub labels: u64,
     pub ids: Ids,
-    /// The set that contributes to annotations, the set that has only the trace ID, and the slots that can have the message.
+    /// The slots that contribute to annotations. `trace_id` has only the trace ID's slot, and `message_sources` lists the slots that can
+    /// have the message.
     pub annotations: u64,
     pub trace_id: u64,
     pub message_sources: Vec<(usize, Contribution)>,
 }
 
-/// Which IDs in a path make no difference.
+/// Which IDs in a path can be masked in the key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Ids {
     #[default]
     All,
-    /// The first segment names the app.
+    /// All but an ID in the first segment, because that segment names the app.
     AfterSection,
     None,
 }
@@ -53,8 +54,8 @@ pub struct Cell<'a> {
     pub length: usize,
 }
 
-/// Finds the fields in the lines of one format. It may decline any line, and must decline those that the reference reader splits in
-/// another way or not at all.
+/// Finds the fields in the lines of one format. It may decline any line, and must decline every line that the reference reader splits
+/// differently or rejects.
 pub trait Split {
     /// Whether `\/` is a slash.
     const ESCAPES_SLASHES: bool = false;
@@ -111,7 +112,7 @@ impl Plan {
                     plan.texts |= 1 << slot;
                 }
                 Target::Optional(OptionalField::Parent) => return None,
-                // It matters only to the neighbors of a line.
+                // The thread matters only for comparing a line with its neighbors, so it is not part of the key.
                 Target::Optional(OptionalField::Thread) => {}
                 _ => plan.texts |= 1 << slot,
             }

@@ -12,14 +12,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// A few lines are not worth an executor.
 const TEXT_BYTES_MIN: usize = 1024;
 
-/// So many idle executors are kept for other settings. Beyond them, a pool has one for each thread that has used it at the same time.
+/// This many idle executors are kept for other settings. In addition, a pool has one executor for each thread that has used it
+/// concurrently.
 const SPARE_MAX: usize = 3;
 
 /// The idle executors of one layout.
 #[derive(Default)]
 pub struct Pool {
     executors: Mutex<Vec<(Settings, Box<Executor>)>>,
-    /// Growing a new builder takes about as long as filling it.
+    /// Builders are reused, because growing a new builder takes about as long as filling it.
     builders: Mutex<Vec<BatchBuilder>>,
 }
 

@@ -21,7 +21,7 @@ use hourmark_model::domain::{EventTime, OutcomeKind, ResponseTime, RouteKind, Ro
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// A run pauses after so many bytes, while its hits are still in the processor's cache.
+/// A run pauses after this many bytes, while its hits are still in the processor's cache.
 pub const RUN_BYTES: usize = 16 << 10;
 
 /// A compiled layout.
@@ -31,11 +31,11 @@ pub struct Program {
     steps: Steps,
 }
 
-/// Where a run looks up its lines, and what it makes of them.
+/// The cache in which a run looks up its lines, and the places for its results.
 pub struct Run<'a> {
     pub limits: TimeLimits,
     pub cache: &'a Cache,
-    /// One for each line. Those of deferred lines have no series and labels yet.
+    /// One hit for each line. The hits of deferred lines have no series and labels yet.
     pub hits: &'a mut Vec<Hit>,
     /// Receives the lines whose lookup can wait. Without it, each line is looked up immediately.
     pub deferred: Option<&'a mut Deferred>,
@@ -105,8 +105,8 @@ impl Program {
         }
     }
 
-    /// Caches the record of a line, if all lines with its keys mean the same. Without `deferred`, it is the line that was
-    /// [missed](Stop::Missed).
+    /// Caches the record of a line, if all lines with the same keys have the same meaning. If `deferred` is `None`, the record belongs to
+    /// the line that was just [missed](Stop::Missed).
     pub fn remember(
         &self,
         deferred: Option<&Miss<'_>>,
@@ -130,7 +130,7 @@ impl Splitter {
         let objects = |(plan, objects)| (plan, Splitter::Objects(Box::new(objects)));
         match syntax {
             Syntax::Native { weight_field } => Objects::native(weight_field).map(objects),
-            // Keys have only the fields within the wrapper.
+            // Keys contain only the fields of the inner line, so a layout that uses fields of the wrapper cannot be cached.
             Syntax::Mapped(reader) if reader.wrapper.as_ref().is_some_and(Wrapper::has_used_fields) => None,
             Syntax::Mapped(reader) => match &reader.main.shape {
                 Shape::Objects(shape) => Objects::compile(shape.targets()?).map(objects),
@@ -145,7 +145,7 @@ impl Splitter {
 impl Steps {
     #[inline(always)]
     fn run<S: Simd>(&mut self, simd: S, splitter: &mut impl Split, text: &[u8], mut run: Run<'_>) -> (usize, Stop) {
-        // What most lines do not need is ruled out with one test each.
+        // Most lines need none of the rarer features, which these two values rule out with one test each.
         let plan = &self.plan;
         let is_simple = plan.metrics.is_empty() && plan.clock.is_none() && self.values.are_independent();
         let details = plan.messages | plan.paths | plan.labels | plan.annotations;
@@ -184,7 +184,7 @@ impl Steps {
             let (series, labels) = self.find_or_defer(line, run)?;
             return Ok(Hit { time, response_time, series, labels, annotation });
         }
-        // Only a failure has a message, and only the cache knows whether this is one.
+        // Only a failure has a message, and only the cache knows whether this line is a failure.
         let (series, labels) = run.cache.find(self.keys()).ok_or(Stop::Missed)?;
         let has_failed = run.cache.entries.series[series as usize].outcome.kind() == Some(OutcomeKind::Error);
         let annotation = Locations::find(&self.plan, splitter, text, at, has_failed).ok_or(Stop::Declined)?;
@@ -264,7 +264,7 @@ impl Steps {
         let Steps { plan, values, .. } = self;
         let content = move |slot: usize| P::content(splitter.cell(text, slot));
         let clock = plan.clock.map_or(Cell::default(), content);
-        // Returning the pair as it is would move the result above from registers to memory.
+        // Returning the pair directly would make the compiler pass the fast path's result above through memory instead of registers.
         let (time, response_time) = values.together(content(plan.time), clock, content(plan.value))?;
         Some((time, response_time))
     }

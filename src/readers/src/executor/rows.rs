@@ -15,13 +15,13 @@ const WIDTH_MAX: usize = 1024;
 pub struct Rows {
     separator: u8,
     width: usize,
-    /// By slot.
+    /// The column of each slot.
     columns: [usize; SLOTS],
-    /// Where each cell starts, and where another one would start after the row. It has room for one more block.
+    /// The start of each cell, and the position at which a further cell would start after the row. The array has room for one extra block.
     starts: [u32; WIDTH_MAX + 1 + 64],
 }
 
-/// What the blocks so far say about the first byte of the next one.
+/// The state of quoting at the first byte of the next block.
 struct Quotes {
     /// All ones within quotes, or else 0.
     inside: u64,
@@ -55,7 +55,7 @@ impl Split for Rows {
         loop {
             let block = load_64(simd, text, at)?;
             let line_ends = block.any_of([b'\n', b'\r']);
-            // Up to and including the first of them, which counts as a separator.
+            // The mask covers all bytes up to and including the first line end, which counts as a separator.
             let row = line_ends ^ line_ends.wrapping_sub(1);
             let mut ends =
                 quotes.outside((block.any_of([self.separator]) | line_ends) & row, block.any_of([b'"']) & row)?;

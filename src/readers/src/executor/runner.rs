@@ -20,7 +20,8 @@ const CREDIT_MAX: usize = 1 << 14;
 /// With less credit, no lookup is deferred, because a run would then parse many lines that the reference reader has to read again.
 const DEFERRING_CREDIT_MIN: usize = 1 << 10;
 
-/// Without credit, the first so many lines of a text are tried, and then one in so many. A prime avoids the period of the lines.
+/// Without credit, this many lines at the start of a text are tried, and then one line in this many. A prime is unlikely to match a
+/// repeating pattern of lines.
 const PROBE_LINES: u64 = 17;
 
 /// A line end, and room for the last vector.
@@ -54,7 +55,7 @@ impl Executor {
         }
     }
 
-    /// For an output that does not read labels, whose values then cause no misses.
+    /// Returns an executor for an output that does not read labels. The values of labels then cause no misses.
     pub fn without_labels(mut self) -> Executor {
         self.program.iter_mut().for_each(Program::ignore_labels);
         self

@@ -1,4 +1,4 @@
-//! Parses times and response times. The most common forms take no loop, and all others go to the rules of the format.
+//! Parses times and response times. The most common forms are parsed without a loop, and all other forms go to the rules of the format.
 
 use super::plan::{Cell, Split};
 use crate::cells::decimal::fast_short;
@@ -84,7 +84,8 @@ impl Values {
         self.rules.as_ref()?.read(&cells, &mut self.last_day, Detail::ReasonOnly).ok()
     }
 
-    /// Takes the parts of a cell, which are passed in registers. A whole cell would be written to memory for every line.
+    /// Parses a time in any form. The cell is passed as two arguments, which fit into registers. A whole cell would be written to memory
+    /// for every line.
     #[cold]
     #[inline(never)]
     fn any_time<P: Split>(&mut self, padded: &[u8], length: usize) -> Option<EventTime> {

@@ -6,13 +6,13 @@ use fearless_simd::Simd;
 
 /// Like [`Words::split`], if only spaces and quotes divide the text after the timestamp. `padded` starts with the line.
 ///
-/// Returns `None` for a line that may have escapes, tabs, brackets or lists. Some of its fields are then set.
+/// Returns `None` for a line that may have escapes, tabs, brackets or lists. Some fields may already be set in that case.
 #[inline(always)]
 pub fn split<S: Simd>(simd: S, words: Words, padded: &[u8], fields: &mut Fields<'_>) -> Option<()> {
     let (mut start, mut at) = words.time(fields.line)?;
     fields.set(0, start, at);
     let mut number = 1;
-    // Whether the last block has ended within quotes (all ones), and within a word (1).
+    // `in_quotes` is all ones if the last block ended within quotes, and `in_word` is 1 if it ended within a word.
     let mut in_quotes = 0;
     let mut in_word = 0;
     while let Some(remaining) = fields.line.len().checked_sub(at) {

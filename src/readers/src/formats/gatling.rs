@@ -14,10 +14,10 @@ use std::io;
 
 pub const NAME: &str = "Gatling";
 
-/// Stands after each group in the field `path`, which names a request as Gatling's report does.
+/// Follows each group in the field `path`, which names a request as Gatling's report does.
 pub const GROUP_SEPARATOR: &str = " / ";
 
-/// The end of a WebSocket or SSE message that no check has waited for. Such a message has no response time.
+/// The end time of a WebSocket or SSE message that no check has waited for. Such a message has no response time.
 const NO_END: i64 = i64::MIN;
 
 const FIELDS: [&str; 6] = ["request", "group", "start", "elapsed_ms", "status", "path"];
@@ -36,7 +36,7 @@ impl Lines {
         Lines { columns: choice.columns, optional: choice.optional.clone(), labels: choice.labels.clone() }
     }
 
-    /// The cells of a line; `None` for a record that is no request. Sets its `optional` fields.
+    /// Returns the cells of a line and sets its `optional` fields. Returns `None` for a record that is not a request.
     pub fn cells<'a>(
         &self,
         line: &'a [u8],
@@ -61,12 +61,12 @@ pub fn columns<'a>(mut lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Colu
     Some(FIELDS.into_iter().zip(fields).map(column).collect())
 }
 
-/// The [`FIELDS`] of a line; `None` for a record that is no request.
+/// Returns the [`FIELDS`] of a line, or `None` for a record that is not a request.
 fn fields(line: &[u8], detail: Detail) -> Result<Option<[Cell<'_>; 6]>, RowError> {
     if OTHER_RECORDS.iter().any(|start| line.starts_with(start)) {
         return Ok(None);
     }
-    // Versions differ in what stands before the group.
+    // The fields before the group differ between versions of Gatling.
     let parts: Vec<&[u8]> = line.split(|byte| *byte == b'\t').take(10).collect();
     let number = |digits: &[u8]| std::str::from_utf8(digits).ok()?.parse::<i64>().ok();
     let request = parts.windows(5).skip(1).find_map(|parts| {
@@ -100,12 +100,12 @@ pub fn is_binary(head: &[u8]) -> bool {
     matches!(head, [0, 0, 0, 0, 5..=40, b'3'..=b'9', b'.', ..])
 }
 
-/// The stage that makes a line of JSON of each request in a binary log.
+/// The stage that writes one line of JSON for each request in a binary log.
 #[derive(Debug, Default)]
 pub struct Records {
     /// The start of the run; other times count from it.
     start_ms: i64,
-    /// The log has each text once, and its number from then on.
+    /// The texts seen so far. The log spells out each text once, and then refers to it by number.
     texts: Vec<String>,
     texts_bytes: usize,
 }
@@ -137,7 +137,7 @@ impl Stage for Records {
                     self.texts.truncate(known.0);
                     self.texts_bytes = known.1;
                     if is_end {
-                        // A line that is refused, and says that the input ends in the middle of a value.
+                        // This incomplete line is rejected with the error that the input ends in the middle of a value.
                         out.extend_from_slice(b"{\n");
                     }
                     break;
@@ -201,7 +201,7 @@ impl Records {
         Ok(())
     }
 
-    /// The name of a request after those of its groups. Groups that would not fit into an app name are dropped.
+    /// Returns the name of a request, prefixed with the names of its groups. Outer groups that would not fit into an app name are dropped.
     fn path(&self, groups: &[usize], name: usize) -> String {
         let mut path = self.texts[name].clone();
         for group in groups.iter().rev().map(|group| self.texts[*group].as_str()) {
@@ -218,7 +218,7 @@ impl Records {
         (0..bytes.count()?).map(|_| self.text(bytes)).collect()
     }
 
-    /// The place of a text in `texts`.
+    /// Reads a text or a reference to one, and returns its index in `texts`.
     fn text(&mut self, bytes: &mut Bytes<'_>) -> Result<usize, Stop> {
         let number = bytes.number()?;
         let place = (number.unsigned_abs() as usize).checked_sub(1).ok_or(Stop::Damaged)?;
@@ -252,7 +252,8 @@ impl<'a> Bytes<'a> {
         usize::try_from(self.number()?).ok().filter(|count| *count <= 1 << 20).ok_or(Stop::Damaged)
     }
 
-    /// A string as the JVM holds it, Latin-1 or UTF-16. One more letter than an app may have is enough to have it refused.
+    /// Reads a string as the JVM holds it, in Latin-1 or UTF-16. A long string keeps one character more than an app may have, so that it is
+    /// still rejected.
     fn text(&mut self) -> Result<String, Stop> {
         let length = self.count()?;
         let (bytes, kept) = (self.take(length)?, APP_ID_BYTES_MAX + 1);

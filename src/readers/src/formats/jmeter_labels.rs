@@ -1,7 +1,8 @@
 //! Finds the JMeter samples whose time is also in other samples: transactions whose requests are in the file, and sub-results.
 //!
-//! A row does not say so itself, but its neighbors in the same thread do. Lines are parsed in independent chunks, so each label is
-//! decided once, by the majority of its rows in the head of the input. A label that the head lacks is decided by its own chunk.
+//! A row does not show this by itself, so it is compared with its neighbors in the same thread. Lines are parsed in independent chunks, so
+//! each label is decided once, by the majority of its rows in the head of the input. A label that the head lacks is decided by its own
+//! chunk.
 
 use crate::cells::record::Cell;
 use crate::left_out::LeftOut;
@@ -47,7 +48,8 @@ impl Labels {
         labels
     }
 
-    /// Returns why a sample is left out, if it is. `marked`: what its message says. `nearby` decides the labels that are new.
+    /// Returns why a sample is left out, if it is. `marked` is the reason that the sample's message suggests. `nearby` decides for labels
+    /// that the head of the input lacks.
     #[inline]
     pub fn left_out<'l>(
         &self,
@@ -64,7 +66,8 @@ impl Labels {
 }
 
 impl Sample<'_> {
-    /// JMeter names the parts of `Login` `Login-0` and `Login-1`, and their parts `Login-1-0`.
+    /// Returns whether this sample is a part of `parent`. JMeter names the parts of `Login` as `Login-0` and `Login-1`, and nested parts as
+    /// `Login-1-0`.
     fn is_sub_result_of(&self, parent: &Sample<'_>) -> bool {
         let is_suffix =
             |rest: &[u8]| rest.starts_with(b"-") && rest.iter().all(|byte| *byte == b'-' || byte.is_ascii_digit());
@@ -78,7 +81,8 @@ impl Sample<'_> {
         self.start_ms < other.start_ms + other.elapsed_ms.max(1)
     }
 
-    /// A transaction is written after its requests, or before them if it is their parent.
+    /// Returns whether the file also has the requests of this transaction. A transaction is written after its requests, or before them if
+    /// it is their parent.
     fn has_requests(&self, before: &[Sample<'_>], after: &[Sample<'_>]) -> bool {
         let previous = before.iter().rev().take(NEIGHBORS_MAX).find(|sample| !sample.is_transaction);
         let following = || after.iter().take(NEIGHBORS_MAX).filter(|sample| !sample.is_transaction);

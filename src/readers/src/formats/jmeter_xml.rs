@@ -1,4 +1,4 @@
-//! Makes a line of JSON of each sample in JMeter's XML, with its attributes and its `url` as fields.
+//! Writes one line of JSON for each sample in JMeter's XML, with its attributes and its `url` as fields.
 //!
 //! Only tags and URLs are looked at: the text between them holds responses, which may be large and need not be valid.
 
@@ -10,7 +10,7 @@ use quick_xml::XmlVersion;
 use quick_xml::events::attributes::Attributes;
 use std::io;
 
-/// Samples within samples: transactions, redirects, embedded resources.
+/// The maximum nesting of samples. Transactions, redirects and embedded resources nest them.
 const DEPTH_MAX: usize = 100;
 
 /// A longer URL is ignored.
@@ -28,7 +28,7 @@ pub struct Samples {
     open: Vec<String>,
     /// The line of the last sample, while its URL may still follow.
     held: Vec<u8>,
-    /// What ends the comment or the section of character data that the input is in.
+    /// The text that ends the current comment or CDATA section.
     skipped_until: Option<&'static [u8]>,
 }
 
@@ -71,7 +71,7 @@ impl Samples {
                 }
                 None if rest.len() <= LINE_BYTES_MAX => {
                     if is_end {
-                        // A line that is refused, and says that the input ends in the middle of a value.
+                        // This incomplete line is rejected with the error that the input ends in the middle of a value.
                         self.held.extend_from_slice(b"{\n");
                     }
                     return Ok(input.len() - rest.len());
@@ -105,7 +105,7 @@ impl Samples {
         }
     }
 
-    /// `tag`: what stands between `<` and `>`.
+    /// Handles one tag. `tag` is the text between `<` and `>`.
     fn tag(&mut self, tag: &str, out: &mut Vec<u8>) -> io::Result<()> {
         let (tag, is_closed) = tag.strip_suffix('/').map_or((tag, false), |tag| (tag, true));
         let name = tag.split(|letter: char| letter.is_ascii_whitespace()).next().unwrap_or_default();
@@ -117,7 +117,7 @@ impl Samples {
             "httpSample" | "sample" => {
                 out.append(&mut self.held);
                 let (line, label) = line_of(tag, name.len()).unwrap_or_else(|| (broken(tag), String::new()));
-                // A part with the label of its whole would count the same request again.
+                // A nested sample with the same label as its parent would count the same request again.
                 if self.open.last() != Some(&label) {
                     let target = if is_closed { &mut *out } else { &mut self.held };
                     target.extend(line);
@@ -158,7 +158,7 @@ fn line_of(tag: &str, start: usize) -> Option<(Vec<u8>, String)> {
     Some((line, label))
 }
 
-/// A tag as a line that is refused.
+/// Turns a malformed tag into a line that will be rejected.
 fn broken(tag: &str) -> Vec<u8> {
     format!("<{}>\n", tag.replace('\n', " ")).into_bytes()
 }

@@ -9,7 +9,7 @@ use std::io;
 /// What stands for a line break within a cell.
 pub const BREAK: u8 = 0x1E;
 
-/// Lines of one row. After a quote that is never closed, so many are held back.
+/// The maximum number of lines in one row. After a quote that is never closed, this many lines are held back.
 const LINES_MAX: usize = 1000;
 
 /// The stage.
@@ -21,9 +21,9 @@ pub struct QuotedLines {
 
 /// What follows a line with an open quote.
 enum Row {
-    /// The rest of its row, up to here.
+    /// The rest of the same row follows, and ends at this position.
     EndsAt(usize),
-    /// Other rows. Those that begin before here are not tried again, which would take a time that grows with their square.
+    /// Other rows follow. The lines before this position are not tried again, because that would take quadratic time.
     None(usize),
     Unknown,
 }
@@ -31,7 +31,8 @@ enum Row {
 impl Stage for QuotedLines {
     fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
         let whole = if is_end { input.len() } else { memrchr(b'\n', input).map_or(0, |end| end + 1) };
-        // A line that is too long is not held, nor is a row that would continue in it: each block would scan them again.
+        // A line that is too long is not held back, and neither is a row that would continue in that line. Otherwise each block would scan
+        // them again.
         let is_too_long = input.len() - whole > LINE_BYTES_MAX;
         let (lines, mut at, mut copied) = (&input[..whole], 0, 0);
         while let Some(quote) = memchr(b'"', &lines[at..]).map(|quote| at + quote) {
@@ -63,7 +64,7 @@ impl Stage for QuotedLines {
 }
 
 impl QuotedLines {
-    /// `start`, `at`: where the line with the open quote begins and ends.
+    /// Finds the end of a row with an open quote. `start` and `at` are the start and the end of the line with that quote.
     fn row(self, lines: &[u8], start: usize, mut at: usize, is_end: bool) -> Row {
         for _ in 0..LINES_MAX {
             if at == lines.len() {
@@ -76,7 +77,7 @@ impl QuotedLines {
             if !has_even_quotes(&lines[at..end]) {
                 let count = split(lines[start..end].trim_ascii_end(), self.separator, |_, _| {});
                 let alone = split(lines[at..end].trim_ascii_end(), self.separator, |_, _| {});
-                // Two whole rows with a stray quote each are not one.
+                // Two complete rows that each have a stray quote must not be joined.
                 let is_whole = |line: &[u8]| memchr_iter(self.separator, line).count() + 1 == self.width;
                 let are_two = alone == Ok(self.width) && is_whole(&lines[start..end_of_line(lines, start)]);
                 return if count.is_ok_and(|count| count >= self.width) && !are_two {

@@ -1,4 +1,5 @@
-//! Makes one row a line of a table, and ends it where another header begins: the rows below that would be read by the wrong columns.
+//! Writes each row of a table on one line. Stops at a header with other columns, because the rows below it would be read with the wrong
+//! columns.
 
 use super::quoted_lines::{QuotedLines, count_quotes, ends_within_cell};
 use crate::formats::table::Table;
@@ -9,11 +10,11 @@ use fearless_simd::{Level, Simd, dispatch};
 use memchr::{memchr, memchr_iter, memrchr};
 use std::io;
 
-/// The error at a header with other columns. All lines before it are handed on.
+/// The error at a header with other columns. All lines before that header are passed on.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error("the columns change at line {line}; send that line and the following lines separately")]
 pub struct ColumnsChange {
-    /// The number of that header, from 1.
+    /// The line number of that header, counted from 1.
     pub line: u64,
 }
 

@@ -1,7 +1,7 @@
-//! CSV and its kin: finds the header and the separator, and the cells of a row.
+//! Reads CSV and similar tables: finds the header, the separator, and the cells of a row.
 //!
-//! Rows are split here, and not by a library for CSV: those take a stray quote for the start of a cell of many lines, which swallows the
-//! rows after it without a word, and cannot say where a file may be cut so that its parts are read in parallel.
+//! This module splits rows itself instead of using a CSV library. Libraries treat a stray quote as the start of a multiline cell, and so
+//! silently swallow the following rows. They also cannot say where a file may be cut so that its parts can be read in parallel.
 
 use super::target::Target;
 use crate::Reason;
@@ -32,7 +32,7 @@ pub const HEADER_LINES_MAX: usize = 50;
 /// Rows below a header that give samples of its columns.
 const SAMPLED_ROWS: usize = 10;
 
-/// What begins the header of a log in the W3C's extended format, as of IIS and CloudFront.
+/// The start of the header of a log in the W3C extended format, which IIS and CloudFront write.
 const W3C_HEADER: &[u8] = b"#Fields:";
 
 /// The columns that JMeter writes by default, also when it is told to write no header.
@@ -56,7 +56,7 @@ const JMETER_COLUMNS: [&str; 17] = [
     "Connect",
 ];
 
-/// How many of these all versions write. The others are known only in a row that has all of them.
+/// How many of these columns all versions of JMeter write. The remaining columns are identified only in a row that has all of them.
 const JMETER_COLUMNS_MIN: usize = 8;
 
 /// What a column is read for.
@@ -78,7 +78,7 @@ pub struct Table {
     pub top: Vec<Vec<u8>>,
     pub is_w3c: bool,
     pub names: Vec<String>,
-    /// For each column up to the last one that is used.
+    /// The role of each column, up to the last column that is used.
     roles: Vec<Role>,
     /// See [`Choice::labels`].
     labels: Vec<(LabelName, usize)>,
@@ -94,7 +94,7 @@ pub struct Unclosed;
 
 /// Calls `each` with the number and the text of every cell. Returns how many there are.
 ///
-/// This defines how a row is read. The executor is faster, and leaves unusual rows to it.
+/// This defines how a row is read. The executor is faster, and leaves unusual rows to this function.
 #[inline]
 pub fn split<'a>(line: &'a [u8], separator: u8, mut each: impl FnMut(usize, Cell<'a>)) -> Result<usize, Unclosed> {
     let (mut rest, mut number) = (line, 0);
@@ -113,7 +113,8 @@ pub fn split<'a>(line: &'a [u8], separator: u8, mut each: impl FnMut(usize, Cell
     }
 }
 
-/// The cell at the start of `text` and its end, if it is in quotes. `"Search" page` is not: its quotes are text.
+/// Returns the quoted cell at the start of `text` and its end, or `None` if the cell is not quoted. For example, `"Search" page` is not a
+/// quoted cell, and keeps its quotes.
 fn quoted(text: &[u8], separator: u8) -> Result<Option<(Cell<'_>, usize)>, Unclosed> {
     let blanks = |text: &[u8]| text.iter().take_while(|byte| **byte == b' ' && separator != b' ').count();
     let start = blanks(text) + 1;
@@ -136,7 +137,8 @@ fn quoted(text: &[u8], separator: u8) -> Result<Option<(Cell<'_>, usize)>, Unclo
 }
 
 impl Table {
-    /// Returns a table for each separator that divides this line into names. Any of its columns may be read, but not by `cells`.
+    /// Returns a table for each separator that splits the line at `header` into names. All columns count as used, but none is assigned to a
+    /// cell, so [`Table::cells`] cannot read events from these tables.
     pub fn with_header(lines: &[&[u8]], header: usize) -> Vec<Table> {
         let tables = SEPARATORS
             .into_iter()
@@ -215,19 +217,20 @@ impl Table {
         }
     }
 
-    /// Whether a line that is no event is a title, the header once more, or a comment.
+    /// Returns whether a line that is not an event is a title, a repeated header, or a comment.
     pub fn is_no_row(&self, line: &[u8]) -> bool {
         let is_comment = line.starts_with(b"# ") || (self.is_w3c && line.starts_with(b"#"));
         is_comment || self.top_set.contains(line.trim_ascii_end())
     }
 
-    /// Whether a line is a header below which rows have other columns than this table's.
+    /// Returns whether a line is a header whose columns differ from those of this table.
     #[inline(always)]
     pub fn is_other_header(&self, line: &[u8]) -> bool {
-        // Every line passes here on one thread. Most rows show the digits of their time early, and these are counted without a branch.
+        // Every line passes through here on a single thread, so this must be fast. Most rows are ruled out by the digits of their timestamp
+        // in the first 32 bytes, which are counted without a branch.
         let digits =
             line.first_chunk::<32>().map(|start| start.iter().map(|byte| u8::from(byte.is_ascii_digit())).sum::<u8>());
-        // A year, a count since 1970 or a time of day, unlike the digits in `p95` or `field_1`.
+        // Four digits or colons in a row indicate a year, a Unix time or a time of day. Names such as `p95` or `field_1` have fewer.
         let has_time = || line.windows(4).any(|run| run.iter().all(|byte| matches!(byte, b'0'..=b'9' | b':')));
         digits.is_none_or(|digits| digits < 10) && !has_time() && self.names_other_columns(line)
     }
@@ -255,7 +258,7 @@ impl Table {
             && !self.is_no_row(line)
     }
 
-    /// Whether a line above the header would pass for a row, like one below an earlier header.
+    /// Returns whether a line above the header looks like a valid row, as it would if it belonged to an earlier header.
     fn has_row_above(&self) -> bool {
         let is_row = |cells: Cells<'_>| {
             looks_like_time(&text(&time_of(&cells))) && cells[VALUE].first().is_some_and(u8::is_ascii_digit)
@@ -311,7 +314,7 @@ impl Table {
         &mut self.roles[column]
     }
 
-    /// What people call it.
+    /// Returns the name of the format for users.
     pub fn name(&self) -> &'static str {
         match self.separator {
             _ if self.is_w3c => W3C_LOG,
@@ -331,7 +334,7 @@ struct Candidate {
     rows: usize,
 }
 
-/// What the lines are as a table. `None` if they are none; an error, with the table's name, if its columns are not clear.
+/// Detects a table. Returns `None` if the lines are not a table, and an error with the format's name if the columns cannot be chosen.
 pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Choice), AmbiguousColumns>> {
     let mapping = &options.mapping;
     let mut best: Option<((usize, usize), &'static str, String)> = None;
@@ -388,7 +391,8 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Ch
     best.map(|(_, name, why)| Err((name, why)))
 }
 
-/// Whether a line that is no usable header has text around its time, or pairs, so that selecting its cells would not help.
+/// Returns whether a line that is not a usable header looks like a log line: a cell has text around its time, or has key-value pairs.
+/// Selecting columns by number would then not help.
 fn is_log_line(cells: &[Column]) -> bool {
     let has_clock =
         |text: &str| text.as_bytes().windows(5).any(|run| matches!(run, [b'0'..=b'9', b':', _, b'0'..=b'9', b':']));
@@ -397,7 +401,7 @@ fn is_log_line(cells: &[Column]) -> bool {
     })
 }
 
-/// Whether a comma is that of a time with text after it, as in `20:15:03,123 INFO` of Python's logging and Log4j.
+/// Returns whether a comma is the decimal mark of a time with text after it, as in `20:15:03,123 INFO` of Python's logging and Log4j.
 fn splits_time(cells: &[Column]) -> bool {
     cells.windows(2).any(|pair| {
         matches!(pair[0].name.as_bytes(), [.., b':', _, _, b':', b'0'..=b'9', b'0'..=b'9'])
@@ -468,7 +472,7 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
     for row in lines[top..].iter().take(SAMPLED_ROWS).map(|row| cells_of(row, separator)) {
         if row.get(columns.len()..).is_some_and(|more| more.iter().all(String::is_empty)) {
             rows += 1;
-            // A number says more than the dash or the word in a cell without a value.
+            // A number is a better sample than the dash or the word that stands for a missing value.
             let has_digit = |text: &str| text.bytes().any(|byte| byte.is_ascii_digit());
             for (column, cell) in columns.iter_mut().zip(row) {
                 if column.sample.is_empty() || (!has_digit(&column.sample) && has_digit(&cell)) {
@@ -493,7 +497,8 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
     Some(Candidate { table, columns, rows })
 }
 
-/// Names for the columns of a table that begins with this row, if the user gives their numbers, or it is JMeter's.
+/// Returns names for the columns of a table without a header, whose first row is `row`. Returns `None` unless the user selects columns by
+/// number, or the table is JMeter's.
 fn without_header(row: &[String], mapping: &Mapping) -> Option<Vec<String>> {
     let is_number = |text: &str| text.parse::<u64>().is_ok();
     let is_jmeter = row.len() >= JMETER_COLUMNS_MIN

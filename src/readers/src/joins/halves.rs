@@ -5,8 +5,8 @@
 //! [0b1e4c52] Completed 200 OK in 20ms         request_id=F5mNDJuU [info] Sent 200 in 20ms
 //! ```
 //!
-//! The second line becomes `… Started GET /cart at TIME Completed 200 OK in 20ms`. It has the time only if the first line has one after
-//! its path. The lines of concurrent requests are interleaved, so lines without an ID are left to [`Anonymous`].
+//! The second line becomes `… Started GET /cart at TIME Completed 200 OK in 20ms`. `TIME` is included only if the first line has a time
+//! after its path. The lines of concurrent requests are interleaved, so lines without an ID are left to [`Anonymous`].
 
 use super::anonymous::{Anonymous, Start};
 use crate::formats::logs::sentence::{METHODS, STARTED, Sentence, first_time};
@@ -17,11 +17,12 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Rails logs no end for a request without a route. A request is therefore forgotten when so many newer ones are open, or have started.
+/// Rails logs no end for a request without a route. An open request is therefore forgotten once this many newer requests are open, or once
+/// [`AGE_MAX`] newer requests have started.
 const OPEN_MAX: usize = 10_000;
 const AGE_MAX: u64 = 100_000;
 
-/// Twice the length of a route's name, which has no IDs.
+/// Twice the maximum length of a route's name, because a raw path still contains its IDs.
 const PATH_CHARACTERS_MAX: usize = 512;
 
 const ID_KEY: &str = "request_id=";
@@ -36,9 +37,9 @@ const ID_BYTES_MIN: usize = 8;
 /// The requests whose second line has not come yet.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Started {
-    /// By the hashes of their IDs.
+    /// The open requests, by the hash of their ID.
     open: BTreeMap<u64, Open>,
-    /// These hashes by the numbers of the requests.
+    /// The keys of `open`, by the order in which the requests started.
     by_age: BTreeMap<u64, u64>,
     count: u64,
 }
@@ -55,7 +56,7 @@ struct Open {
 /// What a line says about a request.
 enum Half<'a> {
     Start(Start),
-    /// With the word and the status that say so.
+    /// The line ends a request. The text is the word and the status that show this, such as `Completed 200`.
     End(&'a [u8]),
 }
 
@@ -64,7 +65,7 @@ impl Started {
         self.open.is_empty()
     }
 
-    /// Returns the lines, with the request inserted into each one that ends it.
+    /// Returns the lines, with the method and the path inserted into each line that ends a request.
     pub fn join(&mut self, anonymous: &mut Anonymous, wrapper: Option<&Wrapper>, lines: &[u8]) -> Vec<u8> {
         let mut joined = Vec::with_capacity(lines.len());
         let mut scratch = Vec::new();
@@ -126,7 +127,8 @@ fn described(Start { request, time }: Start) -> Option<String> {
     Some(request? + &time.map_or(String::new(), |time| format!(" at {time}")))
 }
 
-/// Returns what is inserted into the last line of a request without an ID. If the request is unclear, only a missing time is.
+/// Returns the text to insert into the last line of a request without an ID. If the method and the path are unknown, the text has only the
+/// start time, and only if the line has no time.
 fn without_id(start: Start, line: &[u8]) -> Option<String> {
     match described(start.clone()) {
         Some(request) => Some(format!("{STARTED} {request}")),
@@ -167,7 +169,8 @@ fn half(line: &[u8]) -> Option<(Option<u64>, Half<'_>)> {
     (id.is_some() || is_of_rails).then_some((id, half))
 }
 
-/// Hashes the value of `request_id=`, or else all tags in brackets that look like IDs. One of those may be the name of a host.
+/// Hashes the value of `request_id=`, or else all tags in brackets that look like IDs. All tags are needed, because one of them may be the
+/// name of a host.
 fn hash_of_id(tags: &[u8]) -> Option<u64> {
     let token = |start: usize| {
         let is_of_id = |byte: &&u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
@@ -182,7 +185,8 @@ fn hash_of_id(tags: &[u8]) -> Option<u64> {
     named.map(xxh3_64).or_else(|| in_brackets.fold(None, |hash, tag| Some(xxh3_64_with_seed(tag, hash.unwrap_or(0)))))
 }
 
-/// Returns a path without its query, in characters that mean nothing to JSON or CSV. It is inserted into a line that is still wrapped.
+/// Returns a path without its query, and with the special characters of JSON and CSV percent-encoded. The path is inserted into a line that
+/// is still wrapped.
 fn escaped(target: &[u8]) -> String {
     let target = String::from_utf8_lossy(target);
     let mut path = String::new();

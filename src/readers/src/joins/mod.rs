@@ -1,9 +1,9 @@
 //! Joins the lines that belong together: the [`parts`] of a line in a container's log, and the two [`halves`] of a request.
 //!
-//! What an earlier line contributes is carried forward into the last one. So:
+//! What an earlier line contributes is carried forward into the last line of its group. So:
 //!
 //! - No line waits for a later one, and every line keeps its number.
-//! - The result depends only on the earlier lines, however they were divided into texts. [`Unfinished`] holds all that matters of them.
+//! - The result depends only on the earlier lines, however they were divided into texts. [`Unfinished`] holds all state from those lines.
 //! - An import can cut its input into requests first, at the same places as the versions that joined nothing.
 
 mod anonymous;
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::io;
 
-/// What the lines of one layout need.
+/// The joins that the lines of one layout need.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Joins<'a> {
     pub wrapper: Option<&'a Wrapper>,
@@ -32,7 +32,7 @@ pub struct Joins<'a> {
 pub struct Unfinished {
     parts: Parts,
     started: Started,
-    /// The state of `--follow` stores this field separately, because the layout of the others is released.
+    /// The state of `--follow` stores this field separately, because the stored layout of the other fields was released and cannot change.
     #[serde(skip)]
     pub anonymous: Anonymous,
 }
@@ -53,7 +53,7 @@ impl Joins<'_> {
         self.has_halves || self.runtime().is_some()
     }
 
-    /// Returns as many lines as it is given.
+    /// Joins the lines that belong together. The result has as many lines as the input.
     pub fn apply<'t>(self, lines: &'t [u8], unfinished: &mut Unfinished) -> Cow<'t, [u8]> {
         let whole = self.runtime().map_or(Cow::Borrowed(lines), |runtime| unfinished.parts.join(runtime, lines));
         if self.has_halves {
@@ -74,12 +74,12 @@ impl Unfinished {
         self.parts.is_empty() && self.started.is_empty() && self.anonymous.is_empty()
     }
 
-    /// Appends the lines whose last part is missing to the last joined `lines` of an input, so that they are rejected.
+    /// Appends the lines whose last part never arrived, so that they are rejected. `lines` are the last joined lines of the input.
     pub fn finish(&mut self, lines: &mut Vec<u8>) {
         if self.parts.is_empty() {
             return;
         }
-        // The last part was usually the last line, and then gets its number back.
+        // The latest part was usually the input's last line, and has left a blank line. Replacing that blank line keeps the line number.
         if ends_with_blank_line(lines) {
             lines.pop();
         } else if lines.last().is_some_and(|last| *last != b'\n') {

@@ -6,14 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The request lines that are compared.
 const MENTIONS_MAX: usize = 2000;
 
-/// Two lines are about one request only if their clocks differ by at most so many seconds. Without clocks, lines are counted instead.
+/// Two lines can describe the same request only if their times differ by at most this many seconds. Lines without times may be at most
+/// [`LINES_APART_MAX`] apart.
 const SECONDS_APART_MAX: u64 = 2;
 const LINES_APART_MAX: usize = 20;
 
-/// The share of the rarer kind's lines that must have a counterpart. Slow requests have none, because some programs log their start.
+/// The percentage of the rarer kind's lines that must have a counterpart. Slow requests may have none, because some programs log the start
+/// time and others the end.
 const MATCHED_PERCENT_MIN: usize = 70;
 
-/// A kind with fewer lines than this share of the main kind's is more likely damage than a second program.
+/// A kind with fewer lines than this percentage of the main kind is more likely damaged lines than a second program.
 const LINES_PERCENT_MIN: usize = 25;
 
 /// What the head shows.
@@ -21,7 +23,7 @@ const LINES_PERCENT_MIN: usize = 25;
 pub struct Census {
     /// The kinds whose requests the main kind has too.
     pub repeating: BTreeSet<Kind>,
-    /// Whether another kind would be a better main one, because it has the same requests, and more failures or more requests.
+    /// Whether another kind would be a better main kind, because it logs the same requests, and has more failures or more requests.
     pub is_outnumbered: bool,
     /// Whether no line of the main kind has a whole URL.
     pub has_only_paths: bool,
@@ -47,7 +49,8 @@ impl Census {
         let mut census = Census { is_outnumbered: main.is_empty() && !others.is_empty(), ..Census::default() };
         census.has_only_paths = main.iter().all(|entry| !entry.mention.kind.has_url);
         for (kind, entries) in others.into_iter().filter(|(_, entries)| repeats(entries, &main)) {
-            // Only the proxy logs the requests that fail while the app is down. The head may end between the two lines of a request.
+            // Failures decide first, because only the proxy logs the requests that fail while the app is down. One extra line does not
+            // count, because the head may end between the two lines of a request.
             let failures = |entries: &[Entry]| entries.iter().filter(|entry| entry.mention.has_failed()).count();
             census.is_outnumbered |= (failures(&entries), entries.len()) > (failures(&main), main.len() + 1);
             census.repeating.insert(kind);

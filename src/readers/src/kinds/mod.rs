@@ -38,7 +38,7 @@ pub struct Kinds {
     options: Options,
     /// The first lines, without their wrapper.
     head: Arc<[u8]>,
-    /// Most inputs never need it.
+    /// The census is computed on demand, because most inputs never need it.
     census: Arc<OnceLock<Census>>,
     pub weight_field: Option<String>,
 }
@@ -46,18 +46,19 @@ pub struct Kinds {
 /// What is done with a line.
 #[derive(Clone)]
 pub enum Verdict {
-    /// The main layout has the last word.
+    /// The result of the main layout stands.
     Main,
     LeftOut(LeftOut),
-    /// It has a wrapper that the first lines lack, around this line of the main layout.
+    /// The line has a wrapper that the first lines lack. This is the inner line, which has the main layout.
     Wrapped(Vec<u8>),
-    /// It has this layout.
+    /// The line has this other layout.
     Other(Rc<Mapped>),
-    /// It is a request that cannot be read, for this reason.
+    /// The line is a request that cannot be read, for this reason.
     Unreadable(String),
 }
 
-/// The verdicts on the forms of requests in one text; `None` for a form that is no request. The flag is set for incomplete lines.
+/// The cached verdicts of one text, by the typical form of a line and by whether the line is incomplete. The verdict is `None` for a form
+/// that is not a request.
 #[derive(Default)]
 pub struct Forms(BTreeMap<(String, bool), Option<Verdict>>);
 
@@ -66,7 +67,8 @@ impl Kinds {
         Kinds { options: options.clone(), head: head.into(), census: Arc::default(), weight_field: None }
     }
 
-    /// Returns whether a line of the main layout's syntax may have its fields under other names. A named field has no substitute.
+    /// Returns whether a line in the main layout's syntax may have its fields under other names. That is ruled out if the user has named
+    /// the field of the response time.
     pub fn allows_renaming(&self, main: &Mapped) -> bool {
         main.shape.family() != Family::Words && self.options.mapping.value.is_none()
     }
@@ -75,7 +77,7 @@ impl Kinds {
         self.census.get_or_init(|| Census::of(lines(&self.head).map(|(_, line)| line), |line| main.is_request(line)))
     }
 
-    /// Returns whether the lines so far suggest that the main layout is that of a lesser kind.
+    /// Returns whether the lines so far suggest that another kind of line would be a better main layout.
     pub fn doubts(&self, main: &Mapped) -> bool {
         let times_messages = self.allows_renaming(main) && main.has_messages() && main.request_fields == [None, None];
         (times_messages || self.census.get().is_some()) && self.census(main).is_outnumbered
@@ -200,7 +202,7 @@ impl Kinds {
         }
         options.labels.retain(|label| outline.has(&label.field));
         if let Some(filter) = options.filter.as_ref().filter(|filter| !outline.has(&filter.field)) {
-            // The cell then stays empty, unless the wrapper has the field.
+            // Marking the filter's field as an outer field avoids an error. Its cell then stays empty, unless the wrapper has the field.
             options.context.outer[FILTER] = Some(filter.field.clone());
         }
         options

@@ -1,4 +1,4 @@
-//! What one line shows without any layout: its syntax, its fields, and whether it tells of a request.
+//! What one line shows without any layout: its syntax, its fields, and whether it mentions a request.
 
 use crate::cells::number::has_unit;
 use crate::cells::time::looks_like_time;
@@ -21,7 +21,7 @@ pub struct Outline<'a> {
     sentence: Option<(Form, Box<Fields<'a>>)>,
 }
 
-/// A request that a line tells of.
+/// A request that a line mentions.
 pub struct Mention {
     pub kind: Kind,
     /// Without the query.
@@ -41,7 +41,7 @@ pub struct Kind {
     /// The number of words in an access log.
     words: usize,
     form: Option<Form>,
-    /// Whether its field has a whole URL.
+    /// Whether the field of the route has a whole URL.
     pub has_url: bool,
 }
 
@@ -50,7 +50,8 @@ impl Mention {
         self.status >= Some(500)
     }
 
-    /// A proxy may remove the first segments of a path, and an app may log the template of its route.
+    /// Returns whether two mentions can have the same path. Paths are compared from the end, because a proxy may remove the first segments.
+    /// A parameter matches any segment, because an app may log the template of its route. For example, `/api/cart/7` matches `/cart/:id`.
     pub fn has_path_of(&self, other: &Mention) -> bool {
         let is_parameter = |segment: &str| segment.starts_with([':', '{', '<']);
         let [own, others] = [self, other].map(|mention| mention.path.strip_prefix('/').unwrap_or_default().rsplit('/'));
@@ -66,7 +67,7 @@ impl Kind {
 }
 
 impl<'a> Outline<'a> {
-    /// Returns `None` for a line without a path, which takes little time.
+    /// Returns the outline of a line, or `None` if the line has no path. Such lines are ruled out quickly.
     pub fn of(line: &'a [u8]) -> Option<Outline<'a>> {
         let starts_path = |at: usize| line[..at].last().is_some_and(|before| b"\" \t=:\\".contains(before));
         let has = |word: &str| memchr::memmem::find(line, word.as_bytes()).is_some();
@@ -86,7 +87,7 @@ impl<'a> Outline<'a> {
             || fields.iter().any(|(name, value)| value.starts_with('"') || role_of(name) == Some(Role::Route));
         let mut words = Fields::new(line);
         match (family != Family::Json && !has_request_field()).then(|| sentence::split(&mut words)).flatten() {
-            // A function that logs its requests has one of these for each as well.
+            // A Lambda function that logs its own requests also gets a `REPORT` line for each, which must not count as another request.
             Some(Form::Report) => None,
             Some(form) => Some(Outline {
                 line,
@@ -137,7 +138,7 @@ impl<'a> Outline<'a> {
         })
     }
 
-    /// Returns the second within the quarter of an hour, which is the same in all time zones.
+    /// Returns the line's time as the second within its 15-minute window. That number is the same in all time zones.
     pub fn second(&self) -> Option<u64> {
         let is_clock = |text: &&[u8]| matches!(text, [b':', b'0'..=b'5', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9', after] if *after != b':');
         let number = |digits: &[u8]| text(digits).parse::<u64>().ok();
@@ -153,7 +154,7 @@ impl<'a> Outline<'a> {
         clock.or(unix).map(|second| second % QUARTER_SECONDS)
     }
 
-    /// Returns the line with each value replaced by a fixed one of the same type.
+    /// Returns the line with each value replaced by a fixed value of the same type.
     pub fn typical(&self) -> String {
         if let Some((form, words)) = &self.sentence {
             let request = match form {
@@ -206,7 +207,7 @@ fn request_in(line: &str) -> Option<(String, u16)> {
     Some((path_of(words[at + 1]), status?))
 }
 
-/// Returns a value that detection treats like this one.
+/// Returns a fixed value that detection treats in the same way as `value`.
 fn typical(value: &str) -> &'static str {
     if let Some((method, _)) = request_parts(value) {
         return match method {

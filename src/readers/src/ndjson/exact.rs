@@ -32,13 +32,13 @@ pub(super) fn record<'a>(
     Ok(Record { required: Event { app_id, time, response_time }, optional: fields.optional })
 }
 
-/// The app and the text of the time in a line that was refused, as far as it has them.
+/// Returns the app and the text of the time in a rejected line. Each is empty if the line lacks it.
 pub(crate) fn app_and_time(line: &[u8]) -> [Cow<'_, str>; 2] {
     let Fields { app_id, timestamp, .. } = fields_of_rejected(line);
     [app_id.and_then(string), timestamp.map(|raw| string(raw).unwrap_or(raw.into()))].map(Option::unwrap_or_default)
 }
 
-/// Says what is wrong with the `app_id` of a line that was rejected for it; `None` if the general rule says it best.
+/// Explains what is wrong with the `app_id` of a line that was rejected for that field. Returns `None` if the general message is enough.
 pub(crate) fn explain_app(line: &[u8]) -> Option<String> {
     let raw = fields_of_rejected(line).app_id?;
     if !raw.starts_with('"') {

@@ -7,13 +7,13 @@ use crate::json_members::entries;
 use crate::outcome::Status;
 use crate::rejections::Rejections;
 
-/// Longer names are no look-alikes.
+/// A longer name is never a look-alike.
 const NAME_BYTES_MAX: usize = 64;
 
 /// How deep objects are searched, as for `http.response.status_code`.
 const DEPTH_MAX: usize = 3;
 
-/// A request gets no such warning once it has this many of any kind.
+/// A request gets no further warnings about look-alikes once it has this many warnings of any kind.
 const WARNINGS_MAX: usize = 16;
 
 /// What a field may be meant as.
@@ -29,7 +29,7 @@ impl Meanings {
         Meanings::matching(name, |known, key| key.len() >= "req".len() && known.starts_with(key))
     }
 
-    /// Returns whether a field has any of them.
+    /// Returns whether the field may be the route or the status.
     pub fn has_any(self) -> bool {
         self.is_route || self.is_status
     }

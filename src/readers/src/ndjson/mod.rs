@@ -54,7 +54,7 @@ pub fn exact_record<'a>(
     limits: &TimeLimits,
     weight_field: Option<&str>,
 ) -> Result<Option<Record<'a>>, Reason> {
-    // Before any line, because files are joined.
+    // A byte-order mark can precede any line, because files get concatenated.
     let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
     let line = line.strip_suffix(b"\r").unwrap_or(line);
     if line.len() > LINE_BYTES_MAX {

@@ -1,9 +1,10 @@
-//! Chooses the most telling text about a failed span: its exception, its status, a descendant's message, or the type of its error.
+//! Chooses the most informative text about a failed span: its exception, its status, a descendant's message, or the type of its error.
 
 use hourmark_model::domain::{CAUSED_BY, MESSAGE_BYTES_MAX, innermost_cause, redact};
 use std::borrow::Cow;
 
-/// Many requests can share a descendant's message, and each of them hashes it. A longer one is redacted first, which keeps its end.
+/// Many requests can share a descendant's message, and each request hashes it. A message above this size is first shortened by redaction,
+/// which keeps its end.
 const SHARED_BYTES_MAX: usize = 2048;
 
 /// A status that has only these words and numbers says no more than that the request has failed.
@@ -41,7 +42,7 @@ pub struct Exception<'a> {
 }
 
 impl Exception<'_> {
-    /// Returns its type, its message and its innermost cause, with the message of its span's status if that says more.
+    /// Returns the exception's type, message and innermost cause. Adds the message of the span's status if that says more.
     pub fn describe(self, status: &str) -> String {
         let Exception { kind, message, stack_trace } = self;
         let message = if message.is_empty() { status } else { message };
@@ -55,7 +56,7 @@ impl Exception<'_> {
         } else if !is_generic(status) && !status.ends_with(message) && !text.contains(status) {
             text = format!("{status}\n{CAUSED_BY}{text}");
         }
-        // A message often repeats its cause, but the middle of a long one is not kept.
+        // A message often repeats its cause. A long message does not count as a repetition, because its middle is cut out later.
         let is_repeated = |cause: &str| {
             text.len() <= MESSAGE_BYTES_MAX
                 && text.contains(cause.split_once(": ").map_or(cause, |(_, message)| message))

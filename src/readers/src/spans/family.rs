@@ -11,11 +11,11 @@ use std::rc::Rc;
 
 const OPERATION_PREFIXES: [&[u8]; 3] = [b"graphql.", b"gql.", b"render route ("];
 
-/// The parents and failures of an export's spans. Nothing passes to another app, whose readers may not see it.
+/// The parents and failures of an export's spans. No failure is passed to a span of another app, whose users may not be allowed to see it.
 #[derive(Default)]
 pub struct Family {
     parents: BTreeMap<u64, u64>,
-    /// The parent and the message of each failed span, with the generic messages apart.
+    /// The parent and the message of each failed span. The first queue has the specific messages, and the second the generic messages.
     failures: [VecDeque<(u64, Rc<str>)>; 2],
     parents_of_failed_operations: Vec<u64>,
     /// The spans that are not their process's own work, such as calls.
@@ -48,7 +48,7 @@ impl Family {
         let parent = server_key(app, trace, parent);
         self.parents.insert(server_key(app, trace, own), parent);
         if !failure.is_empty() {
-            // Spans are exported as they end. Earlier failures were more likely handled, so the last one goes first.
+            // Spans are exported as they end. Earlier failures were more likely handled, so the latest failure takes precedence.
             self.failures[usize::from(is_generic(failure))].push_front((parent, bounded_message(failure).into()));
         }
     }

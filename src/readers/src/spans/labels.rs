@@ -37,7 +37,8 @@ impl<'a> StandardLabels<'a> {
     pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
         let [version, revision, id, pod, sandbox, host, region, environment, old_environment] =
             self.0.each_ref().map(|value| &**value);
-        // The conventions recommend that SDKs generate a random UUID for each process. It tells nobody where to look.
+        // The conventions recommend that SDKs generate a random UUID for each process. A UUID does not help to find the instance, so other
+        // names come first.
         let instances = match is_uuid(id) {
             // All instances of Cloud Run have this host name.
             true if host == "localhost" => [pod, sandbox, id, host],

@@ -63,12 +63,12 @@ impl<'a> Attributes<'a> {
         (Request { method, route, status, has_failed }, kind)
     }
 
-    /// Returns whether its route may differ from the one that release 0.3.0 gave it.
+    /// Returns whether the span's route may differ from the route that release 0.3.0 gave it.
     pub(crate) fn has_new_route(&self) -> bool {
         !self.task().is_empty() || (self.is_message() && [self.path, self.url, self.rpc_method] != [""; 3])
     }
 
-    /// Returns whether any field of its request may be longer than release 0.4.0 wrote it.
+    /// Returns whether any field of the span's request may be longer than in release 0.4.0.
     pub(crate) fn has_new_request(&self, span_name: &'a str) -> bool {
         self.micrometer.has_outcome
             || self.has_error_type_none
@@ -80,7 +80,7 @@ impl<'a> Attributes<'a> {
     pub(super) fn http(&self) -> (&'a str, &'a str, Option<u64>) {
         let tags = &self.micrometer;
         if self.method.is_empty() && self.route.is_empty() && tags.has_outcome && !tags.uri.is_empty() {
-            // Without a handler, it has a word such as `NOT_FOUND`.
+            // Without a handler, `uri` has a word such as `NOT_FOUND` instead of a route.
             let route = if tags.uri.starts_with('/') { tags.uri } else { "" };
             return (tags.method, route, self.status.or(tags.status.map(u64::from)));
         }
@@ -92,7 +92,7 @@ impl<'a> Attributes<'a> {
         )
     }
 
-    /// The span of a message can also have the URL and the method of the poll that has fetched it.
+    /// Returns whether the span processes a message. Such a span can also have the URL and the method of the poll that fetched the message.
     fn is_message(&self) -> bool {
         self.operation == "process" && !self.destination.is_empty()
     }
@@ -110,7 +110,8 @@ impl<'a> Attributes<'a> {
     }
 }
 
-/// ASP.NET's conventional routes have one template for all controllers. Returns the start of the path, up to the action.
+/// Returns the start of the path, up to the action, for a conventional route of ASP.NET. Such routes share one template among all
+/// controllers. For example, `{controller}/{action}/{id?}` and `/Cart/Show/7` give `/Cart/Show`.
 fn action_path<'a>(template: &str, path: &'a str) -> Option<&'a str> {
     let is_parameter = |segment: &str, name: &str| {
         segment.strip_prefix(name).is_some_and(|rest| rest.starts_with(['}', '=', ':', '?']))

@@ -58,8 +58,8 @@ pub fn is_queue_poll(kind: Kind, name: &str, attributes: &Attributes<'_>) -> boo
 
 /// Like [`is_queue_poll`] for a consumer span that has its operation only in its name.
 ///
-/// Laravel never runs a job within a poll, even if the poll has found one. Only Laravel's older name `QUEUE receive` is a poll, because
-/// Spring gives the same name to its handlers.
+/// Laravel never runs a job within a poll, even if the poll has found a job. The older name `QUEUE receive` counts as a poll only for
+/// Laravel, because Spring gives the same name to its handlers.
 fn is_named_like_poll(name: &str, attributes: &Attributes<'_>) -> bool {
     match attributes.operation {
         "" if attributes.is_of_laravel => name.starts_with("receive ") || name.ends_with(" receive"),
@@ -80,8 +80,8 @@ fn is_tunnel(attributes: &Attributes<'_>) -> bool {
     attributes.method == "CONNECT" && matches!(attributes.status, Some(200..300))
 }
 
-/// Phoenix LiveView handles an event in one server span, and then renders the page in a second span, such as `ShopWeb.CartLive.render`.
-/// A rendering that has failed stays, because the span of its event reports a success.
+/// Phoenix LiveView handles an event in one server span, and then renders the page in a second span, such as `ShopWeb.CartLive.render`. A
+/// rendering that has failed still counts as a request, because the span of its event reports a success.
 fn is_live_view_rendering(name: &str, attributes: &Attributes<'_>) -> bool {
     attributes.method.is_empty()
         && name.ends_with(".render")

@@ -1,16 +1,16 @@
-//! Text as Windows and old Macs save it: UTF-16, Windows-1252, lines that end with CR alone.
+//! Converts text as Windows and old Macs save it: UTF-16, and lines that end with CR alone.
 
 use super::Stage;
 use std::io;
 
-/// Makes UTF-8 of UTF-16. What is no UTF-16 becomes a NUL, which no field takes.
+/// Converts UTF-16 to UTF-8. Invalid UTF-16 becomes a NUL, which no field accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Utf16 {
     is_big_endian: bool,
 }
 
 impl Utf16 {
-    /// The stage for a text that begins with a byte-order mark of UTF-16, or with two letters of ASCII in it.
+    /// Returns the stage for a text that begins with a UTF-16 byte-order mark, or with two ASCII characters in UTF-16.
     pub fn of(head: &[u8]) -> Option<Utf16> {
         match head {
             [0xFF, 0xFE, 0, 0, ..] => None,
@@ -39,14 +39,14 @@ impl Stage for Utf16 {
     }
 }
 
-/// Makes LF of CR and of CR LF.
+/// Converts CR and CR LF to LF.
 #[derive(Debug, Default)]
 pub struct CarriageReturns {
     is_after_one: bool,
 }
 
 impl CarriageReturns {
-    /// Whether more lines end with CR alone than with LF. Windows programs that write CR CR LF are not meant.
+    /// Returns whether more lines end with CR alone than with LF. The CR CR LF that some Windows programs write does not count as CR alone.
     pub fn end_lines_of(head: &[u8]) -> bool {
         let is_alone = |at: &usize| !matches!(head.get(at + 1), Some(b'\r' | b'\n') | None);
         memchr::memchr_iter(b'\r', head).filter(is_alone).count() > memchr::memchr_iter(b'\n', head).count()

@@ -57,7 +57,7 @@ fn record_length(lines: &[&[u8]]) -> Option<usize> {
     let is_brace = |line: &[u8]| opens_object(line) && uncolored(line).trim_ascii_end() == b"{";
     let mut count = match lines[0] {
         first if opens_object(first) => 1,
-        // Some loggers begin the object on the line after their text. A whole record of JSON is no such text.
+        // Some loggers begin the object on the line after their text. A line that has JSON of its own is not such a text.
         first if !first.contains(&b'{') && is_brace(lines.get(1)?) => 2,
         _ => return Some(1),
     };

@@ -1,6 +1,7 @@
-//! Puts JSON values on a line each: those that follow one another, the elements of arrays, or of the arrays within an object.
+//! Puts each JSON value on a line of its own. The values can follow one another, or be the elements of a top-level array or of the arrays
+//! within an object.
 //!
-//! It follows strings and brackets, and checks nothing: a broken value becomes a broken line, which is refused alone.
+//! The stage tracks strings and brackets, but validates nothing. A broken value becomes a broken line, and only that line is rejected.
 
 use super::Stage;
 use crate::ndjson::LINE_BYTES_MAX;
@@ -18,7 +19,7 @@ pub struct JsonValues {
     record: Option<u64>,
     is_in_string: bool,
     is_escaped: bool,
-    /// The byte before this one, and the last one that was no blank.
+    /// The previous byte, and the last byte that was not whitespace.
     before: u8,
     last: u8,
 }
@@ -26,7 +27,7 @@ pub struct JsonValues {
 /// An object at the top, outside of its lists.
 #[derive(Debug, Default)]
 struct Envelope {
-    /// It is a record itself if it has no list.
+    /// The text of the object, which is written as a record itself if the object has no list.
     text: Vec<u8>,
     has_list: bool,
     objects: u64,
@@ -45,7 +46,7 @@ impl JsonValues {
             return self.copy(byte, out);
         }
         if std::mem::take(&mut self.is_in_string) {
-            // No string has a line break: the line was cut short.
+            // A JSON string cannot contain a line break, so the line was truncated.
             self.is_escaped = false;
             self.end_record(out);
         }
@@ -64,7 +65,7 @@ impl JsonValues {
         }
     }
 
-    /// Within a string of a record, copies the bytes up to the next one that matters. Returns the others.
+    /// Within a string of a record, copies the bytes up to the next quote, backslash or line feed. Returns the remaining input.
     fn copy_plain_text<'a>(&mut self, input: &'a [u8], out: &mut Vec<u8>) -> &'a [u8] {
         if !self.is_in_string || self.is_escaped || self.record.is_none() {
             return input;
@@ -84,7 +85,7 @@ impl JsonValues {
     }
 
     fn in_record(&mut self, open: u64, byte: u8, out: &mut Vec<u8>) {
-        // An object at the start of a line, where none may stand, follows one that was cut short.
+        // An object that begins a line where JSON allows no value is a new record, and the previous record was truncated.
         let is_next = byte == b'{' && open == 1 && self.before == b'\n' && self.last != b':' && !self.is_in_list;
         if is_next || (open == 0 && matches!(byte, b',' | b']' | b'{' | b'\n')) {
             self.end_record(out);
@@ -106,7 +107,7 @@ impl JsonValues {
 
     fn between_records(&mut self, byte: u8, out: &mut Vec<u8>) {
         match byte {
-            // With the record separator of RFC 7464, and the bytes of a byte-order mark.
+            // Besides whitespace and commas, this skips the record separator of RFC 7464 and the bytes of a byte-order mark.
             b' ' | b'\t' | b'\r' | b'\n' | b',' | 0x1E | 0xEF | 0xBB | 0xBF => {}
             b']' if self.is_in_list => self.is_in_list = false,
             b'[' if !self.is_in_list => self.is_in_list = true,
@@ -161,7 +162,7 @@ impl Stage for JsonValues {
             let is_broken = self.record.is_some_and(|open| open > 0);
             self.end_record(out);
             if !is_broken && (self.is_in_list || self.envelope.is_some()) {
-                // The input was cut short between two records. This line is refused, and says so.
+                // The input was truncated between two records. This incomplete line is rejected, which reports the truncation.
                 out.extend_from_slice(b"[\n");
             }
         }

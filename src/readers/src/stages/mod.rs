@@ -1,4 +1,4 @@
-//! A step that rewrites a stream on its way to one record a line, and the reader that drives it.
+//! Stages, which rewrite a stream step by step until it has one record per line, and the reader that drives a stage.
 
 pub mod encoding;
 pub mod indented;
@@ -6,7 +6,8 @@ pub mod json_values;
 
 use std::io::{self, Read};
 
-/// The most that a stage holds of its input, or makes of it at once. Only a document of OTLP comes near it.
+/// The most input that a stage may hold back, and the most output that it may produce in one step. Only an OTLP document comes near this
+/// limit.
 pub const HELD_BYTES_MAX: usize = 64 << 20;
 
 const BLOCK_BYTES: usize = 128 << 10;
@@ -14,21 +15,22 @@ const BLOCK_BYTES: usize = 128 << 10;
 /// Usually enough to complete the line that crosses the end of the caller's buffer.
 const SMALL_BLOCK_BYTES: usize = 2 << 10;
 
-/// How often a source may say `WouldBlock` while the same lines are held back. A live pipe says it 20 times a second.
+/// How often a source may return `WouldBlock` while the same lines are held back. A live pipe returns it 20 times a second.
 const WAITS_MAX: usize = 20;
 
-/// Rewrites a stream. What it writes must not depend on how the bytes arrive.
+/// Rewrites a stream. The output must not depend on how the input is divided into blocks.
 pub trait Stage: Send {
-    /// Appends to `out` what the start of `input` becomes, and returns how many bytes that has used. The others come again, with more
-    /// behind them. `is_end`: there are no more.
+    /// Converts the start of `input`, appends the result to `out`, and returns how many bytes were used. The unused bytes are passed again
+    /// in the next call, followed by more input. `is_end` says that no more input follows.
     fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize>;
 
-    /// Like [`Stage::step`] for whole lines that it holds back while their source pauses or fails: it stops waiting for what follows.
+    /// Processes held-back lines like [`Stage::step`], but without waiting for what follows them. It is called when the source pauses or
+    /// fails.
     fn give_up(&mut self, _lines: &[u8], _out: &mut Vec<u8>) -> io::Result<usize> {
         Ok(0)
     }
 
-    /// Whether it implements [`Stage::pass`]. Its input is then read directly into the caller's buffer.
+    /// Returns whether the stage implements [`Stage::pass`]. Its input is then read directly into the caller's buffer.
     fn can_pass(&self) -> bool {
         false
     }
@@ -44,7 +46,7 @@ pub fn invalid(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
-/// Reads a source through a stage. After an error of the source, such as `WouldBlock`, it can go on.
+/// Reads a source through a stage. After an error of the source, such as `WouldBlock`, reading can continue.
 pub struct Staged<R> {
     source: R,
     stage: Box<dyn Stage>,
@@ -56,7 +58,7 @@ pub struct Staged<R> {
     taken: usize,
     is_at_end: bool,
     waits: usize,
-    /// Comes after `output`.
+    /// An error to return after `output` has been read.
     error: Option<io::Error>,
 }
 
@@ -75,7 +77,7 @@ impl<R> Staged<R> {
         }
     }
 
-    /// Keeps an error of the source, and has the stage give up its lines if no more are to be expected soon.
+    /// Stores an error of the source, and tells the stage to give up its held lines if no more input is expected soon.
     fn after_error(&mut self, error: io::Error) -> io::Result<usize> {
         let whole = memchr::memrchr(b'\n', &self.input[..self.held]).map_or(0, |end| end + 1);
         let is_pause = matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted);

@@ -7,14 +7,15 @@ use hourmark_model::domain::{LabelValue, ROUTE_BYTES_MAX};
 /// The statements of these databases are a command and its arguments.
 const COMMAND_DATABASES: [&str; 3] = ["redis", "valkey", "memcached"];
 
-/// The statements of these databases are no SQL, even if they begin with one of its verbs.
+/// The statements of these databases are not SQL, even if they begin with one of its verbs.
 const DOCUMENT_DATABASES: [&str; 3] = ["mongodb", "elasticsearch", "opensearch"];
 
-/// A part of a name with so many digits stands for a tenant, a shard or a date. `oauth2` does not.
+/// A part of a name with at least this many digits stands for a tenant, a shard or a date. For example, `orders_17` has an ID, but `oauth2`
+/// does not.
 const ID_DIGITS_MIN: usize = 2;
 
 impl Peer<'_> {
-    /// Replaces `name` by that of the operation, which is a valid label value or empty.
+    /// Overwrites `name` with the name of the operation, which is a valid label value or empty.
     pub fn write_operation(&self, name: &mut String) {
         name.clear();
         if self.is_model() {
@@ -50,7 +51,7 @@ impl Peer<'_> {
             return name.make_ascii_uppercase();
         }
         let is_sql = !DOCUMENT_DATABASES.contains(&kind);
-        // PyMongo's statement is the command, which values can follow.
+        // PyMongo's statement begins with the command, which may be followed by values.
         let command = || statement.split(' ').next().filter(|word| kind == "mongodb" && is_word(word));
         // Nothing stops a client from putting a whole statement where a name belongs.
         let is_plain = |text: &&str| is_name(text) && !has_clause(text);

@@ -1,11 +1,11 @@
-//! Tells calls from the spans that only prepare one, wait for messages or acknowledge them.
+//! Distinguishes calls from spans that only prepare a call, wait for messages or acknowledge them.
 
 use super::Peer;
 
 /// The operations of messaging that wait for messages or acknowledge them.
 const QUEUE_OVERHEAD: [&str; 8] = ["receive", "poll", "settle", "ack", "nack", "modack", "reject", "commit"];
 
-/// The same for the APIs of SQS and Pub/Sub, whose spans often have only the name of the method.
+/// The methods of SQS and Pub/Sub that wait for messages or acknowledge them. Their spans often have only the name of the method.
 const QUEUE_API_OVERHEAD: [&str; 9] = [
     "ReceiveMessage",
     "DeleteMessage",
@@ -18,7 +18,7 @@ const QUEUE_API_OVERHEAD: [&str; 9] = [
     "ModifyAckDeadline",
 ];
 
-/// The same for the commands of Redis.
+/// The commands of Redis that wait for messages or acknowledge them.
 const REDIS_OVERHEAD: [&str; 11] = [
     "BLPOP",
     "BRPOP",
@@ -40,7 +40,8 @@ impl Peer<'_> {
             // Some libraries put a prefix before the command in the name of the span.
             let commands = self.commands.into_iter().filter_map(|text| text.split_ascii_whitespace().next());
             let mut words = commands.chain(span_name.split([' ', '-', '.']).take(2));
-            // A read of a stream blocks only with this option, which most libraries hide among the other arguments.
+            // Reading a stream blocks only with the option `BLOCK`. Most libraries hide the arguments, so a read counts as immediate only
+            // if they are visible.
             let is_immediate = self.commands[1].contains(" STREAMS ") && !self.commands[1].contains(" BLOCK ");
             return words.any(|word| REDIS_OVERHEAD.iter().any(|command| command.eq_ignore_ascii_case(word)))
                 && !is_immediate;
@@ -51,17 +52,17 @@ impl Peer<'_> {
                 || service.starts_with("google.pubsub.")
                 || ["sqs", "AmazonSQS"].iter().any(|name| name.eq_ignore_ascii_case(service))
         };
-        // Without an operation, the name ends with one, as in `basic.ack`.
+        // If no attribute has the operation, the span's name ends with it, as in `basic.ack`.
         let is_unnamed = self.is_queue() && self.operations == [""; 2];
         let last_word = span_name.rsplit([' ', '.']).next().filter(|_| is_unnamed);
         self.operations.into_iter().chain(last_word).any(|operation| QUEUE_OVERHEAD.contains(&operation))
             || (QUEUE_API_OVERHEAD.contains(&method) && is_queue_api())
     }
 
-    /// Returns whether the span with this name is a call, as opposed to the preparation of one, or to [overhead](Peer::is_overhead).
+    /// Returns whether the span with this name is a call, as opposed to the preparation of a call, or to [overhead](Peer::is_overhead).
     pub fn is_call(&self, span_name: &str, has_failed: bool) -> bool {
         let has_any = |texts: &[&str]| texts.iter().any(|text| !text.is_empty());
-        // Another span sends the message that this one creates.
+        // A `create` span only builds a message, which another span sends.
         if self.operations.contains(&"create") || self.is_overhead(span_name) {
             return false;
         }

@@ -28,7 +28,7 @@ pub fn entry(record: &str, out: &mut Vec<u8>) -> bool {
     }
     let [method, url] = fields(request, ["method", "url"]).map(scalar);
     if url.starts_with("data:") || url.starts_with("blob:") {
-        // The browser has these already, and sends no request.
+        // The browser already has the content of these URLs, and sends no request.
         return true;
     }
     let [status, wait] = [fields(response, ["status"])[0], fields(timings, ["wait"])[0]].map(scalar);

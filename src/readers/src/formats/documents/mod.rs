@@ -36,7 +36,7 @@ pub enum Document {
     Har,
 }
 
-/// Returns the format of the document that begins with `start`, if it is one.
+/// Returns the format of the document that begins with `start`, or `None` if it has none of these formats.
 pub fn recognise(start: &[u8]) -> Option<Document> {
     if !matches!(start.first(), Some(b'{' | b'[')) {
         return None;
@@ -100,7 +100,7 @@ fn first_paths(text: &[u8]) -> Vec<String> {
 }
 
 impl Document {
-    /// What people call it.
+    /// Returns the name of the format for users.
     pub fn name(self) -> &'static str {
         match self {
             Document::Otlp => "OTLP spans",
@@ -110,17 +110,17 @@ impl Document {
         }
     }
 
-    /// Whether its records are in arrays within the objects at the top.
+    /// Returns whether the format's records are in arrays within top-level objects.
     pub fn opens_envelopes(self) -> bool {
         !matches!(self, Document::Zipkin | Document::JaegerTraces)
     }
 
-    /// The stage that makes a line of each request. Its input has one record a line.
+    /// Returns the stage that writes one line for each request. The stage's input has one record per line.
     pub fn stage(self) -> Box<dyn Stage> {
         Box::new(Requests { document: self, searched: 0, queue: Queue::default() })
     }
 
-    /// Chooses the fields of the stage's lines. `lines` are the first of them; there may be none.
+    /// Chooses the fields of the stage's lines. `lines` are its first lines, and may be empty.
     pub fn fields<'a>(
         self,
         lines: impl Iterator<Item = &'a [u8]>,
@@ -222,7 +222,7 @@ impl Requests {
             Document::Har => har::entry(record, out),
         });
         if !is_read {
-            // It is rejected as the line that it is.
+            // The record is passed on unchanged, so that it is rejected like any other invalid line.
             queue.push(record.to_vec(), None, out);
         }
     }
@@ -245,7 +245,7 @@ impl Stage for Requests {
             self.queue.flush(out);
         }
         if !self.queue.is_empty() {
-            // A stage is told to give up only while it has left a whole line unused, so the last line end stays.
+            // The last line end stays unused, because a stage is told to give up only while it has left a whole line unused.
             used = used.saturating_sub(1);
         }
         self.searched = input.len() - used;

@@ -6,7 +6,7 @@ use crate::left_out::LeftOut;
 use crate::spans::{MarkId, Marks, Nesting};
 use std::collections::{BTreeSet, VecDeque};
 
-/// The fields that mark the lines of spans that are left out. The first two are those of release 0.3.0.
+/// The fields that mark the lines of spans that are left out. Release 0.3.0 had only the first two.
 pub const LEFT_OUT_FIELDS: [(&str, LeftOut); 10] = [
     ("span.is_nested", LeftOut::NestedSpan),
     ("span.is_poll", LeftOut::QueuePoll),
@@ -54,7 +54,8 @@ impl Queue {
         false
     }
 
-    /// Adds a line without its end, and writes those that need not wait any longer. With `nesting`, the line must be an object.
+    /// Adds a line without its line end, and writes the lines that need not wait any longer. If `nesting` is given, the line must be an
+    /// object.
     pub fn push(&mut self, line: Vec<u8>, nesting: Option<Nesting>, out: &mut Vec<u8>) {
         if let Some(nesting) = nesting {
             self.marks.add(nesting, |mark| self.order.push_back(mark));
@@ -101,7 +102,7 @@ impl Queue {
     }
 }
 
-/// The quotes within the values of a line are escaped, so only the field itself can match.
+/// Marks the line of a span as failed. Quotes within values are escaped, so the search can match only the field itself.
 fn set_failed(line: &mut Vec<u8>) {
     let [old, new] = ["false", "true"].map(|value| format!(",\"{ERROR_FIELD}\":\"{value}\""));
     if let Some(start) = memchr::memmem::find(line, old.as_bytes()) {
@@ -109,12 +110,13 @@ fn set_failed(line: &mut Vec<u8>) {
     }
 }
 
-/// Returns the one of [`LEFT_OUT_FIELDS`] that gives this reason.
+/// Returns the field in [`LEFT_OUT_FIELDS`] for this reason.
 pub fn field_of(reason: LeftOut) -> &'static str {
     LEFT_OUT_FIELDS.iter().find(|(_, known)| *known == reason).expect("spans are left out only for these reasons").0
 }
 
-/// Adds a field to the line of a span. A tab after it keeps a newer field from counting towards the line's length.
+/// Adds the field that marks a span's line as left out. A field that is newer than release 0.3.0 is followed by a tab, which keeps it from
+/// counting towards the line's length.
 fn leave_out(line: &mut Vec<u8>, reason: LeftOut) {
     let tab = if LEFT_OUT_FIELDS[..2].iter().any(|(_, old)| *old == reason) { "" } else { "\t" };
     line.pop();

@@ -12,7 +12,7 @@ use crate::stages::{HELD_BYTES_MAX, put_json_string};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, RouteKind, Weight};
 use std::borrow::Cow;
 
-/// The names of the optional fields in a line. The prefix keeps them apart from attributes.
+/// The names of the optional fields in a line. The prefix distinguishes them from attributes.
 pub const OPTIONAL_FIELDS: [(OptionalField, &str); 7] = [
     (OptionalField::Route, "span.route"),
     (OptionalField::Method, "span.method"),
@@ -32,7 +32,7 @@ pub const WEIGHT_FIELD: &str = "tracestate";
 /// The field that marks the line of a span whose route is a template.
 pub const TEMPLATE_FIELD: &str = "span.is_template";
 
-/// The names of the main fields in the lines of a format. Users can pass them as options, so they are those of the format.
+/// The names of the main fields in the lines of a format. They are the format's own names, because users can pass them as options.
 #[derive(Debug, Clone, Copy)]
 pub struct Names {
     pub app: &'static str,
@@ -66,7 +66,8 @@ impl Service {
         if standard.pairs().next().is_some() {
             put_object(&mut labels, standard.pairs());
         }
-        // The name is written for each span. One more letter than an app may have is enough to have it rejected.
+        // The name is written for each span, so it is truncated. It keeps one character more than an app may have, so that it is still
+        // rejected.
         Service { name: name.unwrap_or(UNKNOWN_SERVICE).chars().take(APP_ID_BYTES_MAX + 1).collect(), labels }
     }
 }
@@ -85,9 +86,9 @@ pub struct Span<'a> {
     pub duration: Option<i128>,
     pub has_error_status: bool,
     pub has_exception: bool,
-    /// What its status or its events say about a failure.
+    /// What the span's status or its events say about a failure.
     pub failure: String,
-    /// What those of its nearest descendant say, if that is known.
+    /// The `failure` of the span's nearest descendant, if that is known.
     pub failure_of_descendant: &'a str,
     /// The weight that its `tracestate` implies, if it is sampled.
     pub weight: Option<Weight>,
@@ -95,7 +96,7 @@ pub struct Span<'a> {
 }
 
 impl Span<'_> {
-    /// Zipkin and Jaeger have the message in a tag.
+    /// Returns the error message. Zipkin and Jaeger have the message in a tag.
     fn message(&self) -> &str {
         let tag = |name| self.attributes.iter().find(|(key, _)| key == name).map(|(_, value)| &**value);
         if self.failure.is_empty() {
@@ -105,7 +106,7 @@ impl Span<'_> {
         }
     }
 
-    /// Returns why a span without a parent is no request. Most of them count, because those of a load generator are its requests.
+    /// Returns why a span without a parent is not a request. Most such spans do count, because they are the requests of a load generator.
     fn left_out_as_root(&self, attributes: &Attributes<'_>) -> Option<LeftOut> {
         let names_system = |key: &str| matches!(Key::of(key.as_bytes()), Some(Key::Database | Key::Broker));
         match self.kind {
@@ -143,7 +144,8 @@ impl Span<'_> {
         let [route, method, status, error, labels, trace_id, message] = OPTIONAL_FIELDS.map(|(_, name)| name);
         let route_name = request.route.concat();
         let template = (route_kind == RouteKind::Template).then_some((TEMPLATE_FIELD, "true"));
-        // An earlier release may have written a shorter route, or a shorter method, status and error too.
+        // An earlier release may have written a shorter route, and also a shorter method, status and error. Such fields go into the part of
+        // the line that does not count towards its length.
         let is_new = attributes.has_new_request(&self.name);
         let is_route_counted = !is_new && !attributes.has_new_route();
         let routes = [(route, route_name.as_str())].into_iter().chain(template);
@@ -178,7 +180,7 @@ impl Span<'_> {
             line.extend_from_slice(&self.service.labels);
             line.push(b'}');
         }
-        // The length of the rest of a line decides where an import is cut, and must not grow in a later release.
+        // The length of the line up to here decides where an import is cut into requests, so it must not grow in a later release.
         line.pop();
         let error_message = attributes.error_message(self.message(), || self.failure_of_descendant);
         let id = &self.ids[0][..self.ids[0].ceil_char_boundary(TRACE_ID_BYTES_MAX)];
@@ -218,7 +220,7 @@ pub fn put_object<'a>(out: &mut Vec<u8>, fields: impl IntoIterator<Item = (&'a s
     out.push(b'}');
 }
 
-/// Like [`scalar`], and the text of a boolean.
+/// Returns the text of a value like [`scalar`], but also for a boolean.
 pub fn text_of(value: &str) -> Cow<'_, str> {
     if matches!(value, "true" | "false") { Cow::Borrowed(value) } else { scalar(value) }
 }

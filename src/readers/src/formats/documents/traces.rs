@@ -42,7 +42,7 @@ pub fn otlp(record: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
             otlp_resource(resource, [scopes, libraries], queue, out);
         });
     }
-    // A response with spans is opened before it gets here, unless it follows a truncated one.
+    // A response with spans is opened before it gets here, unless it follows a truncated response.
     let [result, trace, signals @ ..] = others;
     let is_empty = |wrapper: &str| !wrapper.is_empty() && !wrapper.contains("\"spans\"");
     let known = [resource, scopes, libraries, resources, batches];
@@ -59,7 +59,7 @@ fn otlp_resource(resource: &str, scope_lists: [&str; 2], queue: &mut Queue, out:
     }
 }
 
-/// Finds the requests in which an operation has failed. That takes another pass, so other services are spared it.
+/// Finds the requests in which an operation has failed. This takes another pass, which is skipped for services without such operations.
 fn failed_operations(scopes: &str, service: &str) -> Causes {
     let mut family = Family::default();
     if may_have_operations(scopes.as_bytes()) {
@@ -255,12 +255,12 @@ fn jaeger_span(span: &str, services: &BTreeMap<String, Service>, queue: &mut Que
     span.write(JAEGER, queue, out);
 }
 
-/// Each exporter to Zipkin writes an event as another text, but all keep the names of its attributes.
+/// Returns whether a span's events include an exception. Each Zipkin exporter formats events differently, but all keep the attribute names.
 fn has_exception(events: &str) -> bool {
     events.contains("exception.type") || events.contains("exception.message")
 }
 
-/// A time of 0 is one that was not set.
+/// Parses a time. The value 0 means that the time was not set.
 fn time(json: &str) -> Option<i128> {
     integer(json).filter(|time| (1..=i128::from(u64::MAX)).contains(time))
 }

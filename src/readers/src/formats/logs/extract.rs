@@ -31,7 +31,7 @@ pub struct Log {
     pub(super) splitter: Splitter,
     pub(super) request: Option<RequestField>,
     pub(super) cells: [Option<Part>; CELLS],
-    /// These take precedence over the method and the path of the request.
+    /// The optional fields. They take precedence over the method and the path of the request.
     pub(super) optional: Vec<(OptionalField, Part)>,
     pub(super) labels: Vec<(LabelName, Part)>,
     pub(super) value: Value,
@@ -64,7 +64,7 @@ pub struct Value {
     pub has_unit_word: bool,
     /// Whether the value is the sum of the [`PROCESSING_TIMES`].
     pub is_processing_times: bool,
-    /// Set if only the position identifies the field.
+    /// The expected form of the line. It is set if the field is identified only by its position.
     pub expected: Option<Expected>,
 }
 
@@ -97,18 +97,18 @@ pub enum Writer {
     Lambda,
     /// Rails, whose default format has a time only in the first line of a request.
     TimedAtStart,
-    /// `authority` is the number of that word. `inbound` has the authorities whose own sidecars write to this log.
+    /// `authority` is the number of the word with the authority. `inbound` has the authorities whose own sidecars write to this log.
     Envoy {
         authority: usize,
         inbound: BTreeSet<Vec<u8>>,
     },
 }
 
-/// What the fields that only a proxy has say about a line.
+/// What the proxy-specific fields say about a line.
 #[derive(Debug, Clone, Copy)]
 pub struct ProxyFlags {
     pub was_cut_off: bool,
-    /// Whether it is a TCP connection of HAProxy, or a request that another Envoy logs too.
+    /// Whether the line is a TCP connection of HAProxy, or a request that another Envoy logs too.
     pub is_other: bool,
 }
 
@@ -180,7 +180,7 @@ impl Log {
         if let Splitter::Pairs(pairs) = &self.splitter { pairs.syntax.family() } else { Family::Words }
     }
 
-    /// Returns whether a request can be told from another line by its request line or by the names of its fields.
+    /// Returns whether a request can be distinguished from other lines by its request line or by the names of its fields.
     pub fn has_distinct_lines(&self) -> bool {
         // A load balancer writes nothing but requests.
         let is_of_balancer = self.words().is_some_and(|words| words.is_time_bare);
@@ -192,12 +192,13 @@ impl Log {
         matches!(self.splitter, Splitter::Sentence(sentence::Form::Completed))
     }
 
-    /// Returns whether any other way to read the input is better: one with routes and outcomes, or with a time for every line.
+    /// Returns whether this layout should be used only if no other fits, because it lacks routes and outcomes, or a time in every line.
     pub fn is_last_resort(&self) -> bool {
         matches!(self.writer, Writer::Lambda | Writer::TimedAtStart)
     }
 
-    /// Heroku's router and Lambda log every request, so the output of the app adds none.
+    /// Returns whether a line is the app's own output in a log of Heroku's router or of Lambda. These log every request, so the app's lines
+    /// add no requests.
     #[inline(always)]
     pub fn is_of_other_program(&self, line: &[u8]) -> bool {
         match self.writer {
@@ -234,7 +235,7 @@ impl Log {
                 Some(ProxyFlags { was_cut_off: !is_other && haproxy_was_cut_off(fields.raw(8)), is_other })
             }
             Writer::Envoy { authority, inbound } => {
-                // With these flags the request has not reached the other sidecar, so this is its only line.
+                // With these flags the request has not reached the other sidecar, so no other line logs the request.
                 let is_undelivered = |flag: &[u8]| matches!(flag, b"UF" | b"UH" | b"UO" | b"NR" | b"NC");
                 let is_other = fields.raw(authority + 2).starts_with(b"outbound|")
                     && inbound.contains(fields.get(*authority))
@@ -290,7 +291,7 @@ impl RequestField {
 }
 
 impl Expected {
-    /// Whether another number may stand where the response time was.
+    /// Returns whether the format seems to have changed, so that another number may be at the position of the response time.
     #[inline]
     fn is_violated(&self, fields: &Fields<'_>, part: &Part, value: &[u8], spelling: Spelling) -> bool {
         match part {
@@ -354,7 +355,8 @@ fn balancer_time(fields: &Fields<'_>, detail: Detail) -> Result<Option<u64>, Row
         let message = || "a processing time is not a number".to_owned();
         return sum.map(Some).ok_or_else(|| detail.error(Reason::BadResponseTime, message));
     }
-    // No target has responded. The timestamp is that of the balancer's own response.
+    // No target has responded, so the time runs from the creation of the request to the line's timestamp, when the balancer itself
+    // responded.
     let [end, start] = [0, CREATION_TIME].map(|number| microseconds(fields.raw(number)));
     let elapsed = end.zip(start).and_then(|(end, start)| u64::try_from(end - start).ok());
     Ok(elapsed.map(|us| us.saturating_mul(1000)))

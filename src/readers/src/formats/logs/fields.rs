@@ -85,7 +85,7 @@ impl<'a> Fields<'a> {
             }
             Part::BeforeSlash(number) => self.get(*number).split(is_slash).next().unwrap_or_default(),
             Part::AfterSlash(number) => self.get(*number).rsplit(is_slash).next().unwrap_or_default(),
-            // A request without a path has taken its time too.
+            // A request without a path still has a response time, so it gets a placeholder.
             Part::Path | Part::Section if request.path.is_empty() => b"-",
             Part::Path => request.path,
             Part::Section => {

@@ -40,7 +40,8 @@ pub fn is_router(line: &&[u8]) -> bool {
     [" dyno=", " connect=", " service="].iter().all(|key| memchr::memmem::find(line, key.as_bytes()).is_some())
 }
 
-/// Whether a line consists mostly of pairs. A row of a table can have pairs in one cell, but it has separators outside of them.
+/// Returns whether a line consists mostly of pairs. A row of a table can have pairs in one cell, but is recognized by the separators
+/// outside of the pairs.
 pub fn is_record(syntax: Syntax, line: &[u8]) -> bool {
     let (mut pairs, mut others, mut separators) = (0, 0, 0);
     syntax.for_each(line, |key, value| {
@@ -108,7 +109,8 @@ fn build(
     Ok(Recognised { log, choice, name: name.to_owned() })
 }
 
-/// The app, the timestamp and the response time, where the conventions of the format differ from those of JSON logs.
+/// Returns the default fields for the app, the timestamp and the response time, where the format's conventions differ from those of JSON
+/// logs.
 fn defaults(syntax: Syntax, writer: &Writer, candidates: &Candidates) -> [Option<&'static str>; 3] {
     let first_of = |names: &[&'static str]| names.iter().copied().find(|name| candidates.find(name).is_some());
     if *writer == Writer::Heroku {

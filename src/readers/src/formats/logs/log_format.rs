@@ -52,7 +52,7 @@ pub fn recognise(pasted: &str, lines: &[&[u8]], options: &Options) -> Result<Rec
     if pasted.len() > FORMAT_BYTES_MAX {
         return Err(invalid(&format!("the format is longer than {FORMAT_BYTES_MAX} bytes")));
     }
-    // Quotes can belong to the configuration file or to the log, so the lines decide.
+    // Quotes can belong to the configuration file or to the log. Both interpretations are tried, and the one that matches the lines wins.
     let literal = unescape(pasted.trim().trim_end_matches(';'));
     let mut why = String::new();
     for string in [quoted_parts(pasted), Some(literal)].into_iter().flatten() {
@@ -90,7 +90,7 @@ pub fn gin(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised, Stri
     }))
 }
 
-/// Whether the format has syntax that Tomcat lacks. Only then is the unit of `%D` known.
+/// Returns whether the format has syntax that Apache has and Tomcat lacks. Only then is the unit of `%D` known.
 fn is_apache(pasted: &str) -> bool {
     ["LogFormat", "CustomLog", "%>s", "%O"].iter().any(|sign| pasted.contains(sign))
 }
@@ -107,7 +107,7 @@ fn build(format: &Format, fields: &Fields<'_>, is_apache: bool, options: &Option
         let is_upstream_time = name.starts_with("upstream_") && name.ends_with("_time");
         let unit = VALUES.iter().find(|(known, _)| *known == name.as_str()).map(|(_, unit)| *unit);
         let unit = unit.filter(|_| name != "%D" || is_apache).or(is_upstream_time.then_some(Unit::Seconds));
-        // A repeated variable keeps its place, so that numbers select the right field.
+        // A repeated variable is named by its position instead of being dropped, so that numbers still select the right field.
         let name = if format.names[..number].contains(name) { (number + 1).to_string() } else { name.clone() };
         candidates.add(&name, Part::Field(number), &text(fields.get(number)), unit);
     }

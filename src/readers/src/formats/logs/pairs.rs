@@ -20,7 +20,7 @@ pub enum Family {
     Json,
     Logfmt,
     Ltsv,
-    /// By their positions, or not at all.
+    /// The fields have no names. They are identified by their positions, if at all.
     Words,
 }
 
@@ -39,12 +39,12 @@ impl Family {
 #[derive(Debug, Clone)]
 pub struct Pairs {
     pub syntax: Syntax,
-    /// The position of a key is the number of its field.
+    /// The keys to find. The index of a key is the number of its field.
     pub keys: Vec<Vec<u8>>,
 }
 
 impl Pairs {
-    /// Returns false if the line has no pair. Of a repeated key, the last value counts.
+    /// Sets the fields of a line, and returns false if the line has no pair. If a key is repeated, its last value wins.
     #[inline]
     pub fn split(&self, fields: &mut Fields<'_>) -> bool {
         let line = fields.line;

@@ -50,7 +50,7 @@ impl Candidates {
             .or_else(by_number)
     }
 
-    /// The options of the user, completed by the default app, timestamp and response time, and by the unit of the latter.
+    /// Returns the user's options, with the defaults for the app, the timestamp, the response time and its unit filled in.
     pub fn complete(&self, options: &Options, [app, time, value]: [Option<&str>; 3]) -> Options {
         let mut options = options.clone();
         let mapping = &mut options.mapping;
@@ -69,7 +69,7 @@ impl Candidates {
         Ok(choice)
     }
 
-    /// `--app section` selects the first path segment, but that name does not explain it.
+    /// Replaces the field name `section` by "first path segment" for messages, because the name alone does not explain the field.
     pub fn explain_section(&self, choice: &mut Choice) {
         if choice.columns[APP].is_some_and(|column| self.parts.get(column) == Some(&Part::Section)) {
             choice.names[APP] = "first path segment".to_owned();
@@ -85,7 +85,7 @@ impl Candidates {
         choice.labels.iter().map(|(name, column)| (name.clone(), self.parts[*column].clone())).collect()
     }
 
-    /// The optional fields of the layout, with those that the user names in place of its own.
+    /// Returns the optional fields of the layout. A field that the user names replaces the layout's default.
     pub fn optional(&self, mut optional: Vec<(OptionalField, Part)>, options: &Options) -> Vec<(OptionalField, Part)> {
         for (field, name) in [
             (OptionalField::Route, &options.route),

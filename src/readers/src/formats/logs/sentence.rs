@@ -23,7 +23,7 @@ pub const STARTED: &str = "Started";
 /// The start of a line in [`Form::Report`].
 pub const REPORT: &[u8] = b"REPORT RequestId: ";
 
-/// A longer line is a dump of something, and not a sentence.
+/// A line with more words is a data dump, not a sentence.
 const WORDS_MAX: usize = 128;
 
 /// How a sentence names its request. Two loggers of one program often differ in this.
@@ -33,7 +33,8 @@ pub enum Form {
     Report,
     /// Rails and Phoenix have the path in an earlier line: `Completed 200 OK in 12ms`.
     Completed,
-    /// Without the protocol next to it, a URL is more likely that of an outgoing call.
+    /// The request has a full URL. This counts only next to a protocol such as `HTTP/1.1`, because a URL alone is more likely an outgoing
+    /// call.
     Url,
     Path,
 }
@@ -50,7 +51,7 @@ impl<'a> Sentence<'a> {
         Sentence { line, spans: spans.take(WORDS_MAX).collect() }
     }
 
-    /// Returns a word, which is empty if the line has fewer.
+    /// Returns the word at this index, or an empty text if the line has fewer words.
     pub fn text(&self, at: usize) -> &'a [u8] {
         self.spans.get(at).map_or(&[], |span| &self.line[span.clone()])
     }
@@ -60,14 +61,14 @@ impl<'a> Sentence<'a> {
         is_status(self.text(at + 1))
             && match self.text(at) {
                 b"Completed" => true,
-                // Programs send other things than responses too.
+                // Programs also log `Sent` for other things than responses, so these words need more evidence.
                 b"Sent" | b"Chunked" => self.text(at + 2) == b"in" && memmem::find(self.line, b"request_id=").is_some(),
                 _ => false,
             }
     }
 }
 
-/// Sets the fields of a line that tells of a request. The time may be missing.
+/// Sets the fields of a line that describes a request. The time may be missing.
 pub fn split(fields: &mut Fields<'_>) -> Option<Form> {
     let line = fields.line;
     let all = Sentence::of(line);
@@ -82,7 +83,7 @@ pub fn split(fields: &mut Fields<'_>) -> Option<Form> {
             return Some((Form::Completed, at, at));
         }
         METHODS.iter().find(|method| method.as_bytes() == text(at))?;
-        // A dash and a label can stand between them.
+        // A dash and a label can stand between the method and the path.
         if let Some(path) = (at + 1..=at + 3).find(|path| text(*path).starts_with(b"/")) {
             let is_joined = text(at.wrapping_sub(1)) == STARTED.as_bytes()
                 && (path + 1..words.len()).any(|later| all.ends_request(later));
@@ -96,7 +97,7 @@ pub fn split(fields: &mut Fields<'_>) -> Option<Form> {
     }
     let times: Vec<Range<usize>> =
         memchr_iter(b':', line).filter_map(|colon| time(line, colon)).take(WORDS_MAX).collect();
-    // What follows the request comes first, and then what precedes it, from the nearest word on.
+    // The words after the request are searched first, and then the words before it, the nearest first.
     let mut others = (last + 1..words.len())
         .chain((0..first).rev())
         .filter(|at| !times.iter().any(|time| time.contains(&words[*at].start)));
@@ -109,7 +110,7 @@ pub fn split(fields: &mut Fields<'_>) -> Option<Form> {
     };
     let duration = others.clone().find_map(duration_at)?;
     let status = others.find(|at| is_status(text(*at)) && duration_at(*at).is_none() && text(at + 1) != b"bytes")?;
-    // Earlier times are those of whatever has collected the line.
+    // The last time before the request is the program's own. Earlier times were added by log collectors.
     let time = times.iter().rfind(|time| time.start < words[first].start).or(times.first());
     let [method, path] = [first, last].map(|at| words.get(at).filter(|_| first != last));
     for (number, span) in
@@ -129,7 +130,8 @@ fn is_status(word: &[u8]) -> bool {
     matches!(word, [b'1'..=b'5', b'0'..=b'9', b'0'..=b'9'])
 }
 
-/// A time of day would pass as a duration of .NET. An ambiguous comma is an error later on.
+/// Returns whether a text is a duration. A colon rules that out, because a time of day would look like a .NET duration. An ambiguous comma
+/// is accepted here, and becomes an error later.
 fn is_duration(text: &[u8]) -> bool {
     !text.contains(&b':')
         && [DecimalMark::Point, DecimalMark::Comma]
@@ -158,7 +160,7 @@ fn word(line: &[u8], mut start: usize) -> Option<Range<usize>> {
         _ if is_target => is_gap(byte),
         // A decimal comma, or one between thousands, is a part of its number.
         b',' => !(rest[0].is_ascii_digit() && rest.get(at + 1).is_some_and(u8::is_ascii_digit)),
-        // The label in `status:200` is a word, unlike the address before a port.
+        // A colon ends a label, as in `status:200`, but not an address before its port.
         b':' => rest[..at].iter().all(|byte| byte.is_ascii_alphabetic() || *byte == b'_'),
         _ => is_gap(byte) || is_mark(byte),
     };

@@ -14,7 +14,7 @@ pub struct Template {
 /// A variable and the text after it.
 #[derive(Debug, Clone, Default)]
 pub struct Slot {
-    /// Empty if the value extends to the end of the line.
+    /// The text after the variable. It is empty if the value extends to the end of the line.
     pub end: Vec<u8>,
     /// The number of blanks that the value always contains, such as the one before the zone of a timestamp.
     pub blanks: usize,

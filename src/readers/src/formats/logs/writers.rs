@@ -1,4 +1,5 @@
-//! Identifies the program that has written an access log by the layout of its lines, and asks where the layout proves nothing.
+//! Identifies the program that has written an access log by the layout of its lines. Asks the user for an option where the layout is
+//! ambiguous.
 
 use super::extract::{
     Expected, Log, PROCESSING_TIMES, RequestField, Spelling, Splitter, Value, Writer, is_haproxy_connection, is_status,
@@ -38,11 +39,11 @@ const KEYS: [(&str, Option<Unit>); 8] = [
 struct Form {
     name: &'static str,
     writer: Writer,
-    /// The first is the default app. Without any, the default is the first path segment.
+    /// The fields that can name the app, of which the first is the default. If there are none, the default is the first path segment.
     apps: Vec<(&'static str, Part)>,
     request: Part,
     status: Option<usize>,
-    /// The fields that could be the response time, with their names. The layout identifies it if there is exactly one.
+    /// The fields that could be the response time, with their names. The response time is identified if there is exactly one such field.
     values: Vec<(String, Part)>,
     unit: Option<Unit>,
 }
@@ -66,7 +67,8 @@ pub fn is_timed_entry(line: &[u8]) -> Option<bool> {
     entry(line, Words { is_time_bare: false, joins_lists: true }).map(|(_, form)| !form.values.is_empty())
 }
 
-/// Lists come from retries, which are the exception. If most lines seem to have one, the commas separate fields.
+/// Decides whether lists such as `0.1, 0.2` are one word. Lists come from retries, which are rare. If more than two thirds of the lines
+/// seem to have a list, the commas separate fields instead.
 fn splitter(lines: &[&[u8]], is_time_bare: bool) -> Words {
     let count = |line: &[u8], joins_lists: bool| Some(split(line, Words { is_time_bare, joins_lists })?.count);
     let has_list: Vec<bool> = lines.iter().filter_map(|line| Some(count(line, true)? != count(line, false)?)).collect();
@@ -260,7 +262,7 @@ fn question(entries: &[(Fields<'_>, Form)], fields: &Fields<'_>, form: &Form, ma
     }
 }
 
-/// Whether the values rule out the other programs that write the same layout.
+/// Returns whether the values prove the unit, by ruling out other programs that write the same layout in another unit.
 fn is_unit_proven(entries: &[(Fields<'_>, Form)], form: &Form, part: &Part) -> bool {
     let number = |word: &[u8]| text(word).parse::<f64>().ok().filter(|number| number.is_finite());
     let mut values: Vec<(f64, &Fields<'_>)> =
@@ -270,21 +272,24 @@ fn is_unit_proven(entries: &[(Fields<'_>, Form)], form: &Form, part: &Part) -> b
         return form.name != APACHE;
     };
     match form.name {
-        // In milliseconds, the median would be over a second and the maximum over a minute. No port is that high.
+        // The values must be implausible as milliseconds, with a median of a second or more and a maximum of over a minute. That maximum
+        // also rules out ports.
         APACHE => {
-            // Bytes sent exceed the size of the body by the headers. Numbers of processes and connections lie close together.
+            // The field could also be the bytes sent, which exceed the body's size only by the headers. Or it could be the number of a
+            // process or a connection, whose values lie close together.
             let is_size = |(value, fields): &(f64, &Fields<'_>)| {
                 (0.0..=2000.0).contains(&(value - number(fields.get(3)).unwrap_or(0.0)))
             };
             let are_serial = values.len() >= 5 && most - least < least / 10.0;
             values[values.len() / 2].0 >= 1000.0 && most >= 65_536.0 && !values.iter().all(is_size) && !are_serial
         }
-        // Express writes milliseconds with three decimals. Unlike nginx, it has `-` for no size and listens on IPv6 by default.
+        // Express writes milliseconds with three decimals. Unlike nginx, Express writes `-` for a missing size, and listens on IPv6 by
+        // default.
         NGINX => {
             let is_like_express =
                 |(_, fields): &(f64, &Fields<'_>)| fields.line.starts_with(b"::") || fields.raw(3) == b"-";
             let has_three_decimals = matches!(sample(example, part), [.., b'.', _, _, _]);
-            // In seconds, most requests would be slow, and one would far exceed nginx's default timeouts.
+            // Read as seconds, most requests would be slow, and the slowest would far exceed nginx's default timeouts.
             let are_slow = values.len() >= 3 && values[values.len() / 2].0 >= 2.0 && most >= 100.0;
             !(has_three_decimals && least >= 0.1 && most >= 1.0 && (are_slow || values.iter().any(is_like_express)))
         }
@@ -332,7 +337,7 @@ fn build(
     Ok(Recognised { log, choice, name: form.name.to_owned() })
 }
 
-/// The words come first, so that their numbers are those of their columns.
+/// Returns the fields that the user can name. The words come first, so that a word's number is also the number of its column.
 fn candidates<'a>(fields: &Fields<'a>, form: &Form, request: Request<'a>, unit: Option<Unit>) -> Candidates {
     let numbered = (1..fields.count).map(|number| (word_name(number), Part::Field(number)));
     let common = [("time", Part::Field(0)), (SECTION, Part::Section), ("path", Part::Path), ("first", Part::First)];

@@ -53,7 +53,7 @@ impl Objects {
         Objects { names, paths, labels: choice.labels.iter().map(|(name, _)| name.clone()).collect(), are_spans: false }
     }
 
-    /// Reads the weight of each event from this field, instead of the one that the tool has for it.
+    /// Reads the weight of each event from this field, instead of the tool's own weight field.
     pub fn use_weights(&mut self, path: &str) {
         self.paths.retain(|target| !matches!(target, Target::Optional(OptionalField::Weight)));
         if !self.names[..KIND].iter().flatten().any(|cell| cell == path) {
@@ -76,7 +76,7 @@ impl Objects {
         self.paths.add(path, Target::LeftOut(kind));
     }
 
-    /// Returns the paths and their uses; `None` if the order of the fields decides between two values of a label.
+    /// Returns the paths and their uses. Returns `None` if two fields give the same label, because the result then depends on their order.
     pub fn targets(&self) -> Option<&[(String, Target)]> {
         (BTreeSet::from_iter(&self.labels).len() == self.labels.len()).then(|| self.paths.all())
     }
@@ -139,7 +139,7 @@ fn duration(object: &str) -> Option<String> {
         total_ns = factor
             .and_then(|(_, factor)| scalar(value).parse::<u64>().ok()?.checked_mul(factor)?.checked_add(total_ns?));
     });
-    // A timestamp has the same parts.
+    // A timestamp also has seconds and nanos, but exceeds the longest response time.
     total_ns.filter(|ns| *ns <= ResponseTime::MAX.0).map(|ns| format!("{ns}ns"))
 }
 

@@ -11,16 +11,16 @@ type Set = u64;
 #[derive(Debug, Clone)]
 pub struct Paths<T> {
     paths: Vec<(String, T)>,
-    /// By [`bucket`]: the paths that have a part with such an end. Most fields are dismissed by this alone.
+    /// For each [`bucket`], the paths that have a part that hashes to it. This lookup alone rules out most fields.
     candidates: Box<[Set; 256]>,
 }
 
 /// An object that is being read.
 #[derive(Clone, Copy)]
 struct Level {
-    /// The paths that lead into it.
+    /// The paths that lead into this object.
     paths: Set,
-    /// The number of their bytes that lead to it.
+    /// The length of the prefix of these paths that leads to this object.
     offset: usize,
     depth: usize,
 }

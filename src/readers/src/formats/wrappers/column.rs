@@ -11,7 +11,7 @@ use crate::kinds::Outline;
 /// The names that Datadog and Azure Monitor use, besides the [`KEYS`] of JSON records.
 const OTHER_NAMES: [&str; 5] = ["Content", "LogMessage", "LogEntry", "Log_s", "ResultDescription"];
 
-/// The rows in which a column of another name must have a request.
+/// A column with any other name is tried only if it has a timed request within this many rows.
 const SAMPLED_ROWS: usize = 200;
 
 const NAME_BYTES_MAX: usize = 100;
@@ -24,7 +24,7 @@ pub struct Column {
 }
 
 impl Column {
-    /// Returns the columns that may have lines: first those whose names say so, and then those that have a timed request.
+    /// Returns the columns that may hold log lines: first the columns with a known name, and then the columns that have a timed request.
     pub fn all(lines: &[&[u8]]) -> Vec<Column> {
         // A title such as "Requests, by time" looks like a header, so the last of several candidates is tried first.
         let top = lines.iter().take(HEADER_LINES_MAX).take_while(|line| may_be_header(line)).count();
@@ -43,14 +43,14 @@ impl Column {
         let mut numbers = Vec::from_iter((0..table.width).filter(|number| has_lines(&table.names[*number])));
         let (top, rows) = lines.split_at(table.top.len());
         for row in rows.iter().take(SAMPLED_ROWS).filter(|_| top.last().is_some_and(|header| may_be_header(header))) {
-            // A row that cannot be split only shows nothing.
+            // A row that cannot be split gives no evidence, so the error is ignored.
             let _ = split(row, table.separator, |number, cell| {
                 if number < table.width && !numbers.contains(&number) && has_timed_request(&cell) {
                     numbers.push(number);
                 }
             });
         }
-        // Each column is tried on the whole head, and a header could repeat one name a thousand times.
+        // The number of columns is limited, because each is tried on the whole head, and a header could repeat one name a thousand times.
         numbers.into_iter().take(KEYS.len()).map(|number| Column { table: table.clone(), number }).collect()
     }
 

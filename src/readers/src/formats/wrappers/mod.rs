@@ -27,11 +27,11 @@ pub struct Wrapper {
     column: Option<Box<Column>>,
     record: Option<Record>,
     prefixes: Vec<Prefix>,
-    /// The names of its fields that are read as cells.
+    /// The names of the wrapper's fields that are read as cells.
     pub cells: [Option<String>; CELLS],
-    /// The condition for the cell [`FILTER`], if that is one of them.
+    /// The condition for the cell [`FILTER`], if the wrapper supplies that cell.
     pub filter: Option<FieldFilter>,
-    /// Its fields that are read as labels.
+    /// The wrapper's fields that are read as labels.
     pub labels: Vec<LabelField>,
 }
 
@@ -51,7 +51,7 @@ pub enum Runtime {
 
 /// A record of a container runtime, which may have only a part of a line.
 pub struct Part {
-    /// Where the program's output is in the record. It is not decoded.
+    /// The position of the program's output in the record. The text is not decoded.
     pub text: Range<usize>,
     pub is_stderr: bool,
     pub is_last: bool,
@@ -79,14 +79,14 @@ impl Wrapper {
 
     /// Returns the wrappers with further layers that some lines seem to have. Each has one more layer than the one before it.
     pub fn guesses(&self, lines: &[&[u8]]) -> Vec<Wrapper> {
-        // Messages can have another wrapper than requests, which have paths.
+        // Messages can have another wrapper than requests, so the lines that may have a path are tried first.
         let with_paths = Vec::from_iter(lines.iter().copied().filter(|line| line.contains(&b'/')));
         let next =
             |outer: &Wrapper| Some(outer.with_next_layer(&with_paths).or_else(|| outer.with_next_layer(lines))?.0);
         std::iter::successors(next(self), next).collect()
     }
 
-    /// Returns the first text that fits, among those within the wrappers that one line seems to have.
+    /// Removes the wrappers that a line seems to have, layer by layer, and returns the first inner text that `fits`.
     pub fn find_within(line: &[u8], fits: impl Fn(&[u8]) -> bool) -> Option<Vec<u8>> {
         let next = |outer: &Wrapper| Some(outer.with_next_layer(&[line])?.0);
         let mut wrappers = std::iter::successors(next(&Wrapper::default()), next);
@@ -95,7 +95,7 @@ impl Wrapper {
         })
     }
 
-    /// What people call the wrapper.
+    /// Returns the name of the wrapper for users.
     pub fn name(&self) -> &'static str {
         match self.record {
             _ if let Some(table) = self.table() => table.name(),
@@ -139,7 +139,7 @@ impl Wrapper {
         let _ = self.peel(line, &mut Vec::new(), |prefix, text| prefix.for_each_field(text, each));
     }
 
-    /// Returns whether events are made of any of its fields.
+    /// Returns whether any field of the wrapper is used for events.
     pub fn has_used_fields(&self) -> bool {
         !self.labels.is_empty() || self.cells.iter().any(Option::is_some)
     }

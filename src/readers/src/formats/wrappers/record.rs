@@ -80,7 +80,8 @@ fn docker_text(line: &[u8]) -> Option<&[u8]> {
     line[key + KEY.len()..].trim_ascii_start().strip_prefix(b"\"")
 }
 
-/// Decodes a string from after its opening quote. With `part_bytes` or more, and no line feed at its end, it is only a part of a line.
+/// Decodes a string, starting after its opening quote. Fails with [`PARTIAL`] if the string has at least `part_bytes` and does not end with
+/// a line feed, because it is then only a part of a line.
 fn decode<'a>(mut rest: &[u8], part_bytes: usize, scratch: &'a mut Vec<u8>) -> Result<&'a [u8], &'static str> {
     scratch.clear();
     loop {
