@@ -1,10 +1,9 @@
 //! Changes the cluster, step by step, to what it should be.
 //!
-//! Every node changes the members of the groups that it leads, one step at a time, to those that the metadata group has decided.
-//! The leader of the metadata group also takes these decisions: who votes in it, which nodes hold which partitions, whose share
-//! goes to others after a long silence, and, slowly, which node should lead what. Only how long nodes have been silent, or ready to
-//! lead, is remembered between two rounds. So a new leader continues where the last one stopped, and counts these times from the
-//! beginning.
+//! Every node changes the members of the groups that it leads, one step at a time, to those that the metadata group has decided. The leader
+//! of the metadata group also takes these decisions: who votes in it, which nodes hold which partitions, whose share goes to others after a
+//! long silence, and, slowly, which node should lead what. Between rounds, the controller keeps only timers, such as how long each node has
+//! been silent or ready to lead. A new leader therefore continues where the previous leader stopped, but restarts these timers from zero.
 
 mod clearance;
 mod fitness;
