@@ -142,6 +142,10 @@ pub const PART_ERROR_FACTOR: f64 = 1.3;
 /// factor of [`ROUTE_FRACTION`].
 pub const FAINT_FACTOR: f64 = 2.0;
 
+/// The screening suspects the labels of an app that has only this fraction of its traffic left. One of three regions leaves 67% when it
+/// stops, which ordinary variation often lifts above [`TOLERATED_FRACTION`].
+pub const FAINT_DROP_FRACTION: f64 = 0.8;
+
 /// The longest window that is tested.
 pub const WINDOW_MINUTES_MAX: u32 = 30;
 

@@ -336,7 +336,10 @@ impl Incident {
     pub(crate) fn is_exceeded_by(&self, scope: Option<&Group>, excess: f64) -> bool {
         let has_all_stopped =
             self.finding.problem == Problem::Silent && self.finding.scope.is_some() && scope.is_none();
-        has_all_stopped || excess >= ESCALATION_FACTOR * self.announced_excess
+        // An app that has paged because it is dead only seems to get worse when its busy hours begin.
+        let has_paged_as_dead =
+            self.finding.is_dead() && self.finding.reason().is_some_and(|reason| reason.is_critical());
+        has_all_stopped || (!has_paged_as_dead && excess >= ESCALATION_FACTOR * self.announced_excess)
     }
 }
 

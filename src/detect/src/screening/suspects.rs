@@ -8,8 +8,8 @@ use crate::measures::usual::{FIRST_DAY, Level, OUTAGE, RISES};
 use crate::records::incident::{Group, Problem};
 use crate::screening::baseline::{Baseline, HOURS, RUNNING, Volume};
 use crate::tuning::{
-    CLEAR, CURRENT_MINUTES, FAINT_FACTOR, NEWEST_MINUTES, RECENT_MINUTES, ROUTE_FRACTION, TOLERATED_FRACTION,
-    TOTAL_FAILURE_SHARE, WINDOW_MINUTES_MAX,
+    CLEAR, CURRENT_MINUTES, FAINT_DROP_FRACTION, FAINT_FACTOR, NEWEST_MINUTES, RECENT_MINUTES, ROUTE_FRACTION,
+    TOLERATED_FRACTION, TOTAL_FAILURE_SHARE, WINDOW_MINUTES_MAX,
 };
 use hourmark_model::domain::{Route, SketchConfig, UNMATCHED};
 use hourmark_scan::SeriesRollups;
@@ -104,7 +104,8 @@ impl Screen {
 
         // These two routes collect erased routes and the requests of scanners, so the end of their traffic is not a problem.
         let is_catch_all = matches!(series.route.as_ref().map(Route::as_str), Some(Route::OTHER | UNMATCHED));
-        if !is_catch_all && let Some(missing) = self.missing(series, baseline) {
+        let left_max = if is_app { TOLERATED_FRACTION } else { FAINT_FACTOR * ROUTE_FRACTION };
+        if !is_catch_all && let Some(missing) = self.missing(series, baseline, left_max) {
             if series.of(RUNNING).is_none() {
                 let is_outage = is_app && requests(series, LAST_FIVE..RUNNING) > 0.0;
                 found.push(Suspicion { is_outage, ..suspicion(Problem::Silent, missing) });
@@ -112,6 +113,8 @@ impl Screen {
             if is_sending(series) {
                 found.push(suspicion(Problem::Quieter, missing));
             }
+        } else if is_app && let Some(missing) = self.missing(series, baseline, FAINT_DROP_FRACTION) {
+            found.push(Suspicion { is_faint: true, ..suspicion(Problem::Quieter, missing) });
         }
         found
     }
@@ -155,8 +158,7 @@ impl Screen {
     }
 
     /// Returns the requests per minute that a window lacks, compared with a period before it.
-    fn missing(&self, series: &SeriesRollups, baseline: &Baseline) -> Option<f64> {
-        let left_max = if series.route.is_some() { FAINT_FACTOR * ROUTE_FRACTION } else { TOLERATED_FRACTION };
+    fn missing(&self, series: &SeriesRollups, baseline: &Baseline, left_max: f64) -> Option<f64> {
         let test = |(before, volume, first): (usize, Volume, usize)| {
             let before_minutes = self.periods[before].len() as f64;
             let minutes = f64::from(self.periods[RUNNING].start - self.periods[first].start);

@@ -5,27 +5,40 @@ use crate::input::reader::{Reader, select};
 use crate::input::source::Error;
 use crate::records::incident::Group;
 use crate::severity::loss::served;
-use crate::tuning::{BEFORE_MINUTES, DAY_OFF_FRACTION};
+use crate::tuning::{BEFORE_MINUTES, DAY_OFF_FRACTION, MOST};
 use hourmark_model::domain::{AppId, MINUTES, Minute};
 use std::ops::Range;
 
 /// The floor looks this far ahead, so that an evening or the end of a job is no outage when the clocks have changed.
 pub const REACH_MINUTES: u32 = 90;
 
-/// The quietest stretch of an earlier day is measured over two neighboring blocks of this length.
+/// The hour that begins this long before a problem shows whether today is like the working days. A peak has usually not begun by then.
+const LEAD_MINUTES: u32 = 120;
+
+/// The quietest time of a day is two neighboring blocks of this length.
 const BLOCK_MINUTES: u32 = 5;
 
 /// A series is dependable if its floor is at least this fraction of its rate before the problem.
 const DEPENDABLE_FRACTION: f64 = 0.25;
 
-/// Days off are skipped only if this many days remain. Otherwise a weekly job would look like an office.
+/// The days off that any week may have.
+const WEEKEND_DAYS: usize = 2;
+
+/// More days off are skipped only if this many days remain. Otherwise a weekly job would look like an office.
 const WORKING_DAYS_MIN: usize = 3;
 
-/// The served requests per minute around one time of day, on each of the last days. The oldest day is first.
-pub struct EarlierDays(Vec<Day>);
+/// The served requests per minute around one time of day, on each of the last days.
+pub struct EarlierDays {
+    /// The oldest day is first.
+    days: Vec<Day>,
+    /// Today's counterpart of [`Day::lead`].
+    lead_today: f64,
+}
 
 #[derive(Debug, Clone, Copy)]
 struct Day {
+    /// The rate in the hour that begins [`LEAD_MINUTES`] before that time.
+    lead: f64,
     /// The rates in the half hour before that time, and in the ten minutes from it.
     before: f64,
     first: f64,
@@ -37,42 +50,69 @@ struct Day {
 impl EarlierDays {
     /// Returns the floor if the series is dependable. `rate_before` is today's rate before the problem.
     pub fn floor(&self, rate_before: f64) -> Option<f64> {
-        let floor = self.typical(|day| day.quietest).map_or(rate_before, |rate| rate.min(rate_before));
-        // A traffic peak before the problem must not make the floor look too low to be dependable.
-        let usual_before = self.typical(|day| day.before).map_or(rate_before, |rate| rate.min(rate_before));
-        (floor > 0.0 && floor >= DEPENDABLE_FRACTION * usual_before).then_some(floor)
+        self.floor_of_working_days(rate_before).or_else(|| self.floor_of_all_days(rate_before))
     }
 
-    /// Returns the floor like [`EarlierDays::floor`], but for a time hours after an app has stopped. Today may be a day off, so the oldest
-    /// day must have had traffic too. With a week of history, that day is the same weekday as today.
+    /// Returns the third lowest rate of all days, which allows for a weekend but not for a holiday or a peak.
+    pub fn floor_of_all_days(&self, rate_before: f64) -> Option<f64> {
+        let mut rates: Vec<f64> = self.days.iter().map(|day| day.quietest).collect();
+        rates.sort_by(f64::total_cmp);
+        let floor = rates.get(WEEKEND_DAYS).or(rates.last()).map_or(rate_before, |rate| rate.min(rate_before));
+        if_dependable(floor, rate_before)
+    }
+
+    /// Like [`EarlierDays::floor_of_all_days`], hours after an app has stopped. Today may be a day off, so the oldest day must agree:
+    /// after a week, it is the same weekday.
     pub fn later_floor(&self, rate_before: f64) -> Option<f64> {
-        let oldest = self.0.first().filter(|_| self.0.len() >= WORKING_DAYS_MIN)?;
-        self.floor(rate_before).filter(|floor| oldest.quietest >= DEPENDABLE_FRACTION * floor)
+        let oldest = self.days.first().filter(|_| self.days.len() > WEEKEND_DAYS)?;
+        self.floor_of_all_days(rate_before).filter(|floor| oldest.quietest >= DEPENDABLE_FRACTION * floor)
     }
 
-    /// Returns whether the series was active at that time on most working days.
-    pub fn was_active(&self) -> bool {
+    /// Returns whether the series was active at that time on most working days. If today's `rate_before` had already fallen to less than
+    /// half of theirs, those days are not comparable. For example, the evening has come an hour earlier.
+    pub fn was_active(&self, rate_before: f64) -> bool {
         self.typical(|day| day.first).is_some_and(|rate| rate > 0.0)
+            && self.typical(|day| day.before).is_some_and(|usual| rate_before >= MOST * usual)
     }
 
-    /// Returns the median of a rate over the working days, so that the outage of one day changes nothing.
+    /// Returns the floor if today has begun like a working day. Otherwise, the end of a burst on an idle day would pass for a crash.
+    fn floor_of_working_days(&self, rate_before: f64) -> Option<f64> {
+        if self.lead_today < DEPENDABLE_FRACTION * self.typical(|day| day.lead)? {
+            return None;
+        }
+        // A peak must not raise what the floor has to match.
+        let [floor, usual_before] = [self.typical(|day| day.quietest)?, self.typical(|day| day.before)?];
+        if_dependable(floor.min(rate_before), usual_before.min(rate_before))
+    }
+
+    /// Returns a rate that two thirds of the working days reach. The outage of one day changes nothing.
     fn typical(&self, rate: fn(&Day) -> f64) -> Option<f64> {
-        let mut means: Vec<f64> = self.0.iter().map(|day| day.mean).collect();
+        let mut means: Vec<f64> = self.days.iter().map(|day| day.mean).collect();
         means.sort_by(|one, other| other.total_cmp(one));
         let working_min = means.get(WORKING_DAYS_MIN - 1).map_or(0.0, |mean| DAY_OFF_FRACTION * mean);
-        let mut rates: Vec<f64> = self.0.iter().filter(|day| day.mean >= working_min).map(rate).collect();
+        let mut rates: Vec<f64> = self.days.iter().filter(|day| day.mean >= working_min).map(rate).collect();
         rates.sort_by(f64::total_cmp);
-        rates.get(rates.len() / 2).copied()
+        rates.get((rates.len() / 3).max(1)).or(rates.last()).copied()
     }
 }
 
+fn if_dependable(floor: f64, rate_before: f64) -> Option<f64> {
+    (floor > 0.0 && floor >= DEPENDABLE_FRACTION * rate_before).then_some(floor)
+}
+
 impl Day {
-    /// Summarizes one day. `rates` has the rate of each block, beginning [`BEFORE_MINUTES`] before the time of day.
+    /// `rates` are those of the blocks from [`LEAD_MINUTES`] before the time.
     fn of(rates: &[f64]) -> Day {
-        let (before, ahead) = rates.split_at((BEFORE_MINUTES / BLOCK_MINUTES) as usize);
+        let blocks = |minutes: u32| (minutes / BLOCK_MINUTES) as usize;
+        let (past, ahead) = rates.split_at(blocks(LEAD_MINUTES));
         let mean = |rates: &[f64]| rates.iter().sum::<f64>() / rates.len() as f64;
-        let quietest = ahead.windows(2).map(mean).fold(f64::INFINITY, f64::min);
-        Day { before: mean(before), first: mean(&ahead[..2]), quietest, mean: mean(ahead) }
+        Day {
+            lead: mean(&past[..blocks(MINUTES)]),
+            before: mean(&past[blocks(LEAD_MINUTES - BEFORE_MINUTES)..]),
+            first: mean(&ahead[..2]),
+            quietest: ahead.windows(2).map(mean).fold(f64::INFINITY, f64::min),
+            mean: mean(ahead),
+        }
     }
 }
 
@@ -84,16 +124,25 @@ impl Reader<'_> {
         let series = self.series(select(app, None, &hours)).await?;
         let mut from =
             series.first().and_then(|series| series.rollups.first()).map_or(minute, |(place, _)| hours[*place].end);
-        let block_count = (BEFORE_MINUTES + REACH_MINUTES) / BLOCK_MINUTES;
+        let block_count = (LEAD_MINUTES + REACH_MINUTES) / BLOCK_MINUTES;
         loop {
-            let days = (1..=WEEK_DAYS).rev().map(|days| minute - days * DAY_MINUTES - BEFORE_MINUTES);
+            let days = (1..=WEEK_DAYS).rev().map(|days| minute - days * DAY_MINUTES - LEAD_MINUTES);
             let starts = days
                 .filter(|start| *start >= from)
                 .flat_map(|start| (0..block_count).map(move |block| start + block * BLOCK_MINUTES));
-            let blocks: Vec<_> = starts.map(|start| start..start + BLOCK_MINUTES).collect();
+            let mut blocks: Vec<_> = starts.map(|start| start..start + BLOCK_MINUTES).collect();
+            // Today's minutes are kept if those of an earlier day are.
+            blocks.extend((!blocks.is_empty()).then(|| minute - LEAD_MINUTES..minute - LEAD_MINUTES + MINUTES));
             match self.served_rates(app, scope, &blocks).await {
                 Err(Error::NoMinutes(hour)) if Minute::all_of(hour).end.0 > from => from = Minute::all_of(hour).end.0,
-                rates => return Ok(EarlierDays(rates?.chunks(block_count as usize).map(Day::of).collect())),
+                rates => {
+                    let mut rates = rates?;
+                    let lead_today = rates.pop().unwrap_or(0.0);
+                    return Ok(EarlierDays {
+                        days: rates.chunks(block_count as usize).map(Day::of).collect(),
+                        lead_today,
+                    });
+                }
             }
         }
     }
@@ -121,27 +170,28 @@ mod tests {
     use super::*;
 
     fn steady(rates: &[f64]) -> EarlierDays {
-        EarlierDays(rates.iter().map(|rate| Day::of(&[*rate; 24])).collect())
+        EarlierDays { days: rates.iter().map(|rate| Day::of(&[*rate; 42])).collect(), lead_today: 40.0 }
     }
 
     #[test]
     fn days_off_a_peak_or_a_short_life_leave_an_app_dependable_but_a_weekly_job_is_not() {
         let office = steady(&[40.0, 0.0, 0.0, 0.0, 50.0, 42.0, 41.0]);
-        assert_eq!([60.0, 300.0, 20.0].map(|rate| office.floor(rate)), [Some(42.0), Some(42.0), Some(20.0)]);
+        assert_eq!([60.0, 300.0, 20.0].map(|rate| office.floor(rate)), [Some(41.0), Some(41.0), Some(20.0)]);
+        assert_eq!(EarlierDays { lead_today: 0.0, ..office }.floor(60.0), None, "today has begun like a day off");
         assert_eq!(steady(&[]).floor(60.0), Some(60.0));
         assert_eq!(steady(&[40.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0]).floor(60.0), None);
     }
 
     #[test]
     fn an_app_that_usually_stops_soon_is_active_but_not_dependable() {
-        let evening: Vec<f64> = (0..24).map(|block| if block < 12 { 40.0 } else { 0.0 }).collect();
-        let days = EarlierDays(vec![Day::of(&evening); 7]);
-        assert_eq!((days.floor(40.0), days.was_active()), (None, true));
+        let evening: Vec<f64> = (0..42).map(|block| if block < 30 { 40.0 } else { 0.0 }).collect();
+        let days = EarlierDays { days: vec![Day::of(&evening); 7], lead_today: 40.0 };
+        assert_eq!((days.floor(40.0), days.was_active(40.0), days.was_active(10.0)), (None, true, false));
     }
 
     #[test]
     fn a_dead_app_is_missed_later_unless_it_is_its_day_off() {
-        assert_eq!(steady(&[40.0, 0.0, 0.0, 45.0, 50.0, 42.0, 41.0]).later_floor(60.0), Some(42.0));
+        assert_eq!(steady(&[40.0, 0.0, 0.0, 45.0, 50.0, 42.0, 41.0]).later_floor(60.0), Some(40.0));
         assert_eq!(steady(&[0.0, 0.0, 40.0, 45.0, 50.0, 42.0, 41.0]).later_floor(60.0), None);
         assert_eq!(steady(&[]).later_floor(60.0), None);
     }

@@ -47,7 +47,7 @@ impl Reader<'_> {
             let days = self.earlier_days(&finding.app, None, finding.start.0).await?;
             // An objective says that someone depends on the app at all times.
             harm.floor = days.floor(rate).or((rate > 0.0 && self.known.has_objective(&finding.app)).then_some(rate));
-            was_active = days.was_active();
+            was_active = days.was_active(rate);
         }
         finding.harm = Some(harm);
         self.raise(finding, Reason::Minor).await?;
@@ -202,7 +202,9 @@ impl Reader<'_> {
         let days = self.earlier_days(&finding.app, None, self.now.ago(0));
         let current_floor = match floor {
             // After that time, the severity rises only against the current floor. Otherwise the night would look like a further loss.
-            Some(floor) if finding.harm.is_some_and(|harm| harm.reason < reason) => days.await?.floor(floor),
+            Some(floor) if finding.harm.is_some_and(|harm| harm.reason < reason) => {
+                days.await?.floor_of_all_days(floor)
+            }
             // An app that died during the night becomes critical when its daily traffic should begin.
             None if finding.is_dead() && self.now.ago(0).is_multiple_of(FLOOR_INTERVAL_MINUTES) => {
                 days.await?.later_floor(finding.excess)

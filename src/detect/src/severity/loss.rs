@@ -25,7 +25,7 @@ const EXTRA_SHARE_MIN: f64 = 0.2;
 const GROWTH_FACTOR: f64 = 1.5;
 
 /// A count has changed if it differs by this many standard deviations of a Poisson count.
-const COUNT_DEVIATIONS: f64 = 2.0;
+const COUNT_DEVIATIONS: f64 = 3.0;
 
 /// The requests of a series before a problem. A period without events has an empty rollup.
 pub struct Before<'a> {
