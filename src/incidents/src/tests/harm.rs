@@ -63,6 +63,25 @@ fn a_key_does_not_silence_an_app_that_it_cannot_see() {
 }
 
 #[test]
+fn version_10_is_stable_and_is_not_written_during_an_upgrade() {
+    let plain = judged("payments", Reason::Errors);
+    let mut incident = plain.clone();
+    incident.finding.contrast = Some(hourmark_detect::Contrast { share: 0.59, others_share: 0.01 });
+    let changes = [Change::Opened(incident.clone())];
+    let mut stored = Stored::new();
+    stored.round(&changes, NOW);
+    assert_eq!(stored.state().incident(incident.id), Some(&incident));
+    golden::check("incident-records-v10", &codec::seal_value(1, &stored.0));
+
+    let mut upgrading = Stored::new();
+    upgrading.change(|state| {
+        state.set_level(hourmark_model::format::LEVEL_0_5);
+        state.apply(&changes, NOW);
+    });
+    assert_eq!(upgrading.state().incident(incident.id), Some(&plain));
+}
+
+#[test]
 fn version_9_is_stable_and_is_not_written_during_an_upgrade() {
     let incident = Incident { announced_share: Some(0.3), critical_from: 1, ..judged("payments", Reason::Budget) };
     let target =
