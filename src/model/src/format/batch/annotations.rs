@@ -125,10 +125,13 @@ impl AnnotationTable<'_> {
         let hash = |(window, set): Key| xxh3_64_with_seed(&window.to_le_bytes(), set.unwrap_or(0).into());
         for (index, reference) in column.iter_mut().enumerate().filter(|(_, reference)| !reference.is_empty()) {
             let (time, response_time) = events[index];
-            let (trace_id, message) = self.get(*reference);
             let Detail { route, outcome, .. } = details.get(index).copied().unwrap_or_default();
+            // Reading a trace ID misses the cache, and only the rank of a failure depends on it.
+            let has_failed = outcome.kind() == Some(OutcomeKind::Error);
+            let (trace_id, message) = if has_failed { self.get(*reference) } else { (TraceId::NONE, "") };
+            let is_annotated = reference.trace_id != 0 || !message.is_empty();
             let item = (index as u32, std::mem::take(&mut reference.trace_id), std::mem::take(&mut reference.message));
-            if !trace_id.is_none() || (!message.is_empty() && outcome.kind() == Some(OutcomeKind::Error)) {
+            if is_annotated {
                 let event = Exemplar { time, response_time, outcome, trace_id, message, labels: "" };
                 let key = (event.window() << 32 | u64::from(route), labels.get(index).map(|set| set.0));
                 let window = windows.entry(hash(key), |(other, _)| *other == key, |(other, _)| hash(*other));
