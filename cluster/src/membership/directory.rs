@@ -1,7 +1,7 @@
 //! What a node finds in its data directory when it starts. If its files do not belong together, the node does not start.
 
 use super::command::NodeAddress;
-use super::identity::{self, Identity};
+use super::identity::{self, Enrollment};
 use super::machine::{self, Stored};
 use crate::config::Config;
 use crate::error::Error;
@@ -14,7 +14,7 @@ use std::path::Path;
 #[derive(Debug)]
 pub struct Found {
     /// The node that the directory belongs to; `None` if it is empty.
-    pub identity: Option<Identity>,
+    pub identity: Option<Enrollment>,
     /// The copy of the metadata.
     pub metadata: Option<Stored>,
 }
@@ -35,7 +35,7 @@ pub async fn inspect(environment: &Environment, config: &Config) -> Result<Found
         _ => Error::Disk { action: "cannot read the `identity` file", source },
     })?;
     // A node writes its identity before anything else.
-    if matches!(identity, None | Some(Identity::Entering { .. })) {
+    if matches!(identity, None | Some(Enrollment::Entering { .. })) {
         let (disk, config) = (environment.disk.clone(), config.clone());
         let held = environment.tasks.blocking(move || data_of_a_node(&*disk, &config)).await;
         let held = held.map_err(|source| Error::Disk { action: "cannot list the data directory", source })?;
@@ -68,11 +68,11 @@ fn data_of_a_node(disk: &dyn Disk, config: &Config) -> io::Result<Option<String>
     Ok(has_metadata.then(|| machine::PATH.to_owned()))
 }
 
-fn belong_together(identity: Identity, metadata: &Stored) -> Result<(), Error> {
+fn belong_together(identity: Enrollment, metadata: &Stored) -> Result<(), Error> {
     let own: (ClusterId, NodeId) = match identity {
-        Identity::Founding { cluster } => (cluster, NodeId(1)),
-        Identity::Entered { cluster, node } | Identity::Member { cluster, node } => (cluster, node),
-        Identity::Entering { .. } => return Ok(()),
+        Enrollment::Founding { cluster } => (cluster, NodeId(1)),
+        Enrollment::Entered { cluster, node } | Enrollment::Member { cluster, node } => (cluster, node),
+        Enrollment::Entering { .. } => return Ok(()),
     };
     // Before the first entry is applied, the metadata names no cluster.
     let cluster = metadata.state.cluster.as_ref().map_or(own.0, |cluster| cluster.id);

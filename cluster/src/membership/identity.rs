@@ -10,7 +10,7 @@ const KIND: Kind = Kind { path: "identity", magic: *b"HMID", version: 1 };
 
 /// How far the node of a data directory has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Identity {
+pub enum Enrollment {
     /// It is about to enter a cluster with this entry number. If it asks again after a crash, it gets the same id.
     Entering {
         /// Drawn at random.
@@ -38,12 +38,12 @@ pub enum Identity {
 }
 
 /// Reads the identity; `None` on a fresh directory.
-pub async fn read(environment: &Environment) -> io::Result<Option<Identity>> {
+pub async fn read(environment: &Environment) -> io::Result<Option<Enrollment>> {
     file::read(environment, KIND).await
 }
 
 /// Writes the identity, durably.
-pub async fn write(environment: &Environment, identity: Identity) -> io::Result<()> {
+pub async fn write(environment: &Environment, identity: Enrollment) -> io::Result<()> {
     file::write(environment, KIND, &identity).await
 }
 
@@ -53,9 +53,9 @@ mod tests {
 
     #[test]
     fn bytes_are_the_golden_ones() {
-        let identity = Identity::Member { cluster: ClusterId(0x0123_4567_89ab_cdef), node: NodeId(3) };
+        let identity = Enrollment::Member { cluster: ClusterId(0x0123_4567_89ab_cdef), node: NodeId(3) };
         let golden = include_bytes!("../../tests/golden/identity.v1");
         assert_eq!(file::encode(KIND, &identity), golden);
-        assert_eq!(file::decode::<Identity>(KIND, golden).unwrap(), identity);
+        assert_eq!(file::decode::<Enrollment>(KIND, golden).unwrap(), identity);
     }
 }

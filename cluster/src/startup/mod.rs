@@ -11,7 +11,7 @@ use crate::membership::directory;
 use crate::membership::enter::{self, Entrance};
 use crate::membership::founding::NewNode;
 use crate::membership::founding_responder::FoundingResponder;
-use crate::membership::identity::{self, Identity};
+use crate::membership::identity::{self, Enrollment};
 use crate::membership::incarnation::NextIncarnation;
 use crate::membership::incarnations::Incarnations;
 use crate::membership::join::{self, JoinRequest, JoinResponse};
@@ -100,7 +100,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     }
     let trust = Arc::new(Trust::new(states.subscribe()));
     let gate = config.tls.clone().map_or_else(Gate::default, |tls| Gate::new(tls, trust.clone()));
-    if let Some(Identity::Entered { cluster, node } | Identity::Member { cluster, node }) = found.identity {
+    if let Some(Enrollment::Entered { cluster, node } | Enrollment::Member { cluster, node }) = found.identity {
         let known = states.borrow().clone();
         check_same_cluster(&environment, &gate, &config, cluster, node, &address, &known).await?;
     }
@@ -138,7 +138,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     let opening = unless_stopped(&node, hosting::open_all(&node, own.is_founding)).await?;
     // From now on its log must not be empty.
     if !own.has_taken_part {
-        let member = Identity::Member { cluster: own.cluster, node: own.node };
+        let member = Enrollment::Member { cluster: own.cluster, node: own.node };
         identity::write(&environment, member).await.map_err(disk("cannot write the `identity` file"))?;
     }
     node.spawn("decide", controller::decide(node.clone()));
@@ -223,7 +223,7 @@ fn check_reachable(config: &Config, own: &str) -> Result<(), Error> {
 async fn identify(
     environment: &Environment,
     config: &Config,
-    known: Option<Identity>,
+    known: Option<Enrollment>,
     address: &NodeAddress,
     listener: &Arc<dyn Listener>,
     gate: &Gate,
@@ -232,9 +232,9 @@ async fn identify(
     let write = |identity| identity::write(environment, identity);
     let answering = || FoundingResponder::start(environment, listener, gate, NewNode::new(config, &address.cluster));
     let entry = match known {
-        Some(Identity::Founding { cluster }) => return Ok(OwnNode::founding(cluster)),
-        Some(known @ (Identity::Entered { cluster, node } | Identity::Member { cluster, node })) => {
-            let has_taken_part = matches!(known, Identity::Member { .. });
+        Some(Enrollment::Founding { cluster }) => return Ok(OwnNode::founding(cluster)),
+        Some(known @ (Enrollment::Entered { cluster, node } | Enrollment::Member { cluster, node })) => {
+            let has_taken_part = matches!(known, Enrollment::Member { .. });
             return Ok(OwnNode { cluster, node, is_founding: false, has_taken_part });
         }
         None if config.join.is_empty() => {
@@ -244,11 +244,11 @@ async fn identify(
             }
             return begin_cluster(environment).await;
         }
-        Some(Identity::Entering { entry }) => entry,
+        Some(Enrollment::Entering { entry }) => entry,
         None => {
             check_reachable(config, &address.cluster)?;
             let entry = environment.entropy.next_u128().max(1);
-            write(Identity::Entering { entry }).await.map_err(disk("cannot write the `identity` file"))?;
+            write(Enrollment::Entering { entry }).await.map_err(disk("cannot write the `identity` file"))?;
             entry
         }
     };
@@ -263,7 +263,7 @@ async fn identify(
     let Entrance::Entered(cluster, node) = entrance.map_err(Error::Refused)? else {
         return begin_cluster(environment).await;
     };
-    write(Identity::Entered { cluster, node }).await.map_err(disk("cannot write the `identity` file"))?;
+    write(Enrollment::Entered { cluster, node }).await.map_err(disk("cannot write the `identity` file"))?;
     tracing::info!(%cluster, node = %NodeLabel { id: node, name: Some(address.name.clone()) }, "joined the cluster");
     history::record(Observation::NodeJoined);
     Ok(OwnNode { cluster, node, is_founding: false, has_taken_part: false })
@@ -272,7 +272,7 @@ async fn identify(
 /// Makes this the first node of a new cluster, which [`create_cluster`] creates once the node has opened its log.
 async fn begin_cluster(environment: &Environment) -> Result<OwnNode, Error> {
     let cluster = ClusterId(environment.entropy.next_u128());
-    identity::write(environment, Identity::Founding { cluster })
+    identity::write(environment, Enrollment::Founding { cluster })
         .await
         .map_err(disk("cannot write the `identity` file"))?;
     tracing::info!(%cluster, "creating a new cluster");
