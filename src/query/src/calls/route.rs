@@ -1,7 +1,7 @@
 //! Narrows the calls of an app to those of one route, and estimates the route's part of the calls that arrived without their request.
 //!
 //! A call is *unattributed* if an export was cut between the call's end and its request's end, so counting only attributed calls would
-//! understate exactly the slow routes. Each site says how likely that was for its calls, which gives the number that it should have lost.
+//! understate exactly the slow routes. Each site says how likely that was for its calls, which gives an estimate of its cut-off calls.
 //! The unattributed calls of an operation are divided among its routes in proportion to these numbers.
 
 use super::response::{CallTotals, Calls, Operation, Operations, PerRequest};
@@ -16,7 +16,7 @@ use hourmark_model::domain::{CALL_SITE_LABEL, CallSite, LabelName, NS_PER_MS, Ro
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
 use std::collections::BTreeMap;
 
-/// A route gets at most this many times the calls that it should have lost, which allows for rounded risks and shorter export intervals.
+/// A route gets at most this many times the estimate of its cut-off calls, which allows for rounded risks and shorter export intervals.
 /// More unattributed calls have another cause, such as a request that outlasts each export, and are left to no route.
 const LOSS_FACTOR_MAX: f64 = 3.0;
 
@@ -39,7 +39,7 @@ struct Amount {
 #[derive(Default)]
 struct Attributed {
     all: Amount,
-    /// How many further calls should have lost their request, by their risks.
+    /// The estimated number of further calls that were cut off from their request.
     lost: f64,
     /// The same two for the selected route.
     own: Rollup,
