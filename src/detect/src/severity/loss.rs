@@ -24,6 +24,16 @@ const EXTRA_SHARE_MIN: f64 = 0.2;
 /// If a route's served requests have grown by this factor, the route has more real users, and its errors affect them.
 const GROWTH_FACTOR: f64 = 1.5;
 
+/// One client's retries are this few. More errors are extra only on a route that is as fast as a probe.
+const RETRIES_MAX: f64 = 100.0;
+
+/// A route with a lower median may be a probe. Nobody notices that a probe takes 10 ms instead of 2.
+pub const PROBE_MEDIAN_MS_MAX: f64 = 25.0;
+
+/// A route has been replaced if it has at most this fraction of its requests left, and at least this many were expected.
+const REPLACED_FRACTION: f64 = 0.25;
+const REPLACED_REQUESTS_MIN: f64 = 10.0;
+
 /// A count has changed if it differs by this many standard deviations of a Poisson count.
 const COUNT_DEVIATIONS: f64 = 3.0;
 
@@ -120,7 +130,7 @@ impl Usual {
             // A slow request was served, so it was real demand.
             Symptom::SlowerThan(_) => requests.all * (1.0 - self.slow_share),
             // Without history, nothing shows that the bad requests are additional traffic.
-            _ if !self.has_worked => requests.all,
+            _ if self.expected_rate == 0.0 => requests.all,
             Symptom::Failed | Symptom::Rejected => (self.expected_rate * minutes).max(good).min(requests.all),
         };
         if wanted > 0.0 { good / wanted } else { 1.0 }
@@ -129,15 +139,25 @@ impl Usual {
 
 /// Returns for each route whether its errors have cost no good requests. A scanner's errors are on routes that have never worked. The
 /// errors of a retrying client, or of the probes of a pod that is not ready, come on top of the requests that their route serves.
-pub fn has_extra_errors(routes: &[FailingRoute]) -> Vec<bool> {
+pub fn has_extra_errors(routes: &[FailingRoute], minutes: f64) -> Vec<bool> {
     if !routes.iter().any(|route| route.usual.has_worked && route.served + route.failed > 0.0) {
         return vec![false; routes.len()];
     }
     let stands_out = |route: &FailingRoute| route.failed > EXTRA_SHARE_MIN * (route.served + route.failed);
     let (failing, others): (Vec<&FailingRoute>, Vec<_>) =
         routes.iter().filter(|route| route.usual.has_worked).partition(|route| stands_out(route));
-    let are_on_top = are_on_top(&Sum::of(&failing), &Sum::of(&others));
-    routes.iter().map(|route| !route.usual.has_worked || (are_on_top && stands_out(route))).collect()
+    let are_probes = failing.iter().all(|route| route.usual.median_ms.is_some_and(|ms| ms < PROBE_MEDIAN_MS_MAX));
+    let (failing, others) = (Sum::of(&failing), Sum::of(&others));
+    let are_on_top = (are_probes || failing.failed <= RETRIES_MAX) && are_on_top(&failing, &others);
+    // A release can rename a route and break it.
+    let has_replaced_route = routes.iter().any(|route| {
+        let expected = route.usual.hour_rate * minutes;
+        expected >= REPLACED_REQUESTS_MIN && route.served + route.failed <= REPLACED_FRACTION * expected
+    });
+    let is_extra = |route: &FailingRoute| {
+        if route.usual.has_worked { are_on_top && stands_out(route) } else { !has_replaced_route }
+    };
+    routes.iter().map(is_extra).collect()
 }
 
 /// Some routes together.
@@ -163,8 +183,9 @@ impl Sum {
 
 /// Returns whether the failing routes serve as many requests as the traffic of the healthy routes predicts.
 fn are_on_top(failing: &Sum, healthy: &Sum) -> bool {
+    // A small healthy route may be a probe, whose rate says nothing about demand.
     let is_comparable = failing.rate_before > 0.0
-        && healthy.rate_before > 0.0
+        && healthy.rate_before >= failing.rate_before
         && healthy.served > 0.0
         && CONTRAST_MIN * healthy.error_rate() <= failing.error_rate();
     if !is_comparable {
@@ -199,10 +220,32 @@ mod tests {
     }
 
     #[test]
+    fn neither_probes_nor_a_new_name_make_real_errors_extra() {
+        let route = |rate, served, failed| FailingRoute {
+            usual: Usual { median_ms: Some(80.0), ..usual(rate) },
+            served,
+            failed,
+        };
+        for probes in [2.0, 12.0, 120.0] {
+            let growing_demand = [route(probes, 20.0 * probes, 0.0), route(40.0, 840.0, 360.0)];
+            assert_eq!(has_extra_errors(&growing_demand, 20.0), [false; 2], "{probes}");
+        }
+        let renamed = [route(40.0, 800.0, 0.0), route(10.0, 0.0, 0.0), route(0.0, 0.0, 200.0)];
+        assert_eq!(has_extra_errors(&renamed, 20.0), [false; 3]);
+    }
+
+    #[test]
+    fn an_app_that_rejects_everything_from_the_start_of_its_day_has_lost_everything() {
+        let idle_so_far = Usual { has_worked: true, ..usual(0.0) };
+        assert_eq!(idle_so_far.kept(Symptom::Rejected, Requests { all: 600.0, bad: 600.0 }, 10.0), 0.0);
+    }
+
+    #[test]
     fn errors_are_extra_only_if_their_route_is_new_or_serves_as_before() {
         let is_extra = |(rate, served, failed)| {
             let healthy = FailingRoute { usual: usual(50.0), served: 1000.0, failed: 1.0 };
-            has_extra_errors(&[healthy, FailingRoute { usual: usual(rate), served, failed }])
+            let probe = Usual { median_ms: Some(2.0), ..usual(rate) };
+            has_extra_errors(&[healthy, FailingRoute { usual: probe, served, failed }], 20.0)
         };
         assert_eq!(is_extra((0.0, 0.0, 300.0)), [false, true], "a scanner");
         assert_eq!(is_extra((30.0, 600.0, 200.0)), [false, true], "the probes of one more pod");
@@ -210,7 +253,7 @@ mod tests {
         assert_eq!(is_extra((30.0, 0.0, 3000.0)), [false, false], "all users fail, and retry");
         assert_eq!(is_extra((30.0, 1200.0, 1800.0)), [false, false], "a rush overloads the route");
         assert_eq!(
-            has_extra_errors(&[FailingRoute { usual: usual(0.0), served: 0.0, failed: 9.0 }]),
+            has_extra_errors(&[FailingRoute { usual: usual(0.0), served: 0.0, failed: 9.0 }], 20.0),
             [false],
             "a new app"
         );

@@ -5,15 +5,14 @@ use crate::input::reader::{Reader, select};
 use crate::input::source::{Error, Selection};
 use crate::measures::symptom::Symptom;
 use crate::records::incident::{Finding, Group};
-use crate::severity::loss::{Before, FailingRoute, HARMFUL_MINUTES, Requests, Usual, has_extra_errors, served};
+use crate::severity::loss::{
+    Before, FailingRoute, HARMFUL_MINUTES, PROBE_MEDIAN_MS_MAX, Requests, Usual, has_extra_errors, served,
+};
 use crate::severity::toll::Counts;
 use hourmark_model::domain::{MINUTES, Rollup, Route, SketchConfig};
 use hourmark_scan::RouteFilter;
 use std::collections::BTreeMap;
 use std::ops::Range;
-
-/// Nobody notices that a probe takes 10 ms instead of 2, so a route or a label's value is judged as if its median were at least this.
-const PART_MEDIAN_MS_MIN: f64 = 25.0;
 
 /// A route or a label's value has stopped if at most this fraction of its requests is left. Demand alone rarely falls so far.
 const STOPPED_FRACTION: f64 = 0.1;
@@ -106,7 +105,7 @@ impl Parts {
             failed: series.periods.iter().map(|period| Symptom::Failed.counts(period, sketch).0 as f64).sum(),
         };
         let routes: Vec<FailingRoute> = self.routes.values().map(failing).collect();
-        let all = self.routes.keys().zip(&routes).zip(has_extra_errors(&routes));
+        let all = self.routes.keys().zip(&routes).zip(has_extra_errors(&routes, self.minutes.iter().sum()));
         let mut extra: Vec<_> = all.filter(|((_, route), is_extra)| *is_extra && route.failed > 0.0).collect();
         extra.sort_by(|((_, one), _), ((_, other), _)| other.failed.total_cmp(&one.failed));
         extra.into_iter().map(|((name, _), _)| name.clone()).collect()
@@ -134,7 +133,7 @@ impl Parts {
             self.total.usual.kept(symptom, Requests { all: requests, bad }, self.minutes[place])
         });
         let of_part = |series: &Series| {
-            let symptom = if is_slowdown { series.usual.limit(PART_MEDIAN_MS_MIN)? } else { symptom };
+            let symptom = if is_slowdown { series.usual.limit(PROBE_MEDIAN_MS_MAX)? } else { symptom };
             Some(best(&|place| {
                 let mut requests = series.requests(place, symptom, sketch);
                 // Routes are not stored by environment, but a route has no more bad requests in production than its app.

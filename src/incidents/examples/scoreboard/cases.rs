@@ -158,6 +158,14 @@ pub const FAULTS: &[Story] = &[
     fault("lost-region", 15, |app| {
         app.copy(if app.has_begun() { 0.0 } else { 0.5 }, |stream| Stream { region: "east", ..stream })
     }),
+    long_fault("errors-while-demand-grows-beside-probes", 8, |app| {
+        app.scale(app.clock >= 0, 1.5);
+        app.fail(app.has_begun(), 0.3);
+        app.streams.push(Stream::new("/status", 12.0, 2.0));
+    }),
+    long_fault("renamed-route-fails", 10, |app| {
+        app.route("/orders", app.has_begun(), |route| (route.route, route.errors) = ("/v2/orders", 1.0))
+    }),
     long_fault("expired-key-in-the-morning", 15, |app| {
         app.office(9, 2);
         app.all(app.has_begun(), |stream| stream.rejections = 1.0);
