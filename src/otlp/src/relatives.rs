@@ -112,7 +112,8 @@ impl<'b> Relatives<'b> {
         if !(self.has_equal_ids || (span.is_internal && span.may_be_request())) {
             return false;
         }
-        let content = (span.start_ns, span.end_ns, span.name, &span.attributes, &span.labels, resource.raw_labels());
+        let place = (span.kind as u8, span.is_internal, span.parent_id, span.start_ns, span.end_ns);
+        let content = (place, span.name, &span.attributes, &span.labels, resource.raw_labels());
         let content = BuildHasherDefault::<DefaultHasher>::new().hash_one(content);
         copy_key(&resource.app, span.ids(), &content.to_le_bytes()).is_some_and(|key| !self.seen.insert(key))
     }

@@ -106,11 +106,11 @@ pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
     [service.as_bytes(), trace_id, span_id].into_iter().fold(0, |hash, part| xxh3_64_with_seed(part, hash))
 }
 
-/// Returns a hash that is equal only for two copies of one span; `None` if the span has no valid ID.
+/// Returns a hash that is equal only for two copies of one span; `None` if the span or its trace has no valid ID.
 ///
 /// `content` stands for the rest of the span. The IDs alone prove nothing, because some load generators give all their spans the same IDs.
 pub fn copy_key(service: &str, [trace_id, span_id, _]: [&[u8]; 3], content: &[u8]) -> Option<u64> {
-    let is_valid = span_id.iter().any(|byte| !matches!(byte, 0 | b'0'));
+    let is_valid = [trace_id, span_id].iter().all(|id| id.iter().any(|byte| !matches!(byte, 0 | b'0')));
     is_valid.then(|| xxh3_64_with_seed(content, server_key(service, trace_id, span_id)))
 }
 
