@@ -1,7 +1,5 @@
 //! Decides when a reader that panics stops its source. Otherwise, it would meet the same record again forever, on any node.
 
-use super::reader::Progress;
-
 /// A source stops after this many crashes at the same offsets.
 const CRASHES_MAX: u32 = 3;
 
@@ -13,9 +11,8 @@ pub struct Crashes {
 }
 
 impl Crashes {
-    /// Notes a crash, and returns whether the source must stop.
-    pub fn is_stuck_after(&mut self, progress: &Progress) -> bool {
-        let offsets = Vec::from_iter(progress.partitions.values().map(|partition| partition.offset));
+    /// Notes a crash at these offsets of the topic's partitions, and returns whether the source must stop.
+    pub fn is_stuck_after(&mut self, offsets: Vec<u64>) -> bool {
         self.count = if offsets == self.offsets { self.count + 1 } else { 1 };
         self.offsets = offsets;
         self.count >= CRASHES_MAX
@@ -32,15 +29,11 @@ pub fn explain_crashes(source: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::consumer::reader::PartitionProgress;
 
     #[test]
     fn only_crashes_at_the_same_offsets_stop_a_source() {
         let mut crashes = Crashes::default();
-        let verdicts = [5, 5, 9, 9, 9].map(|offset| {
-            let partitions = [(0, PartitionProgress { offset, end: None })].into();
-            crashes.is_stuck_after(&Progress { partitions, ..Progress::default() })
-        });
+        let verdicts = [5, 5, 9, 9, 9].map(|offset| crashes.is_stuck_after(vec![offset]));
         assert_eq!(verdicts, [false, false, false, false, true]);
     }
 }

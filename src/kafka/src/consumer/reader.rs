@@ -216,11 +216,12 @@ impl Reader {
     pub async fn run(&self) -> String {
         let mut backoff = Backoff::new(RETRY_WAIT_MIN, RETRY_WAIT_MAX);
         let mut crashes = Crashes::default();
+        let offsets = || Vec::from_iter(self.progress().partitions.values().map(|partition| partition.offset));
         loop {
             let error = match AssertUnwindSafe(self.read(&mut backoff).boxed()).catch_unwind().await {
                 Ok(Ok(reason)) => return reason,
                 Ok(Err(error)) => error,
-                Err(_) if crashes.is_stuck_after(&self.progress()) => return explain_crashes(&self.name),
+                Err(_) if crashes.is_stuck_after(offsets()) => return explain_crashes(&self.name),
                 Err(_) => "the reader panicked, which is a bug in Hourmark".to_owned(),
             };
             self.note_failure(error);
