@@ -11,6 +11,8 @@ use hourmark_model::domain::{AppId, Rollup};
 use hourmark_scan::{RouteFilter, SeriesRollups};
 use std::ops::Range;
 
+const JUST_BEFORE_MINUTES: u32 = 10;
+
 impl Reader<'_> {
     /// Returns whether an app is slower mostly because its slow routes are called more often.
     pub async fn is_change_of_mix(&self, finding: &Finding) -> Result<bool, Error> {
@@ -34,7 +36,9 @@ impl Reader<'_> {
     pub async fn is_replaced(&self, app: &AppId, part: &Group, gap: Gap) -> Result<bool, Error> {
         if matches!(part, Group::Label(_)) {
             let whole = self.today(app, None, HISTORY_MINUTES).await?;
-            return Ok(whole.rate(before(gap.start)) - whole.rate(gap.start..self.now.settled()) < MOST * gap.rate);
+            // A peak that has begun shortly before the gap must not pass for traffic that the other values have gained.
+            let earlier = whole.rate(before(gap.start)).max(whole.rate(gap.start - JUST_BEFORE_MINUTES..gap.start));
+            return Ok(earlier - whole.rate(gap.start..self.now.settled()) < MOST * gap.rate);
         }
         let series = self.routes(app, [before(gap.start - ROLLOUT_MINUTES), gap.start..self.now.end()]).await?;
         // A route that was removed by mistake turns into 404 responses.

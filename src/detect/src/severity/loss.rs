@@ -146,9 +146,18 @@ pub fn has_extra_errors(routes: &[FailingRoute], minutes: f64) -> Vec<bool> {
     let stands_out = |route: &FailingRoute| route.failed > EXTRA_SHARE_MIN * (route.served + route.failed);
     let (failing, others): (Vec<&FailingRoute>, Vec<_>) =
         routes.iter().filter(|route| route.usual.has_worked).partition(|route| stands_out(route));
-    let are_probes = failing.iter().all(|route| route.usual.median_ms.is_some_and(|ms| ms < PROBE_MEDIAN_MS_MAX));
-    let (failing, others) = (Sum::of(&failing), Sum::of(&others));
-    let are_on_top = (are_probes || failing.failed <= RETRIES_MAX) && are_on_top(&failing, &others);
+    let may_be_probe = |route: &&FailingRoute| route.usual.median_ms.is_some_and(|ms| ms < PROBE_MEDIAN_MS_MAX);
+    let are_probes = failing.iter().all(may_be_probe);
+    let failing = Sum::of(&failing);
+    // The rate of a probe says nothing about demand. Fast routes are a reference only if they had more traffic than the failing ones.
+    let slower = Sum::of(&Vec::from_iter(others.iter().copied().filter(|route| !may_be_probe(route))));
+    let healthy = if slower.rate_before > 0.0 {
+        Some(slower)
+    } else {
+        Some(Sum::of(&others)).filter(|all| all.rate_before >= failing.rate_before)
+    };
+    let are_on_top =
+        (are_probes || failing.failed <= RETRIES_MAX) && healthy.is_some_and(|healthy| are_on_top(&failing, &healthy));
     // A release can rename a route and break it.
     let has_replaced_route = routes.iter().any(|route| {
         let expected = route.usual.hour_rate * minutes;
@@ -183,9 +192,8 @@ impl Sum {
 
 /// Returns whether the failing routes serve as many requests as the traffic of the healthy routes predicts.
 fn are_on_top(failing: &Sum, healthy: &Sum) -> bool {
-    // A small healthy route may be a probe, whose rate says nothing about demand.
     let is_comparable = failing.rate_before > 0.0
-        && healthy.rate_before >= failing.rate_before
+        && healthy.rate_before > 0.0
         && healthy.served > 0.0
         && CONTRAST_MIN * healthy.error_rate() <= failing.error_rate();
     if !is_comparable {
