@@ -23,6 +23,7 @@ mod retained;
 mod rollup;
 mod source;
 pub mod source_fields;
+mod source_id;
 mod token;
 pub mod topic_positions;
 mod write_id;
@@ -60,9 +61,9 @@ pub use restore::{
 pub use retained::{RetainedEntry, RetentionMark};
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
 pub use source::{
-    Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceId, SourceMode,
-    SourceRange,
+    Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceMode, SourceRange,
 };
+pub use source_id::SourceId;
 pub use token::{Token, TokenError};
 pub use topic_positions::{RecordOrigin, TopicOffsets, TopicPosition, TopicPositions};
 pub use write_id::{Naming, Parsing, RequestId, RequestKey, SourceRow, WriteId, WriteResult};

@@ -5,9 +5,10 @@
 
 use super::codec::{self, Error};
 use super::source_fields;
+use super::source_id::SourceId;
 use super::topic_positions::{self, RecordOrigin, TopicOffsets, TopicPositions};
 use super::write_id::WriteId;
-use crate::domain::{Identity, SLOTS, SOURCE_PREFIX};
+use crate::domain::Identity;
 use bytes::Bytes;
 use cluster_base::{PartitionId, Secret};
 use serde::{Deserialize, Serialize};
@@ -22,10 +23,6 @@ const VERSION_WITH_COUNTED: u8 = 2;
 /// The fields of a [`SourceDefinition`] in version 1.
 type DefinitionV1 =
     (SourceId, Brokers, Option<String>, String, BTreeMap<String, String>, Vec<String>, TopicOffsets, SourceMode);
-
-/// Identifies a source. It is random, so a source that gets the name of a removed one does not get its offsets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct SourceId(pub u64);
 
 /// All sources of a cluster, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,24 +123,6 @@ pub struct SourceRange {
     pub topic_partition: i32,
     /// The offsets, including those of records that gave the part no event.
     pub offsets: Range<u64>,
-}
-
-impl SourceId {
-    /// Returns the slot whose partition's leader runs the reader.
-    pub fn slot(self) -> usize {
-        (self.0 % u64::from(SLOTS)) as usize
-    }
-
-    /// Returns the start of the producer IDs of its ranges. The topic partition follows.
-    pub fn producer_prefix(self) -> String {
-        format!("{SOURCE_PREFIX}{:016x}/", self.0)
-    }
-
-    /// Returns the source and the topic partition in a producer ID; `None` if it is not that of a range.
-    pub fn of_producer(producer: &str) -> Option<(SourceId, i32)> {
-        let (id, topic_partition) = producer.strip_prefix(SOURCE_PREFIX)?.split_once('/')?;
-        Some((SourceId(u64::from_str_radix(id, 16).ok()?), topic_partition.parse().ok()?))
-    }
 }
 
 /// Not part of the stable interface.

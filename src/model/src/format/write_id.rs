@@ -9,7 +9,7 @@
 //! | range | The source and the topic partition | The first offset | The end offset | The revision | The complement of the origin |
 //! | fence | The source and `fence` | 0 | The revision | 0 | `u64::MAX` |
 
-use super::source::SourceId;
+use super::source_id::SourceId;
 use super::topic_positions::{RecordOrigin, origin_key};
 use crate::domain::{
     Coverage, DedupResult, EventTime, Identity, KafkaSequence, ProducerId, ProducerKind, Sequence, TimeLimits,

@@ -7,7 +7,6 @@ pub mod tools;
 use crate::cells::number::{Marks, has_unit, response_time};
 use crate::cells::record::{APP, CELLS, CLOCK, FILTER, KIND, KindField, TIME, VALUE, shown};
 use crate::cells::time::looks_like_time;
-use crate::formats::request_rows;
 use crate::mapping::{Mapping, OptionStyle, Unit};
 use crate::optional::OptionalField;
 use crate::options::{LabelField, Options};
@@ -185,7 +184,7 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
         needs_fractions: is_unit_of_tool && tool.is_some_and(|tool| tool.numbers == Numbers::Fractions),
         is_load_test: tool.is_some_and(|tool| tool.is_load_test),
         has_messages: tool.is_some_and(|tool| tool.has_messages) || fields.has_messages(),
-        has_request_rows: request_rows::has_fields(|name| of_tool(name).is_some()),
+        has_request_rows: is_export_of_vercel(|name| of_tool(name).is_some()),
         offset_unit: chosen[TIME].map_or(Ok(None), |time| fields.offset_unit(time, tool, options))?,
         unit,
         ..Choice::default()
@@ -555,6 +554,14 @@ impl Fields<'_> {
             None => Ok(value),
         }
     }
+}
+
+/// Returns whether the fields of an input prove that rows with the same request ID are one request. In other logs, a retry or a second
+/// service can have the same ID. `has` says whether the input has a field.
+fn is_export_of_vercel(has: impl Fn(&str) -> bool) -> bool {
+    ["requestId", "requestPath", "responseStatusCode"].into_iter().all(&has)
+        && (has("durationMs") || has("lambdaDurationInMs"))
+        && (has("TimeUTC") || has("timestampInMs"))
 }
 
 fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {

@@ -16,9 +16,6 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The fields that are read, in the order of [`Row::of`]. The last two are the current and the older name of the duration.
 const FIELDS: [&str; 5] = ["requestId", "type", "responseStatusCode", "durationMs", "lambdaDurationInMs"];
 
-/// The fields that prove the format. In other logs, a retry or a second service can have the same request ID.
-const SIGNS: [&str; 3] = ["requestId", "requestPath", "responseStatusCode"];
-
 /// How far apart the rows of a request may be. They are sorted by time, so this covers 30 seconds at 3,000 rows per second.
 const DISTANCE_MAX: usize = 100_000;
 const BYTES_MAX: usize = 64 << 20;
@@ -59,11 +56,6 @@ struct Rank {
 struct Row {
     id: u64,
     rank: Rank,
-}
-
-/// Returns whether an input is such an export. `has` says whether the input has a field.
-pub fn has_fields(has: impl Fn(&str) -> bool) -> bool {
-    SIGNS.into_iter().all(&has) && FIELDS[3..].iter().any(|name| has(name)) && (has("TimeUTC") || has("timestampInMs"))
 }
 
 /// Returns whether a line stands for a row that the stage has left out.

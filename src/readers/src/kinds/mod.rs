@@ -11,7 +11,7 @@
 //! only on the head and on that form, and not on which line of its kind a thread sees first.
 
 mod census;
-mod outline;
+pub(crate) mod outline;
 
 pub use census::Census;
 pub use outline::{Kind, Outline};

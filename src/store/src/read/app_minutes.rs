@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 /// The sum of fewer apps, or of a smaller segment, would save too little for its memory. Tests have only a few of both.
 const CACHED_APPS_MIN: usize = if cfg!(test) { 2 } else { 8 };
-const CACHED_SEGMENT_BYTES_MIN: u64 = if cfg!(test) { 0 } else { 64 << 10 };
+const CACHED_SEGMENT_BYTES_MIN: u64 = if cfg!(test) { 1 } else { 64 << 10 };
 
 /// An hour of an app, and which of its minutes are needed.
 pub type Wanted = (Hour, AppId, WindowSet);

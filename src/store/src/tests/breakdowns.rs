@@ -214,8 +214,11 @@ fn totals(replica: &Replica, mut selection: SeriesSelection) -> BTreeMap<usize, 
     }
 }
 
+/// An app, a route of it, and the number of a period.
+type Place = (AppId, Option<Route>, usize);
+
 /// Checks that a shortlist keeps the first route of a ranking, and counts those that it leaves out. `all`: the result of a full scan.
-fn compare_shortlists(replica: &Replica, selection: &SeriesSelection, all: &[((AppId, Option<Route>, usize), Rollup)]) {
+fn compare_shortlists(replica: &Replica, selection: &SeriesSelection, all: &[(Place, Rollup)]) {
     let ranked = all.iter().filter(|((_, route, place), _)| route.is_some() && *place == 1);
     let ranked = Vec::from_iter(ranked.map(|((app, route, _), rollup)| ((app.clone(), route.clone()), rollup.clone())));
     let statistics =

@@ -86,6 +86,7 @@ impl Failover {
 }
 
 /// Returns what a node knows of the cluster; `None` if it does not run.
+#[allow(clippy::disallowed_methods, reason = "`dev` runs real processes, and is never simulated")]
 async fn own_view(address: &str, client: &Client) -> Option<ClusterView> {
     // The client would retry until its deadline.
     tokio::time::timeout(RESPONSE_TIMEOUT, tokio::net::TcpStream::connect(address)).await.ok()?.ok()?;

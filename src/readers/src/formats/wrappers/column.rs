@@ -6,7 +6,7 @@ use crate::charset::text;
 use crate::formats::logs::Family;
 use crate::formats::quoted_lines::BREAK;
 use crate::formats::table::{HEADER_LINES_MAX, Table, split};
-use crate::kinds::Outline;
+use crate::kinds::outline::Outline;
 
 /// The names that Datadog and Azure Monitor use, besides the [`KEYS`] of JSON records.
 const OTHER_NAMES: [&str; 5] = ["Content", "LogMessage", "LogEntry", "Log_s", "ResultDescription"];
