@@ -158,7 +158,9 @@ impl WindowTable {
         let stamp_ms = entry.stamp_ms;
         let watermark_before = *watermark;
         // Minutes far in the future would not expire, and the disk budget would remove the present ones first.
-        let minutes_end = Minute::all_of(Hour(EventTime(stamp_ms).hour().0.saturating_add(1))).end;
+        // The stamp alone does not tell the present, because the clock of the node that received the events may be behind.
+        let present = EventTime(stamp_ms.max(watermark.reached_ms()));
+        let minutes_end = Minute::all_of(Hour(present.hour().0.saturating_add(1))).end;
         let minutes = self.minutes_from.map_or(minutes_end, Minute::of)..minutes_end;
         for (part, batch) in batches {
             self.has_details |= Batch::has_details(&part.batch);
