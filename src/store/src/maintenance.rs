@@ -35,7 +35,8 @@ impl PartitionState {
     /// Verifies a state that was just opened, because sled may open damaged files without an error and continue with older rows,
     /// and then joins its blocks. Waits until more urgent work is done, and for its `turn`, because that takes memory.
     pub(crate) async fn keep_up(&self, turn: &tokio::sync::Mutex<()>) -> Result<(), Error> {
-        let mut is_verified = false;
+        // A new replica has read nothing from the disk, and checks each checkpoint as it applies it.
+        let mut is_verified = self.shared.lock().summary.consumed.is_none();
         let opened = Instant::now();
         loop {
             tokio::time::sleep(UPKEEP_AFTER).await;
