@@ -69,6 +69,7 @@ pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
         LeaderResponse::Events(_) => "events",
         LeaderResponse::Forgotten(_) => "expired minutes",
         LeaderResponse::Scan(_) | LeaderResponse::Series(_) => "a scan",
+        LeaderResponse::Numbers(_) => "statistics",
     };
     Error::Failed(format!("the leader's response does not match the query: it contains {kind}"))
 }

@@ -453,6 +453,10 @@ impl Conditions for Fake {
         self.has_breakdowns
     }
 
+    fn sends_numbers(&self) -> bool {
+        self.has_breakdowns
+    }
+
     fn expiry(&self) -> Arc<Expiry> {
         Arc::new(Expiry { revision: 1, retention: self.retention.clone(), now: self.now.hour() })
     }

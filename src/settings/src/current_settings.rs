@@ -186,6 +186,10 @@ impl Conditions for CurrentSettings {
         self.cluster.feature_level() >= LEVEL_0_5
     }
 
+    fn sends_numbers(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_0_6
+    }
+
     fn has_operations(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_0_4
     }

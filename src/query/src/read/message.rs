@@ -15,7 +15,7 @@ use crate::scan::accumulator::Reduction;
 use crate::state::Version;
 use bytes::Bytes;
 use hourmark_detect::Forgotten;
-use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::domain::{AppId, Hour, Quantile};
 use hourmark_model::format::{LEVEL_0_6, NodeRequest};
 use hourmark_scan::{
     AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage,
@@ -79,6 +79,8 @@ pub enum LeaderRequest {
     Events(EventSelection),
     /// Like `Page`, with its [`PageSelection::groups`]. From feature level 21 on.
     Groups(PageSelection, Vec<hourmark_model::domain::LabelValue>, Reduction),
+    /// Like `Page`, for the statistics of its rollups, with these quantiles. From feature level 22 on.
+    Numbers(PageSelection, Reduction, Vec<Quantile>),
 }
 
 /// A request for hours of an app.
@@ -129,6 +131,8 @@ pub enum LeaderResponse {
     Links(LinkPage),
     /// To [`LeaderRequest::Events`].
     Events(Result<EventRun, EventGap>),
+    /// To [`LeaderRequest::Numbers`]. Its rows are [numbers](super::numbers_message) instead of rollups.
+    Numbers(SeriesResponse),
 }
 
 /// An hour in a response.

@@ -2,6 +2,7 @@
 
 pub mod compat;
 pub mod message;
+pub mod numbers_message;
 pub mod partitions;
 pub mod reader;
 pub mod replica;

@@ -47,6 +47,11 @@ pub trait Conditions: Send + Sync + 'static {
         false
     }
 
+    /// Whether all nodes can send the statistics of a scan instead of its rollups.
+    fn sends_numbers(&self) -> bool {
+        false
+    }
+
     /// Whether all nodes understand the operations of calls.
     fn has_operations(&self) -> bool {
         false

@@ -1,4 +1,5 @@
-//! A page of a scan as a leader sends it, with its rollups in the layout of stored rows.
+//! A page of a scan as a leader sends it, with its rollups in the layout of stored rows, or with their
+//! [numbers](super::numbers_message).
 
 use crate::scan::accumulator::Accumulator;
 use bytes::Bytes;
@@ -42,7 +43,11 @@ impl SeriesResponse {
         through: Option<Cursor>,
         undivided: Option<Hour>,
         bytes_max: usize,
+        encode_row: impl Fn(Rollup) -> Bytes,
     ) -> SeriesResponse {
+        let encode = |rollups: Vec<(usize, Rollup)>| -> EncodedRollups {
+            rollups.into_iter().map(|(place, rollup)| (place, encode_row(rollup))).collect()
+        };
         let Accumulator { series, series_count, totals, group_events, has_overflow } = found;
         let kept = EncodedAccumulator { apps: Vec::new(), app_count: series_count, totals: encode(totals) };
         let mut page = SeriesResponse { kept, routes: Vec::new(), group_events, has_overflow, through, undivided };
@@ -66,23 +71,30 @@ impl SeriesResponse {
     }
 
     /// Decodes the rollups.
-    pub fn decode(self) -> Result<Accumulator, format::Error> {
+    pub fn decode(mut self) -> Result<Accumulator, format::Error> {
+        let (series_count, group_events, has_overflow) = (self.kept.app_count, self.group_events, self.has_overflow);
+        let totals = decode(std::mem::take(&mut self.kept.totals))?;
+        let series = self
+            .into_series()
+            .map(|(app, route, rows)| decode(rows).map(|rollups| SeriesRollups { app, route, rollups }));
+        Ok(Accumulator { series: series.collect::<Result<_, _>>()?, series_count, totals, group_events, has_overflow })
+    }
+
+    /// Returns the app, the route and the encoded rows of each series.
+    pub fn into_series(self) -> impl Iterator<Item = (AppId, Option<Route>, EncodedRollups)> {
         let routes = self.routes.into_iter().chain(std::iter::repeat(None));
-        let series = self.kept.apps.into_iter().zip(routes);
-        let series =
-            series.map(|((app, rows), route)| decode(rows).map(|rollups| SeriesRollups { app, route, rollups }));
-        Ok(Accumulator {
-            series: series.collect::<Result<_, _>>()?,
-            series_count: self.kept.app_count,
-            totals: decode(self.kept.totals)?,
-            group_events: self.group_events,
-            has_overflow: self.has_overflow,
-        })
+        self.kept.apps.into_iter().zip(routes).map(|((app, rows), route)| (app, route, rows))
+    }
+
+    /// Returns the encoded rows of the totals.
+    pub fn into_totals(self) -> EncodedRollups {
+        self.kept.totals
     }
 }
 
-fn encode(rollups: Vec<(usize, Rollup)>) -> EncodedRollups {
-    rollups.into_iter().map(|(place, rollup)| (place, StoredRollup { revision: 0, rollup }.encode())).collect()
+/// Encodes a rollup for [`SeriesResponse::decode`].
+pub fn encode_rollup(rollup: Rollup) -> Bytes {
+    StoredRollup { revision: 0, rollup }.encode()
 }
 
 fn decode(rows: EncodedRollups) -> Result<Vec<(usize, Rollup)>, format::Error> {

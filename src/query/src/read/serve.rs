@@ -4,14 +4,15 @@ use super::message::{
     HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_BYTES_MAX, RESPONSE_HOURS_MAX, Request, ResponseRow,
     encode_response, encode_response_at,
 };
+use super::numbers_message;
 use super::reader::PartitionReader;
 use super::replica::ReadError;
-use super::scan_message::SeriesResponse;
+use super::scan_message::{SeriesResponse, encode_rollup};
 use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::state::{HourRow, Version};
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::domain::Hour;
+use hourmark_model::domain::{Hour, Rollup};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::PageSelection;
 use std::collections::BTreeMap;
@@ -78,18 +79,27 @@ impl PartitionReader {
             LeaderRequest::Scan(request) => {
                 let (selection, reduction) = request.into_series();
                 Ok(LeaderResponse::Scan(
-                    self.serve_scan(partition, selection.into(), reduction, deadline).await?.into(),
+                    self.serve_scan(partition, selection.into(), reduction, encode_rollup, deadline).await?.into(),
                 ))
             }
-            LeaderRequest::Series(selection, reduction) => {
-                self.serve_scan(partition, selection.into(), reduction, deadline).await.map(LeaderResponse::Series)
-            }
+            LeaderRequest::Series(selection, reduction) => self
+                .serve_scan(partition, selection.into(), reduction, encode_rollup, deadline)
+                .await
+                .map(LeaderResponse::Series),
             LeaderRequest::Groups(selection, groups, reduction) => {
                 let selection = PageSelection { groups, ..selection };
-                self.serve_scan(partition, selection, reduction, deadline).await.map(LeaderResponse::Series)
+                self.serve_scan(partition, selection, reduction, encode_rollup, deadline)
+                    .await
+                    .map(LeaderResponse::Series)
             }
-            LeaderRequest::Page(selection, reduction) => {
-                self.serve_scan(partition, selection, reduction, deadline).await.map(LeaderResponse::Series)
+            LeaderRequest::Page(selection, reduction) => self
+                .serve_scan(partition, selection, reduction, encode_rollup, deadline)
+                .await
+                .map(LeaderResponse::Series),
+            LeaderRequest::Numbers(selection, reduction, quantiles) => {
+                let sketch = self.sketch.clone();
+                let encode = move |rollup| numbers_message::encode(&rollup, &quantiles, &sketch);
+                self.serve_scan(partition, selection, reduction, encode, deadline).await.map(LeaderResponse::Numbers)
             }
         }
     }
@@ -99,6 +109,7 @@ impl PartitionReader {
         partition: PartitionId,
         selection: PageSelection,
         reduction: Reduction,
+        encode_row: impl Fn(Rollup) -> Bytes + Send + 'static,
         deadline: Instant,
     ) -> Result<SeriesResponse, ReadError> {
         let (page, left_out, _) = self.scan(partition, &selection, &reduction, deadline).await?;
@@ -108,7 +119,7 @@ impl PartitionReader {
         let sketch = self.sketch.clone();
         let encode = move || {
             let kept = Accumulator::of(page, &selection, &reduction, &sketch).with_left_out(left_out);
-            SeriesResponse::encode(kept, through, undivided, bytes_max)
+            SeriesResponse::encode(kept, through, undivided, bytes_max, encode_row)
         };
         Ok(self.workers.run(None, encode).await)
     }

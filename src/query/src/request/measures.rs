@@ -93,6 +93,15 @@ impl Measures {
             .ok_or_else(|| InvalidParameter::new(parameter, format!("{name:?} is not a known statistic: use {names}")))
     }
 
+    /// Returns whether it has no optional statistics besides quantiles.
+    pub(crate) fn are_plain(&self) -> bool {
+        self.below.is_none() && self.apdex.is_none() && !self.has_histogram
+    }
+
+    pub(crate) fn sketch(&self) -> &SketchConfig {
+        &self.sketch
+    }
+
     /// Measures a rollup that is not empty.
     pub fn of(&self, rollup: &Rollup) -> Measured {
         let below = self.below.map(|limit| {

@@ -6,6 +6,7 @@
 pub mod accumulator;
 mod pages;
 mod resolutions;
+pub mod rows;
 mod scrape;
 
 pub(crate) use pages::PartialPage;

@@ -28,7 +28,7 @@ const PERIOD_READS: usize = 16;
 /// Pages of one query that are in flight at a time, and that its base amount of memory holds.
 const PAGES_AT_ONCE: usize = 4;
 
-/// Pages that an export reads at a time.
+/// Pages of rollups that are read in one round.
 const ROUND_PAGES: usize = 2;
 
 /// The periods of a scan are divided among cores only if each gets this many. Each share passes a read barrier of its own.
@@ -54,18 +54,66 @@ impl PartialPage {
 }
 
 /// A part of a scan whose pages are read one after the other.
-struct Part {
-    partition: PartitionId,
+#[derive(Clone)]
+pub(super) struct Part {
+    pub partition: PartitionId,
     /// Selects its next page.
-    selection: PageSelection,
+    pub selection: PageSelection,
     /// The place of its first period among those of the scan.
-    first_place: usize,
+    pub first_place: usize,
 }
 
 impl Part {
     fn is_within_app(&self) -> bool {
         self.selection.series.after.as_ref().is_some_and(|after| after.route.is_some())
     }
+
+    /// Returns what is left after a page that ends at `through`.
+    fn rest(&self, through: Option<Cursor>) -> Option<Part> {
+        let after = Some(through?);
+        let mut rest = self.clone();
+        rest.selection.series.after = after;
+        Some(rest)
+    }
+}
+
+/// Reads up to `pages_max` pages in each round, so that the series of an app are consecutive. `read` returns the next page of a part, and
+/// where that page ends.
+pub(super) fn rounds<Page, Read>(
+    parts: Vec<Part>,
+    pages_max: usize,
+    read: impl Fn(Part) -> Read + Send + 'static,
+) -> BoxStream<'static, Result<Vec<Page>, Error>>
+where
+    Page: Send + 'static,
+    Read: Future<Output = Result<(Page, Option<Cursor>), Error>> + Send + 'static,
+{
+    let rounds = stream::try_unfold((VecDeque::from(parts), 1, read), move |(mut parts, kept, read)| async move {
+        let Some(first) = parts.front() else { return Ok(None) };
+        // Among large apps, most pages of a round are discarded, so a round has only one more than the previous one has kept.
+        let count = if first.is_within_app() { 1 } else { (kept + 1).min(pages_max).min(parts.len()) };
+        let round: Vec<Part> = parts.drain(..count).collect();
+        let reads = try_join_all(round.iter().cloned().map(&read));
+        let (mut pages, mut unfinished) = (Vec::new(), None);
+        for (part, (page, through)) in round.into_iter().zip(reads.await?) {
+            match part.rest(through) {
+                // Only one app can continue in the next round, so this page is read again later.
+                Some(rest) if rest.is_within_app() && unfinished.is_some() => parts.push_back(part),
+                Some(rest) if rest.is_within_app() => {
+                    unfinished = Some(page);
+                    parts.push_front(rest);
+                }
+                rest => {
+                    pages.push(page);
+                    parts.extend(rest);
+                }
+            }
+        }
+        pages.extend(unfinished);
+        let kept = pages.len();
+        Ok(Some((pages, (parts, kept, read))))
+    });
+    rounds.boxed()
 }
 
 impl Query {
@@ -156,8 +204,8 @@ impl Query {
                 (query.clone(), reduction.clone(), Some(part)),
                 move |(query, reduction, part)| async move {
                     let Some(part) = part else { return Ok(None) };
-                    let (page, rest) = query.read_part(&part, &reduction, is_local).await?;
-                    Ok(Some((page, (query, reduction, rest))))
+                    let (page, through) = query.read_part(&part, &reduction, is_local).await?;
+                    Ok(Some((page, (query, reduction, part.rest(through)))))
                 },
             );
             pages.boxed()
@@ -174,32 +222,14 @@ impl Query {
     ) -> Result<BoxStream<'static, Result<Vec<ReducedPage>, Error>>, Error> {
         let (query, reduction, is_local) =
             (self.clone(), scan.reduction.clone(), matches!(consistency, Consistency::Local(_)));
-        let parts = VecDeque::from(self.parts(scan, consistency).await?);
-        let rounds = stream::try_unfold((query, reduction, parts), move |(query, reduction, mut parts)| async move {
-            let Some(first) = parts.front() else { return Ok(None) };
-            let round: Vec<Part> =
-                parts.drain(..if first.is_within_app() { 1 } else { ROUND_PAGES.min(parts.len()) }).collect();
-            let read = try_join_all(round.iter().map(|part| query.read_part(part, &reduction, is_local))).await?;
-            let (mut pages, mut unfinished) = (Vec::new(), None);
-            for (part, (page, rest)) in round.into_iter().zip(read) {
-                let page = page.complete()?;
-                match rest {
-                    // Only one app can continue in the next round, so this page is read again later.
-                    Some(rest) if rest.is_within_app() && unfinished.is_some() => parts.push_back(part),
-                    Some(rest) if rest.is_within_app() => {
-                        unfinished = Some(page);
-                        parts.push_front(rest);
-                    }
-                    rest => {
-                        pages.push(page);
-                        parts.extend(rest);
-                    }
-                }
+        let read = move |part: Part| {
+            let (query, reduction) = (query.clone(), reduction.clone());
+            async move {
+                let (page, through) = query.read_part(&part, &reduction, is_local).await?;
+                Ok((page.complete()?, through))
             }
-            pages.extend(unfinished);
-            Ok(Some((pages, (query, reduction, parts))))
-        });
-        Ok(rounds.boxed())
+        };
+        Ok(rounds(self.parts(scan, consistency).await?, ROUND_PAGES, read))
     }
 
     /// Returns the partitions that can have these apps.
@@ -213,7 +243,7 @@ impl Query {
     }
 
     /// Admits a scan, and divides it by partition. Totals of few partitions are also divided by time, so that they use several cores.
-    async fn parts(&self, scan: Scan, consistency: &Consistency) -> Result<Vec<Part>, Error> {
+    pub(super) async fn parts(&self, scan: Scan, consistency: &Consistency) -> Result<Vec<Part>, Error> {
         if !scan.labels.is_stored_with(&scan.routes) {
             return Err(not_stored("label").into());
         }
@@ -283,21 +313,16 @@ impl Query {
         })
     }
 
-    /// Returns the next page of a part, and the rest of the part.
+    /// Returns the next page of a part, and where it ends.
     async fn read_part(
         &self,
         part: &Part,
         reduction: &Reduction,
         is_local: bool,
-    ) -> Result<(PartialPage, Option<Part>), Error> {
+    ) -> Result<(PartialPage, Option<Cursor>), Error> {
         let (mut read, through) = self.read_page(part.partition, &part.selection, reduction, is_local).await?;
         read.page.0.totals.iter_mut().for_each(|(place, _)| *place += part.first_place);
-        let rest = |through| {
-            let mut selection = part.selection.clone();
-            selection.series.after = Some(through);
-            Part { selection, ..*part }
-        };
-        Ok((read, through.map(rest)))
+        Ok((read, through))
     }
 
     /// Returns a page, and where the next one begins.

@@ -35,7 +35,7 @@ use hourmark_query::request::time_range::{Step, TimeRange};
 use hourmark_query::request::{Consistency, ConsistencyName, GroupBy};
 use hourmark_query::response::AsOf;
 use hourmark_query::scan::accumulator::Reduction;
-use hourmark_query::scan::{EventFilter, PERIODS_MAX, ReducedPage, Scan};
+use hourmark_query::scan::{EventFilter, PERIODS_MAX, Scan};
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_table::{Cut, Times};
 use serde::Deserialize;
@@ -196,33 +196,28 @@ impl Export {
         let days = periods.0.iter().map(|period| self.range.day_of(period.start).to_string());
         let days = self.has_zone.then(|| days.collect());
         let scan = self.scan(periods, Reduction::Apps);
-        let file = File::new(self.format, &scan, days, self.measures, &query.settings().sketch)?;
-        let rounds = query.rounds_of_pages(scan, &self.consistency).await?.fuse();
+        let file = File::new(self.format, &scan, days, self.measures.clone(), &query.settings().sketch)?;
+        let rounds = query.rounds_of_rows(scan, &self.measures, &self.consistency).await?.fuse();
         let query = query.clone();
-        let parts = stream::try_unfold(
-            (rounds, Vec::<ReducedPage>::new(), Some(file), place),
-            move |(mut rounds, pages, file, place)| {
+        let parts =
+            stream::try_unfold((rounds, Vec::new(), Some(file), place), move |(mut rounds, series, file, place)| {
                 let query = query.clone();
                 async move {
                     let Some(mut file) = file else { return Ok(None) };
                     let is_last = rounds.is_done();
                     let write = move || {
-                        let mut bytes = Vec::new();
-                        for (page, _) in pages {
-                            bytes.extend(file.add(&page.series)?);
-                        }
+                        let bytes = file.add(&series)?;
                         if is_last {
                             file.finish().map(|end| ([bytes, end].concat(), None))
                         } else {
                             Ok((bytes, Some(file)))
                         }
                     };
-                    // The next pages are read while these are written.
-                    let ((bytes, file), pages) = try_join(query.compute(write), rounds.try_next()).await?;
-                    Ok::<_, Error>(Some((Bytes::from(bytes), (rounds, pages.unwrap_or_default(), file, place))))
+                    // The next round is read while this one is written.
+                    let ((bytes, file), series) = try_join(query.compute(write), rounds.try_next()).await?;
+                    Ok::<_, Error>(Some((Bytes::from(bytes), (rounds, series.unwrap_or_default(), file, place))))
                 }
-            },
-        );
+            });
         let parts = parts.inspect_err(|error| tracing::warn!(%error, "export aborted"));
         let is_local = matches!(self.consistency, Consistency::Local(_));
         let headers = [

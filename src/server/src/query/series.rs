@@ -8,8 +8,8 @@ use crate::access::Caller;
 use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
-use futures::future::join_all;
-use hourmark_model::domain::{Label, LabelName, Resolution, Rollup, Route};
+use futures::future::try_join_all;
+use hourmark_model::domain::{Label, LabelName, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::InvalidParameter;
@@ -20,6 +20,7 @@ use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::body::{Body, Csv, Encoding, FIXED_COLUMNS};
 use hourmark_query::response::overview::{Point, SeriesResponse};
 use hourmark_query::scan::accumulator::Reduction;
+use hourmark_query::scan::rows::{Row, TotalRows};
 use hourmark_query::scan::{Scan, filters};
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_table::Times;
@@ -121,20 +122,25 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
         let read_steps = async |covered: TimeRange, window: Resolution| {
             let (periods, cut) = covered.steps(step, window)?;
             let scan = Scan::new(apps.clone(), periods.clone(), Reduction::Totals).filtered(&filter);
-            Ok((query.run_scan(scan, &consistency).await?, periods, Times::from(&covered.period(window)), cut))
+            Ok((
+                query.total_rows(scan, &measures, &consistency).await?,
+                periods,
+                Times::from(&covered.period(window)),
+                cut,
+            ))
         };
-        let ((found, as_of), periods, times, cut) =
+        let (TotalRows { rows, has_overflow, as_of }, periods, times, cut) =
             query.in_steps(&range, step, read_steps).await.map_err(|error| to_problem(&error))?;
-        let overflowed = filter.has_series().then_some(found.has_overflow);
+        let overflowed = filter.has_series().then_some(has_overflow);
         let body = match exchange.encoding {
             Encoding::Json => {
                 let to_json = |point| to_raw_value(&point).expect("strings and numbers always serialize");
-                let points = measure_points(&query, found.totals, &periods, &measures, to_json).await;
+                let points = measure_points(&query, rows, &periods, &measures, to_json).await?;
                 let series = SeriesResponse { times, points, overflowed, cut, as_of: None };
                 Body::Json(query.compute(move || SerializedResponse::of(&series)).await)
             }
             Encoding::Csv => {
-                let points = measure_points(&query, found.totals, &periods, &measures, |point| point).await;
+                let points = measure_points(&query, rows, &periods, &measures, |point| point).await?;
                 let rows = query.compute(move || Csv::of(&points, &["from", "to", FIXED_COLUMNS])).await;
                 Body::Csv(Csv { overflowed, ..rows })
             }
@@ -148,26 +154,26 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
 /// Computes and converts each point. For one app, this takes as long as the scan, so it is divided among the cores too.
 async fn measure_points<T: Send + 'static>(
     query: &Query,
-    totals: Vec<(usize, Rollup)>,
+    rows: Vec<Row>,
     periods: &Spans,
     measures: &Measures,
     convert: fn(Point) -> T,
-) -> Vec<T> {
-    let share_points = totals.len().div_ceil(query.cores()).max(SHARE_POINTS_MIN);
-    let share_count = totals.len().div_ceil(share_points);
-    let mut steps = totals.into_iter().filter_map(|(place, rollup)| Some((periods.0.get(place)?.clone(), rollup)));
+) -> Result<Vec<T>, Problem> {
+    let share_points = rows.len().div_ceil(query.cores()).max(SHARE_POINTS_MIN);
+    let share_count = rows.len().div_ceil(share_points);
+    let mut steps = rows.into_iter().filter_map(|row| Some((periods.0.get(row.place)?.clone(), row)));
     let mut shares = Vec::new();
     for _ in 0..share_count {
         let share: Vec<_> = steps.by_ref().take(share_points).collect();
         let measures = measures.clone();
         shares.push(query.compute(move || {
-            let points = share
-                .iter()
-                .map(|(period, rollup)| Point { times: Times::from(period), measured: measures.of(rollup) });
-            points.map(convert).collect::<Vec<_>>()
+            let points = share.iter().map(|(period, row)| {
+                row.measure(&measures).map(|measured| convert(Point { times: Times::from(period), measured }))
+            });
+            points.collect::<Result<Vec<_>, _>>()
         }));
     }
-    join_all(shares).await.into_iter().flatten().collect()
+    Ok(try_join_all(shares).await.map_err(|error| to_problem(&error))?.into_iter().flatten().collect())
 }
 
 /// Reads `step`, which the cluster's settings must support.

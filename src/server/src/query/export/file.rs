@@ -5,7 +5,8 @@ use hourmark_model::domain::{LabelName, Minute, ResponseTime, Rollup, Route, Ske
 use hourmark_query::error::Error;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::scan::Scan;
-use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, Spans};
+use hourmark_query::scan::rows::SeriesRows;
+use hourmark_scan::{LabelFilter, RouteFilter, Spans};
 use hourmark_table::{Cell, Format, Measured, Row, Table, Times, Value};
 use serde::{Serialize, Serializer};
 use std::ops::Range;
@@ -94,18 +95,18 @@ impl File {
         Ok(File { periods: scan.periods.clone(), days, has_routes, label: label.cloned(), measures, table })
     }
 
-    /// Adds the rows of a page, and returns the next bytes of the file, which may be none.
-    pub fn add(&mut self, page: &[SeriesRollups]) -> Result<Vec<u8>, Error> {
+    /// Adds the rows of some series, and returns the next bytes of the file, which may be none.
+    pub fn add(&mut self, series: &[SeriesRows]) -> Result<Vec<u8>, Error> {
         let label = self.label.as_ref().map(LabelName::as_str);
         let has_groups = self.has_routes || label.is_some();
         // A scan of groups also returns each app as a whole. With those rows, a sum over the file would count events twice.
-        for series in page.iter().filter(|series| series.route.is_some() == has_groups) {
-            let group = series.route.as_ref().map(Route::as_str);
-            for (place, rollup) in &series.rollups {
+        for series in series.iter().filter(|series| series.group.is_some() == has_groups) {
+            let group = series.group.as_ref().map(Route::as_str);
+            for row in &series.rows {
                 let period = self
                     .periods
                     .0
-                    .get(*place)
+                    .get(row.place)
                     .ok_or_else(|| failed("the result contains a period that was not requested"))?;
                 let row = ExportRow {
                     app_id: series.app.as_str(),
@@ -113,8 +114,8 @@ impl File {
                     label,
                     value: label.and(group),
                     period: period.clone(),
-                    measured: self.measures.of(rollup),
-                    day: self.days.as_ref().map(|days| days[*place].as_str()),
+                    measured: row.measure(&self.measures)?,
+                    day: self.days.as_ref().map(|days| days[row.place].as_str()),
                 };
                 self.table.add(&row).map_err(failed)?;
             }
