@@ -42,8 +42,7 @@ def idle_workers_send_their_events(cluster: Cluster, port: int) -> None:
         for _ in range(REQUESTS):
             expect("the status", get(f"http://127.0.0.1:{port}/", PATIENCE)[0], 200)
         eventually("the workers' events", lambda: counted("threads", cluster) >= REQUESTS)
-        eventually("the event from before the fork", lambda: counted("threads-master", cluster))
-    expect("the counts", (counted("threads", cluster), counted("threads-master", cluster)), (REQUESTS, 1))
+    expect("the counts", (counted("threads", cluster), counted("threads-master", cluster)), (REQUESTS, 0))
     assert WARNING not in log.read_text()
 
 

@@ -83,13 +83,13 @@ class Sender:
     def record(self, app: str, time_ms: int, value_ms: float, **fields: object) -> None:
         """Buffers an event without waiting or raising. The optional fields include method, route, status, error and labels.
 
-        Drops the event if it cannot be encoded, the buffer is full, or the sender is closed.
+        Drops the event if it cannot be encoded, the buffer is full, the sender is closed, or this is uWSGI's master process.
         """
         line = _encode({**fields, "app_id": app, "timestamp": time_ms, "response_time_ms": value_ms})
         self._reset_if_forked()
         with self._lock:
             self._recorded += 1
-            if self._closing.is_set():
+            if self._closing.is_set() or _is_uwsgi_master():
                 return
             self._ensure_thread()
             if line and self._buffer_bytes + len(line) <= self._buffer_bytes_max:
@@ -235,6 +235,15 @@ class _Response(NamedTuple):
             return int(json.loads(self.text)["rejected"])
         except (ValueError, KeyError, TypeError):  # The response is not from Hourmark.
             return None
+
+
+def _is_uwsgi_master() -> bool:
+    """The master must not start a thread: a worker hangs if uWSGI forks it while another thread wants Python's global lock."""
+    uwsgi = sys.modules.get("uwsgi")
+    if uwsgi is None or not hasattr(uwsgi, "worker_id"):
+        return False
+    # Without `--master`, the first process forks the others and then becomes a worker itself.
+    return bool(uwsgi.worker_id() == 0 and uwsgi.masterpid() in (0, os.getpid()))
 
 
 def _encode(event: dict[str, object]) -> bytes | None:
