@@ -1,5 +1,5 @@
-//! What is done in the background once a partition has been opened: its data is verified, converted rows are removed, and blocks
-//! that are not full are joined.
+//! What is done in the background once a partition has been opened: the data that it was opened with is verified, converted rows
+//! are removed, and blocks that are not full are joined.
 //!
 //! Joining is what brings a store with one row for each hour into blocks. It changes no rollup and keeps no state: each step is one
 //! batch, and after a crash it begins again and finds less to do.
@@ -22,7 +22,7 @@ use tokio::time::Instant;
 /// How long after a partition was opened its upkeep begins, and how long it waits when it cannot be done now.
 const UPKEEP_AFTER: Duration = Duration::from_secs(10);
 
-/// How long it waits at most for an import to pause.
+/// How long after a partition was opened its checks wait for an import to pause.
 const IMPORT_WAIT_MAX: Duration = Duration::from_mins(5);
 
 /// Verifying is put off when the old values of rollups that have changed meanwhile take this much memory, as in an import.
@@ -32,15 +32,14 @@ const OVERLAY_BYTES_MAX: usize = 32 << 20;
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 impl PartitionState {
-    /// Verifies a state that was just opened, because sled may open damaged files without an error and continue with older rows,
-    /// and then joins its blocks. Waits until more urgent work is done, and for its `turn`, because that takes memory.
+    /// Verifies a state that was just opened with data, because sled may open damaged files without an error and continue with older
+    /// rows, and then joins its blocks. Waits until more urgent work is done, and for its `turn`, because that takes memory.
     pub(crate) async fn keep_up(&self, turn: &tokio::sync::Mutex<()>) -> Result<(), Error> {
         // A new replica has read nothing from the disk, and checks each checkpoint as it applies it.
         let mut is_verified = self.shared.lock().summary.consumed.is_none();
-        let opened = Instant::now();
         loop {
             tokio::time::sleep(UPKEEP_AFTER).await;
-            if self.shared.lock().is_importing() && opened.elapsed() < IMPORT_WAIT_MAX {
+            if self.waits_for_import() {
                 continue;
             }
             let _turn = turn.lock().await;
@@ -59,6 +58,11 @@ impl PartitionState {
                 outcome => return outcome,
             }
         }
+    }
+
+    /// Returns whether checks should leave the processor to an import for now.
+    pub(crate) fn waits_for_import(&self) -> bool {
+        self.shared.opened_at.elapsed() < IMPORT_WAIT_MAX && self.shared.lock().is_importing()
     }
 
     /// Reads the whole state in the background, and compares it with the digest that is updated at every change. If they differ,

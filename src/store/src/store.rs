@@ -449,7 +449,7 @@ impl Store {
             }
             let states = self.partitions();
             let factor = CHECK_PAUSE_FACTOR * states.len() as u32;
-            for state in states {
+            for state in states.into_iter().filter(|state| !state.waits_for_import()) {
                 let _turn = self.shared.upkeep.lock().await;
                 // The checks after a start and on request count too.
                 let last = lock(&state.shared.last_check).clone();

@@ -100,6 +100,8 @@ pub(crate) struct Shared {
     pub compacting: tokio::sync::Mutex<()>,
     /// When the last check of the stored data began and ended.
     pub last_check: Mutex<Option<std::ops::Range<tokio::time::Instant>>>,
+    /// When the replica was opened.
+    pub opened_at: tokio::time::Instant,
     pub consumed: watch::Sender<Consumed>,
     pub durable: watch::Sender<Option<LogPosition>>,
 }

@@ -157,6 +157,7 @@ impl StoredPartition {
             long_holds: AtomicUsize::new(0),
             writing: Arc::default(),
             last_check: Mutex::default(),
+            opened_at: Instant::now(),
             compacting: tokio::sync::Mutex::default(),
             consumed: watch::channel(consumed).0,
             durable: watch::channel(durable_position).0,
