@@ -1,6 +1,6 @@
 //! The statistics of a rollup, as a leader sends them in place of the rollup. No I/O.
 //!
-//! They have a fraction of the bytes of a sketch, and the receiver need not rebuild one. The bytes are a [`WireNumbers`] in postcard.
+//! The leader then need not encode a sketch, and the receiver need not rebuild one. The bytes are a [`WireNumbers`] in postcard.
 //! [`Numbers`] itself is not sent, because its serialized form is the JSON of responses, which gains fields.
 
 use bytes::Bytes;

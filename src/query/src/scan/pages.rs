@@ -77,8 +77,10 @@ impl Part {
     }
 }
 
-/// Reads up to `pages_max` pages in each round, so that the series of an app are consecutive. `read` returns the next page of a part, and
-/// where that page ends.
+/// Reads up to `pages_max` pages in each round. `read` returns the next page of a part, and where that page ends.
+///
+/// The series of an app are consecutive: a page that ends within an app comes last in its round, and the next round reads only its
+/// continuation. Other such pages of the same round are discarded, and read again later.
 pub(super) fn rounds<Page, Read>(
     parts: Vec<Part>,
     pages_max: usize,
@@ -90,7 +92,7 @@ where
 {
     let rounds = stream::try_unfold((VecDeque::from(parts), 1, read), move |(mut parts, kept, read)| async move {
         let Some(first) = parts.front() else { return Ok(None) };
-        // Among large apps, most pages of a round are discarded, so a round has only one more than the previous one has kept.
+        // To discard few pages among large apps, a round reads only one more than the previous round has kept.
         let count = if first.is_within_app() { 1 } else { (kept + 1).min(pages_max).min(parts.len()) };
         let round: Vec<Part> = parts.drain(..count).collect();
         let reads = try_join_all(round.iter().cloned().map(&read));

@@ -23,7 +23,7 @@ use hourmark_model::domain::{AppId, Quantile, Rollup, Route};
 use hourmark_table::Measured;
 use tokio::time::Instant;
 
-/// Pages of numbers that are read at a time. They stay encoded until they are written, so they are much smaller than pages of rollups.
+/// Pages of numbers that are read at a time. They stay encoded until they are written, which takes less memory than rollups.
 const ROUND_PAGES: usize = 4;
 
 /// The events of a series in one period.
