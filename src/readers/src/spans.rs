@@ -103,7 +103,13 @@ impl Kind {
 /// A server span is nested if the key of its parent is the key of another server span. Both are then the same request, and only the outer
 /// span counts. Keys must not be stored, because they may differ between builds.
 pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
-    [service.as_bytes(), trace_id, span_id].into_iter().fold(0, |hash, part| xxh3_64_with_seed(part, hash))
+    keys_in_trace(service, trace_id)(span_id)
+}
+
+/// Returns a function from the IDs of spans to their [keys](server_key), which hashes the service and the trace only once.
+fn keys_in_trace(service: &str, trace_id: &[u8]) -> impl Fn(&[u8]) -> u64 + use<> {
+    let seed = xxh3_64_with_seed(trace_id, xxh3_64_with_seed(service.as_bytes(), 0));
+    move |span_id| xxh3_64_with_seed(span_id, seed)
 }
 
 /// Returns a hash that is equal only for two copies of one span; `None` if the span or its trace has no valid ID.

@@ -18,7 +18,7 @@
 //!
 //! The spans may come in any order. So each span first leaves *marks*, and later looks for those that concern it.
 
-use super::{Attributes, Kind, not_work, server_key};
+use super::{Attributes, Kind, keys_in_trace, not_work, server_key};
 use crate::left_out::LeftOut;
 use std::collections::BTreeMap;
 
@@ -89,8 +89,8 @@ impl Nesting {
         if kind == Kind::Other || own.is_empty() {
             return None;
         }
-        let parent = (!parent.is_empty() && parent != own).then(|| server_key(service, trace, parent));
-        Some((server_key(service, trace, own), parent))
+        let key = keys_in_trace(service, trace);
+        Some((key(own), (!parent.is_empty() && parent != own).then(|| key(parent))))
     }
 
     /// Describes a span that has [keys](Nesting::keys).
