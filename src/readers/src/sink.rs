@@ -456,11 +456,15 @@ impl<'s> Sink<'s> {
         app: u32,
         time: EventTime,
         value: ResponseTime,
-        detail: Detail,
+        mut detail: Detail,
         labels: LabelSet,
     ) {
-        self.has_dropped_weights |= !self.keeps_details && detail.weight != Weight::ONE;
-        self.builder.add_numbered(app, time, value, if self.keeps_details { detail } else { Detail::default() });
+        if !self.keeps_details {
+            std::hint::cold_path();
+            self.has_dropped_weights |= detail.weight != Weight::ONE;
+            detail = Detail::default();
+        }
+        self.builder.add_numbered(app, time, value, detail);
         if labels != LabelSet::EMPTY && self.keeps_labels {
             self.builder.label_last(labels);
         }

@@ -66,27 +66,29 @@ impl Deferred {
     }
 
     /// Completes the hits of the next lines. Stops after the first line that is not in the cache, and returns it.
+    // Within its large caller, these loops would not get enough registers.
+    #[inline(never)]
     pub fn look_up(&mut self, cache: &Cache, hits: &mut [Hit]) -> Option<Miss<'_>> {
-        if self.done == 0 {
-            self.guesses.extend(self.lines.iter().map(|line| cache.guess(line.keys(&self.words))));
-            std::hint::black_box(self.guesses.iter().fold(0, |all, guess| all ^ cache.load(*guess)));
+        let Deferred { lines, words, guesses, done } = self;
+        if *done == 0 {
+            guesses.extend(lines.iter().map(|line| cache.guess(line.keys(words))));
+            std::hint::black_box(guesses.iter().fold(0, |all, guess| all ^ cache.load(guess)));
         }
-        for (line, guess) in self.lines[self.done..].iter().zip(&self.guesses[self.done..]) {
-            self.done += 1;
-            let keys = line.keys(&self.words);
-            let Some((series, labels)) = cache.confirm(keys, *guess) else {
-                return Some(Miss {
-                    hit: line.hit,
-                    span: line.span.clone(),
-                    keys,
-                    is_other_metric: line.is_other_metric,
-                });
-            };
+        let confirmed = lines[*done..].iter().zip(&guesses[*done..]).take_while(|(line, guess)| {
+            let Some((series, labels)) = cache.confirm(line.keys(words), guess) else { return false };
             let hit = &mut hits[line.hit];
-            hit.series = series;
-            hit.labels = labels;
-        }
-        None
+            (hit.series, hit.labels) = (series, labels);
+            true
+        });
+        *done += confirmed.count();
+        let line = lines.get(*done)?;
+        *done += 1;
+        Some(Miss {
+            hit: line.hit,
+            span: line.span.clone(),
+            keys: line.keys(words),
+            is_other_metric: line.is_other_metric,
+        })
     }
 }
 
@@ -94,6 +96,6 @@ impl Line {
     #[inline(always)]
     fn keys<'a>(&self, words: &'a [Word]) -> Keys<'a> {
         let [start, middle, end] = self.key_borders.map(|border| border as usize);
-        Keys { series: &words[start..middle], labels: &words[middle..end] }
+        Keys { series: &words[start..middle], labels: if middle == end { &[] } else { &words[middle..end] } }
     }
 }

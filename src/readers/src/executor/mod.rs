@@ -14,7 +14,7 @@
 //! | the time and the response time are parsed | `values` |
 //! | the other used fields become a key, without the IDs and the query of the path | `key` |
 //! | the trace ID and the message of a failure are located, but are not part of the key | `annotations` |
-//! | one lookup gives the app, the route, the outcome and the weight, and a second one the labels | `cache` |
+//! | one lookup gives the app, the route, the outcome and the weight, and a second one the labels | `cache`, `index` |
 //! | in a large cache, the lookups of many lines are done together | `deferred` |
 //!
 //! A line that fails a step goes to the reference reader, and fills the cache. So the rules of formats and tools exist only in the
@@ -23,6 +23,7 @@
 mod annotations;
 mod cache;
 mod deferred;
+mod index;
 mod key;
 mod logs;
 mod lookalikes;

@@ -181,7 +181,7 @@ impl Steps {
         let (time, response_time) = checked(self.parse(splitter, &text[at..]), run.limits)?;
         if splitter.present() & self.plan.annotations & !self.plan.trace_id == 0 {
             let annotation = Locations::find(&self.plan, splitter, text, at, false).ok_or(Stop::Declined)?;
-            let (series, labels) = self.find_or_defer(line, run)?;
+            let (series, labels) = self.find_or_defer(self.keys(), line, run)?;
             return Ok(Hit { time, response_time, series, labels, annotation });
         }
         // Only a failure has a message, and only the cache knows whether this line is a failure.
@@ -205,15 +205,15 @@ impl Steps {
         key.and_then(Writer::finish).ok_or(Stop::Declined)?;
         self.label_key.clear();
         let (time, response_time) = checked(self.parse_cells(splitter, rest), run.limits)?;
-        let (series, labels) = self.find_or_defer(line, run)?;
+        let (series, labels) = self.find_or_defer(Keys { series: self.key.words(), labels: &[] }, line, run)?;
         Ok(Hit { time, response_time, series, labels, annotation: Locations::default() })
     }
 
     /// Returns the indexes of the series and of the labels, which mean nothing if the lookup is deferred.
     #[inline(always)]
-    fn find_or_defer(&self, span: Range<usize>, run: &mut Run<'_>) -> Result<(u32, u32), Stop> {
-        let Some(deferred) = &mut run.deferred else { return run.cache.find(self.keys()).ok_or(Stop::Missed) };
-        deferred.push(Miss { hit: run.hits.len(), span, keys: self.keys(), is_other_metric: self.is_other_metric });
+    fn find_or_defer(&self, keys: Keys<'_>, span: Range<usize>, run: &mut Run<'_>) -> Result<(u32, u32), Stop> {
+        let Some(deferred) = &mut run.deferred else { return run.cache.find(keys).ok_or(Stop::Missed) };
+        deferred.push(Miss { hit: run.hits.len(), span, keys, is_other_metric: self.is_other_metric });
         Ok((u32::MAX, u32::MAX))
     }
 
