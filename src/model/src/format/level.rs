@@ -58,8 +58,8 @@ pub const LEVEL_0_4: u16 = 20;
 pub const LEVEL_0_5: u16 = 21;
 
 /// Everything that release 0.6.0 has added: [clock marks](super::ClockMark), version 8 of a partition's state, the reserve in the table of
-/// producers, the tiers of environments, the request for positions, version 10 of incident records, and that a node which moves takes its
-/// new address from other members.
+/// producers, the tiers of environments, the requests for positions and for the statistics of a scan, version 10 of incident records, and
+/// that a node which moves takes its new address from other members.
 pub const LEVEL_0_6: u16 = 22;
 
 /// The highest level that this build understands.
