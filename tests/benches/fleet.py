@@ -80,12 +80,12 @@ PEERS = ["clickhouse", "duckdb"]
 # The ratios of the best peer to Hourmark.
 ONE_NODE_LOAD = Expected(1.2, goal=1.5)
 RATIOS = {
-    "load_s": Expected(0.72, goal=1),
+    "load_s": Expected(0.76, goal=1),
     "disk_mb": Expected(0.85, goal=0.6),
     "apps_ms": Expected(7, goal=3),
     "apps_60m_ms": Expected(2.7, goal=3),
     "app_routes_ms": Expected(4.9, goal=3),
-    "app_by_minute_ms": Expected(2, goal=3),
+    "app_by_minute_ms": Expected(2.1, goal=3),
     "apps_by_minute_ms": Expected(8.6, goal=3),
     "routes_ms": Expected(2.6, goal=3),
 }
