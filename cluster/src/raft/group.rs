@@ -375,6 +375,11 @@ impl Group {
                 return outcome;
             }
         }
+        // openraft forgets a postponed purge when the leadership ends, and still ignores further requests for these entries. It never
+        // ignores a request beyond its snapshot, and then purges up to that snapshot.
+        if !self.view().is_leader {
+            self.raft.trigger().purge_log(u64::MAX).await.map_err(other)?;
+        }
         Err(io::Error::other("the entries are still in use"))
     }
 
