@@ -197,6 +197,12 @@ impl StoredReads for StoreReads {
         self.read(partition, |reader| self.scanners.run(None, move || scan(reader))).await
     }
 
+    async fn groups(&self, partition: PartitionId, selection: &PageSelection) -> Result<StoredSeries, ReadError> {
+        let selection = selection.clone();
+        self.read(partition, |reader| self.scanners.run(None, move || hourmark_store::scan_groups(&reader, &selection)))
+            .await
+    }
+
     async fn shortlisted(
         &self,
         partition: PartitionId,

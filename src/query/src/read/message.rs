@@ -80,6 +80,8 @@ pub enum LeaderRequest {
     /// Like `Page`, with its [`PageSelection::groups`]. From feature level 21 on.
     Groups(PageSelection, Vec<hourmark_model::domain::LabelValue>, Reduction),
     /// Like `Page`, for the statistics of its rollups, with these quantiles. From feature level 22 on.
+    ///
+    /// With [`Reduction::Apps`], a page of groups has no rows for the apps as a whole.
     Numbers(PageSelection, Reduction, Vec<Quantile>),
 }
 

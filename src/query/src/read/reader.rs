@@ -20,6 +20,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// Which series a page of a scan has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WantedSeries {
+    All,
+    /// Only routes or label values. Leaving out the apps as a whole saves decoding their hours.
+    Groups,
+}
+
 /// Hours of an app, oldest first.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HoursPage {
@@ -134,6 +142,7 @@ impl PartitionReader {
         partition: PartitionId,
         selection: &PageSelection,
         reduction: &Reduction,
+        wanted: WantedSeries,
         deadline: Instant,
     ) -> Result<(SeriesPage, LeftOut, StoredAt), ReadError> {
         loop {
@@ -143,6 +152,9 @@ impl PartitionReader {
             };
             let last = tables.iter().filter_map(|table| Some(table.page.through.as_ref()?.app.clone())).min();
             let (stored, left_out) = match reduction {
+                _ if wanted == WantedSeries::Groups => {
+                    (self.stored.groups(partition, selection).await?, LeftOut::default())
+                }
                 Reduction::Totals => (self.stored.totals(partition, selection, last).await?, LeftOut::default()),
                 Reduction::TopK(ranking)
                     if let Some(shortlist) = ranking.shortlist(selection, tables.iter().map(|table| &table.page)) =>
@@ -152,7 +164,10 @@ impl PartitionReader {
                 _ => (self.stored.scan(partition, selection).await?, LeftOut::default()),
             };
             if self.align(&mut tables, |table| table.base, &stored.at, deadline).await? {
-                let page = tables.into_iter().fold(stored.page, |all, table| all.merge(table.page, &self.sketch));
+                let mut page = tables.into_iter().fold(stored.page, |all, table| all.merge(table.page, &self.sketch));
+                if wanted == WantedSeries::Groups {
+                    page.series.retain(|series| series.route.is_some());
+                }
                 return Ok((page, left_out, stored.at));
             }
         }

@@ -5,14 +5,14 @@ use super::message::{
     encode_response, encode_response_at,
 };
 use super::numbers_message;
-use super::reader::PartitionReader;
+use super::reader::{PartitionReader, WantedSeries};
 use super::replica::ReadError;
 use super::scan_message::{SeriesResponse, encode_rollup};
 use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::state::{HourRow, Version};
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{Hour, Rollup};
+use hourmark_model::domain::{Hour, Quantile};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::PageSelection;
 use std::collections::BTreeMap;
@@ -24,6 +24,13 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 
 /// Rollups that are encoded or decoded before other tasks may run: at up to 20 µs each, they take half a millisecond.
 pub const ROWS_PER_TURN: usize = 24;
+
+/// How the rows of a scan are sent.
+enum RowForm {
+    Rollups,
+    /// As their statistics, with these quantiles.
+    Numbers(Vec<Quantile>),
+}
 
 impl PartitionReader {
     /// Serves an encoded [`Request`] for a partition that this node leads. A failure is also encoded as a response.
@@ -79,27 +86,26 @@ impl PartitionReader {
             LeaderRequest::Scan(request) => {
                 let (selection, reduction) = request.into_series();
                 Ok(LeaderResponse::Scan(
-                    self.serve_scan(partition, selection.into(), reduction, encode_rollup, deadline).await?.into(),
+                    self.serve_scan(partition, selection.into(), reduction, RowForm::Rollups, deadline).await?.into(),
                 ))
             }
             LeaderRequest::Series(selection, reduction) => self
-                .serve_scan(partition, selection.into(), reduction, encode_rollup, deadline)
+                .serve_scan(partition, selection.into(), reduction, RowForm::Rollups, deadline)
                 .await
                 .map(LeaderResponse::Series),
             LeaderRequest::Groups(selection, groups, reduction) => {
                 let selection = PageSelection { groups, ..selection };
-                self.serve_scan(partition, selection, reduction, encode_rollup, deadline)
+                self.serve_scan(partition, selection, reduction, RowForm::Rollups, deadline)
                     .await
                     .map(LeaderResponse::Series)
             }
             LeaderRequest::Page(selection, reduction) => self
-                .serve_scan(partition, selection, reduction, encode_rollup, deadline)
+                .serve_scan(partition, selection, reduction, RowForm::Rollups, deadline)
                 .await
                 .map(LeaderResponse::Series),
             LeaderRequest::Numbers(selection, reduction, quantiles) => {
-                let sketch = self.sketch.clone();
-                let encode = move |rollup| numbers_message::encode(&rollup, &quantiles, &sketch);
-                self.serve_scan(partition, selection, reduction, encode, deadline).await.map(LeaderResponse::Numbers)
+                let form = RowForm::Numbers(quantiles);
+                self.serve_scan(partition, selection, reduction, form, deadline).await.map(LeaderResponse::Numbers)
             }
         }
     }
@@ -109,17 +115,23 @@ impl PartitionReader {
         partition: PartitionId,
         selection: PageSelection,
         reduction: Reduction,
-        encode_row: impl Fn(Rollup) -> Bytes + Send + 'static,
+        form: RowForm,
         deadline: Instant,
     ) -> Result<SeriesResponse, ReadError> {
-        let (page, left_out, _) = self.scan(partition, &selection, &reduction, deadline).await?;
+        let is_table_of_groups =
+            matches!(form, RowForm::Numbers(_)) && reduction == Reduction::Apps && selection.has_groups();
+        let wanted = if is_table_of_groups { WantedSeries::Groups } else { WantedSeries::All };
+        let (page, left_out, _) = self.scan(partition, &selection, &reduction, wanted, deadline).await?;
         let (through, undivided) = (page.through.clone(), page.undivided);
         // Only series in the order of their names can be left for the next page. A ranking has few.
         let bytes_max = if reduction == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
         let sketch = self.sketch.clone();
         let encode = move || {
             let kept = Accumulator::of(page, &selection, &reduction, &sketch).with_left_out(left_out);
-            SeriesResponse::encode(kept, through, undivided, bytes_max, encode_row)
+            SeriesResponse::encode(kept, through, undivided, bytes_max, |rollup| match &form {
+                RowForm::Rollups => encode_rollup(rollup),
+                RowForm::Numbers(quantiles) => numbers_message::encode(&rollup, quantiles, &sketch),
+            })
         };
         Ok(self.workers.run(None, encode).await)
     }

@@ -7,6 +7,7 @@ use crate::execute::Query;
 use crate::leader::mismatch;
 use crate::read::compat::ScanRequest;
 use crate::read::message::{LeaderRequest, LeaderResponse};
+use crate::read::reader::WantedSeries;
 use crate::read::scan_message::SeriesResponse;
 use crate::request::Consistency;
 use crate::response::AsOf;
@@ -337,7 +338,8 @@ impl Query {
     ) -> Result<(PartialPage, Option<Cursor>), Error> {
         let deadline = Instant::now() + self.settings().read_timeout;
         if is_local {
-            let (page, left_out, at) = self.inner.local.scan(partition, selection, reduction, deadline).await?;
+            let (page, left_out, at) =
+                self.inner.local.scan(partition, selection, reduction, WantedSeries::All, deadline).await?;
             let undivided = page.undivided;
             let through = page.through.clone();
             let (selection, reduction, sketch) = (selection.clone(), reduction.clone(), self.settings().sketch.clone());

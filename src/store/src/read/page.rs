@@ -6,7 +6,7 @@ use super::{app_minutes, key_ranges};
 use crate::error::Error;
 use crate::segments::cursor::{Cursor as SegmentCursor, Cursors, damage_among};
 use hourmark_model::domain::{AppId, Hour, LabelValue, Minute, Rollup, SketchConfig};
-use hourmark_model::segment::{Bucket, Outline, SeriesKey, WindowSet};
+use hourmark_model::segment::{ALL_WINDOWS, Bucket, Outline, SeriesKey, WindowSet};
 use hourmark_scan::{Collector, Cursor, LeftOut, PageSelection, SeriesPage, Shortlist, group_name};
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -34,6 +34,8 @@ pub enum Grouping<'a> {
     BySeries,
     /// The same, except for the groups that cannot be among the first of a ranking.
     Ranked(&'a Shortlist),
+    /// Only the groups are needed, so the rollups of apps as a whole may lack hours.
+    OnlyGroups,
     /// All apps are merged, under the name of the first one. Only for apps as a whole.
     Total,
 }
@@ -44,6 +46,8 @@ pub struct PageBuilder<'a> {
     sketch: &'a SketchConfig,
     /// Whether all apps are [merged](Grouping::Total).
     is_total: bool,
+    /// Whether the page has the rollups of apps' hours, as opposed to only those of their routes or labels.
+    has_app_hours: bool,
     shortlist: Option<Shortlist>,
     minutes_from: Hour,
     collector: Collector<'a>,
@@ -76,6 +80,7 @@ impl<'a> PageBuilder<'a> {
             selection,
             sketch,
             is_total: matches!(grouping, Grouping::Total),
+            has_app_hours: !matches!(grouping, Grouping::OnlyGroups) && !selection.is_filtered(),
             shortlist: if let Grouping::Ranked(shortlist) = grouping { Some(shortlist.clone()) } else { None },
             minutes_from,
             collector: Collector::new(&selection.series, sketch),
@@ -90,8 +95,21 @@ impl<'a> PageBuilder<'a> {
         }
     }
 
+    /// Adds an hour of the current app without its rollup, which then need not be decoded. Returns false, and adds nothing, if the page needs
+    /// the rollup.
+    pub fn add_bare_hour(&mut self, hour: Hour) -> bool {
+        // Only the rollup tells whether the hour has the minutes that a period needs.
+        let is_cut = |windows: WindowSet| windows != ALL_WINDOWS;
+        if self.has_app_hours || windows_of_periods(self.selection, hour).any(is_cut) {
+            return false;
+        }
+        self.note_series_windows(hour, false);
+        self.collector.count_reads(1);
+        true
+    }
+
     /// Adds an hour of an app that overlaps a period, and notes what has to be read of its routes and minutes.
-    pub fn add_hour(&mut self, app: &AppId, hour: Hour, rollup: &Rollup) {
+    pub fn add_hour(&mut self, app: &AppId, hour: Hour, rollup: Cow<'_, Rollup>) {
         if self.selection.needs_breakdowns() {
             self.note_series_windows(hour, rollup.has_minutes() && hour >= self.minutes_from);
         }
@@ -99,9 +117,10 @@ impl<'a> PageBuilder<'a> {
             return;
         }
         let name = if self.is_total { self.first_app.get_or_insert_with(|| app.clone()) } else { app };
-        if let Some(needed) = self.collector.add_hour(name, None, hour, rollup, self.minutes_from) {
+        let events = rollup.count();
+        if let Some(needed) = self.collector.take_hour(name, None, hour, rollup, self.minutes_from) {
             self.app_minutes.push((hour, app.clone(), minute_windows(hour, &needed)));
-            self.collector.count_reads(1 + (rollup.count().min(HOUR_EVENTS_MAX) / READ_EVENTS) as usize);
+            self.collector.count_reads(1 + (events.min(HOUR_EVENTS_MAX) / READ_EVENTS) as usize);
         }
     }
 
@@ -152,15 +171,13 @@ impl<'a> PageBuilder<'a> {
     }
 
     fn note_series_windows(&mut self, hour: Hour, has_minutes: bool) {
-        let (day, all) = (Bucket::Day(hour.day()), Minute::all_of(hour));
+        let day = Bucket::Day(hour.day());
         let window = 1 << (hour.0 - hour.day().0);
         *self.days.entry(day).or_default() |= window;
-        let periods = &self.selection.series.periods.0;
-        let periods = &periods[periods.partition_point(|period| period.end <= all.start)..];
         let (mut needs_hour, mut minutes) = (false, 0);
-        for period in periods.iter().take_while(|period| period.start < all.end) {
-            match minute_windows(hour, period) {
-                whole if whole == Bucket::Minutes(hour).windows() => needs_hour = true,
+        for windows in windows_of_periods(self.selection, hour) {
+            match windows {
+                ALL_WINDOWS => needs_hour = true,
                 part => minutes |= part,
             }
         }
@@ -402,6 +419,14 @@ fn next_group(
 fn slices_of<'s>(sum: &'s mut Option<Box<[Slices; 2]>>, selection: &PageSelection, bucket: Bucket) -> &'s mut Slices {
     let both = sum.get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(&selection.series.periods))));
     &mut both[usize::from(matches!(bucket, Bucket::Day(_)))]
+}
+
+/// Returns the windows that each overlapping period has among the minutes of an hour.
+fn windows_of_periods(selection: &PageSelection, hour: Hour) -> impl Iterator<Item = WindowSet> {
+    let all = Minute::all_of(hour);
+    let periods = &selection.series.periods.0;
+    let periods = &periods[periods.partition_point(|period| period.end <= all.start)..];
+    periods.iter().take_while(move |period| period.start < all.end).map(move |period| minute_windows(hour, period))
 }
 
 /// Returns those of `minutes` that lie in an hour, as its windows.

@@ -14,6 +14,7 @@ use hourmark_model::domain::{AppId, Hour, Label, Route};
 use hourmark_model::format::StoredRollup;
 use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
 use hourmark_scan::{Cursor, LeftOut, PageSelection, SeriesPage, SeriesSelection, Shortlist, StoredSeries};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -115,16 +116,23 @@ impl Reader {
                         if !periods.has_hour(hour) || rows.binary_search_by_key(&hour, |row| row.0).is_ok() {
                             continue;
                         }
+                        if !tombstones.cover(&series, hour) && page.add_bare_hour(hour) {
+                            continue;
+                        }
                         let stored = blocks.checked(&series, hour, encoded.decode())?;
                         if !tombstones.hide(&series, hour, &stored) {
-                            page.add_hour(&app, hour, &stored.rollup);
+                            page.add_hour(&app, hour, Cow::Owned(stored.rollup));
                         }
                     }
                     wanted = block.last().0.checked_add(1).and_then(|hour| periods.next_hour(Hour(hour)));
                 }
                 next = lookup(wanted.map_or_else(|| series.end(), |hour| series.suffix(hour)))?;
             }
-            rows.iter().for_each(|(hour, row)| page.add_hour(&app, *hour, &row.rollup));
+            for (hour, row) in &rows {
+                if !page.add_bare_hour(*hour) {
+                    page.add_hour(&app, *hour, Cow::Borrowed(&row.rollup));
+                }
+            }
             if let Some(route) = page.end_app(&app)? {
                 return page.finish(Some(Cursor { app, route: Some(route) }));
             }
@@ -144,6 +152,13 @@ pub fn stored_labels(reader: &Reader, app: &AppId, day: Hour) -> Result<BTreeMap
 /// Returns a page of a scan.
 pub fn scan_series(reader: &Reader, selection: &PageSelection) -> Result<StoredSeries, Error> {
     Ok(reader.page(selection, Grouping::BySeries, None)?.0)
+}
+
+/// Returns a page of a scan of groups, in which the rollups of apps as a whole may lack hours. Not part of the stable interface.
+#[doc(hidden)]
+pub fn scan_groups(reader: &Reader, selection: &PageSelection) -> Result<StoredSeries, Error> {
+    assert!(selection.has_groups(), "a scan without groups has only apps as a whole");
+    Ok(reader.page(selection, Grouping::OnlyGroups, None)?.0)
 }
 
 /// Returns a page of a scan without the groups that `shortlist` rules out.

@@ -4,7 +4,7 @@ use super::disk::Crash;
 use super::world::{Log, Replica, SKETCH, app, events};
 use crate::dedup::Limits;
 use crate::segments::runs;
-use crate::{scan_shortlisted, scan_totals};
+use crate::{scan_groups, scan_shortlisted, scan_totals};
 use cluster_base::environment::Disk;
 use cluster_base::{Payload, StateMachine};
 use hourmark_model::domain::{
@@ -169,6 +169,8 @@ impl World {
             assert_eq!(found, expected.into_iter().collect::<Vec<_>>(), "{routes:?} {periods:?}");
             if *routes == RouteFilter::Each {
                 compare_shortlists(replica, &selection, &found);
+                let routes = Vec::from_iter(found.iter().filter(|((_, route, _), _)| route.is_some()).cloned());
+                assert_eq!(groups(replica, SeriesSelection { after: None, ..selection.clone() }), routes);
             }
             let found = found.into_iter().map(|((_, _, place), rollup)| (place, rollup));
             assert_eq!(totals(replica, SeriesSelection { after: None, ..selection }), by_period(found));
@@ -216,6 +218,20 @@ fn totals(replica: &Replica, mut selection: SeriesSelection) -> BTreeMap<usize, 
 
 /// An app, a route of it, and the number of a period.
 type Place = (AppId, Option<Route>, usize);
+
+/// Returns the routes of a scan that needs nothing else.
+fn groups(replica: &Replica, mut selection: SeriesSelection) -> Vec<(Place, Rollup)> {
+    let mut found = Vec::new();
+    loop {
+        let page = scan_groups(&replica.state.reader(), &selection.clone().into()).unwrap().page;
+        for series in page.series.into_iter().filter(|series| series.route.is_some()) {
+            let key = |place| (series.app.clone(), series.route.clone(), place);
+            found.extend(series.rollups.iter().map(|(place, rollup)| (key(*place), rollup.clone())));
+        }
+        let Some(through) = page.through else { return found };
+        selection.after = Some(through);
+    }
+}
 
 /// Checks that a shortlist keeps the first route of a ranking, and counts those that it leaves out. `all`: the result of a full scan.
 fn compare_shortlists(replica: &Replica, selection: &SeriesSelection, all: &[(Place, Rollup)]) {

@@ -99,7 +99,7 @@ impl File {
     pub fn add(&mut self, series: &[SeriesRows]) -> Result<Vec<u8>, Error> {
         let label = self.label.as_ref().map(LabelName::as_str);
         let has_groups = self.has_routes || label.is_some();
-        // A scan of groups also returns each app as a whole. With those rows, a sum over the file would count events twice.
+        // A scan of groups may also return each app as a whole. With those rows, a sum over the file would count events twice.
         for series in series.iter().filter(|series| series.group.is_some() == has_groups) {
             let group = series.group.as_ref().map(Route::as_str);
             for row in &series.rows {
