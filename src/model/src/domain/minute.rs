@@ -1,5 +1,6 @@
 //! Minutes: the finest windows of event time, the resolutions that queries use, and how long minutes are kept.
 
+use super::calendar::civil_from_days;
 use super::{EventTime, Hour, QuarterHour, Window};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -99,8 +100,9 @@ impl From<QuarterHour> for Minute {
 /// `2026-11-22T20:17:00Z`.
 impl fmt::Display for Minute {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let hour = self.hour().to_string();
-        write!(f, "{}{:02}:00Z", hour.trim_end_matches("00:00Z"), self.place())
+        let Hour(hour) = self.hour();
+        let (year, month, day) = civil_from_days(i64::from(hour / 24));
+        write!(f, "{year:04}-{month:02}-{day:02}T{:02}:{:02}:00Z", hour % 24, self.place())
     }
 }
 
