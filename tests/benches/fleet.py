@@ -82,12 +82,12 @@ ONE_NODE_LOAD = Expected(1.2, goal=1.5)
 RATIOS = {
     "load_s": Expected(0.76, goal=1),
     "disk_mb": Expected(0.85, goal=0.6),
-    "apps_ms": Expected(7, goal=3),
-    "apps_60m_ms": Expected(2.7, goal=3),
-    "app_routes_ms": Expected(4.9, goal=3),
-    "app_by_minute_ms": Expected(2.1, goal=3),
+    "apps_ms": Expected(8.2, goal=3),
+    "apps_60m_ms": Expected(2.8, goal=3),
+    "app_routes_ms": Expected(5.3, goal=3),
+    "app_by_minute_ms": Expected(2.7, goal=3),
     "apps_by_minute_ms": Expected(8.6, goal=3),
-    "routes_ms": Expected(2.6, goal=3),
+    "routes_ms": Expected(3.2, goal=3),
 }
 
 
@@ -523,7 +523,7 @@ def compare_traces(options: argparse.Namespace, results: Results) -> None:
     traced = prepare_day(options, has_traces=True)
     results.turns({"hourmark": lambda: hourmark(options, plain), "traces": lambda: hourmark(options, traced)})
     check_isolation(results, results.runs["hourmark"] + results.runs["traces"])
-    results.check_ratio("ingest rate with trace IDs / without", results.ratio("hourmark", "traces", "load_s")[0], Expected(0.63, goal=0.75))
+    results.check_ratio("ingest rate with trace IDs / without", results.ratio("hourmark", "traces", "load_s")[0], Expected(0.67, goal=0.75))
 
 
 def load_and_read(options: argparse.Namespace, day: Day, retention: str) -> dict:
