@@ -197,22 +197,16 @@ impl StoredReads for StoreReads {
         self.read(partition, |reader| self.scanners.run(None, move || scan(reader))).await
     }
 
-    async fn groups(&self, partition: PartitionId, selection: &PageSelection) -> Result<StoredSeries, ReadError> {
-        let selection = selection.clone();
-        self.read(partition, |reader| self.scanners.run(None, move || hourmark_store::scan_groups(&reader, &selection)))
-            .await
-    }
-
-    async fn shortlisted(
+    async fn groups(
         &self,
         partition: PartitionId,
         selection: &PageSelection,
         last: Option<AppId>,
-        shortlist: Shortlist,
+        shortlist: Option<Shortlist>,
     ) -> Result<(StoredSeries, LeftOut), ReadError> {
         let selection = selection.clone();
         let scan =
-            move |reader: Reader| hourmark_store::scan_shortlisted(&reader, &selection, last.as_ref(), &shortlist);
+            move |reader: Reader| hourmark_store::scan_groups(&reader, &selection, last.as_ref(), shortlist.as_ref());
         self.read(partition, |reader| self.scanners.run(None, move || scan(reader))).await
     }
 

@@ -152,14 +152,12 @@ impl PartitionReader {
             };
             let last = tables.iter().filter_map(|table| Some(table.page.through.as_ref()?.app.clone())).min();
             let (stored, left_out) = match reduction {
-                _ if wanted == WantedSeries::Groups => {
-                    (self.stored.groups(partition, selection).await?, LeftOut::default())
-                }
+                _ if wanted == WantedSeries::Groups => self.stored.groups(partition, selection, last, None).await?,
                 Reduction::Totals => (self.stored.totals(partition, selection, last).await?, LeftOut::default()),
                 Reduction::TopK(ranking)
                     if let Some(shortlist) = ranking.shortlist(selection, tables.iter().map(|table| &table.page)) =>
                 {
-                    self.stored.shortlisted(partition, selection, last, shortlist).await?
+                    self.stored.groups(partition, selection, last, Some(shortlist)).await?
                 }
                 _ => (self.stored.scan(partition, selection).await?, LeftOut::default()),
             };

@@ -48,21 +48,15 @@ pub trait StoredReads: Send + Sync + 'static {
         self.scan(partition, selection).await
     }
 
-    /// A page of a scan of which only the groups are needed, so apps as a whole may lack events. Not part of the stable interface.
+    /// A page of a scan of groups, which may end with the app `last`. With a `shortlist`, it may lack the groups that are ruled out.
+    /// Without one, the apps as a whole may lack events. Not part of the stable interface.
     #[doc(hidden)]
-    async fn groups(&self, partition: PartitionId, selection: &PageSelection) -> Result<StoredSeries, ReadError> {
-        self.scan(partition, selection).await
-    }
-
-    /// A page of a scan without the groups that `shortlist` rules out. It ends with the app `last` at the latest, if any are left out.
-    /// Not part of the stable interface.
-    #[doc(hidden)]
-    async fn shortlisted(
+    async fn groups(
         &self,
         partition: PartitionId,
         selection: &PageSelection,
         _last: Option<AppId>,
-        _shortlist: Shortlist,
+        _shortlist: Option<Shortlist>,
     ) -> Result<(StoredSeries, LeftOut), ReadError> {
         Ok((self.scan(partition, selection).await?, LeftOut::default()))
     }

@@ -6,7 +6,7 @@ use super::{app_minutes, key_ranges};
 use crate::error::Error;
 use crate::segments::cursor::{Cursor as SegmentCursor, Cursors, damage_among};
 use hourmark_model::domain::{AppId, Hour, LabelValue, Minute, Rollup, SketchConfig};
-use hourmark_model::segment::{ALL_WINDOWS, Bucket, Outline, SeriesKey, WindowSet};
+use hourmark_model::segment::{Bucket, Outline, SeriesKey, WindowSet};
 use hourmark_scan::{Collector, Cursor, LeftOut, PageSelection, SeriesPage, Shortlist, group_name};
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -95,12 +95,11 @@ impl<'a> PageBuilder<'a> {
         }
     }
 
-    /// Adds an hour of the current app without its rollup, which then need not be decoded. Returns false, and adds nothing, if the page needs
-    /// the rollup.
+    /// Adds an hour of the current app without its rollup, which then need not be decoded. Returns false, and adds nothing, if the page
+    /// needs the rollup.
     pub fn add_bare_hour(&mut self, hour: Hour) -> bool {
         // Only the rollup tells whether the hour has the minutes that a period needs.
-        let is_cut = |windows: WindowSet| windows != ALL_WINDOWS;
-        if self.has_app_hours || windows_of_periods(self.selection, hour).any(is_cut) {
+        if self.has_app_hours || self.selection.series.periods.cut(hour) {
             return false;
         }
         self.note_series_windows(hour, false);
@@ -171,13 +170,15 @@ impl<'a> PageBuilder<'a> {
     }
 
     fn note_series_windows(&mut self, hour: Hour, has_minutes: bool) {
-        let day = Bucket::Day(hour.day());
+        let (day, all) = (Bucket::Day(hour.day()), Minute::all_of(hour));
         let window = 1 << (hour.0 - hour.day().0);
         *self.days.entry(day).or_default() |= window;
+        let periods = &self.selection.series.periods.0;
+        let periods = &periods[periods.partition_point(|period| period.end <= all.start)..];
         let (mut needs_hour, mut minutes) = (false, 0);
-        for windows in windows_of_periods(self.selection, hour) {
-            match windows {
-                ALL_WINDOWS => needs_hour = true,
+        for period in periods.iter().take_while(|period| period.start < all.end) {
+            match minute_windows(hour, period) {
+                whole if whole == Bucket::Minutes(hour).windows() => needs_hour = true,
                 part => minutes |= part,
             }
         }
@@ -419,14 +420,6 @@ fn next_group(
 fn slices_of<'s>(sum: &'s mut Option<Box<[Slices; 2]>>, selection: &PageSelection, bucket: Bucket) -> &'s mut Slices {
     let both = sum.get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(&selection.series.periods))));
     &mut both[usize::from(matches!(bucket, Bucket::Day(_)))]
-}
-
-/// Returns the windows that each overlapping period has among the minutes of an hour.
-fn windows_of_periods(selection: &PageSelection, hour: Hour) -> impl Iterator<Item = WindowSet> {
-    let all = Minute::all_of(hour);
-    let periods = &selection.series.periods.0;
-    let periods = &periods[periods.partition_point(|period| period.end <= all.start)..];
-    periods.iter().take_while(move |period| period.start < all.end).map(move |period| minute_windows(hour, period))
 }
 
 /// Returns those of `minutes` that lie in an hour, as its windows.

@@ -154,23 +154,17 @@ pub fn scan_series(reader: &Reader, selection: &PageSelection) -> Result<StoredS
     Ok(reader.page(selection, Grouping::BySeries, None)?.0)
 }
 
-/// Returns a page of a scan of groups, in which the rollups of apps as a whole may lack hours. Not part of the stable interface.
-#[doc(hidden)]
-pub fn scan_groups(reader: &Reader, selection: &PageSelection) -> Result<StoredSeries, Error> {
-    assert!(selection.has_groups(), "a scan without groups has only apps as a whole");
-    Ok(reader.page(selection, Grouping::OnlyGroups, None)?.0)
-}
-
-/// Returns a page of a scan without the groups that `shortlist` rules out.
+/// Returns a page of a scan of groups, for a ranking or for a list.
 ///
-/// Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
-pub fn scan_shortlisted(
+/// A ranking passes a `shortlist`, and the page lacks the groups that it rules out. A list passes none, and the rollups of apps as a whole
+/// may lack hours. Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
+pub fn scan_groups(
     reader: &Reader,
     selection: &PageSelection,
     last: Option<&AppId>,
-    shortlist: &Shortlist,
+    shortlist: Option<&Shortlist>,
 ) -> Result<(StoredSeries, LeftOut), Error> {
-    reader.page(selection, Grouping::Ranked(shortlist), last)
+    reader.page(selection, shortlist.map_or(Grouping::OnlyGroups, Grouping::Ranked), last)
 }
 
 /// Returns a page of a scan in which the apps may be merged under the name of the first one, which saves a rollup for each app and period.

@@ -4,7 +4,7 @@ use super::disk::Crash;
 use super::world::{Log, Replica, SKETCH, app, events};
 use crate::dedup::Limits;
 use crate::segments::runs;
-use crate::{scan_groups, scan_shortlisted, scan_totals};
+use crate::{scan_groups, scan_totals};
 use cluster_base::environment::Disk;
 use cluster_base::{Payload, StateMachine};
 use hourmark_model::domain::{
@@ -223,7 +223,7 @@ type Place = (AppId, Option<Route>, usize);
 fn groups(replica: &Replica, mut selection: SeriesSelection) -> Vec<(Place, Rollup)> {
     let mut found = Vec::new();
     loop {
-        let page = scan_groups(&replica.state.reader(), &selection.clone().into()).unwrap().page;
+        let page = scan_groups(&replica.state.reader(), &selection.clone().into(), None, None).unwrap().0.page;
         for series in page.series.into_iter().filter(|series| series.route.is_some()) {
             let key = |place| (series.app.clone(), series.route.clone(), place);
             found.extend(series.rollups.iter().map(|(place, rollup)| (key(*place), rollup.clone())));
@@ -246,7 +246,7 @@ fn compare_shortlists(replica: &Replica, selection: &SeriesSelection, all: &[(Pl
             let (mut kept, mut groups, mut events) = (Vec::new(), 0, 0);
             loop {
                 let (stored, left_out) =
-                    scan_shortlisted(&replica.state.reader(), &selection.clone().into(), None, &shortlist).unwrap();
+                    scan_groups(&replica.state.reader(), &selection.clone().into(), None, Some(&shortlist)).unwrap();
                 groups += left_out.groups as usize;
                 events += left_out.events;
                 let routes = stored.page.series.iter().filter(|series| series.route.is_some());
