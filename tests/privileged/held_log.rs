@@ -19,8 +19,12 @@ fn body() -> String {
     (0..900).map(line).collect()
 }
 
-/// Counts the finished files of the log, which have all their space.
 fn segments(disk: &Path) -> usize {
+    disk.join("data/log").read_dir().unwrap().count()
+}
+
+/// Leaves out a segment that is being created, because it may not have its space yet.
+fn finished_segments(disk: &Path) -> usize {
     let files = disk.join("data/log").read_dir().unwrap().map(|entry| entry.unwrap().path());
     files.filter(|path| path.extension().is_some_and(|extension| extension == "log")).count()
 }
@@ -57,7 +61,7 @@ fn a_held_log_is_dropped_when_the_other_disks_reach_their_reserve() {
         let body = body();
         let mut sent = 0;
         // Once both have a spare, neither allocates a segment while the test fills their disks.
-        while disks[..2].iter().any(|disk| segments(disk) < 5) {
+        while disks[..2].iter().any(|disk| finished_segments(disk) < 5) {
             node.post_surely("test", sent, &body);
             sent += 1;
         }
