@@ -91,10 +91,10 @@ def future_clock(ahead_seconds: int) -> dict[str, str]:
 
 
 @contextlib.contextmanager
-def running(directory: pathlib.Path, clock: dict[str, str], partitions: int = 3) -> Iterator[harness.Cluster]:
-    """Runs a node on `directory/data-1`, which flushes only when it shuts down."""
+def running(directory: pathlib.Path, clock: dict[str, str], partitions: int = 3, flush: str = "1h") -> Iterator[harness.Cluster]:
+    """Runs a node on `directory/data-1`, which by default flushes only when it shuts down."""
     directory.mkdir(exist_ok=True)
-    cluster = harness.Cluster(1, BASE_PORT, str(directory), ["--partitions", str(partitions), "--write-out-interval", "1h"])
+    cluster = harness.Cluster(1, BASE_PORT, str(directory), ["--partitions", str(partitions), "--write-out-interval", flush])
     with contextlib.ExitStack() as stack:
         stack.push(cluster)
         with mock.patch.dict(os.environ, clock):
@@ -191,6 +191,10 @@ def query_all(cluster: harness.Cluster, paths: Iterable[str]) -> dict[str, objec
         if path.startswith("/v1/settings"):
             # Each cluster counts its own changes of the settings.
             del found[path]["revision"]
+        # The place of an app depends on the cluster. Releases before 0.6.0 do not report it.
+        for app in found[path]["apps"] if path == "/v1/apps" else []:
+            app.pop("partition", None)
+            app.pop("leader", None)
     return found
 
 
