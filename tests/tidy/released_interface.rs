@@ -18,9 +18,9 @@ mod cluster_items {
 mod cluster_environment_items {
     use cluster::environment::{
         Access, BLOCK_BYTES, Backoff, Clock, Disk, DiskUsage, Entropy, Environment, File, Listener, Network, Stream,
-        SystemClock, SystemDisk, SystemEntropy, TaskRunner, Tasks, TcpNetwork, ThreadPool, WallClock, Work,
-        allow_many_open_files, birth, create_private_files, has_too_many_files, is_exhausted, lock, next_turn,
-        read_lock, volatile_file_system, write_lock,
+        SystemClock, SystemDisk, SystemEntropy, TaskRunner, Tasks, TcpNetwork, ThreadPool, TimeRange, WallClock, Work,
+        allow_many_open_files, at_path, birth, create_private_files, has_too_many_files, is_exhausted, lock, next_turn,
+        os_error, read_lock, volatile_file_system, with_path, write_lock,
     };
 }
 
@@ -231,8 +231,8 @@ mod hourmark_metrics_items {
     use hourmark::metrics::{
         AccessMetrics, AggregateMetrics, Board, Exposition, Figures, GaugeCollector, Gauges, HealthGauges, HttpMetrics,
         IngestMetrics, KafkaMetrics, Level, MemberGauges, Metrics, MinuteGauges, OtlpMetrics, Overload,
-        PartitionFigures, PartitionGauges, QueryMetrics, RejectionCounts, ReplicationGauges, Resource, SourceGauges,
-        StoreMetrics,
+        PartitionFigures, PartitionGauges, ProducerMetrics, QueryMetrics, RejectionCounts, ReplicationGauges, Resource,
+        SourceGauges, StoreMetrics,
     };
 }
 

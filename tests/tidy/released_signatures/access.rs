@@ -74,6 +74,8 @@ const _: fn(&KeyGate, &Cluster) = KeyGate::enter;
 const _: fn(&KeyGate) -> bool = KeyGate::is_closed;
 
 const _: fn(&Environment, Arc<dyn AppList>, usize) -> KnownApps = KnownApps::start;
+const _: fn(&KnownApps) -> (usize, usize) = KnownApps::usage;
+const _: fn(&KnownApps) = KnownApps::request_recount;
 fn known_apps_unknown<'a>(a: &KnownApps, b: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     KnownApps::unknown(a, b)
 }
@@ -82,6 +84,7 @@ async fn known_apps_admit(a: &KnownApps, b: Vec<&str>, c: &RequestQuota) -> Resu
 }
 
 const _: fn(&Pattern, &str) -> bool = Pattern::fits;
+const _: fn(&str) -> Result<Pattern, String> = Pattern::parse;
 
 const _: fn(&Reservation) -> u32 = Reservation::units;
 const _: fn(&mut Reservation, u32) -> bool = Reservation::try_resize;

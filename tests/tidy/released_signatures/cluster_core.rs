@@ -94,6 +94,15 @@ const _: fn(&Cluster) -> BTreeMap<PartitionId, Offset> = Cluster::blocked_purges
 const _: fn(&Cluster) -> Status = Cluster::status;
 const _: fn(&Cluster) -> Result<(), String> = Cluster::ready;
 const _: fn(&Cluster, bool) = Cluster::yield_room;
+const _: fn(&Cluster, u64, u64) -> bool = Cluster::keep_free;
+const _: fn(&Cluster, GroupId) -> Option<(Term, Option<Offset>)> = Cluster::position;
+const _: fn(&Cluster) -> usize = Cluster::replicas_per_node;
+const _: fn(&Cluster) -> Vec<String> = Cluster::kept_replicas;
+const _: fn(&Cluster) -> Result<(), String> = Cluster::caught_up;
+const _: fn(&Cluster) -> Option<String> = Cluster::missing_founders;
+const _: fn(&Cluster) -> Vec<String> = Cluster::certificate_mismatches;
+const _: fn(&Cluster) -> BTreeSet<NodeId> = Cluster::replaced_nodes;
+const _: fn(&Cluster) -> Vec<String> = Cluster::catch_ups;
 async fn cluster_change_settings(a: &Cluster, b: u64, c: Bytes, d: Instant) -> Result<Option<u64>, AppendError> {
     Cluster::change_settings(a, b, c, d).await
 }
@@ -160,6 +169,17 @@ impl Host for Implementor {
 }
 const _: fn(&Implementor, &str) = <Implementor as Host>::starting;
 const _: fn(&Implementor, Arc<dyn KeySource>) = <Implementor as Host>::follow_keys;
+async fn host_open_before_log(
+    a: &Implementor,
+    b: PartitionId,
+    c: Bytes,
+    d: Option<Offset>,
+) -> io::Result<Arc<dyn StateMachine>> {
+    <Implementor as Host>::open_before_log(a, b, c, d).await
+}
+async fn host_is_whole(a: &Implementor, b: PartitionId, c: NodeId) -> bool {
+    <Implementor as Host>::is_whole(a, b, c).await
+}
 
 impl KeySource for Implementor {
     fn revision(&self) -> u64 {
@@ -249,6 +269,8 @@ async fn replica_log_read(a: &ReplicaLog, b: Offset, c: usize) -> io::Result<Vec
 
 const _: fn(&StoppedNode) -> &Metadata = StoppedNode::metadata;
 const _: fn(&StoppedNode, PartitionId, Option<LogPosition>) -> Option<ReplicaLog> = StoppedNode::replica_log;
+const _: fn(&StoppedNode, PartitionId) -> Option<Offset> = StoppedNode::last_purged;
+const _: fn(&StoppedNode, PartitionId, LogPosition) -> ReplicaLog = StoppedNode::ended_log;
 async fn stopped_node_open(a: &Environment) -> io::Result<StoppedNode> {
     StoppedNode::open(a).await
 }
@@ -263,6 +285,9 @@ const _: fn(&Certificate, &str) -> bool = Certificate::has_name;
 const _: fn(Purpose, &Pem, &WallClock) -> Result<Tls, cluster::tls::Error> = Tls::new;
 const _: fn(&Tls, &Pem) -> Result<(), cluster::tls::Error> = Tls::replace;
 const _: fn(&Tls) -> Certificate = Tls::certificate;
+const _: fn(&Tls) -> Duration = Tls::lifetime;
+const _: fn(&Tls) -> Option<Duration> = Tls::authority_expires;
+const _: fn(&Tls) -> Vec<Range<Duration>> = Tls::authority_validities;
 
 fields! {
     Appended { offset: Offset, answer: Bytes }

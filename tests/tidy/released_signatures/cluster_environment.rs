@@ -4,7 +4,7 @@ use super::Implementor;
 use cluster::environment;
 use cluster::environment::{
     Access, Backoff, Clock, Disk, DiskUsage, Entropy, Environment, File, Listener, Network, Stream, SystemDisk,
-    TaskRunner, Tasks, WallClock, Work,
+    TaskRunner, Tasks, TimeRange, WallClock, Work,
 };
 use futures::future::BoxFuture;
 use std::io;
@@ -21,6 +21,11 @@ const _: fn() = environment::create_private_files;
 const _: fn(&io::Error) -> bool = environment::has_too_many_files;
 const _: fn(&io::Error) -> bool = environment::is_exhausted;
 const _: fn(&Path) -> Option<&'static str> = environment::volatile_file_system;
+const _: fn(&io::Error) -> Option<i32> = environment::os_error;
+const _: fn(io::Error, &Path) -> io::Error = environment::with_path;
+fn at_path<'a, T>(a: &'a Path, b: impl FnOnce(&'a Path) -> io::Result<T>) -> io::Result<T> {
+    environment::at_path(a, b)
+}
 fn lock<T: ?Sized>(a: &Mutex<T>) -> MutexGuard<'_, T> {
     environment::lock(a)
 }
@@ -77,6 +82,7 @@ impl Disk for Implementor {
         unreachable!()
     }
 }
+const _: fn(&Implementor) -> io::Result<u64> = <Implementor as Disk>::free_bytes;
 
 impl Entropy for Implementor {
     fn next_u64(&self) -> u64 {
@@ -188,6 +194,10 @@ const _: fn(&WallClock) -> u64 = WallClock::now_ms;
 const _: fn(&WallClock) -> u64 = WallClock::stamp_ms;
 const _: fn(&WallClock) -> u64 = WallClock::own_ms;
 const _: fn(&WallClock, Vec<Duration>, usize) = WallClock::compare;
+const _: fn(&WallClock) -> u64 = WallClock::expiry_ms;
+const _: fn(&WallClock) -> u64 = WallClock::entry_ms;
+const _: fn(&WallClock) -> TimeRange = WallClock::range;
+const _: fn(&WallClock, Duration) = WallClock::confirm;
 fn wall_clock_new(a: impl Clock) -> WallClock {
     WallClock::new(a)
 }
@@ -197,4 +207,5 @@ fields! {
     Environment {
         network: Arc<dyn Network>, disk: Arc<dyn Disk>, clock: WallClock, entropy: Arc<dyn Entropy>, tasks: Tasks,
     }
+    TimeRange { reached_ms: u64, latest_ms: u64, admitted_ms: u64, is_certain: bool }
 }

@@ -47,6 +47,7 @@ const _: fn(&Log, GroupId) -> GroupLog = Log::group;
 const _: fn(&Log) -> Vec<GroupId> = Log::groups;
 const _: fn(&Log) -> Space = Log::space;
 const _: fn(&Log, bool) = Log::yield_room;
+const _: fn(&Log, u64, u64) = Log::keep_free;
 const _: fn(&Log) -> bool = Log::accepts_appends;
 const _: fn(&Log) -> u64 = Log::synced;
 const _: fn(&Log) -> usize = Log::payload_bytes_max;

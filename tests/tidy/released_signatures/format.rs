@@ -166,6 +166,7 @@ fn collector_methods<'a>() {
     let _: fn(&mut Collector<'a>, &AppId, Option<&Route>, &Range<Minute>, &Rollup) = Collector::add_window;
     let _: fn(&mut Collector<'a>) = Collector::note_overflow;
     let _: fn(&mut Collector<'a>, usize) = Collector::count_reads;
+    let _: fn(&Collector<'a>) -> usize = Collector::reads;
     let _: fn(&Collector<'a>) -> bool = Collector::is_full;
     let _: fn(Collector<'a>, Option<Cursor>) -> SeriesPage = Collector::finish;
 }

@@ -2,14 +2,17 @@
 
 use hourmark::metrics::{
     AccessMetrics, AggregateMetrics, Exposition, GaugeCollector, Gauges, HealthGauges, HttpMetrics, IngestMetrics,
-    KafkaMetrics, Level, MemberGauges, Metrics, MinuteGauges, OtlpMetrics, Overload, PartitionGauges, QueryMetrics,
-    RejectionCounts, ReplicationGauges, Resource, SourceGauges, StoreMetrics,
+    KafkaMetrics, Level, MemberGauges, Metrics, MinuteGauges, OtlpMetrics, Overload, PartitionGauges, ProducerMetrics,
+    QueryMetrics, RejectionCounts, ReplicationGauges, Resource, SourceGauges, StoreMetrics,
 };
+use hourmark_metrics::LimitMetrics;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 const _: Option<&Level> = None::<&Gauge<u64, AtomicU64>>;
 
@@ -22,6 +25,11 @@ const _: fn(&GaugeCollector, BTreeMap<String, SourceGauges>) = GaugeCollector::s
 const _: fn(&str) -> Exposition = Exposition::wanted;
 const _: fn(Exposition, &mut String, &str) = Exposition::extend;
 const _: fn(Exposition) -> &'static str = Exposition::media_type;
+
+// `Metrics::limits` has this type, which `hourmark::metrics` does not list.
+const _: fn(&LimitMetrics, usize, Vec<Range<Duration>>) = LimitMetrics::show_authorities;
+const _: fn(&LimitMetrics, usize) -> Vec<Range<Duration>> = LimitMetrics::authorities;
+const _: fn(&LimitMetrics, BTreeSet<String>) = LimitMetrics::show_warnings;
 
 const _: fn() -> Metrics = Metrics::new;
 const _: fn(&Metrics, Exposition) -> String = Metrics::text;
@@ -61,11 +69,15 @@ fields! {
     KafkaMetrics {
         connections: Gauge, batches_failed: Counter, batches_not_idempotent: Counter, requests_unsupported: Counter,
     }
+    LimitMetrics {
+        disk_full_at: Level, authority_expiry: [Level; 2], certificate_lifetime: [Level; 2], key_expiry: Level,
+    }
     MemberGauges { name: String, is_alive: bool }
     Metrics {
         ingest: IngestMetrics, otlp: OtlpMetrics, kafka: KafkaMetrics, aggregate: AggregateMetrics, store: StoreMetrics,
         query: QueryMetrics, query_memory_bytes: Level, access: AccessMetrics, http: HttpMetrics, overload: Overload,
-        board: GaugeCollector,
+        board: GaugeCollector, producers: ProducerMetrics, limits: LimitMetrics, events_given_up_bytes: Counter,
+        disk_reserve_bytes: Level,
     }
     MinuteGauges { bytes: u64, start_seconds: Option<u64> }
     OtlpMetrics { spans_ignored: Counter, metrics_discarded: Counter, logs_discarded: Counter }
@@ -73,6 +85,7 @@ fields! {
         is_leader: bool, term: u64, commit_offset: u64, consumed_offset: u64, lag_events: u64, lag_ms: u64,
         quarantined: u64,
     }
+    ProducerMetrics { producers: Level, producers_max: Level, sequences: Level, sequences_max: Level }
     QueryMetrics {
         requests: Counter, unavailable: Counter, not_modified: Counter, cache_hits: Counter, cache_misses: Counter,
         cache_bytes: Level, answer_seconds: Histogram,

@@ -1,4 +1,4 @@
-//! The types of all functions, methods, constants and public fields of release 0.3.0. Compiling is the check: nothing here runs.
+//! The types of all functions, methods, constants and public fields of release 0.6.0. Compiling is the check: nothing here runs.
 //!
 //! - A plain function or method is assigned to a function pointer.
 //! - An async or generic function is called by a function that has the released signature.

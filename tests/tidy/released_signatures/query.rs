@@ -32,6 +32,7 @@ impl Partitions for Implementor {
         unreachable!()
     }
 }
+const _: fn(&Implementor, PartitionId) -> Option<u64> = <Implementor as Partitions>::leader;
 
 const _: fn(Hour, &StoredRollup, u64, Duration) -> Version = Version::of;
 

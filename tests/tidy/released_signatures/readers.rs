@@ -95,6 +95,14 @@ const _: &[LeftOut] = &[
     LeftOut::EventStream,
     LeftOut::Repeated,
     LeftOut::RepeatedFailure,
+    LeftOut::NestedMessage,
+    LeftOut::Invocation,
+    LeftOut::BackgroundCall,
+    LeftOut::PartialSpan,
+    LeftOut::SetupSpan,
+    LeftOut::WorkerProcess,
+    LeftOut::RepeatedSpan,
+    LeftOut::SameRequest,
 ];
 
 const _: fn(&Mapping) -> bool = Mapping::is_empty;
@@ -157,6 +165,7 @@ fields! {
     Options {
         mapping: Mapping, log_format: Option<String>, start: Option<EventTime>, route: Option<String>,
         status: Option<String>, exclude: Vec<RoutePattern>, filter: Option<FieldFilter>, error_statuses: ErrorStatuses,
+        method: Option<String>, error: Option<String>, success: Option<String>,
     }
     Plan { layout: Layout, name: String, has_event: bool, vague: Option<String> }
     Records { lines: Vec<u8>, used: usize, is_before_header: bool }
