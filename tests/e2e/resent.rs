@@ -1,10 +1,13 @@
 //! Logs that are sent again after they have changed.
 
-use crate::support::{HANG_GUARD, Node, binary, eventually, hourmark, single};
+use crate::support::{HANG_GUARD, Node, binary, event, eventually, hourmark, request, serve, single};
+use axum::body::Bytes;
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use flate2::{Compression, write::GzEncoder};
 use std::io::Write as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc;
 
 fn log(client: &str, lines: std::ops::Range<u32>) -> String {
     let line = |number: u32| {
@@ -87,4 +90,112 @@ fn following_and_sending_do_not_count_each_other_again() {
     follower.wait().unwrap();
     assert!(!send(node, &file, compressed(&log("203.0.113.8", 0..20)), &follow[..2]));
     assert_eq!(count(node, "shop"), 8);
+}
+
+/// A running `send --follow`, which is stopped when it is dropped.
+struct Follower(Child);
+
+impl Follower {
+    fn start(node: &Node, file: &Path) -> Follower {
+        let mut command = Command::new(binary());
+        command.arg("send").arg(file).args(["--fixed-app", "shop", "--follow", "--server", &node.http]);
+        Follower(command.arg("--state").arg(file.with_extension("state")).stdout(Stdio::null()).spawn().unwrap())
+    }
+
+    fn wait_for(&mut self, node: &Node, events: u64) {
+        eventually("the followed lines", || {
+            assert_eq!(self.0.try_wait().unwrap(), None, "the follower has ended");
+            (count(node, "shop") == events).then_some(())
+        });
+    }
+}
+
+impl Drop for Follower {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn a_first_line_that_a_follower_has_read_does_not_claim_the_logs_of_other_hosts() {
+    let cluster = single(&[]);
+    let (node, flags) = (&cluster.nodes[0], ["--fixed-app", "shop"]);
+    let [first, second, third, copy] =
+        ["first", "second", "third", "copy"].map(|name| cluster.directory.path().join(format!("{name}.log")));
+    let of_host = |client: &str, lines| log("10.0.0.1", 0..1) + &log(client, 1..lines);
+    std::fs::write(&first, of_host("203.0.113.1", 1)).unwrap();
+    Follower::start(node, &first).wait_for(node, 1);
+
+    std::fs::write(&second, of_host("203.0.113.2", 1)).unwrap();
+    let mut follower = Follower::start(node, &second);
+    follower.wait_for(node, 2);
+    assert!(send(node, &third, of_host("203.0.113.3", 501), &flags));
+
+    // The followed files are still known: in their place, as exact copies, and anywhere once their followers have read a few lines.
+    assert!(!send(node, &first, of_host("203.0.113.1", 3), &flags));
+    assert!(!send(node, &copy, of_host("203.0.113.1", 1), &flags));
+    let mut appended = std::fs::OpenOptions::new().append(true).open(&second).unwrap();
+    appended.write_all(log("203.0.113.2", 1..4).as_bytes()).unwrap();
+    follower.wait_for(node, 506);
+    assert!(!send(node, &copy, of_host("203.0.113.2", 100), &flags));
+
+    // A follower that was stopped before its file had a few lines claims them after its restart.
+    std::fs::write(&first, of_host("203.0.113.1", 9)).unwrap();
+    Follower::start(node, &first).wait_for(node, 514);
+    assert!(!send(node, &copy, of_host("203.0.113.1", 100), &flags));
+    assert_eq!(count(node, "shop"), 514);
+}
+
+#[test]
+fn a_file_that_its_key_may_not_write_can_be_corrected() {
+    let cluster = single(&[]);
+    let (node, file) = (&cluster.nodes[0], cluster.directory.path().join("events.ndjson"));
+    let admin = node.run(0, "key create root --can admin");
+    let key = node.run(0, &format!("key create shop --can write --apps shop --key {}", admin.trim()));
+    let flags = ["--key", key.trim()];
+    let events =
+        |count: u32| (0..count).map(|ms| event("shop", "2026-12-22T20:15:03Z", &ms.to_string())).collect::<String>();
+
+    // Without its last line, the file ends before a checkpoint that it had reached.
+    std::fs::write(&file, events(15) + &event("bank", "2026-12-22T20:15:03Z", "1")).unwrap();
+    let sent = hourmark(&["send", file.to_str().unwrap(), "--server", &node.http, "--key", key.trim()]);
+    assert!(
+        sent.status.code() == Some(1) && String::from_utf8_lossy(&sent.stderr).contains("app_not_allowed"),
+        "{sent:?}"
+    );
+
+    assert!(send(node, &file, events(15), &flags) && send(node, &file, events(15), &flags));
+    assert!(!send(node, &file, events(20), &flags));
+    let bearer = format!("Bearer {}", admin.trim());
+    let summary = request(&node.http, "GET", "/v1/apps/shop/summary", &[("authorization", &bearer)], &[]).unwrap();
+    assert_eq!(summary.body["count"], 15);
+}
+
+#[test]
+fn a_file_whose_sender_was_killed_while_the_cluster_hung_can_grow() {
+    let cluster = single(&[]);
+    let (node, file) = (&cluster.nodes[0], cluster.directory.path().join("access.log"));
+
+    // The node stores each request, but the sender never gets a response.
+    let (stored, requests) = mpsc::channel();
+    let address = node.http.clone();
+    let hang = async move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| {
+        let kept = headers.iter().filter(|(name, _)| name.as_str().starts_with("hourmark") || *name == "content-type");
+        let kept: Vec<_> = kept.map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();
+        let _ = stored.send(request(&address, method.as_str(), &uri.to_string(), &kept, &body).unwrap().status);
+        std::future::pending::<StatusCode>().await
+    };
+    let proxy = serve(axum::Router::new().fallback(hang));
+    std::fs::write(&file, log("203.0.113.7", 0..1)).unwrap();
+    let mut command = Command::new(binary());
+    let mut sender = command.arg("send").arg(&file).args(["--fixed-app", "shop", "--server", &proxy]).spawn().unwrap();
+    let status = requests.recv_timeout(HANG_GUARD);
+    sender.kill().unwrap();
+    sender.wait().unwrap();
+    assert_eq!((status, count(node, "shop")), (Ok(200), 0));
+
+    assert!(send(node, &file, log("203.0.113.7", 0..20), &["--fixed-app", "shop"]));
+    assert!(!send(node, &file, log("203.0.113.7", 0..30), &["--fixed-app", "shop"]));
+    assert_eq!(count(node, "shop"), 20);
 }

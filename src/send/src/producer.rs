@@ -1,7 +1,11 @@
 //! Chooses the producer by which a cluster recognizes a file that is sent again, whichever version has sent it first.
 
-use super::beginning::{Beginning, was_sent_before};
+use super::beginning::{Beginning, Reading, was_sent_before};
+use super::chunk::{Body, Chunker, Piece};
+use super::encode::encode;
+use super::fields::Fields;
 use super::flow::Flow;
+use super::follow::first_event_of_each_app;
 use super::input::Input;
 use super::ledger::Ledger;
 use super::{BODY_BYTES, InputFacts, Run, source, tasks};
@@ -22,6 +26,19 @@ type Fingerprint = fn(&Path, &str) -> io::Result<u128>;
 /// The producer by which the cluster recognises a file that this user sends again.
 fn producer_of(file: &Path, fingerprint: Fingerprint) -> io::Result<String> {
     Ok(format!("{PREFIX}{:032x}", fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
+}
+
+/// Returns the first body with events of a file, and a batch with one event of each of its apps.
+fn first_apps(file: &Path, fields: &Fields, body_bytes: usize) -> Option<(Body, Bytes)> {
+    let Input { lines, plan, uncounted, .. } = Input::open_quietly(Some(file), None, fields, None).ok()?;
+    let mut chunker = Chunker::new(lines, body_bytes).not_counting(uncounted).joining(&plan.layout);
+    loop {
+        let Piece::Body(body) = chunker.next_piece().ok()?? else { continue };
+        let batch = encode(body.bytes.clone(), plan.layout.clone()).0.batch;
+        if !batch.is_empty() {
+            return Some((body, first_event_of_each_app(&batch)?));
+        }
+    }
 }
 
 impl Run<'_> {
@@ -64,6 +81,9 @@ impl Run<'_> {
         let Some(owner) = owner.map(str::to_owned) else { return Ok(()) };
         let (tasks, path, fields) = (tasks(), facts.path.to_owned(), arguments.fields.clone());
         let Some(beginning) = tasks.blocking(move || Beginning::of_file(&path, &fields)).await else { return Ok(()) };
+        if arguments.resume_at == 0 && arguments.connection.credentials()?.key.is_some() {
+            self.check_scope(&beginning, facts, input).await?;
+        }
         if self.claim(&beginning, &owner, facts, input).await? || arguments.again {
             return Ok(());
         }
@@ -78,6 +98,31 @@ impl Run<'_> {
         Err(Failure::new(Exit::Failed, was_sent_before(facts.name, false)))
     }
 
+    /// Fails if the API key's scope rules out the first request. The file is then not claimed, so a corrected version can be sent.
+    async fn check_scope(&mut self, beginning: &Beginning, facts: InputFacts<'_>, input: &Input) -> Outcome {
+        let arguments = self.arguments;
+        let (tasks, path, fields) = (tasks(), facts.path.to_owned(), arguments.fields.clone());
+        let body_bytes = arguments.body_bytes_for(input);
+        let Some((body, batch)) = tasks.blocking(move || first_apps(&path, &fields, body_bytes)).await else {
+            return Ok(());
+        };
+        let failure = tokio::select! {
+            checked = beginning.check_scope(arguments, self.client, batch) => match checked {
+                Ok(()) => return Ok(()),
+                Err(Error::Refused(response)) if response.code == "app_not_allowed" => {
+                    let (first, last) = (body.first_line, body.first_line + body.lines.saturating_sub(1));
+                    let error = Error::Refused(response);
+                    Failure::new(Exit::Failed, format!("lines {first} to {last} of {}: {error}", facts.name))
+                }
+                Err(error @ Error::Refused(_)) => return Err(error.into()),
+                Err(error) => error.into(),
+            },
+            () = self.signals.next() => Failure::new(Exit::Failed, "interrupted"),
+        };
+        self.advise_to_resume(facts, input);
+        Err(failure)
+    }
+
     /// Returns whether the beginning was free, or was claimed for `owner` before.
     async fn claim(
         &mut self,
@@ -88,18 +133,24 @@ impl Run<'_> {
     ) -> Result<bool, Failure> {
         let arguments = self.arguments;
         let failure = tokio::select! {
-            shared = beginning.claim(arguments, self.client, owner) => match shared {
+            shared = beginning.claim(arguments, self.client, owner, Reading::Once) => match shared {
                 Ok(shared) => return Ok(shared == 0),
                 Err(error @ Error::Refused(_)) => return Err(error.into()),
                 Err(error) => error.into(),
             },
             () = self.signals.next() => Failure::new(Exit::Failed, "interrupted"),
         };
+        self.advise_to_resume(facts, input);
+        Err(failure)
+    }
+
+    /// Notes the flags that continue an import of which no event was sent.
+    fn advise_to_resume(&mut self, facts: InputFacts<'_>, input: &Input) {
+        let arguments = self.arguments;
         let body_bytes = arguments.body_bytes_for(input);
         let sender = arguments.sender(self.client, self.producer.clone(), body_bytes);
         self.next_steps
             .push(Flow::new(&sender, arguments, facts, input, body_bytes, None).how_to_continue(&Ledger::default()));
-        Err(failure)
     }
 
     async fn hash(&mut self, file: &Path, fingerprint: Fingerprint) -> Result<String, Failure> {

@@ -28,6 +28,8 @@ pub struct Generation {
     pub read_at: Instant,
     /// Since when its next lines wait for a quote to be closed.
     pub held_since: Option<Instant>,
+    /// How many of its first events this process has claimed.
+    pub claimed_events: usize,
     /// Since when no file in the directory is seen to have it.
     missed_since: Option<Instant>,
     /// Whether it was found under a name that rotation may give.
@@ -59,6 +61,7 @@ impl Generation {
             plan: None,
             read_at: Instant::now(),
             held_since: None,
+            claimed_events: 0,
             missed_since: None,
             was_recognized: false,
         }

@@ -13,8 +13,10 @@ mod split;
 mod state;
 mod track;
 
+pub use split::first_event_of_each_app;
+
 use super::Arguments;
-use super::beginning::{Beginning, was_sent_before};
+use super::beginning::{Beginning, DISTINCT_EVENTS, Reading, was_sent_before};
 use super::chunk::{Body, LINES_MAX};
 use super::ledger::Ledger;
 use super::report::Report;
@@ -28,7 +30,7 @@ use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
 use hourmark_console::signals::Signals;
 use hourmark_readers::ndjson::LINE_BYTES_MAX;
-use hourmark_readers::{Layout, Plan, Records};
+use hourmark_readers::{HEAD_BYTES, Layout, Plan, Records};
 use log_file::History;
 use split::{App, Skipped, Split};
 use state::{Pending, Sample, State, Store};
@@ -169,8 +171,10 @@ impl Follower<'_> {
                 has_backlog |= has_more;
                 let had_events = self.generations.all[number].track.has_events;
                 let body = self.join(number, body, &plan.layout);
-                if !had_events {
-                    self.claim_beginning(&body, &plan.layout, shared_min).await?;
+                // An earlier claim was this follower's own, or its conflict was ignored. So only the first one can stop it.
+                if let Some(beginning) = self.unclaimed_beginning(number, (!had_events).then_some(&body), &plan.layout)
+                {
+                    self.claim_beginning(&beginning, shared_min.filter(|_| !had_events)).await?;
                 }
                 self.send(body, &plan).await?;
                 // A line or a request can continue in the next file, which therefore waits until this one has been read.
@@ -244,12 +248,35 @@ impl Follower<'_> {
         Ok(Some((Body { bytes: lines.into(), first_line, lines: track.lines + 1 - first_line }, known)))
     }
 
+    /// Returns the beginning of a generation if it has to be claimed: with its first events, and again until they are distinct.
+    /// `first`: the lines that were just read, unless earlier ones had events.
+    fn unclaimed_beginning(&mut self, number: usize, first: Option<&Body>, layout: &Layout) -> Option<Beginning> {
+        let Generation { track, file, claimed_events, .. } = &mut self.generations.all[number];
+        let (file, fields, claimed) = (file.as_ref()?, &self.arguments.fields, *claimed_events);
+        let beginning = match first {
+            Some(body) => Beginning::of_lines(&body.bytes, file.inode, layout, fields),
+            None if claimed >= DISTINCT_EVENTS => return None,
+            None => {
+                // Later lines cannot change the beginning, so the file is read for the last time.
+                if track.offset >= HEAD_BYTES as u64 {
+                    *claimed_events = DISTINCT_EVENTS;
+                }
+                // Rotation may have put another file at this path.
+                Beginning::of_file(&file.path, fields)
+                    .filter(|found| found.inode() == file.inode && found.events() > claimed)
+            }
+        }?;
+        *claimed_events = beginning.events().max(*claimed_events);
+        Some(beginning)
+    }
+
     /// Claims the first lines of a generation, so that `send` does not count its file again. Fails if another import has claimed
     /// `shared_min` of its events. That is `None` for a file that began while this process was running.
-    async fn claim_beginning(&self, body: &Body, layout: &Layout, shared_min: Option<usize>) -> Outcome {
-        let Some(beginning) = Beginning::of_lines(&body.bytes, layout, &self.arguments.fields) else { return Ok(()) };
+    async fn claim_beginning(&self, beginning: &Beginning, shared_min: Option<usize>) -> Outcome {
         loop {
-            match (beginning.claim(self.arguments, self.sender.client, &self.state.producer).await, shared_min) {
+            let shared =
+                beginning.claim(self.arguments, self.sender.client, &self.state.producer, Reading::Following).await;
+            match (shared, shared_min) {
                 (Ok(shared), Some(min)) if shared >= min => {
                     let name = self.arguments.files[0].display().to_string();
                     return Err(Failure::new(Exit::Failed, was_sent_before(&name, true)));

@@ -120,6 +120,13 @@ pub fn batch_of(apps: &[App], part: &[usize]) -> Bytes {
     builder.finish()
 }
 
+/// Returns a batch with only the first event of each app, or `None` if the batch is invalid.
+pub fn first_event_of_each_app(batch: &[u8]) -> Option<Bytes> {
+    let mut apps = apps_of(batch).ok()?;
+    apps.iter_mut().for_each(|app| app.events.truncate(1));
+    Some(batch_of(&apps, &Vec::from_iter(0..apps.len())))
+}
+
 /// Returns the position in the whole batch of each event of a part.
 pub fn places_of(apps: &[App], part: &[usize]) -> Vec<u64> {
     part.iter().flat_map(|index| apps[*index].places.clone()).collect()
