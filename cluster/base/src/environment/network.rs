@@ -4,8 +4,14 @@ use async_trait::async_trait;
 use rustix::io::Errno;
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{Instant, sleep};
+
+/// How long to wait for an address that is in use. A killed process keeps its ports until the kernel has freed its memory.
+const BIND_WAIT: Duration = Duration::from_secs(1);
+const BIND_PAUSE: Duration = Duration::from_millis(20);
 
 /// A connected byte stream.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
@@ -45,10 +51,10 @@ pub struct TcpNetwork;
 #[allow(clippy::disallowed_methods, reason = "the only direct use of the network")]
 impl Network for TcpNetwork {
     async fn listen(&self, address: &str) -> io::Result<Box<dyn Listener>> {
-        let listener = match (TcpListener::bind(address).await, address.strip_prefix("[::]")) {
+        let listener = match (bind_when_free(|| TcpListener::bind(address)).await, address.strip_prefix("[::]")) {
             // `[::]` stands for all addresses of both families, also if the kernel has only one.
             (Err(error), Some(port)) if Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT) => {
-                TcpListener::bind(format!("0.0.0.0{port}")).await
+                bind_when_free(|| TcpListener::bind(format!("0.0.0.0{port}"))).await
             }
             (bound, _) => bound,
         };
@@ -76,5 +82,34 @@ impl Listener for TcpListener {
 
     fn local_address(&self) -> io::Result<String> {
         self.local_addr().map(|address| address.to_string())
+    }
+}
+
+/// Repeats `bind` for up to [`BIND_WAIT`] while the address is in use.
+async fn bind_when_free<T, F: Future<Output = io::Result<T>>>(mut bind: impl FnMut() -> F) -> io::Result<T> {
+    let deadline = Instant::now() + BIND_WAIT;
+    loop {
+        match bind().await {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {}
+            bound => return bound,
+        }
+        sleep(BIND_PAUSE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use io::ErrorKind::{AddrInUse, PermissionDenied};
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_address_in_use_is_tried_again_and_only_for_a_second() {
+        for (kind, fails_for_ms, expected) in
+            [(AddrInUse, 900, None), (AddrInUse, 1100, Some(AddrInUse)), (PermissionDenied, 1, Some(PermissionDenied))]
+        {
+            let free_at = Instant::now() + Duration::from_millis(fails_for_ms);
+            let bind = || async move { if Instant::now() < free_at { Err(io::Error::from(kind)) } else { Ok(()) } };
+            assert_eq!(bind_when_free(bind).await.err().map(|error| error.kind()), expected);
+        }
     }
 }
