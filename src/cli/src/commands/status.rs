@@ -101,7 +101,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     output::print(&match format {
         Format::Table => escaped_lines(&status.to_text()),
         Format::Json => json(&status),
-        Format::Csv => status.partitions_table(|id| id.to_string(), " ").to_csv(),
+        Format::Csv => status.to_csv(),
     })?;
     if arguments.check && format != Format::Table {
         status.unchecked_warnings().for_each(|warning| tell(format_args!("warning: {warning}")));
@@ -267,6 +267,9 @@ struct PartitionStatus {
     id: u16,
     leader: Option<u64>,
     replicas: Vec<u64>,
+    /// What the tables show as replicas. Only a leader knows which are in sync, so without one these include all nodes that report one.
+    #[serde(skip)]
+    shown_replicas: Vec<u64>,
     term: u64,
     commit_offset: Option<u64>,
     consumed_offset: Option<u64>,
@@ -304,7 +307,11 @@ impl Status {
             cluster_id: view.cluster_id.clone(),
             feature_level: view.feature_level,
             nodes: view.nodes.iter().map(node).collect(),
-            partitions: view.partitions.iter().map(|partition| PartitionStatus::new(partition, own_views)).collect(),
+            partitions: view
+                .partitions
+                .iter()
+                .map(|partition| PartitionStatus::new(partition, view.node_id, own_views))
+                .collect(),
             replication_factor: view.settings.replication_factor,
             zones: Vec::new(),
             retained_events: None,
@@ -405,7 +412,8 @@ impl Status {
             .chain(warnings)
             .collect();
         // With the names that CSV has, it would not fit 80 columns.
-        let mut partitions = self.partitions_table(|id| self.names.name(id), ", ");
+        let name = |id| self.names.name(id);
+        let mut partitions = self.partitions_table(name, |partition| joined(&partition.shown_replicas, name, ", "));
         partitions.header.iter_mut().for_each(|name| *name = name.replace("_offset", "").replace("_events", ""));
         let sources = match self.sources.is_empty() {
             true => String::new(),
@@ -420,6 +428,11 @@ impl Status {
             replication::table(&self.zones, &self.names),
             partitions.fitted(1)
         )
+    }
+
+    fn to_csv(&self) -> String {
+        let number = |id: u64| id.to_string();
+        self.partitions_table(number, |partition| joined(&partition.replicas, number, " ")).to_csv()
     }
 
     fn nodes_table(&self) -> Table {
@@ -440,7 +453,11 @@ impl Status {
                 }
                 .to_owned(),
                 node.leads.to_string(),
-                node.replicas.to_string(),
+                self.partitions
+                    .iter()
+                    .filter(|partition| partition.shown_replicas.contains(&node.id))
+                    .count()
+                    .to_string(),
                 disk.map_or(String::new(), rounded_bytes),
                 node.version.clone().unwrap_or_default(),
             ]
@@ -448,18 +465,17 @@ impl Status {
         table
     }
 
-    /// Builds the partition table. `node` formats a node number, and `separator` goes between replicas.
-    fn partitions_table(&self, node: impl Fn(u64) -> String, separator: &str) -> Table {
+    /// Builds the partition table. `node` formats a node number, and `replicas` the replicas of a partition.
+    fn partitions_table(&self, node: impl Fn(u64) -> String, replicas: impl Fn(&PartitionStatus) -> String) -> Table {
         let header =
             ["partition", "leader", "replicas", "term", "commit_offset", "consumed_offset", "lag_events", "behind"];
         let mut table = Table::new(header);
         let number = |number: Option<u64>| number.map_or(String::new(), |number| number.to_string());
         table.rows.extend(self.partitions.iter().map(|partition| {
-            let replicas: Vec<_> = partition.replicas.iter().copied().map(&node).collect();
             vec![
                 partition.id.to_string(),
                 partition.leader.map_or("none".to_owned(), &node),
-                replicas.join(separator),
+                replicas(partition),
                 partition.term.to_string(),
                 number(partition.commit_offset),
                 number(partition.consumed_offset),
@@ -472,16 +488,28 @@ impl Status {
 }
 
 impl PartitionStatus {
-    fn new(partition: &PartitionView, own_views: &BTreeMap<u64, ClusterView>) -> PartitionStatus {
+    /// `partition` is from the view of the node `viewer`.
+    fn new(partition: &PartitionView, viewer: u64, own_views: &BTreeMap<u64, ClusterView>) -> PartitionStatus {
         let of = |node: &u64| own_views.get(node)?.partitions.iter().find(|own| own.id == partition.id);
         // Views are taken at slightly different times; the furthest one is the most recent.
         let views = || std::iter::once(partition).chain(partition.replicas.iter().filter_map(of));
         let commit_offset = views().filter_map(|view| view.commit_offset).max();
         let slowest = partition.replicas.iter().filter_map(|node| of(node)?.applied_offset).min();
+        let mut shown_replicas = partition.replicas.clone();
+        if partition.leader.is_none() {
+            // With a leader, a node that has no replica reports the leader's offset.
+            let has_replica = |own: &PartitionView| own.leader.is_none() && own.applied_offset.is_some();
+            shown_replicas.extend(own_views.keys().filter(|node| of(node).is_some_and(has_replica)));
+            // Nodes of older versions do not tell their id.
+            shown_replicas.extend(Some(viewer).filter(|viewer| *viewer != 0 && has_replica(partition)));
+            shown_replicas.sort_unstable();
+            shown_replicas.dedup();
+        }
         PartitionStatus {
             id: partition.id,
             leader: partition.leader,
             replicas: partition.replicas.clone(),
+            shown_replicas,
             term: partition.term,
             commit_offset,
             consumed_offset: partition.consumed_offset,
@@ -489,6 +517,10 @@ impl PartitionStatus {
             behind: commit_offset.zip(slowest).map(|(commit, applied)| commit.saturating_sub(applied)),
         }
     }
+}
+
+fn joined(nodes: &[u64], format: impl Fn(u64) -> String, separator: &str) -> String {
+    nodes.iter().copied().map(format).collect::<Vec<_>>().join(separator)
 }
 
 /// Formats bytes for people, in the largest unit of which there are at least ten.

@@ -37,6 +37,22 @@ fn status_shows_leaders_lag_and_disk() {
 }
 
 #[test]
+fn without_a_majority_the_tables_show_the_replicas_of_the_survivor() {
+    let mut view = view(100, None);
+    view.partitions.truncate(1);
+    view.partitions[0].leader = None;
+    view.partitions[0].replicas.clear();
+    let status = Status::new(&view, &BTreeMap::from([(1, view.clone())]), &[]);
+    assert_eq!(status.nodes_table().rows.iter().map(|row| row[6].as_str()).collect::<Vec<_>>(), ["1", "0"]);
+    assert!(status.to_text().lines().any(|line| line.split_whitespace().take(3).eq(["0", "none", "node-1"])));
+
+    // Programs still get the replicas that are known to be in sync.
+    let json = serde_json::to_value(&status).unwrap();
+    assert_eq!((&json["nodes"][0]["replicas"], &json["partitions"][0]["replicas"]), (&json!(0), &json!([])));
+    assert!(status.to_csv().contains("0,none,,3,"));
+}
+
+#[test]
 fn sources_show_their_lag_and_a_stopped_one_is_a_problem() {
     let sources = json!([
         {"name": "api", "topic": "a", "state": "running", "node": 1, "lag_records": 42},
