@@ -1,8 +1,10 @@
-//! Nodes whose clock is far ahead, or once was.
+//! Nodes whose clocks are wrong or once were, and nodes that were off or asleep for long.
 
-use crate::support::{Node, Nodes, event, eventually, hourmark, request, single, three, three_with, unpack};
+use crate::support::{
+    Node, Nodes, event, eventually, hourmark, request, reserve_address, single, three, three_with, unpack,
+};
 use jiff::Timestamp;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const APPS: usize = 12;
 const HOUR: i64 = 3600;
@@ -12,14 +14,37 @@ const DAY: i64 = 24 * HOUR;
 const FIXTURE_TIME: &str = "2200-01-02T05:30:00Z";
 
 fn set_clock_ahead(node: &mut Node, seconds: i64) {
+    fake_time(node, [("FAKETIME", format!("{seconds:+}"))]);
+}
+
+fn fake_time(node: &mut Node, settings: impl IntoIterator<Item = (&'static str, String)>) {
     let mut libraries =
         std::fs::read_dir("/usr/lib").unwrap().map(|entry| entry.unwrap().path().join("faketime/libfaketimeMT.so.1"));
     let library = libraries.find(|path| path.exists()).expect("libfaketime is installed").display().to_string();
-    node.variables = vec![
-        ("LD_PRELOAD", library),
-        ("FAKETIME", format!("{seconds:+}")),
-        ("FAKETIME_DONT_FAKE_MONOTONIC", "1".into()),
-    ];
+    node.variables = vec![("LD_PRELOAD", library), ("FAKETIME_DONT_FAKE_MONOTONIC", "1".into())];
+    node.variables.extend(settings);
+}
+
+/// A clock that several nodes share, and that can be set while they run.
+struct SharedClock(PathBuf);
+
+impl SharedClock {
+    /// Gives the nodes this clock from their next start on.
+    fn of(nodes: &mut [Node], directory: &Path) -> SharedClock {
+        let clock = SharedClock(directory.join("faketime"));
+        clock.set_ahead(0);
+        for node in nodes {
+            let file = ("FAKETIME_TIMESTAMP_FILE", clock.0.display().to_string());
+            fake_time(node, [file, ("FAKETIME_NO_CACHE", "1".into())]);
+        }
+        clock
+    }
+
+    fn set_ahead(&self, seconds: i64) {
+        let next = self.0.with_extension("next");
+        std::fs::write(&next, format!("{seconds:+}\n")).unwrap();
+        std::fs::rename(next, &self.0).unwrap();
+    }
 }
 
 fn send(node: &Node, sequence: u64) {
@@ -172,10 +197,15 @@ fn a_log_whose_clock_is_a_year_ahead_recovers_without_counting_a_retry_twice() {
         node.start();
     };
 
+    // The node corrects nothing while it distrusts its own clock, here because its file is damaged.
     set_clock_ahead(&mut node, ahead);
+    std::fs::write(directory.path().join("data/clock"), "damaged").unwrap();
     node.start();
     wait_for_warning(&node, "its log's clock shows 2201");
     assert_retries_count_once(&node, directory.path());
+    node.signal("TERM");
+    std::fs::remove_file(directory.path().join("data/clock")).unwrap();
+    node.start();
 
     restart_after(&mut node, 2);
     wait_for_correction(&node);
@@ -203,4 +233,114 @@ fn a_restored_log_whose_clock_is_ahead_is_corrected_by_a_majority() {
     cluster.nodes.iter().for_each(wait_for_correction);
     assert_retries_count_once(node, directory.path());
     assert_present_is_open(node, Timestamp::now());
+}
+
+/// Sends an event with this time to every partition, and waits until a checkpoint has consumed it, and so every earlier clock mark.
+fn settle(cluster: &Nodes, ahead_seconds: i64, sequence: u64) {
+    let time = (Timestamp::now() + jiff::SignedDuration::from_secs(ahead_seconds)).to_string();
+    let body: String = (0..APPS).map(|app| event(&format!("probe-{app}"), &time, "1")).collect();
+    cluster.nodes[0].post_surely("probe", sequence, &body);
+    cluster.wait_identical();
+}
+
+/// Restarts the nodes, of which the first `wrong` have clocks that are behind by each of these errors in turn, and then right.
+fn assert_clocks_behind_shorten_nothing(mut cluster: Nodes, wrong: usize, errors: &[i64]) {
+    cluster.nodes[0].wait_for_breakdowns();
+    cluster.nodes[0].run(0, "settings --event-retention 6h --yes");
+    let bodies = bodies();
+    assert_eq!(retry_all(&cluster.nodes[0], &bodies, || {}), bodies.len() as u64);
+    let began = Timestamp::now() - jiff::SignedDuration::from_mins(30);
+    let retained = |node: &Node| node.run(0, "events --prefix app-").lines().count();
+    cluster.wait_identical();
+    cluster.nodes.iter_mut().for_each(|node| _ = node.signal("TERM"));
+
+    let clock = SharedClock::of(&mut cluster.nodes[..wrong], cluster.directory.path());
+    clock.set_ahead(-errors[0]);
+    cluster.nodes.iter_mut().for_each(Node::start);
+    let state = cluster.directory.path().join("consumer.state");
+    let mut consumed = 0;
+    for (sequence, error) in (0..).zip(errors.iter().chain([&0])) {
+        clock.set_ahead(-error);
+        // No partition's time lies in the future any more, or it has just jumped towards the present.
+        cluster.nodes.iter().for_each(|node| wait_for_time(node, -error));
+        cluster.nodes.iter().for_each(wait_for_correction);
+        settle(&cluster, -error, sequence);
+        consumed += cluster.nodes[0].run(0, &format!("events --state {}", state.display())).lines().count();
+    }
+
+    // A change of the retention expires events immediately.
+    let node = &cluster.nodes[0];
+    node.run(0, "settings --event-retention 5h --yes");
+    settle(&cluster, 0, 100);
+    assert_eq!(retry_all(node, &bodies, || {}), 0);
+    assert_eq!(retained(node), bodies.len());
+    assert_eq!(consumed, bodies.len() + (errors.len() + 1) * APPS, "a consumer keeps its cursor");
+    let since = node.query("/v1/events/retention")["since"].as_str().unwrap().parse::<Timestamp>().unwrap();
+    assert!(since > began, "the arrival times are restored, but the events begin at {since}");
+}
+
+/// Waits until a node uses a time that is this far ahead, as the header `Date` shows.
+fn wait_for_time(node: &Node, ahead_seconds: i64) {
+    eventually("the node's time", || {
+        let date = jiff::fmt::rfc2822::parse(node.get("/readyz")?.header("date")?).unwrap().timestamp();
+        ((date.as_second() - Timestamp::now().as_second() - ahead_seconds).abs() < 600).then_some(())
+    });
+}
+
+#[test]
+fn two_of_three_clocks_that_are_days_behind_shorten_nothing() {
+    assert_clocks_behind_shorten_nothing(three(), 2, &[3 * DAY]);
+}
+
+#[test]
+fn three_clocks_that_are_repaired_in_two_steps_shorten_nothing() {
+    assert_clocks_behind_shorten_nothing(three(), 3, &[400 * DAY, 7 * HOUR]);
+}
+
+#[test]
+fn a_single_clock_that_stays_behind_for_hours_shortens_nothing() {
+    assert_clocks_behind_shorten_nothing(single(&[]), 1, &[20 * HOUR, 18 * HOUR]);
+}
+
+#[test]
+fn the_only_voter_accepts_writes_after_nights_without_its_leftover_member() {
+    let mut cluster = single(&[]);
+    let unreachable = reserve_address();
+    let extra = ["--advertise-cluster-addr", unreachable.as_str()];
+    let mut second = Node::new(cluster.directory.path(), "n2", Some(&cluster.nodes[0].cluster), &extra);
+    let node = &mut cluster.nodes[0];
+    node.wait_for_breakdowns();
+    second.launch();
+    eventually("the member", || (node.query("/v1/cluster")["nodes"].as_array()?.len() == 2).then_some(()));
+    second.signal("KILL");
+
+    for (sequence, hours) in (0..).zip([14, 28, 100]) {
+        node.signal("TERM");
+        set_clock_ahead(node, hours * HOUR);
+        node.start();
+        eventually("a ready node", || node.get("/readyz").filter(|probe| probe.status == 200));
+        let headers = [("hourmark-producer", "test"), ("hourmark-sequence", &sequence.to_string())];
+        let response = node.post(&headers, event("shop", &Timestamp::now().to_string(), "1")).unwrap();
+        assert_ne!(response.refusal(), (503, "clock_skew"), "after {hours} hours");
+        send(node, 100 + sequence);
+    }
+}
+
+#[test]
+fn events_keep_their_minutes_directly_after_a_sleep_of_all_nodes() {
+    let mut cluster = three();
+    cluster.nodes[0].wait_for_breakdowns();
+    cluster.nodes.iter_mut().for_each(|node| _ = node.signal("TERM"));
+    let clock = SharedClock::of(&mut cluster.nodes, cluster.directory.path());
+    cluster.nodes.iter_mut().for_each(Node::start);
+    for (sequence, hours) in (0..).zip([8, 16, 64]) {
+        cluster.wait_whole(3);
+        clock.set_ahead(hours * HOUR);
+        let time = (Timestamp::now() + jiff::SignedDuration::from_hours(hours)).to_string();
+        let node = &cluster.nodes[sequence as usize];
+        assert_eq!(node.post_surely("test", sequence, &event("shop", &time, "1")).body["accepted"], 1);
+        let series = node.query(&format!("/v1/series?app_id=shop&step=1m&from={}", &time[..13]));
+        let counts = series["points"].as_array().unwrap().iter().filter_map(|point| point["count"].as_u64());
+        assert_eq!(counts.sum::<u64>(), 1, "after {hours} hours");
+    }
 }

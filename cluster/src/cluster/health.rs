@@ -1,13 +1,16 @@
 //! What probes and `hourmark status` ask a node: whether it can serve, whether the cluster can count on it, and what it waits for.
 
 use super::Cluster;
-use crate::control::{controller, removal};
+use crate::control::{clock, controller, removal};
 use crate::membership::enter::FORMING_MAX;
 use crate::partition::Replica;
 use cluster_base::environment::lock;
 use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LOST_MAJORITY_ADVICE, NodeId, NodeState, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A smaller lead of a node's stamps over the time that it admits comes from reading the clock twice, or from a step in between.
+const CLOCK_LEAD_MIN_MS: u64 = 12 * 3_600_000;
 
 impl Cluster {
     /// Checks that this node can serve some partition, and every partition of which it has a replica. The error says why not.
@@ -32,7 +35,7 @@ impl Cluster {
         let mut forming_since = lock(&self.node.forming_since);
         let Some(id) = needed.find(|partition| partition.leader.is_none()).map(|partition| partition.id) else {
             *forming_since = None;
-            return Ok(());
+            return self.check_clock();
         };
         if forming_since.is_some_and(|since| since.elapsed() < FORMING_MAX) {
             return Err(format!("the cluster is still forming: partition {id} has no leader yet"));
@@ -40,6 +43,23 @@ impl Cluster {
         Err(format!(
             "partition {id} has no leader, or a majority of its replicas is unreachable; {LOST_MAJORITY_ADVICE}"
         ))
+    }
+
+    /// Checks that this node, as a leader, would admit its own entries.
+    fn check_clock(&self) -> Result<(), String> {
+        let clock = &self.node.environment().clock;
+        match clock.range().admitted_ms.saturating_add(CLOCK_LEAD_MIN_MS) < clock.entry_ms() {
+            false => Ok(()),
+            true => Err("this node's clock is more than a day ahead of the last time that it has stored, and no other \
+                         node has confirmed the clock yet, so writes are rejected; start the other nodes, or remove them"
+                .to_owned()),
+        }
+    }
+
+    /// Returns whether this node decides the time without any other clock. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_only_clock(&self) -> bool {
+        clock::is_single(&self.node)
     }
 
     /// Returns the partitions that are placed on this node but are not open, each with the reason. Not part of the stable interface.

@@ -1,14 +1,13 @@
-//! Confirms the time on a single node, which has no other clock to compare its own with.
+//! Confirms the time on a single node, which has no other clock to compare its own with. So does the only voter of a cluster while it reaches
+//! no other member.
 //!
 //! The node compares its clock with the time that has passed since it last trusted it. After a large jump, it keeps expiring by the old
 //! time for [`WAIT`], so that an operator can correct the clock. The file `clock` carries this across restarts, where a long downtime
 //! looks the same as a jump. In a larger cluster, the file tells which of two clocks that disagree has jumped.
-//!
-//! A clock can also be behind, typically from a boot until NTP has set it. So the node rules out later times only once it has trusted its
-//! clock for [`SETTLE`].
 
 use crate::membership::file::{self, Kind};
 use crate::node::Node;
+use cluster_base::GroupId;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,12 +20,6 @@ const JUMP_MAX: Duration = Duration::from_hours(24);
 
 /// How long a node must run with a clock that has jumped before it trusts that clock.
 const WAIT: Duration = Duration::from_hours(24);
-
-/// How far a trusted clock must have advanced before later times in the log count as wrong.
-const SETTLE: Duration = Duration::from_hours(1);
-
-/// A smaller step back is an adjustment by NTP, and does not begin that wait again.
-const STEP_BACK_MIN: Duration = Duration::from_mins(10);
 
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -54,35 +47,6 @@ impl Trust {
     }
 }
 
-/// Follows the clock of a single node.
-#[derive(Debug, Clone, Copy)]
-struct Judge {
-    trust: Trust,
-    /// The trusted time from which on the clock is certainly not behind.
-    settled_at: Duration,
-}
-
-impl Judge {
-    fn of(trust: Trust) -> Judge {
-        Judge { trust, settled_at: trust.reached + SETTLE }
-    }
-
-    /// See [`Trust::after`].
-    fn after(self, elapsed: Duration, now: Duration) -> Judge {
-        let trust = self.trust.after(elapsed, now);
-        if now + STEP_BACK_MIN < self.trust.reached {
-            return Judge::of(trust);
-        }
-        // A clock that returns from a jump to the trusted time has been corrected.
-        let has_ended_wait = !self.trust.waited.is_zero() && trust == Trust::of(now);
-        Judge { trust, settled_at: if has_ended_wait { now } else { self.settled_at } }
-    }
-
-    fn is_settled(self, now: Duration) -> bool {
-        self.trust == Trust::of(now) && now >= self.settled_at
-    }
-}
-
 /// From now on, nothing expires by a time that is not confirmed.
 pub async fn start(node: &Arc<Node>) {
     let clock = &node.environment().clock;
@@ -92,16 +56,10 @@ pub async fn start(node: &Arc<Node>) {
     });
     let now = clock.since_epoch();
     let state = node.state();
-    let judge = match stored {
-        Some(stored) => Judge::of(stored).after(Duration::ZERO, now),
-        // This build has run here before, so an operator has deleted the file to vouch for the clock.
-        None if state.features.level == node.config().build.feature_level => {
-            Judge { trust: Trust::of(now), settled_at: now }
-        }
-        None => Judge::of(Trust::of(now)),
-    };
-    if is_single(node) {
-        clock.confirm(judge.trust.reached);
+    // Without the file, the node is new, or an operator has deleted the file to vouch for the clock.
+    let trust = stored.map_or(Trust::of(now), |stored| stored.after(Duration::ZERO, now));
+    if state.members().len() <= 1 {
+        clock.confirm(trust.reached);
     } else {
         clock.confirm(stored.map_or(Duration::ZERO, |stored| stored.reached));
         // The leader of a partition with one replica may never hear another clock.
@@ -109,27 +67,38 @@ pub async fn start(node: &Arc<Node>) {
             clock.compare(Vec::new(), state.members().len());
         }
     }
-    node.spawn("clock", run(node.clone(), judge));
+    node.spawn("clock", run(node.clone(), trust));
 }
 
-async fn run(node: Arc<Node>, mut judge: Judge) {
+/// Returns whether this node decides the time alone. The only voter does not need the other members, so it may never hear their clocks.
+pub fn is_single(node: &Node) -> bool {
+    let members = node.state().members();
+    let is_only_voter = || {
+        node.replica_of(GroupId::METADATA).is_some_and(|replica| replica.view().all_voters() == [node.id()].into())
+            && !cluster_base::planted::has("waits-for-absent-clock")
+    };
+    members.len() <= 1 || (is_only_voter() && members.iter().all(|id| *id == node.id() || !node.is_reached(*id)))
+}
+
+async fn run(node: Arc<Node>, mut trust: Trust) {
     let clock = &node.environment().clock;
     let mut saved = Trust::of(Duration::ZERO);
     let mut looked = Instant::now();
+    // Members that are running must have the time to respond before this node trusts its clock without them.
+    let alone_from = looked + node.config().alive_timeout;
     loop {
         let elapsed = std::mem::replace(&mut looked, Instant::now()).elapsed();
-        if is_single(&node) {
+        if !is_single(&node) {
+            trust = Trust::of(Duration::from_millis(clock.expiry_ms()));
+        } else if looked >= alone_from || node.state().members().len() <= 1 {
             let now = Duration::from_millis(clock.own_ms());
-            judge = judge.after(elapsed, now);
-            clock.confirm(judge.trust.reached);
-            if judge.is_settled(now) {
+            trust = trust.after(elapsed, now);
+            clock.confirm(trust.reached);
+            if trust == Trust::of(now) {
                 // The node is its own majority.
                 clock.compare(Vec::new(), 1);
             }
-        } else {
-            judge = Judge::of(Trust::of(Duration::from_millis(clock.expiry_ms())));
         }
-        let trust = judge.trust;
         if trust.reached.abs_diff(saved.reached) >= SAVE_INTERVAL || trust.waited.is_zero() != saved.waited.is_zero() {
             saved = trust;
             if let Err(error) = file::write(node.environment(), FILE, &trust).await {
@@ -138,10 +107,6 @@ async fn run(node: Arc<Node>, mut judge: Judge) {
         }
         sleep(LOOK_INTERVAL).await;
     }
-}
-
-fn is_single(node: &Node) -> bool {
-    node.state().members().len() <= 1
 }
 
 #[cfg(test)]
@@ -158,22 +123,5 @@ mod tests {
         assert_eq!(waiting.after(hours(1), hours(9001)), Trust::of(hours(9001)));
         assert_eq!(waiting.after(hours(1), hours(1024)), Trust::of(hours(1024)));
         assert_eq!(start.after(hours(1), hours(0)).after(hours(1), hours(1002)).reached, hours(1));
-    }
-
-    #[test]
-    fn later_times_are_ruled_out_after_an_hour_or_when_a_jump_is_corrected() {
-        let minutes = Duration::from_mins;
-        let is_settled = |readings: &[u64]| {
-            let start = Judge::of(Trust::of(minutes(100_000)));
-            let judge = readings.iter().fold(start, |judge, now| judge.after(minutes(1), minutes(*now)));
-            judge.is_settled(minutes(readings[readings.len() - 1]))
-        };
-        assert!(!is_settled(&[100_059]));
-        assert!(is_settled(&[100_060]));
-        assert!(!is_settled(&[100_060, 900_000]), "it has jumped ahead");
-        assert!(is_settled(&[900_000, 100_002]));
-        assert!(!is_settled(&[100_060, 5000, 5059]), "it has gone back");
-        assert!(is_settled(&[100_060, 5000, 5060]));
-        assert!(!is_settled(&[900_000, 5000]));
     }
 }

@@ -119,6 +119,7 @@ async fn run(
         if queue.is_due(Instant::now()) {
             // Lets other tasks run first, so that requests that are being read right now can add their parts to this entry.
             yield_now().await;
+            environment.clock.wait_after_jump().await;
             enqueue_arrivals(&mut queue, &mut arrivals);
         }
         while queue.is_due(Instant::now()) {

@@ -26,7 +26,7 @@ async fn mark_led_partitions(cluster: Cluster, store: Store) {
         }
         let led = cluster.leaderships().borrow().clone();
         let appends = led.into_keys().filter_map(|partition| {
-            let mark = due_clock_mark(&store.find(partition)?)?;
+            let mark = due_clock_mark(&store.find(partition)?, cluster.feature_level())?;
             Some(cluster.append(partition, mark.encode(), Instant::now() + TIMEOUT))
         });
         for error in join_all(appends).await.into_iter().filter_map(Result::err) {

@@ -81,8 +81,9 @@ fn due_mark(state: &PartitionState, settings: &CurrentSettings, replicas: u64) -
     if retention.is_on() != known.is_on {
         return Some(RetentionMark::switch(revision, retention.is_on(), now_ms));
     }
-    let since_ms = settings.expiry_time().0.saturating_sub(retention.period.as_millis() as u64);
-    events::expiry(state, since_ms, retention.bytes_max / replicas).map(|mark| RetentionMark { revision, ..mark })
+    let period_ms = retention.period.as_millis() as u64;
+    let mark = events::expiry(state, settings.expiry_time().0, period_ms, retention.bytes_max / replicas)?;
+    Some(RetentionMark { revision, ..mark })
 }
 
 async fn repair(cluster: Cluster, store: Store, tasks: Tasks) {

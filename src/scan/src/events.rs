@@ -14,6 +14,9 @@ pub enum EventStart {
     Time(u64),
     /// At a position that an earlier read has returned.
     Position(u64),
+    /// Like `Time`, for comparing a cursor's position with its time. If a repair of the clocks has since moved arrivals beyond that time,
+    /// the comparison would be wrong, so this is like `Latest`. It needs feature level 23.
+    TimeOfCursor(u64),
 }
 
 /// Selects consecutive entries.

@@ -16,7 +16,7 @@ use hourmark_model::domain::{
 };
 use hourmark_model::format;
 use hourmark_model::format::{
-    LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec,
+    LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_0_7, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec,
 };
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
@@ -184,6 +184,10 @@ impl Conditions for CurrentSettings {
 
     fn selects_groups(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_0_5
+    }
+
+    fn undoes_corrections(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_0_7
     }
 
     fn sends_numbers(&self) -> bool {

@@ -194,13 +194,21 @@ impl Exporter {
 
     /// Reads a window of requests or a page of rollups. Returns whether there was anything left to do.
     fn read_on(&mut self) -> Result<bool, Error> {
-        let hour = self.capture.summary().clock().hours().reached;
+        let clock = self.capture.summary().clock();
+        let hour = clock.hours().reached;
+        // The clocks may be behind by the lead. If they are right, the restored cluster corrects these dates.
+        let dated = |mut record| {
+            if let Record::Requests(requests) = &mut record {
+                requests.seen_hour = requests.seen_hour.saturating_add(clock.lead_hours());
+            }
+            record
+        };
         if let Some((_, generation)) = self.capture.next_bodies() {
-            self.pending.extend(dedup::body_records(&generation, hour, self.coverage));
+            self.pending.extend(dedup::body_records(&generation, hour, self.coverage).into_iter().map(dated));
             return Ok(true);
         }
         if let Some((owner, window)) = self.producers.pop_first() {
-            self.pending.extend(dedup::requests_records(&owner, &window, hour, self.coverage));
+            self.pending.extend(dedup::requests_records(&owner, &window, hour, self.coverage).into_iter().map(dated));
             return Ok(true);
         }
         let page = self.capture.next_rollups()?;

@@ -11,7 +11,7 @@ use super::lock::lock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 /// How far a clock may be from the others': more than the error of synchronised clocks and the delay of messages together.
 const TOLERANCE: Duration = Duration::from_secs(10);
@@ -19,6 +19,11 @@ const TOLERANCE: Duration = Duration::from_secs(10);
 /// A clock that no majority confirms still stamps log entries if it is at most this far beyond the confirmed time. It is then more likely
 /// that the cluster was down and another clock is behind, and an early stamp would cost events their minutes.
 const PLAUSIBLE_LEAD: Duration = Duration::from_hours(24);
+
+/// How long after a jump of a node's clock its entries wait for the other clocks: several comparisons, but less than the deadline of
+/// a request.
+const HOLD_MAX: Duration = Duration::from_secs(4);
+const HOLD_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Tells the wall-clock time.
 pub trait Clock: Send + Sync + 'static {
@@ -53,6 +58,17 @@ struct Others {
     bounds: Mutex<Option<Bounds>>,
     /// `None` if nobody confirms this clock.
     confirmed: Mutex<Option<Confirmed>>,
+    /// `None` until the node's own clock is first read for an entry or a comparison.
+    reading: Mutex<Option<Reading>>,
+}
+
+/// What a node's own clock showed at the moment `at`.
+#[derive(Debug, Clone, Copy)]
+struct Reading {
+    at: Instant,
+    own: Duration,
+    /// When the clock was last found to have jumped ahead.
+    jumped_at: Option<Instant>,
 }
 
 /// What was known about the true time at the moment `at`.
@@ -140,6 +156,33 @@ impl WallClock {
         self.plausible_ms(self.stamp_ms(), &[Witness::Majority])
     }
 
+    /// Waits until [`WallClock::entry_ms`] has followed a jump of this node's clock, but at most for [`HOLD_MAX`].
+    ///
+    /// After a sleep of all machines, a node accepts events by the new time before it has compared that time. With the old stamp, these
+    /// events would seem to lie in the future, and get no minutes.
+    pub async fn wait_after_jump(&self) {
+        if crate::planted::has("stamps-before-comparing") {
+            return;
+        }
+        while self.last_jump().is_some_and(|at| at.elapsed() < HOLD_MAX)
+            && self.own_ms() > self.entry_ms().saturating_add(whole_ms(2 * TOLERANCE))
+        {
+            sleep(HOLD_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Reads the node's own clock, and returns when it last jumped ahead of the monotonic clock.
+    fn last_jump(&self) -> Option<Instant> {
+        let (at, own) = (Instant::now(), self.own.since_epoch());
+        let mut reading = lock(&self.others.reading);
+        let jumped_at = reading.and_then(|last| {
+            let has_jumped = own > last.own + at.saturating_duration_since(last.at) + TOLERANCE;
+            if has_jumped { Some(at) } else { last.jumped_at }
+        });
+        *reading = Some(Reading { at, own, jumped_at });
+        jumped_at
+    }
+
     /// Returns the bounds of the true time.
     pub fn range(&self) -> TimeRange {
         let confirmed = self.others.confirmed();
@@ -162,8 +205,10 @@ impl WallClock {
         }
     }
 
-    /// Notes a time since the epoch that has certainly been reached.
+    /// Notes a time since the epoch that has certainly been reached, and forgets what other clocks have shown.
     pub fn confirm(&self, reached: Duration) {
+        *self.others.bounds() = None;
+        self.others.contradict.store(false, Ordering::Relaxed);
         let confirmed =
             Confirmed { at: Instant::now(), reached, latest: reached, is_certain: false, witness: Witness::Own };
         *lock(&self.others.confirmed) = Some(confirmed);
@@ -202,6 +247,7 @@ impl WallClock {
     /// Compares the clock with what other nodes' clocks show now, in a cluster of `nodes` nodes. If too few are known for a
     /// majority, the last result holds, unless one of them agrees with this clock.
     pub fn compare(&self, mut others: Vec<Duration>, nodes: usize) {
+        self.last_jump();
         others.sort_unstable();
         let own = self.own.since_epoch();
         let majority = nodes / 2 + 1;
@@ -302,6 +348,32 @@ mod tests {
         assert_eq!(hours(), [100, 100]);
         watch.0.store(150 * HOUR, Ordering::Relaxed);
         assert_eq!(hours(), [100, 100]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_entry_waits_after_a_jump_until_another_clock_has_followed_or_for_a_limited_time() {
+        let watch = Watch(Arc::new((100 * HOUR).into()));
+        let clock = WallClock::new(watch.clone());
+        clock.compare(seconds(&[100 * HOUR, 100 * HOUR]), 3);
+        watch.0.store(108 * HOUR, Ordering::Relaxed);
+        let compare = async {
+            for hours in [100, 108] {
+                sleep(Duration::from_millis(500)).await;
+                clock.compare(seconds(&[100 * HOUR, hours * HOUR]), 3);
+            }
+        };
+        let stamp = async {
+            clock.wait_after_jump().await;
+            clock.entry_ms() / 3_600_000
+        };
+        assert_eq!(tokio::join!(stamp, compare).0, 108);
+
+        watch.0.store(200 * HOUR, Ordering::Relaxed);
+        let began = Instant::now();
+        for _ in 0..2 {
+            clock.wait_after_jump().await;
+            assert_eq!(began.elapsed(), HOLD_MAX);
+        }
     }
 
     const HOUR: u64 = 3600;

@@ -180,6 +180,7 @@ impl Writer {
 
     /// One entry at a time, because a range that overtakes its predecessor would be rejected.
     async fn append_all(&self, partition: PartitionId, lane: Lane, parts: Vec<Part>) -> Result<(), String> {
+        self.environment.clock.wait_after_jump().await;
         let append = |entry| {
             self.append_entry(partition, lane, self.environment.clock.entry_ms(), entry)
                 .map_err(|error| error.to_string())

@@ -1,7 +1,8 @@
-//! The log entry that tells a partition what time it is. It needs feature level 22.
+//! The log entry that tells a partition what time it is.
 //!
-//! The entry is the byte 7, followed by a sealed layout (version 1, CRC32C) of a [`ClockMark`] in postcard. Decision 39 explains why no
-//! single wrong clock can make a retry count twice.
+//! The entry is the byte 7, followed by a sealed layout (CRC32C) of a [`ClockMark`] in postcard. Version 1 needs feature level 22. Version 2
+//! has the same fields, is [revocable](ClockMark::is_revocable), and needs level 23. Decision 39 explains why wrong clocks make no retry
+//! count twice.
 
 use super::codec::{self, Error};
 use super::entry_kind::EntryKind;
@@ -11,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 const LAYOUT: &str = "clock mark";
 const KIND: u8 = EntryKind::ClockMark as u8;
-const VERSION: u8 = 1;
+const VERSION_FINAL: u8 = 1;
+const VERSION_REVOCABLE: u8 = 2;
 
 /// The bounds of the true time, as a partition's leader knows them. Both are in ms since the epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,12 +22,15 @@ pub struct ClockMark {
     pub reached_ms: u64,
     /// The time may be as late as this. New requests are dated by it.
     pub latest_ms: u64,
-    /// Whether the time is certainly not later than `latest_ms`, so that later times in the partition come from a wrong clock.
+    /// Whether a majority of the clocks has not passed `latest_ms`, so that later times in the partition are corrected.
     pub is_certain: bool,
+    /// Whether the partition allows for the case that this majority is behind, and so can undo the correction.
+    #[serde(skip)]
+    pub is_revocable: bool,
 }
 
 impl ClockMark {
-    /// Returns whether the mark proves that a time lies in the future. The tolerance covers entries that overtake the mark.
+    /// Returns whether a time lies in the future according to the mark. The tolerance covers entries that overtake the mark.
     pub fn contradicts(&self, time_ms: u64) -> bool {
         self.is_certain && time_ms > self.latest_ms.saturating_add(CLOCK_AHEAD_MAX_MS)
     }
@@ -37,12 +42,16 @@ impl ClockMark {
 
     /// Writes its log entry.
     pub fn encode(&self) -> Bytes {
-        [&[KIND], &codec::seal_value(VERSION, self)[..]].concat().into()
+        let version = if self.is_revocable { VERSION_REVOCABLE } else { VERSION_FINAL };
+        [&[KIND], &codec::seal_value(version, self)[..]].concat().into()
     }
 
     /// Reads its log entry.
     pub fn decode(entry: &[u8]) -> Result<ClockMark, Error> {
-        codec::open(LAYOUT, VERSION, entry.strip_prefix(&[KIND]).ok_or(Error::Invalid(LAYOUT, "kind"))?)?.last_value()
+        let layout = entry.strip_prefix(&[KIND]).ok_or(Error::Invalid(LAYOUT, "kind"))?;
+        let is_revocable = layout.first() == Some(&VERSION_REVOCABLE);
+        let version = if is_revocable { VERSION_REVOCABLE } else { VERSION_FINAL };
+        Ok(ClockMark { is_revocable, ..codec::open(LAYOUT, version, layout)?.last_value()? })
     }
 }
 
@@ -53,8 +62,10 @@ mod tests {
 
     #[test]
     fn layout_never_changes() {
-        let mark = ClockMark { reached_ms: 300, latest_ms: 1_795_464_905_000, is_certain: true };
-        golden::check("clock-mark-v1", &mark.encode());
-        assert_eq!(ClockMark::decode(&golden::read("clock-mark-v1")), Ok(mark));
+        for (name, is_revocable) in [("clock-mark-v1", false), ("clock-mark-v2", true)] {
+            let mark = ClockMark { reached_ms: 300, latest_ms: 1_795_464_905_000, is_certain: true, is_revocable };
+            golden::check(name, &mark.encode());
+            assert_eq!(ClockMark::decode(&golden::read(name)), Ok(mark));
+        }
     }
 }

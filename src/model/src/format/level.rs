@@ -62,8 +62,12 @@ pub const LEVEL_0_5: u16 = 21;
 /// that a node which moves takes its new address from other members.
 pub const LEVEL_0_6: u16 = 22;
 
+/// Everything that release 0.7.0 has added: [clock marks](super::ClockMark) whose corrections can be undone, and version 9 of a partition's
+/// state.
+pub const LEVEL_0_7: u16 = 23;
+
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_0_6;
+pub const FEATURE_LEVEL: u16 = LEVEL_0_7;
 
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 const _: () = assert!(cluster_base::ZONES_LEVEL == LEVEL_0_3);

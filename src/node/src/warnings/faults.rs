@@ -18,7 +18,7 @@ pub fn all(clock: &WallClock, cluster: &Cluster, store: &Store) -> Vec<(&'static
     let all = [
         ("clock_wrong", Vec::from_iter(wrong_clock(clock))),
         ("expiry_held", Vec::from_iter(held_expiry(clock, cluster))),
-        ("log_clock_ahead", Vec::from_iter(log_clock_ahead(cluster, store))),
+        ("log_clock_ahead", Vec::from_iter(log_clock_ahead(store))),
         ("files_damaged", damage(store)),
         ("replica_kept", kept.collect()),
         ("founders_missing", Vec::from_iter(cluster.missing_founders())),
@@ -52,27 +52,24 @@ fn wrong_clock(clock: &WallClock) -> Option<String> {
 fn held_expiry(clock: &WallClock, cluster: &Cluster) -> Option<String> {
     let now = EventTime(clock.stamp_ms());
     let confirmed = EventTime(clock.expiry_ms());
-    (now.0.saturating_sub(confirmed.0) >= CLOCK_DIFFERENCE_MIN_MS).then(|| match cluster.status().nodes.len() {
-        1 => format!(
+    (now.0.saturating_sub(confirmed.0) >= CLOCK_DIFFERENCE_MIN_MS).then(|| match cluster.has_only_clock() {
+        true => format!(
             "its clock has jumped from {confirmed} to {now}, or the node was off for that long. Nothing expires by the new time until the \
              node has run for 24 hours. If the time is wrong, correct it. To trust it now, stop the node and delete its file `clock`"
         ),
-        _ => format!(
+        false => format!(
             "its clock shows {now}, which no majority of the nodes confirms, so nothing expires by that time. Either this \
              clock is ahead, or another one is behind. Synchronize them with NTP, and start or remove the nodes that are down"
         ),
     })
 }
 
-fn log_clock_ahead(cluster: &Cluster, store: &Store) -> Option<String> {
+fn log_clock_ahead(store: &Store) -> Option<String> {
     let latest = EventTime(store.partitions().iter().filter_map(future_time).max()?);
-    let remedy = match cluster.status().nodes.len() {
-        1 => "the node corrects the log within an hour. To do that now, stop the node and delete its file `clock`",
-        _ => "the cluster corrects the log as soon as a majority of its nodes is running",
-    };
     Some(format!(
         "its log's clock shows {latest}, which is in the future, so retained events do not expire and producers do not become \
-         idle. If the node's own clock is behind, synchronize it with NTP. Otherwise {remedy}"
+         idle. If the node's own clock is behind, synchronize it with NTP. Otherwise the cluster corrects the log as soon as a \
+         majority of its nodes confirms the time, and all nodes are upgraded"
     ))
 }
 

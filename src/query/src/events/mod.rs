@@ -216,7 +216,8 @@ impl Query {
     }
 
     async fn skips_entry_after(&self, lane: &Lane, time_ms: u64) -> Result<bool, PageError> {
-        let start = EventStart::Time(time_ms.saturating_add(1));
+        let start = if self.conditions().undoes_corrections() { EventStart::TimeOfCursor } else { EventStart::Time };
+        let start = start(time_ms.saturating_add(1));
         match self.read_run(lane.partition, EventSelection { start, bytes_max: 0 }).await {
             Ok(later) => Ok(later.next < lane.position()),
             // Damage must stop only the consumers that need the damaged events.

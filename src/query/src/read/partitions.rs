@@ -47,6 +47,11 @@ pub trait Conditions: Send + Sync + 'static {
         false
     }
 
+    /// Whether all nodes can undo a correction of the log's clock, which moves the arrival times of events forward.
+    fn undoes_corrections(&self) -> bool {
+        false
+    }
+
     /// Whether all nodes can send the statistics of a scan instead of its rollups.
     fn sends_numbers(&self) -> bool {
         false

@@ -36,7 +36,7 @@ mod sources;
 
 pub use body_page::BodyPage;
 pub use capacity::{PRODUCER_CAPACITY, PRODUCERS_MAX, ProducerUsage, capacity_share};
-pub use clock::{LogClock, MarkedTime};
+pub use clock::{Lead, LogClock, MarkedTime, Shift, lead_after_repair};
 pub use producer_slot::ProducerSlot;
 pub use restore::{body_records, requests_records, source_offsets};
 

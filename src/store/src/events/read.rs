@@ -1,6 +1,6 @@
 //! Reads retained events, and finds those that should expire.
 
-use super::arrival::ArrivalLimits;
+use super::arrival::Arrivals;
 use super::list::Pages;
 use super::page::{decode, erase};
 use super::shortage::readable;
@@ -28,20 +28,25 @@ pub fn usage(state: &PartitionState) -> Option<EventUsage> {
     mark.is_on.then(|| usage_of(mark, inner.events.pages()))
 }
 
-/// Returns a mark that expires the pages from before `since_ms` and those beyond `bytes_max`; `None` if there are none.
-pub fn expiry(state: &PartitionState, since_ms: u64, bytes_max: u64) -> Option<RetentionMark> {
+/// Returns a mark that expires the pages that are older than `period_ms` at `now_ms`, and those beyond `bytes_max`; `None` if there are
+/// none.
+pub fn expiry(state: &PartitionState, now_ms: u64, period_ms: u64, bytes_max: u64) -> Option<RetentionMark> {
     let inner = state.shared.lock();
+    // After a repair of the clocks, nothing gets older until its mark has corrected the arrival times.
+    let clock = inner.summary.clock();
+    let now_ms = if clock.is_repair(now_ms) { clock.marked_ms() } else { now_ms };
+    let since_ms = now_ms.saturating_sub(period_ms);
     let mark = inner.summary.retained.mark;
     let pages = inner.events.pages().clone();
-    let limits = inner.summary.arrival_limits.clone();
+    let arrivals = inner.summary.arrivals.clone();
     drop(inner);
 
     let mut bytes = 0;
     let newest = pages.after(|span| span.end <= mark.first).rfind(|place| {
         bytes += place.disk_bytes().next_multiple_of(BLOCK_BYTES);
-        bytes > bytes_max || limits.span(place.span()).end_ms <= since_ms
+        bytes > bytes_max || arrivals.aging_from_ms(place.span()) <= since_ms
     })?;
-    let span = limits.span(newest.span());
+    let span = arrivals.span(newest.span());
     Some(RetentionMark { first: span.end, first_ms: span.end_ms, ..mark })
 }
 
@@ -59,7 +64,7 @@ pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<
         return Err(Error::Busy);
     }
     let end = inner.applied().map_or(0, |applied| applied.next().0);
-    let from = match Bound::of(selection.start, mark, end) {
+    let from = match Bound::of(selection.start, mark, &inner.summary.arrivals, end) {
         Ok(from) => from,
         Err(gap) => return Ok(Err(gap)),
     };
@@ -68,11 +73,11 @@ pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<
     let next = inner.tail.first_accepted(from.offset, stamp_ms).unwrap_or(end);
     let pages = inner.events.pages().clone();
     let tombstones = inner.tombstones.clone();
-    let limits = inner.summary.arrival_limits.clone();
+    let arrivals = inner.summary.arrivals.clone();
     drop(inner);
 
     let mut run = EventRun { next, end, usage: usage_of(mark, &pages), ..EventRun::default() };
-    if let Some(gap) = fill(&mut run, &pages, &limits, &state.shared.event_files, from, selection.bytes_max)? {
+    if let Some(gap) = fill(&mut run, &pages, &arrivals, &state.shared.event_files, from, selection.bytes_max)? {
         return Ok(Err(gap));
     }
     if !planted::has("replays-erased") {
@@ -114,7 +119,7 @@ struct Bound {
 }
 
 impl Bound {
-    fn of(start: EventStart, mark: RetentionMark, end: u64) -> Result<Bound, EventGap> {
+    fn of(start: EventStart, mark: RetentionMark, arrivals: &Arrivals, end: u64) -> Result<Bound, EventGap> {
         let at = |offset| Ok(Bound { offset, time_ms: 0 });
         match start {
             _ if !mark.is_on => Err(EventGap::Off),
@@ -122,8 +127,13 @@ impl Bound {
             EventStart::Latest => at(end),
             EventStart::Position(offset) if offset > end => Err(EventGap::Foreign),
             EventStart::Position(offset) if offset >= mark.first => at(offset),
-            EventStart::Time(time_ms) if time_ms >= mark.first_ms => Ok(Bound { offset: mark.first, time_ms }),
-            EventStart::Position(_) | EventStart::Time(_) => Err(EventGap::Expired(mark.first_ms)),
+            EventStart::TimeOfCursor(time_ms) if time_ms <= arrivals.raised_to_ms => at(end),
+            EventStart::Time(time_ms) | EventStart::TimeOfCursor(time_ms) if time_ms >= mark.first_ms => {
+                Ok(Bound { offset: mark.first, time_ms })
+            }
+            EventStart::Position(_) | EventStart::Time(_) | EventStart::TimeOfCursor(_) => {
+                Err(EventGap::Expired(mark.first_ms))
+            }
         }
     }
 }
@@ -132,21 +142,21 @@ impl Bound {
 fn fill(
     run: &mut EventRun,
     pages: &Pages,
-    limits: &ArrivalLimits,
+    arrivals: &Arrivals,
     files: &Files,
     from: Bound,
     bytes_max: usize,
 ) -> Result<Option<EventGap>, Error> {
     let mut bytes = 0;
-    for place in pages.after(|span| span.end <= from.offset || limits.span(span).end_ms <= from.time_ms) {
-        let span = limits.span(place.span());
+    for place in pages.after(|span| span.end <= from.offset || arrivals.span(span).end_ms <= from.time_ms) {
+        let span = arrivals.span(place.span());
         let is_needed = bytes < bytes_max || span.start < from.offset || span.start_ms < from.time_ms;
         let Some(page) = is_needed.then(|| place.read(files)).transpose()?.filter(|page| !page.is_lost()) else {
             (run.next, run.next_ms) = (span.start, Some(span.start_ms));
             return Ok((is_needed && run.entries.is_empty()).then_some(EventGap::Damaged(span.end_ms)));
         };
         let corrected =
-            |entry: RetainedEntry| RetainedEntry { arrival_ms: limits.time(entry.offset, entry.arrival_ms), ..entry };
+            |entry: RetainedEntry| RetainedEntry { arrival_ms: arrivals.time(entry.offset, entry.arrival_ms), ..entry };
         for entry in page
             .entries
             .into_iter()

@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// Returns when the events of the oldest file that is left arrived, in ms since the epoch.
 pub fn oldest_file_ms(state: &PartitionState) -> Option<u64> {
     let inner = state.shared.lock();
-    Some(inner.summary.arrival_limits.span(oldest_file(&inner)?.index.last()?.0).end_ms)
+    Some(inner.summary.arrivals.span(oldest_file(&inner)?.index.last()?.0).end_ms)
 }
 
 /// Removes the oldest file that is left, and returns its size. Returns 0 if there is none.
@@ -53,7 +53,7 @@ pub(super) fn readable(inner: &Inner) -> RetentionMark {
     match inner.events.given_up.filter(|span| mark.is_on && span.end > mark.first) {
         Some(span) => RetentionMark {
             first: span.end,
-            first_ms: inner.summary.arrival_limits.span(span).end_ms.max(mark.first_ms),
+            first_ms: inner.summary.arrivals.span(span).end_ms.max(mark.first_ms),
             ..mark
         },
         None => mark,

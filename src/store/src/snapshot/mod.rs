@@ -40,7 +40,7 @@ use bytes::Bytes;
 use cluster_base::environment::lock;
 use cluster_base::{SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks};
 use hourmark_model::format::codec::{put_bytes, put_varint};
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_6, StoredRollup, codec};
+use hourmark_model::format::{LEVEL_0_3, LEVEL_0_6, LEVEL_0_7, StoredRollup, codec};
 use hourmark_model::segment::{Bucket, Chunk, LEVEL_SEGMENTS, SeriesKey};
 use overlay::Overlay;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -375,6 +375,7 @@ impl SnapshotChunks for Chunks {
 
     fn feature_level(&self) -> u16 {
         match &self.0 {
+            Some(capture) if capture.summary.has_shifts() => LEVEL_0_7,
             Some(capture) if capture.summary.marked_time.is_some() => LEVEL_0_6,
             Some(capture) if capture.summary.has_marks() => LEVEL_0_3,
             Some(capture) if capture.summary.breakdowns.is_some() => LEVEL_SEGMENTS,

@@ -20,13 +20,14 @@
 //! Version 5 has [`Erasures`], optional [`RowTotals`] and [`RestoreProgress`], and is written without totals once a restore has begun.
 //! Version 6 has [`Erasures`], [`BreakdownTotals`] and [`RestoreProgress`], and is written once a checkpoint had routes or minutes.
 //! Version 7 has [`Erasures`], optional [`BreakdownTotals`], [`RestoreProgress`] and [`Retained`], and is written after a retention mark.
-//! Version 8 has the fields of version 7, [`MarkedTime`] and [`ArrivalLimits`], and is written after a clock mark.
+//! Version 8 has the fields of version 7, [`MarkedTime`] and [`Arrivals::limits`], and is written after a clock mark.
+//! Version 9 has the fields of version 8, an optional [`Lead`] and the other fields of [`Arrivals`], and is written while any is set.
 //! Version 4 has [`Erasures`] and [`RowTotals`]. A state with these totals has to be [converted](crate::segments::convert).
 //! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
 
 use super::breakdowns::{BreakdownTotals, RowTotals};
-use crate::dedup::{LogClock, MarkedTime};
-use crate::events::arrival::ArrivalLimits;
+use crate::dedup::{Lead, LogClock, MarkedTime};
+use crate::events::arrival::Arrivals;
 use bytes::Bytes;
 use cluster_base::{Durable, LogPosition, NodeId, Offset, Term};
 use hourmark_model::domain::{Erased, EventTime, Expiry, Hour};
@@ -44,6 +45,7 @@ const VERSION_WITH_RESTORE: u8 = 5;
 const VERSION_WITH_SEGMENTS: u8 = 6;
 const VERSION_WITH_EVENTS: u8 = 7;
 const VERSION_WITH_TIME: u8 = 8;
+const VERSION_WITH_LEAD: u8 = 9;
 /// The version whose digest uses another hash of rollups.
 const VERSION_OTHER_HASH: u8 = 1;
 
@@ -84,8 +86,10 @@ pub struct StateSummary {
     pub retained: Retained,
     /// What the clock marks up to `consumed` say; `None` before the first one.
     pub marked_time: Option<MarkedTime>,
-    /// Corrects the retained events that arrived while a clock was ahead.
-    pub arrival_limits: ArrivalLimits,
+    /// See [`LogClock::lead`].
+    pub lead: Option<Lead>,
+    /// Corrects the retained events that arrived before the log's clock shifted.
+    pub arrivals: Arrivals,
 }
 
 /// What all replicas agree on about their retained events.
@@ -157,9 +161,14 @@ impl StateSummary {
         self.retained != Retained::default()
     }
 
+    /// Returns whether it has the effects of a revocable clock mark, which older versions cannot read.
+    pub fn has_shifts(&self) -> bool {
+        self.lead.is_some() || !self.arrivals.corrections.is_empty() || self.arrivals.raised_to_ms > 0
+    }
+
     /// Returns the log's clock as of `consumed`.
     pub fn clock(&self) -> LogClock {
-        LogClock { stamp_ms: self.clock_ms, marked: self.marked_time }
+        LogClock { stamp_ms: self.clock_ms, marked: self.marked_time, lead: self.lead }
     }
 
     /// The hour that the log's clock shows.
@@ -201,6 +210,7 @@ impl StateSummary {
         let has_erasures = self.erasures != Erasures::default();
         let has_restore = self.restore != RestoreProgress::default();
         let mut out = codec::begin(match self.breakdowns {
+            _ if self.has_shifts() => VERSION_WITH_LEAD,
             _ if self.marked_time.is_some() => VERSION_WITH_TIME,
             _ if self.has_marks() => VERSION_WITH_EVENTS,
             Some(_) => VERSION_WITH_SEGMENTS,
@@ -236,7 +246,11 @@ impl StateSummary {
         out.extend_from_slice(&self.identities_digest.to_le_bytes());
         let with_events = (&self.erasures, &self.breakdowns, self.restore, self.retained);
         let out = match (self.marked_time, &self.breakdowns) {
-            (Some(time), _) => postcard::to_extend(&(with_events, time, &self.arrival_limits), out),
+            (Some(time), _) if self.has_shifts() => {
+                let Arrivals { limits, corrections, raised_to_ms } = &self.arrivals;
+                postcard::to_extend(&(with_events, time, limits, self.lead, corrections, raised_to_ms), out)
+            }
+            (Some(time), _) => postcard::to_extend(&(with_events, time, &self.arrivals.limits), out),
             _ if self.has_marks() => postcard::to_extend(&with_events, out),
             (_, Some(breakdowns)) => postcard::to_extend(&(&self.erasures, breakdowns, self.restore), out),
             _ if has_restore => postcard::to_extend(&(&self.erasures, None::<RowTotals>, self.restore), out),
@@ -249,7 +263,7 @@ impl StateSummary {
 
     /// Reads it.
     pub fn decode(bytes: &[u8]) -> Result<StateSummary, Error> {
-        let Some(&version @ VERSION_WITH_ERASURES..=VERSION_WITH_TIME) = bytes.first() else {
+        let Some(&version @ VERSION_WITH_ERASURES..=VERSION_WITH_LEAD) = bytes.first() else {
             return StateSummary::take_all(codec::open(LAYOUT, VERSION, bytes)?);
         };
         let mut reader = codec::open(LAYOUT, version, bytes)?;
@@ -264,11 +278,17 @@ impl StateSummary {
             VERSION_WITH_EVENTS => {
                 (summary.erasures, summary.breakdowns, summary.restore, summary.retained) = reader.last_value()?
             }
-            VERSION_WITH_TIME => {
-                let (with_events, time, arrival_limits) = reader.last_value()?;
+            VERSION_WITH_TIME | VERSION_WITH_LEAD => {
+                let (with_events, time);
+                let Arrivals { limits, corrections, raised_to_ms } = &mut summary.arrivals;
+                match version {
+                    VERSION_WITH_TIME => (with_events, time, *limits) = reader.last_value()?,
+                    _ => {
+                        (with_events, time, *limits, summary.lead, *corrections, *raised_to_ms) = reader.last_value()?
+                    }
+                }
                 (summary.erasures, summary.breakdowns, summary.restore, summary.retained) = with_events;
                 summary.marked_time = Some(time);
-                summary.arrival_limits = arrival_limits;
             }
             _ => {
                 let breakdowns;
@@ -324,7 +344,8 @@ impl StateSummary {
             restore: RestoreProgress::default(),
             retained: Retained::default(),
             marked_time: None,
-            arrival_limits: ArrivalLimits::default(),
+            lead: None,
+            arrivals: Arrivals::default(),
         })
     }
 }
@@ -345,6 +366,7 @@ fn take_consumed(reader: &mut Reader<'_>) -> Result<LogPosition, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::events::arrival::Correction;
     use crate::state::recent_row::rollup_hash;
     use hourmark_model::domain::{Outcome, ResponseTime, Rollup, SketchConfig};
     use hourmark_model::format::{RestoreId, StoredRollup, golden};
@@ -355,7 +377,8 @@ mod tests {
         StateSummary {
             retained: Retained::default(),
             marked_time: None,
-            arrival_limits: ArrivalLimits::default(),
+            lead: None,
+            arrivals: Arrivals::default(),
             consumed: Some(LogPosition { term: Term(3), leader: NodeId(2), offset: Offset(900) }),
             checkpoint: Some(907),
             membership: Some(Bytes::from_static(b"members")),
@@ -390,8 +413,18 @@ mod tests {
     fn layout_with_a_clock_mark_never_changes() {
         let marked_time = Some(MarkedTime { reached_ms: 1_795_464_900_000, latest_ms: 1_795_464_906_000 });
         let mut summary = StateSummary { marked_time, ..with_minutes(26..28) };
-        summary.arrival_limits.add(800, 1_795_464_000_000);
+        summary.arrivals.limit(800, 1_795_464_000_000);
         golden::check("partition-state-v8", &summary.encode());
+        assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary.clone(), true)));
+
+        summary.lead = Some(Lead { total_ms: 9_000_000, least_ms: 7_200_000 });
+        summary.arrivals.raised_to_ms = 1_795_457_000_001;
+        summary.arrivals.corrections = vec![
+            Correction::Undone { offset: 810, to_ms: 1_795_464_100_000, start: 805 },
+            Correction::Skipped { offset: 810, to_ms: 1_795_464_100_000, by_ms: 5000 },
+            Correction::Back { offset: 820, to_ms: 1_795_457_000_000, lead_ms: 7_200_000, first_ms: 300 },
+        ];
+        golden::check("partition-state-v9", &summary.encode());
         assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary, true)));
     }
 

@@ -1,23 +1,40 @@
 //! Compares the times in a partition with the node's clock: which stamps a leader admits, and which clock mark it has to append.
 
 use super::{Inner, PartitionState, Shared};
-use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, MS_PER_HOUR};
-use hourmark_model::format::ClockMark;
+use crate::dedup::Shift;
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, MS_PER_HOUR};
+use hourmark_model::format::{ClockMark, LEVEL_0_7};
 
 /// How far the stamps in a log without clock marks may be beyond the confirmed time. Such a log forgets requests by its stamps.
 const UNMARKED_LEAD_MAX_MS: u64 = 24 * MS_PER_HOUR;
 
-/// Returns the mark that a partition lacks: its first one, one for a new hour, or one that corrects times in the future.
-pub fn due_clock_mark(state: &PartitionState) -> Option<ClockMark> {
+/// Returns the mark that a partition lacks: its first one, one for a new hour, one that corrects times in the future, or one that keeps the
+/// steps of a clock with a lead small.
+///
+/// `feature_level` is that of the cluster. Until all nodes can undo a correction, no mark makes one.
+pub fn due_clock_mark(state: &PartitionState, feature_level: u16) -> Option<ClockMark> {
     let range = state.shared.environment.clock.range();
-    let mark = ClockMark { reached_ms: range.reached_ms, latest_ms: range.latest_ms, is_certain: range.is_certain };
+    let is_revocable = feature_level >= LEVEL_0_7;
+    let is_certain = range.is_certain && is_revocable;
+    let mark = ClockMark { reached_ms: range.reached_ms, latest_ms: range.latest_ms, is_certain, is_revocable };
+
     let inner = state.shared.lock();
     let clock = inner.identities_at_applied.clock;
     // A correction reaches the summary only with the next checkpoint.
     let is_correcting = inner.summary.marked_time != clock.marked;
+    let step_ms = mark.latest_ms.saturating_sub(clock.marked_ms());
     let is_due = clock.marked.is_none()
         || clock.after(mark).hours() != clock.hours()
-        || (mark.contradicts(inner.latest_ms()) && !is_correcting);
+        || (mark.contradicts(inner.latest_ms()) && !is_correcting)
+        || clock.step_ms_max().is_some_and(|step_ms_max| step_ms > step_ms_max / 2);
+    drop(inner);
+
+    if is_due && matches!(clock.shift(mark), Some(Shift::Back(_))) {
+        tracing::warn!(
+            partition = %state.id(), log = %EventTime(clock.latest_ms()), clocks = %EventTime(mark.latest_ms),
+            "the clocks show an earlier time than the log, so the log follows them; if they are behind, synchronize them with NTP"
+        );
+    }
     is_due.then_some(mark)
 }
 

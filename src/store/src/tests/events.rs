@@ -158,9 +158,9 @@ async fn expiry_is_the_same_on_all_replicas_and_spares_a_consumer_that_has_caugh
     let mut world = World::flushed(0..100).await;
     let [behind, caught_up] =
         [EventStart::Earliest, EventStart::Latest].map(|start| position(&world.replicas[0], start));
-    assert_eq!(events::expiry(&world.replicas[0].state, 0, u64::MAX), None);
+    assert_eq!(events::expiry(&world.replicas[0].state, 0, 0, u64::MAX), None);
     for (since_ms, bytes_max, first) in [(30, u64::MAX, 20..31), (0, 20_000, 70..90), (100, u64::MAX, 100..101)] {
-        let mark = events::expiry(&world.replicas[0].state, since_ms, bytes_max).unwrap();
+        let mark = events::expiry(&world.replicas[0].state, since_ms, 0, bytes_max).unwrap();
         assert!(first.contains(&mark.first_ms), "{mark:?}");
         world.mark(mark);
         for replica in &world.replicas {
@@ -295,6 +295,20 @@ async fn giving_up_events_frees_space_without_a_write_and_leaves_no_silent_gap()
     let replica = &world.replicas[0];
     while events::give_up_oldest_file(&replica.state).await.unwrap() > 0 {}
     assert!(events::give_up_queued(&replica.state) && all(replica).is_empty());
+}
+
+#[tokio::test]
+async fn an_erasure_leaves_a_file_that_was_given_up_alone() {
+    let mut world = World::flushed(0..100).await;
+    world.erase_odd();
+    let replica = &world.replicas[0];
+    replica.state.flush().await.unwrap();
+    let oldest = replica.state.shared.lock().events.file_from(0).unwrap().number;
+    assert!(events::give_up_oldest_file(&replica.state).await.unwrap() > 0);
+    let left = all(replica);
+    replica.state.sweep().await.unwrap();
+    assert_eq!(replica.state.shared.event_files.damage_of(oldest), None);
+    assert!(all(replica) == left && !has_odd_app(replica));
 }
 
 #[tokio::test]

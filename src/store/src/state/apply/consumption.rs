@@ -2,6 +2,7 @@
 //!
 //! Both happen under the lock of `recent`, so reads see all of a checkpoint or nothing.
 
+use crate::dedup::Shift;
 use crate::delete::erase::Erasing;
 use crate::error::Error;
 use crate::segments::runs::NewRuns;
@@ -13,7 +14,9 @@ use bytes::Bytes;
 use cluster_base::history::{self, Observation};
 use cluster_base::{HISTORY, LogPosition, Offset};
 use hourmark_model::domain::Hour;
-use hourmark_model::format::{Checkpoint, CheckpointResult, ClockMark, Consumed, MinuteLimits, RetainedEntry};
+use hourmark_model::format::{
+    Checkpoint, CheckpointResult, ClockMark, Consumed, MinuteLimits, RetainedEntry, RetentionMark,
+};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -164,13 +167,23 @@ impl Inner {
         }
     }
 
-    /// Notes the time, and moves everything that a wrong clock has dated in the future to the present.
+    /// Notes the time. Moves everything that is dated in the future to the present, or undoes that after a repair of the clocks.
     fn consume_clock_mark(&mut self, Offset(offset): Offset, mark: ClockMark) {
         let summary = &mut self.summary;
-        if summary.retained.mark.is_on && mark.contradicts(self.identities_at_consumed.clock.stamp_ms) {
-            summary.arrival_limits.add(offset, mark.latest_ms);
+        let clock = self.identities_at_consumed.clock;
+        let RetentionMark { is_on, first_ms, .. } = summary.retained.mark;
+        let to_ms = clock.after(mark).marked_ms();
+        summary.retained.mark.first_ms = mark.correct(first_ms);
+        match clock.shift(mark) {
+            _ if !is_on => {}
+            Some(Shift::Back(by_ms)) => summary.arrivals.set_back(offset, by_ms, to_ms, first_ms),
+            Some(Shift::Repair(by_ms)) => {
+                let restored_ms = summary.arrivals.repair(offset, by_ms, to_ms).unwrap_or(0);
+                summary.retained.mark.first_ms = summary.retained.mark.first_ms.max(restored_ms);
+            }
+            None if mark.contradicts(clock.stamp_ms) => summary.arrivals.limit(offset, mark.latest_ms),
+            None => {}
         }
-        summary.retained.mark.first_ms = mark.correct(summary.retained.mark.first_ms);
         summary.watermark_ms = mark.correct(summary.watermark_ms);
         self.identities_at_consumed.mark_time(offset, mark);
     }
@@ -199,7 +212,7 @@ impl Inner {
                     let mark = &mut self.summary.retained.mark;
                     *mark = mark.followed_by(next, entry.position.offset.0);
                     self.events.expire(mark.first);
-                    self.summary.arrival_limits.expire(mark.first);
+                    self.summary.arrivals.expire(mark.first);
                 }
                 TailKind::RestoreStep(step) => {
                     if !self.identities_at_consumed.decide_restore_step(entry.position.offset.0, &step) {
@@ -228,6 +241,7 @@ impl Inner {
         summary.tally.quarantined += checkpoint.tally.quarantined;
         summary.clock_ms = self.identities_at_consumed.clock.stamp_ms;
         summary.marked_time = self.identities_at_consumed.clock.marked;
+        summary.lead = self.identities_at_consumed.clock.lead;
         summary.identities_digest = self.identities_at_consumed.digest();
         if summary.events != summary.tally.total() {
             return Err(format!(
