@@ -179,10 +179,10 @@ impl Cluster {
         Access { node: self.node.clone() }
     }
 
-    /// Why this node should take nothing from clients, although it could: it has created a cluster of its own, and another one keeps
-    /// calling it as a member.
+    /// Says why this node must not serve clients, although it could: it has created a cluster of its own, and another cluster has called
+    /// it as a member.
     pub fn conflict(&self) -> Option<String> {
-        self.node.conflict()
+        self.node.conflict.reason()
     }
 
     /// The nodes that hold a replica of a partition, or are about to.

@@ -2,6 +2,7 @@
 
 use crate::config::{Build, Config};
 use crate::membership::command::NodeAddress;
+use crate::membership::conflict::{self, Conflict};
 use crate::membership::incarnations::Incarnations;
 use crate::membership::machine::Machine;
 use crate::membership::state::State;
@@ -48,8 +49,7 @@ pub struct Node {
     /// The processes that run as the other nodes.
     pub(crate) incarnations: Arc<Incarnations>,
     pub(crate) trust: Arc<Trust>,
-    /// The other cluster that last took this node for a member, and when.
-    called_by: Mutex<Option<(ClusterId, Instant)>>,
+    pub(crate) conflict: Conflict,
     started: Instant,
     /// Why the next connection to some running nodes would fail, since this node's certificate or CA was replaced.
     pub(crate) certificate_mismatches: Mutex<Vec<String>>,
@@ -93,7 +93,7 @@ impl Node {
             leaderships: Leaderships::default(),
             incarnations,
             trust,
-            called_by: Mutex::default(),
+            conflict: Conflict::default(),
             started: Instant::now(),
             certificate_mismatches: Mutex::default(),
             forming_since: Mutex::new(Some(Instant::now())),
@@ -145,30 +145,14 @@ impl Node {
         *self.has_left.borrow() || state.nodes.get(&self.id()).is_some_and(|known| known.standing == NodeState::Left)
     }
 
-    /// Notes that a node of another cluster has taken this one for a member.
+    /// Notes that a node of another cluster has taken this one for a member. If this node is alone in a cluster of its own, it has
+    /// probably created that cluster by mistake, while the nodes of its real one were away.
     pub fn note_call(&self, cluster: ClusterId) {
-        let was_known = self.conflict().is_some();
-        *lock(&self.called_by) = Some((cluster, Instant::now()));
-        if let Some(reason) = self.conflict().filter(|_| !was_known) {
-            tracing::error!(%reason, "this node is rejecting events");
-        }
-    }
-
-    /// Says what to do if this node has probably created its cluster by mistake, while the nodes of its real one were away.
-    pub fn conflict(&self) -> Option<String> {
-        let (config, (cluster, at)) = (self.config(), (*lock(&self.called_by))?);
+        let config = self.config();
         let is_alone = config.founding_wait.is_some() && config.join.is_empty() && self.state().nodes.len() == 1;
-        // This node may also be a healthy single-node cluster whose address the callers once knew, so that case comes first.
-        (is_alone && at.elapsed() < 2 * config.alive_timeout).then(|| {
-            format!(
-                "nodes of cluster {cluster} are connecting to this node, but its data belongs to another cluster. If \
-                 this node is meant to be a separate cluster, keep this directory, and either stop those nodes or \
-                 restart this node with --founding-wait off. If it is meant to be one of them, check --data-dir and \
-                 that its disk is mounted. Only if its data from their cluster is lost, move this directory aside \
-                 (it contains the events accepted since), start with --join set to one of those nodes, and remove \
-                 the old node with `hourmark remove --force`"
-            )
-        })
+        if is_alone && self.conflict.note(cluster) {
+            self.spawn("conflict", conflict::store(self.environment().clone(), cluster));
+        }
     }
 
     /// How far this node is with what protects the cluster.

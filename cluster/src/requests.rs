@@ -235,7 +235,9 @@ async fn answer_join(
     // Without a certificate it has not come through the gate, unless plain text is allowed.
     let is_proved =
         |id| certificate.as_ref().is_none_or(|it| node.trust.may_speak_as(Identity { cluster, node: id }, it));
+    let is_stray = node.conflict.reason().is_some() && !cluster_base::planted::has("stray-node-admits");
     Some(match envelope::decode::<JoinRequest>(header).ok()? {
+        JoinRequest::Enter { .. } | JoinRequest::Nodes { .. } if is_stray => JoinResponse::Stray,
         JoinRequest::Enter { entry, node: new } => admission::answer(node, header, entry, new, certificate).await,
         JoinRequest::Announce { id, .. } | JoinRequest::Rejoin { id, .. } if !is_proved(id) => JoinResponse::NotNow,
         JoinRequest::Nodes { cluster: of } if of == cluster => {

@@ -1,6 +1,6 @@
 //! A node that starts on an empty directory, because its volume is not mounted.
 
-use crate::support::{event, eventually, hourmark, single, three};
+use crate::support::{Node, event, eventually, hourmark, single, three};
 use std::fs;
 
 #[test]
@@ -38,6 +38,51 @@ fn an_empty_first_node_stops_no_intact_node_and_answers_only_for_itself() {
     fs::rename(&volume, &mount_point).unwrap();
     cluster.nodes[0].start();
     assert_eq!(cluster.nodes[0].query("/v1/apps/shop/summary")["count"], 2);
+}
+
+#[test]
+fn an_empty_first_node_stays_silent_and_admits_nobody_until_its_operator_decides() {
+    let mut cluster = three();
+    let body = event("shop", "2026-03-01T10:15:03Z", "1");
+    cluster.nodes[0].post_surely("test", 0, &body);
+    cluster.nodes.iter_mut().for_each(|node| _ = node.signal("TERM"));
+    fs::remove_dir_all(cluster.directory.path().join("n1")).unwrap();
+    cluster.nodes[0].set("--founding-wait", "1s");
+    cluster.nodes.iter_mut().for_each(|node| node.start());
+    let statuses = |node: &Node| [node.get("/readyz"), node.post(&[], &body)].map(|response| response.unwrap().status);
+    eventually("the conflict", || cluster.nodes[0].told().contains("this node is rejecting events").then_some(()));
+
+    // The manual's replacement lists all old addresses, and the real cluster then stops calling the first node.
+    let addresses = cluster.nodes.iter().map(|node| node.cluster.as_str()).collect::<Vec<_>>().join(",");
+    let mut replacement = Node::new(cluster.directory.path(), "n4", Some(&addresses), &[]);
+    replacement.start();
+    let cluster_id = |node: &Node| node.query("/v1/cluster")["cluster_id"].as_str().unwrap().to_owned();
+    assert_eq!(cluster_id(&replacement), cluster_id(&cluster.nodes[1]));
+    cluster.nodes[1].run(0, "remove n1 --force --yes");
+    assert_eq!(replacement.query("/v1/apps/shop/summary")["count"], 1);
+
+    drop(replacement);
+    cluster.nodes.truncate(1);
+    let stray = &mut cluster.nodes[0];
+    for signal in ["TERM", "KILL"] {
+        stray.signal(signal);
+        stray.start();
+        assert_eq!(statuses(stray), [503; 2], "after {signal}");
+    }
+    let mut joiner = Node::new(cluster.directory.path(), "n5", Some(&stray.cluster), &[]);
+    joiner.launch();
+    eventually("the reason", || {
+        joiner.get("/readyz").filter(|probe| probe.body.to_string().contains("admits no node"))
+    });
+    drop(joiner);
+
+    // One start with `off` confirms the cluster for good.
+    for wait in ["off", "1s"] {
+        stray.signal("TERM");
+        stray.set("--founding-wait", wait);
+        stray.start();
+        eventually("a serving node", || (statuses(stray) == [200; 2]).then_some(()));
+    }
 }
 
 #[test]

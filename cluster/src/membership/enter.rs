@@ -9,6 +9,7 @@ use crate::transport::{Gate, Identity, try_certificates};
 use cluster_base::LOST_MAJORITY_ADVICE;
 use cluster_base::environment::{Backoff, Environment};
 use cluster_base::{ClusterId, Host, NodeId, Secret};
+use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -60,8 +61,14 @@ pub async fn enter(
     let mut last_logged = None;
     let mut agreed_since = None;
     loop {
-        let begun = Instant::now();
         let mut wait = backoff.next_wait();
+        if let Err(reason) = check_one_cluster(environment, config, answering.gate(), &node.cluster).await {
+            host.starting(&reason);
+            log_if_changed(reason, started.elapsed(), &mut last_logged);
+            sleep(wait).await;
+            continue;
+        }
+        let begun = Instant::now();
 
         // Ask every other node. One member that lets this node in is enough.
         let mut round = Round { is_overdue: started.elapsed() >= FORMING_MAX, ..Round::default() };
@@ -113,6 +120,32 @@ pub async fn enter(
             }
             None => sleep(wait).await,
         }
+    }
+}
+
+/// Checks that the nodes of `--join` do not belong to different clusters. One of those would be a node that has started without its disk
+/// and has not been called by its real cluster yet, and this node cannot tell which one.
+async fn check_one_cluster(environment: &Environment, config: &Config, gate: &Gate, own: &str) -> Result<(), String> {
+    let others: Vec<&String> = config.join.iter().filter(|address| *address != own).collect();
+    if others.len() < 2 || cluster_base::planted::has("stray-node-admits") {
+        return Ok(());
+    }
+    // No cluster has this id, so a member responds with nothing but its identity.
+    let question = JoinRequest::Nodes { cluster: ClusterId(0) };
+    let responses =
+        others.iter().map(|address| ask(environment, gate, address, &question, config.startup_reply_timeout()));
+    let mut clusters = BTreeMap::new();
+    for (address, response) in others.iter().zip(join_all(responses).await) {
+        if let Ok((member, JoinResponse::Refused)) = response {
+            clusters.entry(member.cluster).or_insert(address.as_str());
+        }
+    }
+    match Vec::from_iter(clusters.into_values())[..] {
+        [one, other, ..] => Err(format!(
+            "{one} and {other} belong to different clusters; check that both have their data directories, or list only \
+             the nodes of one cluster in --join"
+        )),
+        _ => Ok(()),
     }
 }
 
@@ -181,6 +214,11 @@ impl<'a> Round<'a> {
                 self.obstacle = Some(format!(
                     "a running node of the cluster at {address} has a certificate with the same name; unless \
                      that node has just stopped, give this node its own certificate"
+                ));
+            }
+            Ok((_, JoinResponse::Stray)) => {
+                self.obstacle = Some(format!(
+                    "the node at {address} has probably started without its data, and admits no node; see its log"
                 ));
             }
             Ok((_, JoinResponse::New(other))) => drop(self.new_nodes.insert(address, other)),

@@ -61,6 +61,8 @@ pub enum JoinResponse {
     NeedsToken,
     /// A member that is alive has a certificate with the same name: ask again.
     NameTaken,
+    /// The node that answers has probably created its cluster by mistake, and admits nobody: ask another node.
+    Stray,
 }
 
 impl JoinResponse {

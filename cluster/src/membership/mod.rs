@@ -6,7 +6,8 @@
 //! - [`machine`]: the state on this node, in memory and in a small file.
 //! - [`identity`]: which node of which cluster this directory belongs to; [`directory`]: whether all of it does.
 //! - [`incarnation`]: which start of the node this is; [`incarnations`]: the newest one of each other node.
-//! - [`founding`]: how nodes that are all new agree which one creates the cluster, pure.
+//! - [`founding`]: how nodes that are all new agree which one creates the cluster, pure; [`conflict`]: whether a node has created one
+//!   by mistake.
 //! - [`addresses`]: where nodes say that they are.
 //! - [`join`]: what a node asks a member to enter; [`answering`]: what a new node answers; [`enter`]: how it gets its cluster.
 //! - [`placement`]: which nodes should hold which partitions, and who should lead, pure.
@@ -17,6 +18,7 @@
 
 pub mod addresses;
 pub mod command;
+pub mod conflict;
 pub mod directory;
 pub mod enter;
 pub mod file;

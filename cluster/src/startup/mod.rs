@@ -370,6 +370,8 @@ async fn assemble(
         snapshot_turns: raft::SnapshotTurns::default(),
     };
     let node = Arc::new(Node::new(identity.cluster, address, context, (machine, reports), host, incarnations, trust));
+    let loaded = node.conflict.load(environment, config).await;
+    loaded.map_err(disk("cannot read or remove the `conflict` file"))?;
     requests.set_node(&node);
     Ok((node, requests))
 }

@@ -86,7 +86,8 @@ pub const SETTINGS: &[Setting] = &[
         what: "How long a node with an empty data directory and no `join` list waits before it creates a cluster. If \
                nodes of an existing cluster connect during this time, the node assumes that it has lost its data, and \
                stops. If they connect later, while the node is still the only member of its cluster, the node rejects \
-               events. Set to `off` to skip both checks.",
+               requests and new nodes, also after a restart. Set to `off` to skip both checks, and to confirm the cluster \
+               of such a node.",
         why: "The default is long enough because nodes try to connect to a missing member at least once per second.",
         empty_default: "",
         is_basic: false,
