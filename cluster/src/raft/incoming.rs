@@ -77,6 +77,12 @@ impl Incoming {
     async fn take(&self, from: NodeId, step: SnapshotStep, chunk: Bytes) -> io::Result<SnapshotAnswer> {
         match step {
             SnapshotStep::Begin { transfer, vote, last, members } => {
+                // A leader that needs this replica for its majority loses its lease during a long installation, and begins again.
+                // openraft ignores a snapshot that is not newer, and responds once the running installation has ended.
+                if self.has_committed(last).await {
+                    let meta = SnapshotMeta { last_log_id: Some(log_id(last)), last_membership: members.stored()? };
+                    return Ok(self.install_now(vote, Snapshot { meta, snapshot: SnapshotData(None) }).await);
+                }
                 // If the last snapshot was refused for want of room, this one need not be sent until there is as much.
                 if !self.has_free(self.lacking.load(Ordering::Relaxed)).await {
                     return Ok(SnapshotAnswer::Lost);
@@ -169,12 +175,22 @@ impl Incoming {
         self.environment.tasks.blocking(move || disk.free_bytes()).await.map_or(true, |free| free >= bytes)
     }
 
-    async fn install(&self, from: NodeId, id: u64, vote: Ballot, snapshot: Snapshot) {
-        let answer = match self.raft.install_full_snapshot(vote.into(), snapshot).await {
+    /// Returns whether the replica has committed this position, or is installing a snapshot that has it.
+    async fn has_committed(&self, position: LogPosition) -> bool {
+        let wanted = log_id(position);
+        self.raft.with_raft_state(move |state| Some(&wanted) <= state.local_committed()).await.unwrap_or(false)
+    }
+
+    async fn install_now(&self, vote: Ballot, snapshot: Snapshot) -> SnapshotAnswer {
+        match self.raft.install_full_snapshot(vote.into(), snapshot).await {
             Ok(response) => SnapshotAnswer::Installed(Ballot::from(&response.vote)),
             // The group has stopped, and the node with it.
             Err(_) => SnapshotAnswer::Lost,
-        };
+        }
+    }
+
+    async fn install(&self, from: NodeId, id: u64, vote: Ballot, snapshot: Snapshot) {
+        let answer = self.install_now(vote, snapshot).await;
         let mut transfers = self.transfers.lock().await;
         if let Some(transfer) = transfers.get_mut(&from).filter(|transfer| transfer.id == id) {
             transfer.stage = Stage::Done(answer);

@@ -246,7 +246,9 @@ impl Client {
         history::record(Observation::SnapshotSending { group: self.network.group });
         let mut answer = self.snapshot_step(&begin, Vec::new(), timeout).await?;
         // Only now, because a dead node would otherwise get this line with every attempt.
-        tracing::info!(%group, %to, position = %position(&last), "sending a snapshot");
+        if matches!(answer, SnapshotAnswer::Received) {
+            tracing::info!(%group, %to, position = %position(&last), "sending a snapshot");
+        }
         // One chunk at a time, each after the answer to the one before.
         let mut sequence = 0;
         while let SnapshotAnswer::Received = answer {
