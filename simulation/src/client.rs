@@ -280,8 +280,12 @@ impl Client {
 
     /// Whether the answer blames the node's disk, and that disk has failed recently.
     pub fn is_about_disk(&self, host: &str, answer: &Answer) -> bool {
-        answer.body["code"] == "internal"
-            && self.faulty_disks.borrow().get(host).is_some_and(|until| time::now() <= *until)
+        let is_excused = answer.body["code"] == "internal"
+            && self.faulty_disks.borrow().get(host).is_some_and(|until| time::now() <= *until);
+        if is_excused {
+            crate::exceptions::applied("error_after_disk_fault");
+        }
+        is_excused
     }
 
     async fn exchange(

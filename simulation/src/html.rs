@@ -58,6 +58,7 @@ mod tests {
             waits_ms: Vec::new(),
             faults: 0,
             situations: Default::default(),
+            exceptions: Vec::new(),
             last_lines: Vec::new(),
         };
         let page = page(&Plan::new("mine", 7, 1000), &report, &[]);

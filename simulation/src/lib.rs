@@ -18,6 +18,7 @@
 //!   logging               the nodes' log messages, which no check depends on
 //!   invariants            the properties that every run must satisfy
 //!   coverage              the situations that a campaign must reach
+//!   exceptions            everything that plans leave out, or checks do not require
 //!   trace, timeline       the record of a run, as a hash and in readable form
 //! ```
 //!
@@ -27,6 +28,7 @@
 //! - A scenario is an entry in [`scenarios::SCENARIOS`].
 //! - An invariant is a file in `invariants`.
 //! - A situation is an entry in [`coverage::SITUATIONS`].
+//! - Whatever relaxes a plan or a check is an entry in [`exceptions::EXCEPTIONS`].
 
 #![warn(clippy::print_stderr, reason = "`eprintln!` panics where nobody reads stderr any more")]
 
@@ -35,6 +37,7 @@ mod client;
 mod counts;
 pub mod coverage;
 pub mod environment;
+pub mod exceptions;
 mod html;
 mod invariants;
 mod kafka;
@@ -125,6 +128,7 @@ pub fn run(plan: &Plan, start: &StartNode, run_procedure: RunProcedure, recordin
         waits_ms: world.shared().waits.borrow().iter().map(|wait| wait.as_millis() as u64).collect(),
         faults: world.faults_so_far(),
         situations: coverage::counts(),
+        exceptions: exceptions::names(plan),
     };
     (report, timeline::marks())
 }

@@ -32,6 +32,8 @@ struct Observer {
     exemplar_drops: u64,
     /// The machines whose process belongs to another cluster.
     foreign: BTreeSet<String>,
+    /// The machines that have joined a cluster since the world last asked.
+    joined: Vec<String>,
     /// How often each entry has caused a panic, by offset and checksum; poisoned entries are not counted.
     panics: BTreeMap<(Offset, u32), u32>,
     /// Entries at which every aggregator panics, by offset and checksum.
@@ -89,6 +91,7 @@ pub fn has_client_panicked() -> bool {
 pub fn exemplars_dropped() {
     OBSERVER.with_borrow_mut(|observer| observer.exemplar_drops += 1);
     coverage::reached("exemplars_dropped");
+    crate::exceptions::applied("large_checkpoint");
 }
 
 /// Returns how often [`exemplars_dropped`] was called. No exemplar or link is lost that was sent since this number last changed.
@@ -102,6 +105,11 @@ pub fn set_foreign(machine: &str, is_foreign: bool) {
         true => observer.foreign.insert(machine.to_owned()),
         false => observer.foreign.remove(machine),
     });
+}
+
+/// Returns the machines that have joined a cluster since the last call.
+pub fn take_joined() -> Vec<String> {
+    OBSERVER.with_borrow_mut(|observer| std::mem::take(&mut observer.joined))
 }
 
 /// Ends the panics of aggregators, except at poisoned entries.
@@ -120,6 +128,9 @@ fn dispatch(observation: Observation<'_>) {
     }
     if let Observation::EntryApplied { .. } = observation {
         assert!(!machine.is_empty(), "an entry is applied outside of all machines: has turmoil's span changed?");
+    }
+    if observation == Observation::NodeJoined {
+        OBSERVER.with_borrow_mut(|observer| observer.joined.push(machine.clone()));
     }
     coverage::on_observation(observation);
     timeline::on_observation(&machine, observation);

@@ -30,6 +30,9 @@ pub struct Report {
     pub faults: u64,
     /// How often each situation was reached, by name.
     pub situations: BTreeMap<String, u64>,
+    /// The names of the [exceptions](crate::exceptions) that applied.
+    #[serde(default)]
+    pub exceptions: Vec<String>,
     /// The last readable lines of the trace, if an invariant was violated.
     pub last_lines: Vec<String>,
 }

@@ -35,7 +35,10 @@ pub fn story(plan: &Plan, report: &Report, marks: &[Mark]) -> String {
 /// Returns the number of nodes if each of them votes in every group throughout the run. Only then do the running nodes show a majority.
 fn fixed_voters(plan: &Plan) -> Option<usize> {
     let changes_members = |fault: &Fault| {
-        matches!(fault, Fault::Drain { .. } | Fault::Remove { .. } | Fault::Lose { .. } | Fault::Replace { .. })
+        matches!(
+            fault,
+            Fault::Drain { .. } | Fault::Remove { .. } | Fault::Lose { .. } | Fault::Replace { .. } | Fault::Abandon
+        )
     };
     let is_fixed = plan.backup.is_none()
         && plan.nodes_in_the_end() == plan.nodes

@@ -91,6 +91,11 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("ignores-own-outages", "pager", "healthy-unannounced"),
     ("trusts-any-clock", "swarm", "nothing-unsent"),
     ("adds-voter-beside-dead", "swarm", "serves-again"),
+    ("stray-node-admits", "swarm", "kept-out"),
+    ("forgets-conflict", "swarm", "kept-out"),
+    ("corrects-permanently", "swarm", "replayed-once"),
+    ("waits-for-absent-clock", "swarm", "serves-again"),
+    ("stamps-before-comparing", "swarm", "minutes-add-up"),
 ];
 
 /// Runs one seed with a planted bug and returns the report.

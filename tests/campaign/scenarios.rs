@@ -17,6 +17,13 @@ fn fixed_bugs_stay_fixed() {
 }
 
 #[test]
+fn a_new_node_that_hears_of_two_clusters_waits_for_the_real_one() {
+    let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/simulation/regressions/joined-before-the-stray-was-called.jsonl");
+    let report = text(&simulate(&["--schedule", plan, "-o", "json"]).stdout);
+    assert!(report.contains("joined_beside_empty_node") && !report.contains("joined_unwarned_stray"), "{report}");
+}
+
+#[test]
 fn a_run_with_keys_and_tls_reaches_what_it_is_about_and_can_be_repeated() {
     let run = || text(&simulate(&["--scenario", "bad-certificates", "--seed", "2", "-o", "json"]).stdout);
     let (once, again) = (run(), run());

@@ -29,7 +29,7 @@ impl SimulatedClock {
 
 impl Clock for SimulatedClock {
     fn since_epoch(&self) -> Duration {
-        let now = Duration::from_millis(self.began_ms) + time::now();
+        let now = Duration::from_millis(self.began_ms) + time::on_wall();
         let ahead_ms = self.ahead_ms.load(Ordering::Relaxed);
         let error = Duration::from_millis(ahead_ms.unsigned_abs());
         if ahead_ms < 0 { now.saturating_sub(error) } else { now + error }

@@ -225,6 +225,13 @@ impl SimulatedDisk {
         names.map(|(path, file)| (path.to_owned(), machine.volume.bytes(file).unwrap_or_default().to_vec())).collect()
     }
 
+    /// Returns the content of a file, without any fault or delay.
+    pub fn content(&self, name: &str) -> Option<Vec<u8>> {
+        let machine = self.machine();
+        let (_, file) = machine.volume.names().find(|(path, _)| *path == Path::new(name))?;
+        machine.volume.bytes(file).map(<[u8]>::to_vec)
+    }
+
     fn machine(&self) -> MutexGuard<'_, Machine> {
         lock(&self.machine)
     }

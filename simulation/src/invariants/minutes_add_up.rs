@@ -5,12 +5,10 @@
 use super::violation::Violation;
 use crate::answer::hour_text;
 use crate::counts::{Counts, Minute, Series};
+use crate::exceptions::{CLOCK_ERROR_MS_MAX, Subject};
 use crate::oracle::{Bounds, hour_of};
 use crate::schedule::Plan;
 use std::ops::Range;
-
-/// A clock that is off by more than this may expire minutes, or take the current hour for one in the future, which gets none.
-pub const CLOCK_ERROR_MS_MAX: u64 = 30 * 60_000;
 
 /// The responses to queries for some hours of an app, in the order of the queries.
 #[derive(Debug)]
@@ -27,9 +25,9 @@ pub struct Minutes {
 
 /// Returns the first hour that must have minutes at `now_ms`; `None` if any hour may lack them.
 pub fn first_hour_with_minutes(plan: &Plan, now_ms: u64) -> Option<u64> {
-    let error_ms = plan.world.skew_ms + plan.clock_error_ms();
-    let is_certain = error_ms <= CLOCK_ERROR_MS_MAX && plan.load.minute_disk_kib.is_none();
-    is_certain.then(|| hour_of(now_ms + error_ms) - plan.load.minute_hours())
+    // The other clocks outvote a larger error.
+    let error_ms = plan.world.skew_ms + plan.clock_error_ms().min(CLOCK_ERROR_MS_MAX);
+    plan.allows(Subject::Minutes).then(|| hour_of(now_ms + error_ms) - plan.load.minute_hours())
 }
 
 /// Checks the minutes that the responses cover, and that they cover all hours from `required` on.

@@ -53,7 +53,7 @@ pub use kept_informed::{pager_informed, webhook_informed};
 pub use kept_out::kept_out;
 pub use labels_add_up::{LabelRankings, labels_add_up};
 pub use majority_serves::{SETTLED_WITHIN, leaders_stay, majority_serves};
-pub use minutes_add_up::{CLOCK_ERROR_MS_MAX, Minutes, first_hour_with_minutes, minutes_add_up};
+pub use minutes_add_up::{Minutes, first_hour_with_minutes, minutes_add_up};
 pub use notified::{Incident, Notification, notified};
 pub use outcomes_add_up::outcomes_add_up;
 pub use receipts::{check_repeat, check_reused_sequence};
@@ -91,7 +91,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("failure-announced", "docs/reference/guarantees.md, Notifications"),
     ("healthy-unannounced", "docs/reference/guarantees.md, Notifications"),
     ("kept-informed", "docs/reference/guarantees.md, Notifications"),
-    ("kept-out", "docs/operations/security.md"),
+    ("kept-out", "docs/operations/security.md; docs/operations/runbook.md, A node belongs to another cluster"),
     ("log-matching", "Ongaro and Ousterhout, Raft, ATC 2014, section 5.3"),
     ("leader-complete", "Raft, section 5.4"),
     ("led-once", "Raft, section 5.2"),

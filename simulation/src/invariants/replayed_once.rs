@@ -1,5 +1,5 @@
 //! A consumer that follows its cursors gets each counted and unerased event once, in the order of its app. It gets `410` only if it has
-//! fallen behind the retention, or if a disk has been full or a single node's time has skipped ahead since it last caught up.
+//! fallen behind the retention, or if a disk has been full or the time has skipped ahead since it last caught up.
 //!
 //! Source: docs/guides/events.md.
 

@@ -8,6 +8,7 @@ static TICKS: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
     static BETWEEN_TICKS: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    static SLEPT: Cell<Duration> = const { Cell::new(Duration::ZERO) };
     static IS_TICKING: Cell<bool> = const { Cell::new(false) };
     static MACHINES: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
     static RUNNING: Cell<Option<usize>> = const { Cell::new(None) };
@@ -17,6 +18,16 @@ thread_local! {
 pub fn now() -> Duration {
     let host = if IS_TICKING.get() { turmoil::sim_elapsed() } else { None };
     host.unwrap_or(BETWEEN_TICKS.get())
+}
+
+/// Returns how far a right wall clock has advanced since the run began. Unlike [`now`], this includes the sleeps.
+pub fn on_wall() -> Duration {
+    now() + SLEPT.get()
+}
+
+/// Advances all wall clocks, and no timer.
+pub fn sleep_all(duration: Duration) {
+    SLEPT.set(SLEPT.get() + duration);
 }
 
 /// Returns how many ticks this process has simulated. Any thread may call this to see whether a run makes progress.

@@ -119,12 +119,17 @@ pub enum Fault {
     FlipBit { who: Who, place: Place, draw: u64, down_ms: u64 },
     /// A node's wall clock is off by so much more.
     ClockJump { who: Who, by_ms: i64, ms: u64 },
+    /// All nodes and clients sleep: every wall clock advances by so much at once, and no timer does. With `power_cut_all`, this is a
+    /// downtime.
+    Sleep { by_ms: u64 },
     /// A node is stopped, and started again with a certificate for other nodes.
     Certify { who: Who },
     /// Once all nodes have certificates, one is restarted with a bad one. After `ms` its files are replaced while it runs.
     BadCertificate { who: Who, flaw: Flaw, ms: u64 },
     /// A new node joins the cluster.
     Join,
+    /// A new node joins, and is switched off for good before it votes. No operator removes it.
+    Abandon,
     /// The operator drains a node, so that all its replicas move to others, and ends that after `ms`.
     Drain { who: Who, ms: u64 },
     /// The operator drains a node and removes it. It is then started once more by mistake, and must not take part again.
@@ -134,7 +139,8 @@ pub enum Fault {
     /// A node is lost with its disk. Then `times` empty nodes join at new addresses, one after the other, and each is lost after `lives_ms`.
     /// One more node joins, and stays. No operator acts.
     Replace { who: Who, times: u64, lives_ms: u64 },
-    /// The first node starts without its disk for `ms`, and creates another cluster before the other nodes reach it.
+    /// The first node starts without its disk for `ms`, and creates another cluster before the other nodes reach it. It restarts
+    /// once in between.
     Unmount { ms: u64 },
     /// The operator changes the replication factor, unless the cluster rejects that.
     SetFactor { factor: u8 },
@@ -244,6 +250,8 @@ impl Fault {
             Fault::Halves { ms, .. } | Fault::Loss { ms, .. } => (None, ms),
             Fault::PowerCutAll { down_ms } | Fault::MoveAll { down_ms } => (None, down_ms),
             Fault::Join
+            | Fault::Abandon
+            | Fault::Sleep { .. }
             | Fault::DamageEverywhere { .. }
             | Fault::SetFactor { .. }
             | Fault::AggregatorPanics { .. }

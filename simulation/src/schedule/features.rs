@@ -1,14 +1,12 @@
 //! Turns features on together in a [swarm](super::swarm) plan, and adds faults that last. Most bugs lie where two features meet.
 
 use super::{Fault, Load, Plan, Step, Who, pick};
+use crate::exceptions::Subject;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// Share of plans, of those that allow it, in which all features are on.
 const TOGETHER: f64 = 0.6;
-
-/// Longer plans would take minutes with all these clients.
-const LOAD_MS_MAX: u64 = 240_000;
 
 /// About how many rounds each of the clients does.
 const ROUNDS: u64 = 12;
@@ -24,9 +22,7 @@ const ALL_FULL_MS: u64 = 20_000;
 const FULL_SEGMENT_KIB_MIN: u64 = 1024;
 
 pub(super) fn add_features(random: &mut StdRng, plan: &mut Plan) {
-    // These clients know exactly what the cluster must have, which is not so if entries are quarantined.
-    let hides_events = plan.has(|fault| *fault == Fault::PoisonEntry);
-    if hides_events || plan.load_ms > LOAD_MS_MAX || !random.random_bool(TOGETHER) {
+    if !plan.allows(Subject::AllFeatures) || !random.random_bool(TOGETHER) {
         return;
     }
     plan.load = Load {
@@ -49,7 +45,7 @@ pub(super) fn add_features(random: &mut StdRng, plan: &mut Plan) {
     if plan.nodes >= 2 && plan.backup.is_none() && random.random_bool(CHANGING_FACTOR) {
         add_factor_changes(random, plan);
     }
-    if plan.allows_janitor() {
+    if plan.allows(Subject::LastingFaults) {
         add_lasting_fault(random, plan);
     }
 }

@@ -1,7 +1,8 @@
-//! Adds the mistakes of a cluster's surroundings to a [swarm](super::swarm) plan: very wrong clocks, replacements that crash, and a disk
-//! that was not mounted.
+//! Adds the mistakes of a cluster's surroundings to a [swarm](super::swarm) plan: very wrong clocks, sleeping machines, replacements
+//! that crash, and a disk that was not mounted.
 
 use super::{Fault, Plan, Step, Who, pick};
+use crate::exceptions::Subject;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
@@ -9,6 +10,11 @@ use rand::rngs::StdRng;
 const WRONG_CLOCKS: f64 = 0.3;
 const REPLACEMENTS: f64 = 0.3;
 const UNMOUNTS: f64 = 0.15;
+const CLOCKS_BEHIND: f64 = 0.12;
+const SLEEPS: f64 = 0.12;
+const LEFTOVER_MEMBERS: f64 = 0.4;
+
+const HOUR_MS: u64 = 3_600_000;
 
 /// Share of the wrong clocks that are wrong from their node's first start on.
 const FROM_THE_START: f64 = 0.3;
@@ -25,7 +31,7 @@ pub(super) fn add_mistakes(random: &mut StdRng, plan: &mut Plan) {
         return;
     }
     let room = 8u64.saturating_sub(plan.nodes_in_the_end());
-    if plan.nodes >= 3 && room > 0 && !plan.has_operator() && random.random_bool(REPLACEMENTS) {
+    if plan.allows(Subject::Departure) && room > 0 && random.random_bool(REPLACEMENTS) {
         let who = Who::Node(random.random_range(1..=plan.nodes));
         let fault = Fault::Replace {
             who,
@@ -36,11 +42,56 @@ pub(super) fn add_mistakes(random: &mut StdRng, plan: &mut Plan) {
     }
     if plan.nodes >= 2 && random.random_bool(UNMOUNTS) {
         let fault = Fault::Unmount { ms: pick(random, &[10_000, 25_000]) };
-        plan.steps.push(Step { at_ms: random.random_range(1000..plan.load_ms), fault });
+        let at_ms = random.random_range(1000..plan.load_ms);
+        plan.steps.push(Step { at_ms, fault });
+        // An operator who sees that the first node is down adds another one, which lists the first.
+        let join_ms = at_ms + random.random_range(0..8000);
+        if join_ms < plan.load_ms && plan.nodes_in_the_end() < 8 && random.random_bool(0.5) {
+            plan.steps.push(Step { at_ms: join_ms, fault: Fault::Join });
+        }
     }
 }
 
-/// Makes one node's clock wrong several times. If most clocks were wrong together, no node could tell that from time passing.
+/// Draws the faults that most clocks share, so that no majority can outvote them.
+pub(super) fn add_shared_clock_faults(random: &mut StdRng, plan: &mut Plan) {
+    // A clone must find calm.
+    if plan.has(|fault| matches!(fault, Fault::Clone { .. })) {
+        return;
+    }
+    if random.random_bool(CLOCKS_BEHIND) {
+        add_clocks_behind(random, plan);
+    }
+    let at_ms = random.random_range(plan.load_ms / 4..plan.load_ms - 10_000);
+    if plan.nodes_in_the_end() == 1 && random.random_bool(LEFTOVER_MEMBERS) {
+        plan.steps.push(Step { at_ms: random.random_range(1000..at_ms), fault: Fault::Abandon });
+        plan.steps.push(Step { at_ms, fault: Fault::PowerCutAll { down_ms: 1500 } });
+        plan.steps.push(Step { at_ms, fault: Fault::Sleep { by_ms: 28 * HOUR_MS } });
+    } else if random.random_bool(SLEEPS) {
+        // The machines sleep, or are off, or one member stays away while the others sleep.
+        let away = Fault::Kill { who: Who::Node(random.random_range(1..=plan.nodes)), down_ms: 25_000 };
+        let beside = pick(random, &[None, None, Some(Fault::PowerCutAll { down_ms: 1500 }), Some(away)]);
+        plan.steps.extend(beside.map(|fault| Step { at_ms, fault }));
+        plan.steps.push(Step { at_ms, fault: Fault::Sleep { by_ms: pick(random, &[8, 8, 72]) * HOUR_MS } });
+    }
+}
+
+/// Sets a majority of the clocks back, as after a boot before NTP has set them. The clocks are corrected one by one.
+fn add_clocks_behind(random: &mut StdRng, plan: &mut Plan) {
+    let at_ms = random.random_range(1000..plan.load_ms);
+    if random.random_bool(0.5) {
+        plan.steps.push(Step { at_ms, fault: Fault::PowerCutAll { down_ms: 200 } });
+    }
+    // A partition does not notice the smallest error.
+    let shared_ms = pick(random, &CLOCK_ERRORS_MS[1..]);
+    let lasts_ms = pick(random, &[3000, 10_000, 40_000]);
+    for node in 1..=random.random_range(plan.nodes / 2 + 1..=plan.nodes) {
+        let error_ms = if random.random_bool(0.8) { shared_ms } else { pick(random, &CLOCK_ERRORS_MS[1..]) };
+        let ms = lasts_ms + random.random_range(0..3000);
+        plan.steps.push(Step { at_ms, fault: Fault::ClockJump { who: Who::Node(node), by_ms: -error_ms, ms } });
+    }
+}
+
+/// Makes one node's clock wrong several times. If most clocks were ahead together, no node could tell that from time passing.
 fn add_wrong_clock(random: &mut StdRng, plan: &mut Plan) {
     let node = random.random_range(1..=plan.nodes);
     let error_ms = |random: &mut StdRng| pick(random, &CLOCK_ERRORS_MS) * pick(random, &[-1, 1]);

@@ -15,7 +15,7 @@ pub use fault::{Fault, Flaw, Operation, Place, Role, Step, Who};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 /// Everything that decides a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -366,7 +366,7 @@ impl Plan {
     /// The number of nodes including all that join.
     pub fn nodes_in_the_end(&self) -> u64 {
         let added = self.steps.iter().map(|step| match step.fault {
-            Fault::Join | Fault::Clone { .. } => 1,
+            Fault::Join | Fault::Abandon | Fault::Clone { .. } => 1,
             Fault::Replace { times, .. } => times.saturating_add(1),
             _ => 0,
         });
@@ -382,17 +382,27 @@ impl Plan {
         jumps.chain(self.world.wrong_clock.map(|(_, by_ms)| by_ms)).map(i64::unsigned_abs).max().unwrap_or(0)
     }
 
-    /// Returns whether a clock is wrong by more than this in a cluster that is too small for the right clocks to be a majority.
+    /// Returns whether so many clocks are wrong by more than this at the same time that the right ones are no majority.
     pub(crate) fn cannot_outvote_clock(&self, error_ms: u64) -> bool {
-        self.nodes < 3 && self.clock_error_ms() > error_ms
+        let jumps = self.steps.iter().filter_map(|step| match step.fault {
+            Fault::ClockJump { who, by_ms, ms } => Some((who, by_ms, step.at_ms..=step.at_ms.saturating_add(ms))),
+            _ => None,
+        });
+        let from_start = self.world.wrong_clock.map(|(node, by_ms)| (Who::Node(node), by_ms, 0..=u64::MAX));
+        let wrong: Vec<_> = jumps.chain(from_start).filter(|(_, by_ms, _)| by_ms.unsigned_abs() > error_ms).collect();
+        wrong.iter().any(|(.., moment)| {
+            let together = wrong.iter().enumerate().filter(|(_, (.., period))| period.contains(moment.start()));
+            // Each fault of a leader may hit another node.
+            let nodes =
+                together.map(|(index, (who, ..))| if let Who::Node(node) = who { Ok(node) } else { Err(index) });
+            2 * BTreeSet::from_iter(nodes).len() as u64 >= self.nodes
+        })
     }
 
-    /// Returns for how long the replicas of a lost node may stay missing. A new node takes them over immediately only if it has no other
-    /// share to take and would get one. With spare nodes, the cluster waits for `replace_after`.
-    pub(crate) fn repair_delay(&self) -> Duration {
-        let has_spares = self.partitions == 1 || self.nodes > u64::from(self.world.replication_factor);
-        let waits = has_spares && self.has(|fault| matches!(fault, Fault::Replace { .. }));
-        Duration::from_millis(if waits { self.world.replace_after_ms } else { 0 })
+    /// Returns how much time passes in all sleeps together, in ms.
+    pub(crate) fn slept_ms(&self) -> u64 {
+        let sleeps = self.steps.iter().map(|step| if let Fault::Sleep { by_ms } = step.fault { by_ms } else { 0 });
+        sleeps.fold(0, u64::saturating_add)
     }
 
     /// Returns the replication factor, unless an operator may change it.

@@ -1,6 +1,7 @@
 //! The rules for valid plans: with them, a run makes sense and ends.
 
 use super::{BackupFrom, Fault, Liveness, Load, MONTH_MS, Plan, Role, Step, Who};
+use crate::exceptions::Subject;
 use std::collections::BTreeSet;
 
 /// A day in ms, the limit for all durations.
@@ -47,22 +48,21 @@ impl Plan {
                 "only one node may leave the cluster, and only if there are at least 3 nodes",
             ),
             (
-                !self.load.impatient || self.allows_impatient(),
+                !self.load.impatient || (self.load.source && self.allows(Subject::ImpatientOperator)),
                 "impatient requires source, and cannot be combined with backup, poison_entry or nodes that join or leave",
             ),
             (
-                !self.load.on_call || self.allows_on_call(),
-                "on_call cannot be combined with minute_disk_kib, clock_jump, poison_entry or a skew_ms above 5000",
+                !self.load.on_call || self.allows(Subject::OnCall),
+                "on_call cannot be combined with minute_disk_kib, clock_jump, sleep, poison_entry or a skew_ms above 5000",
             ),
             (!self.load.live_apps || self.load.on_call, "live_apps requires on_call"),
             (
-                !self.has_janitor() || self.allows_janitor(),
+                !self.has_janitor() || self.allows(Subject::LastingFaults),
                 "overfills, fill_disk and damage_everywhere cannot be combined with backup, liveness, on_call, impatient, flip_bit, clone or nodes that leave",
             ),
-            // After a restore, the clients repeat more requests than a tiny table remembers.
             (
-                self.world.producer_capacity.is_none() || self.backup.is_none(),
-                "producer_capacity cannot be combined with backup",
+                self.world.producer_capacity.is_none() || self.allows(Subject::FullTable),
+                "producer_capacity cannot be combined with backup or a sleep of a day",
             ),
             // The simulated operator makes no join tokens.
             (!self.world.certificates || self.creates_together, "certificates requires creates_together"),
@@ -116,6 +116,8 @@ impl Plan {
             (self.world.loss_permille <= 1000, "loss_permille must be at most 1000"),
             (self.world.skew_ms <= DAY_MS, "skew_ms must be at most 86400000"),
             (self.clock_error_ms() <= CLOCK_ERROR_MS_MAX, "a clock may be wrong by at most 3650 days"),
+            // Texts of hours end with the month.
+            (self.slept_ms() <= 4 * DAY_MS, "all sleeps together must be at most 4 days"),
             (
                 self.world.wrong_clock.is_none_or(|(node, _)| (1..=self.nodes_in_the_end()).contains(&node)),
                 "wrong_clock must be [node, error in ms], with a node that exists",
@@ -160,36 +162,12 @@ impl Plan {
 
     /// Whether the oracle can tell what a backup from this origin must contain.
     pub(super) fn allows_backup(&self, from: BackupFrom) -> bool {
-        // A partition remembers too few Kafka batches to send all of them again.
-        let can_retry = self.load.kafka_producers == 0 && !self.load.keys;
-        let is_poisoned = self.steps.iter().any(|step| step.fault == Fault::PoisonEntry);
-        let flips_bit = self.steps.iter().any(|step| matches!(step.fault, Fault::FlipBit { .. }));
-        let keeps_disks = !flips_bit && !self.has_operator();
-        let has_all_events = match from {
-            BackupFrom::Cluster => true,
-            BackupFrom::AllDisks => keeps_disks,
-            BackupFrom::OneDisk => keeps_disks && self.nodes_in_the_end() <= 3,
-        };
-        can_retry && !is_poisoned && !self.has_certificates() && has_all_events
-    }
-
-    /// Whether the evaluator is certain to see the minutes of an outage.
-    pub(super) fn allows_on_call(&self) -> bool {
-        let hides_events = self.clock_error_ms() > 0 || self.has(|fault| *fault == Fault::PoisonEntry);
-        self.load.minute_disk_kib.is_none() && self.world.skew_ms <= 5000 && !hides_events
-    }
-
-    /// Whether everything else in the plan can wait for the janitor.
-    pub(super) fn allows_janitor(&self) -> bool {
-        let has_deadlines = self.backup.is_some() || self.liveness.is_some() || self.load.on_call;
-        let loses_copies = self.has(|fault| matches!(fault, Fault::FlipBit { .. } | Fault::Clone { .. }));
-        !has_deadlines && !loses_copies && !self.load.impatient && !self.has_operator()
-    }
-
-    fn allows_impatient(&self) -> bool {
-        let is_poisoned = self.steps.iter().any(|step| step.fault == Fault::PoisonEntry);
-        let keeps_nodes = !self.has_operator() && self.nodes_in_the_end() == self.nodes;
-        self.load.source && self.backup.is_none() && !is_poisoned && keeps_nodes
+        self.allows(Subject::Backup)
+            && match from {
+                BackupFrom::Cluster => true,
+                BackupFrom::AllDisks => self.allows(Subject::BackupOfAllDisks),
+                BackupFrom::OneDisk => self.allows(Subject::BackupOfOneDisk),
+            }
     }
 
     fn validate_backup(&self) -> Result<(), String> {

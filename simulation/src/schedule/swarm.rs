@@ -4,10 +4,11 @@
 //! more states. Source: Groce et al., "Swarm Testing", ISSTA 2012.
 
 use super::features::add_features;
-use super::mistakes::add_mistakes;
+use super::mistakes::{add_mistakes, add_shared_clock_faults};
 use super::{
     BEGAN_MS, Backup, BackupFrom, Conditions, Fault, Load, MONTH_MS, Operation, Place, Plan, Role, Step, Who, pick,
 };
+use crate::exceptions::Subject;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::ops::Range;
@@ -77,9 +78,6 @@ const EXPORTERS: f64 = 0.3;
 /// Share of short plans in which one producer uses Kafka's protocol, and also of those with a source.
 const KAFKA: f64 = 0.3;
 
-/// Longer plans do not use Kafka, because nodes poll brokers and each other however little the clients send.
-const KAFKA_LOAD_MS_MAX: u64 = 240_000;
-
 /// Share of plans, of those that allow it, with backups and a restore. The second cluster makes a run longer.
 const BACKUPS: f64 = 0.3;
 
@@ -125,6 +123,7 @@ pub fn plan(seed: u64) -> Plan {
     plan.load.erases = random.random_bool(ERASURES);
     add_copies(random, &mut plan);
     add_mistakes(&mut StdRng::seed_from_u64(seed ^ 0x4D49_5354), &mut plan);
+    add_shared_clock_faults(&mut StdRng::seed_from_u64(seed ^ 0x534C_4550), &mut plan);
     add_minute_limits(random, &mut plan);
     add_protocols(random, &mut plan);
 
@@ -132,16 +131,17 @@ pub fn plan(seed: u64) -> Plan {
     if plan.allows_backup(BackupFrom::Cluster) && random.random_bool(BACKUPS) {
         add_backup(random, &mut plan);
     }
-    if plan.allows_on_call() && random.random_bool(ON_CALL) {
+    if plan.allows(Subject::OnCall) && random.random_bool(ON_CALL) {
         add_on_call(random, &mut plan);
     }
     add_features(random, &mut plan);
-    if plan.backup.is_none() {
+    if plan.allows(Subject::FullTable) {
         plan.world.producer_capacity = pick(random, &[None, Some(1), Some(200)]);
         plan.load.imports = plan.world.producer_capacity.is_some();
     }
     // With more nodes, the disks would have different partitions, and fill at different times.
-    if plan.nodes_in_the_end() <= 3 && plan.allows_janitor() && !plan.has_janitor() && !plan.sets_factor() {
+    if plan.nodes_in_the_end() <= 3 && plan.allows(Subject::LastingFaults) && !plan.has_janitor() && !plan.sets_factor()
+    {
         plan.load.overfills = true;
         plan.world.segment_kib = 1024;
     }
@@ -180,7 +180,7 @@ fn plan_without_faults(random: &mut StdRng, seed: u64) -> Plan {
 
 /// Draws a few kinds of faults and spreads them over the load. Then draws whether a node departs.
 fn add_swarm_faults(random: &mut StdRng, plan: &mut Plan) {
-    let Plan { nodes, load_ms, .. } = *plan;
+    let load_ms = plan.load_ms;
     let kinds = kinds(random);
 
     // Long plans have larger gaps, so that the number of faults does not depend on the length.
@@ -194,7 +194,7 @@ fn add_swarm_faults(random: &mut StdRng, plan: &mut Plan) {
         at_ms += random.random_range(200..gap_ms.max(load_ms / 40));
     }
 
-    if nodes >= 3 && random.random_bool(DEPARTURES) {
+    if plan.allows(Subject::Departure) && random.random_bool(DEPARTURES) {
         let step = Step { at_ms: random.random_range(1000..load_ms), fault: departure(random, plan) };
         plan.steps.push(step);
     }
@@ -209,7 +209,7 @@ fn add_rare_faults(random: &mut StdRng, plan: &mut Plan) {
         plan.steps.push(Step { at_ms: random.random_range(1000..load_ms), fault: Fault::AggregatorsHang { who, ms } });
     }
 
-    if nodes >= 3 && !plan.has_operator() && random.random_bool(ROTTEN_LOGS) {
+    if plan.allows(Subject::Departure) && random.random_bool(ROTTEN_LOGS) {
         let who = Who::Node(random.random_range(1..=nodes));
         let down_ms = pick(random, &[200, 6000]);
         let fault = Fault::FlipBit { who, place: Place::Log, draw: random.random_range(0..u64::MAX), down_ms };
@@ -244,8 +244,8 @@ fn add_minute_limits(random: &mut StdRng, plan: &mut Plan) {
 
 /// Draws whether events also arrive by OTLP, by Kafka's protocol, and from a source.
 fn add_protocols(random: &mut StdRng, plan: &mut Plan) {
-    plan.load.exporters = u64::from(random.random_bool(EXPORTERS));
-    if plan.load_ms <= KAFKA_LOAD_MS_MAX {
+    plan.load.exporters = u64::from(random.random_bool(EXPORTERS) && plan.allows(Subject::Exporters));
+    if plan.allows(Subject::Kafka) {
         plan.load.kafka_producers = u64::from(random.random_bool(KAFKA) && plan.load.producers > plan.load.exporters);
         plan.load.source = random.random_bool(KAFKA);
     }
@@ -281,7 +281,7 @@ pub(crate) fn backup(random: &mut StdRng, nodes: u64, partitions: u16) -> Backup
 /// Draws whether a node comes back with older files, and whether one runs twice.
 fn add_copies(random: &mut StdRng, plan: &mut Plan) {
     let who = Who::Node(random.random_range(1..=plan.nodes));
-    if plan.nodes >= 3 && !plan.has_operator() && random.random_bool(OLD_COPIES) {
+    if plan.allows(Subject::Departure) && random.random_bool(OLD_COPIES) {
         let (after_ms, down_ms) = (pick(random, &[3000, 12_000, 25_000]), pick(random, &[200, 6000]));
         let fault = Fault::OldCopy { who, after_ms, down_ms };
         plan.steps.push(Step { at_ms: random.random_range(1000..plan.load_ms - after_ms), fault });
@@ -432,7 +432,7 @@ mod tests {
             names
                 .extend(plan.steps.iter().map(|step| format!("{:?}", step.fault).split(' ').next().map(str::to_owned)));
         }
-        assert_eq!(names.len(), 40, "{names:?}");
+        assert_eq!(names.len(), 42, "{names:?}");
     }
 
     #[test]

@@ -3,7 +3,8 @@
 
 use super::actor::{Actor, may_try_again};
 use crate::answer::hour_text;
-use crate::invariants::{Annotated, CLOCK_ERROR_MS_MAX, Violation, exemplars_exact};
+use crate::exceptions::Subject;
+use crate::invariants::{Annotated, Violation, exemplars_exact};
 use crate::observe;
 use crate::oracle::{ANNOTATED_PREFIX, hour_of};
 use rand::RngExt;
@@ -87,7 +88,7 @@ impl Annotator {
     async fn send(&mut self, app: usize) -> Result<String, Violation> {
         self.sequence += 1;
         // Exemplars are kept only for the times that have minutes.
-        let has_minutes = !self.actor.shared.plan.cannot_outvote_clock(CLOCK_ERROR_MS_MAX);
+        let has_minutes = self.actor.shared.plan.allows(Subject::ExemplarsAndLinks);
         let random = &mut self.actor.random;
         let mut body = String::new();
         for number in 0..random.random_range(1..20) {

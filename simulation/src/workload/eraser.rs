@@ -6,6 +6,7 @@ use super::values::ndjson;
 use crate::answer::hour_text;
 use crate::client::NoAnswer;
 use crate::coverage;
+use crate::exceptions::Subject;
 use crate::invariants::{Violation, check_erased, check_left};
 use crate::oracle::{ERASED_PREFIX, Events, Key, Tally, hour_of};
 use rand::RngExt;
@@ -72,9 +73,7 @@ impl Eraser {
 
     /// Returns whether a retention can be checked. A node that starts alone with a clock that is wrong by months cannot know that.
     fn has_retention(&self) -> bool {
-        let plan = &self.actor.shared.plan;
-        plan.nodes > 1
-            || plan.world.wrong_clock.is_none_or(|(_, by_ms)| by_ms.unsigned_abs() < KEPT_HOURS / 2 * 3_600_000)
+        self.actor.shared.plan.allows(Subject::HourRetention)
     }
 
     fn hour(&self, age: u64) -> u64 {
@@ -211,8 +210,9 @@ impl Eraser {
     async fn check_all(&mut self, oldest: Key) -> Result<(), Violation> {
         let shared = self.actor.shared.clone();
         let mut keys: Vec<Key> = (0..APPS * HOURS).map(|number| self.key(number)).collect();
-        let has_jumps = shared.plan.clock_error_ms() > 0;
-        if hour_of(shared.now_ms() - shared.plan.world.skew_ms) > self.hour(0) && !has_jumps {
+        if hour_of(shared.now_ms() - shared.plan.world.skew_ms) > self.hour(0)
+            && shared.plan.allows(Subject::PunctualExpiry)
+        {
             // Its partition has to serve first.
             self.actor.request("DELETE", &format!("/v1/apps/{}?dry_run=true", oldest.0), &[], "").await?;
             sleep(Duration::from_millis(EXPIRES_WITHIN_MS)).await;

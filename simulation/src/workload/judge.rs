@@ -107,7 +107,7 @@ async fn until_whole(actor: &Actor) -> Result<Vec<String>, Violation> {
         let is_done = || shared.running.get() == 0 && shared.orders.borrow().is_empty();
         until(ANSWERED_WITHIN, "client requests are still pending", is_done).await?;
         let hosts = shared.hosts();
-        let within = WHOLE_WITHIN + shared.plan.repair_delay();
+        let within = WHOLE_WITHIN + shared.repair_delay();
         let whole = serves_again(&actor.client, &hosts, shared.plan.fixed_replication_factor(), within).await;
         if hosts == shared.hosts() {
             return whole.map(|()| hosts);

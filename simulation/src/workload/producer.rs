@@ -5,10 +5,10 @@ use super::actor::{Actor, mark_outcome, may_try_again, refused};
 use super::shared::Request;
 use super::values::ndjson;
 use crate::client::Answer;
-use crate::coverage;
 use crate::invariants::{Violation, check_repeat, check_reused_sequence, kept_out};
 use crate::kernel::time;
 use crate::oracle::Receipt;
+use crate::{coverage, exceptions};
 use rand::RngExt;
 use std::collections::VecDeque;
 
@@ -156,6 +156,7 @@ async fn send_again(actor: &mut Actor, producer: &str, acked: &VecDeque<Acked>) 
             && matches!(answer.body["code"].as_str(), Some("sequence_expired" | "partly_refused")) =>
         {
             coverage::reached("sequence_forgotten");
+            exceptions::applied("sequence_forgotten");
         }
         200 if is_same => {
             actor.shared.report(check_repeat(count, &answer.body));

@@ -3,9 +3,9 @@
 
 use super::actor::{Actor, may_try_again};
 use crate::answer::hour_text;
-use crate::coverage;
 use crate::invariants::{Expirable, Retained, Violation, expiry_justified, replayed_once};
 use crate::oracle::{REPLAYED_PREFIX, hour_of};
+use crate::{coverage, exceptions};
 use rand::RngExt;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -155,6 +155,9 @@ impl Replayer {
 
     fn expirable(&self) -> Expirable {
         let shared = &self.actor.shared;
+        if shared.disks_full_until.get().is_some() {
+            exceptions::applied("events_given_up");
+        }
         Expirable::after(shared.disks_full_until.get().max(shared.time_skipped_at.get()))
     }
 

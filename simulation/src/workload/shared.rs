@@ -2,6 +2,7 @@
 
 use crate::client::{Client, FaultyDisks};
 use crate::environment::SimulatedDisk;
+use crate::exceptions::Subject;
 use crate::invariants::{EVENT_RETENTION, Violation, writes_go_on};
 use crate::kafka::Topic;
 use crate::kernel::time;
@@ -9,7 +10,7 @@ use crate::lasting::LastingFaults;
 use crate::node_start::node_name;
 use crate::oracle::{Account, Key, Ledger, Markers};
 use crate::procedure::RunProcedure;
-use crate::schedule::{Fault, Load, Plan};
+use crate::schedule::{Load, Plan};
 use crate::{timeline, trace};
 use bytes::Bytes;
 use serde_json::Value;
@@ -68,8 +69,10 @@ pub struct Shared {
     pub faults_are_over: Cell<bool>,
     /// Until when any disk was or will be full, which makes the cluster give up retained events.
     pub disks_full_until: Cell<Option<Duration>>,
-    /// When the clock of a single node last took a step forward that the node trusts. Earlier events have aged by that step.
+    /// When the nodes last slept, or the clock of a single node took a step that looks like a sleep. Earlier events have aged by that step.
     pub time_skipped_at: Cell<Option<Duration>>,
+    /// The disk of the first node while that runs without its own.
+    pub stray_disk: RefCell<Option<SimulatedDisk>>,
     /// The faults that the janitor ends.
     pub lasting: RefCell<LastingFaults>,
     /// Set when the cluster has confirmed that it retains events.
@@ -134,6 +137,7 @@ impl Shared {
             faults_are_over: Cell::new(false),
             disks_full_until: Cell::new(None),
             time_skipped_at: Cell::new(None),
+            stray_disk: RefCell::default(),
             lasting: RefCell::default(),
             retains_events: Cell::new(false),
             running: Cell::new(0),
@@ -157,7 +161,7 @@ impl Shared {
             must_replace_cluster: Cell::new(false),
             has_restore_begun: Cell::new(false),
             violation: RefCell::default(),
-            may_miss: plan.steps.iter().any(|step| step.fault == Fault::PoisonEntry),
+            may_miss: !plan.allows(Subject::AllEventsFound),
             plan: plan.clone(),
         }
     }
@@ -189,6 +193,20 @@ impl Shared {
         }
     }
 
+    /// Returns whether the first node runs without its disk, and has stored that the real cluster has called it.
+    pub fn is_stray_warned(&self) -> bool {
+        self.stray_disk.borrow().as_ref().is_some_and(|disk| disk.content("conflict").is_some())
+    }
+
+    /// Returns for how long the replicas of a lost node may stay missing.
+    pub fn repair_delay(&self) -> Duration {
+        Duration::from_millis(if self.plan.allows(Subject::PromptRepair) {
+            0
+        } else {
+            self.plan.world.replace_after_ms
+        })
+    }
+
     /// Whether a fault affected a node at any time since `since`.
     pub fn was_affected(&self, host: &str, since: Duration) -> bool {
         self.affected.borrow().get(host).is_some_and(|until| *until >= since)
@@ -218,7 +236,7 @@ impl Shared {
 
     /// Unix time, in ms.
     pub fn now_ms(&self) -> u64 {
-        self.plan.began_ms + u64::try_from(time::now().as_millis()).unwrap_or(0)
+        self.plan.began_ms + u64::try_from(time::on_wall().as_millis()).unwrap_or(0)
     }
 
     /// Adds the retention of events to the body of `PUT /v1/settings`, and the limits on minutes: the defaults until those of the plan are due.

@@ -3,7 +3,8 @@
 
 use super::actor::Actor;
 use crate::answer::hour_text;
-use crate::invariants::{CLOCK_ERROR_MS_MAX, Traced, Violation, calls_apart, host_of};
+use crate::exceptions::{self, Subject};
+use crate::invariants::{Traced, Violation, calls_apart, host_of};
 use crate::observe;
 use crate::oracle::{TRACED_PREFIX, hour_of};
 use rand::RngExt;
@@ -29,7 +30,7 @@ pub(super) async fn run(actor: Actor) {
     let shared = actor.shared.clone();
     shared.begun().await;
     // Links are kept only for the times that have minutes.
-    let linked = (!shared.plan.cannot_outvote_clock(CLOCK_ERROR_MS_MAX)).then(BTreeMap::new);
+    let linked = shared.plan.allows(Subject::ExemplarsAndLinks).then(BTreeMap::new);
     shared.report(Tracer { actor, expected: Traced::default(), traces: 0, linked }.work().await);
 }
 
@@ -97,6 +98,7 @@ impl Tracer {
 
     async fn erase(&mut self) -> Result<(), Violation> {
         let app = self.any_app(0);
+        exceptions::applied("links_after_erasure");
         self.linked = None;
         self.expected.requests.remove(&app);
         self.expected.calls.retain(|(caller, _), _| *caller != app);

@@ -2,19 +2,18 @@
 
 use super::World;
 use super::follow_up::FollowUp;
-use super::node::{FOUNDING_WAIT_MS, Mount, Node, RESTART_MS};
+use super::node::{Node, RESTART_MS};
 use crate::environment::{Cut, DiskFault, SimulatedDisk};
 use crate::kernel::{Quality, time};
 use crate::lasting::{EXCUSED_FOR, NEVER};
 use crate::node_start::node_name;
 use crate::schedule::{Fault, Operation, Place, Role, Who};
 use crate::workload::Order;
-use crate::{coverage, observe, timeline, trace};
+use crate::{coverage, exceptions, observe, timeline, trace};
 use cluster::GroupId;
 use cluster::environment::Disk as _;
 use cluster::log::LogConfig;
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,10 +24,6 @@ const AFFECTED_AFTER: Duration = Duration::from_secs(5);
 
 /// A link from one machine to another; the other direction is a link of its own.
 type Link = (String, String);
-
-/// A single node takes such a step of its clock for a downtime or a sleep, and expires data by the new time. A smaller step is within
-/// the slack of the invariants. Source: "Wrong clocks" in docs/reference/storage-and-clocks.md.
-const TRUSTED_STEPS_MS: RangeInclusive<i64> = 10_001..=86_400_000;
 
 impl World {
     /// Applies a fault.
@@ -85,7 +80,9 @@ impl World {
                 self.later(ms, FollowUp::RestoreClock(node));
             }
             Fault::BadCertificate { flaw, ms, .. } => self.spoil_certificate(node, flaw, ms),
+            Fault::Sleep { by_ms } => self.sleep_all(by_ms),
             Fault::Join => self.join(),
+            Fault::Abandon => self.abandon(),
             Fault::Drain { ms, .. } => {
                 self.order(Order::Drain(node));
                 self.later(ms, FollowUp::Undrain(node));
@@ -158,16 +155,6 @@ impl World {
         }
     }
 
-    /// Sets a node's clock off by so much.
-    pub(super) fn set_clock(&mut self, node: u64, off_ms: i64) {
-        let before_ms = self.node(node).set_clock(off_ms);
-        // A clock that comes back from a much later time is compared with the true time, because the node has not trusted the later one.
-        let trusted_ms = if before_ms > *TRUSTED_STEPS_MS.end() { 0 } else { before_ms };
-        if self.shared.plan.nodes == 1 && TRUSTED_STEPS_MS.contains(&(off_ms - trusted_ms)) {
-            self.shared.time_skipped_at.set(Some(time::now()));
-        }
-    }
-
     /// Returns the disk's new capacity.
     fn fill_disk(&mut self, node: u64, until: Duration) -> u64 {
         let disk = self.node(node).hardware.disk.clone();
@@ -200,7 +187,7 @@ impl World {
         (1..=self.shared.nodes.get()).find(|node| leader == Some(node_name(*node).as_str())).unwrap_or(1)
     }
 
-    fn links(&self, takes: impl Fn(u64, u64) -> bool) -> Vec<Link> {
+    pub(super) fn links(&self, takes: impl Fn(u64, u64) -> bool) -> Vec<Link> {
         let count = self.shared.nodes.get();
         let pairs = (1..=count).flat_map(|from| (1..=count).map(move |to| (from, to)));
         let taken = pairs.filter(|(from, to)| from != to && takes(*from, *to));
@@ -333,6 +320,7 @@ impl World {
             } else if is_noticed(&copy, disk) {
                 disk.restore(&copy)
             } else {
+                exceptions::applied("copy_too_recent");
                 return trace::line(format_args!("n{node} keeps its files: the copy is too recent to be detected"));
             }
             self.watch.borrow_mut().bit_flipped(&node_name(node));
@@ -422,32 +410,9 @@ impl World {
             None => coverage::reached("replacements_crashed"),
         }
     }
-
-    fn unmount(&mut self, ms: u64) {
-        if !self.node(1).machine.is_on() || self.shared.leaving.borrow().contains(&1) {
-            return;
-        }
-        let watch = self.watch.clone();
-        self.node(1).kill(&watch);
-        // Nodes that are still to join are cut off too. Nothing could tell them which of two clusters is the real one.
-        let others = self.nodes.keys().filter(|other| **other != 1).map(|other| node_name(*other));
-        let links = others.flat_map(|other| [(node_name(1), other.clone()), (other, node_name(1))]).collect();
-        self.cut(links, 2 * FOUNDING_WAIT_MS);
-        self.start_with(1, Mount::Empty);
-        self.later(ms, FollowUp::Mount);
-    }
-
-    fn join(&mut self) {
-        let number = self.shared.nodes.get() + 1;
-        if self.nodes.contains_key(&number) {
-            self.shared.nodes.set(number);
-            self.start(number);
-        }
-    }
 }
 
-/// Whether the node has renewed one of the files by which it notices a copy. It does so within a second of an ack, and
-/// `docs/reference/guarantees.md` promises nothing for a directory that is stale by less.
+/// Whether the node has renewed one of the files by which it notices a copy. It does so within a second of an ack.
 fn is_noticed(copy: &SimulatedDisk, disk: &SimulatedDisk) -> bool {
     let birth = |disk: &SimulatedDisk, name: &str| disk.fork().birth(name.as_ref()).ok().flatten();
     ["incarnation", "incarnations"].into_iter().any(|name| birth(copy, name) != birth(disk, name))

@@ -1,8 +1,10 @@
 //! The simulated world: runs nodes and clients tick by tick, applies the faults, and ends them all at the end of the load.
 
 mod certificates;
+mod clocks;
 mod faults;
 mod follow_up;
+mod joins;
 mod node;
 
 use crate::environment::SimulatedDisk;
@@ -14,7 +16,7 @@ use crate::oracle::hour_of;
 use crate::procedure::RunProcedure;
 use crate::schedule::{Fault, Plan, Role, Who};
 use crate::workload::{self, Order, Shared};
-use crate::{coverage, logging, observe, timeline, trace};
+use crate::{coverage, exceptions, logging, observe, timeline, trace};
 use certificates::Issuer;
 use follow_up::FollowUp;
 use node::{Mount, Node, RESTART_MS};
@@ -96,13 +98,14 @@ impl World {
         let _logging = logging::subscribe();
         let _observing = observe::start(self.watch.clone());
         let clusters = 1 + u32::from(self.plan.backup.is_some());
-        let end = Duration::from_millis(self.plan.load_ms) + OVERTIME * clusters + self.plan.repair_delay();
+        let end = Duration::from_millis(self.plan.load_ms) + OVERTIME * clusters + self.shared.repair_delay();
         loop {
             self.do_what_is_due();
             let stepped = self.network.step();
             // Without `tokio_unstable`, turmoil ignores a panic in a client's task, whose checks would then be missing.
             assert!(!observe::has_client_panicked(), "a simulated client has panicked");
             self.check_disks();
+            self.check_joins();
             self.handle_ended_nodes();
             self.shared.takeovers.set(self.watch.borrow().takeovers);
             if let Some(violation) = self.violation(end) {
@@ -323,6 +326,8 @@ impl World {
             self.shared.report(Err(exited_with_healthy_partition(&name, ended)));
         } else if !was_stopped && !has_disk_failed && !node.take_excuse() {
             self.shared.report(Err(Violation::new("stays-up", format!("{name} exited: {ended:?}"))));
+        } else if !was_stopped {
+            exceptions::applied("exit_after_disk_fault");
         }
         let down_ms = self.take_down_ms(number);
         self.later(down_ms, FollowUp::Start(number));
@@ -360,8 +365,10 @@ impl World {
         self.shared.lasting.borrow_mut().has_started_full |= is_full;
         let (plan, network) = (self.plan.clone(), self.network.clone());
         let (watch, start) = (self.watch.clone(), self.start.clone());
+        let stray_disk =
+            self.shared.stray_disk.borrow().as_ref().filter(|_| mount == Mount::Empty).map(SimulatedDisk::kill);
         self.node(number).mount = mount;
-        self.node(number).start(&plan, &network, &watch, &start);
+        self.node(number).start(&plan, &network, &watch, &start, stray_disk);
     }
 
     fn node(&mut self, number: u64) -> &mut Node {

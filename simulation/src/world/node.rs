@@ -31,7 +31,7 @@ pub const FOUNDING_WAIT_MS: u64 = 1500;
 pub enum Mount {
     /// The node's own disk.
     Own,
-    /// A new disk that ends with the process. Ordinary clients do not reach the process, and the invariants do not observe it.
+    /// Another disk, which was empty. Ordinary clients do not reach the process, and the invariants do not observe it.
     Empty,
 }
 
@@ -61,11 +61,15 @@ pub struct Node {
     pub certificates: Arc<Mutex<Option<Pem>>>,
     /// Which disk its latest process has.
     pub mount: Mount,
+    /// Whether it is switched off as soon as it has joined.
+    pub is_abandoned: bool,
+    /// Whether a first node without its disk already knew of the real cluster when this node first started.
+    pub has_started_after_warning: bool,
     /// Port for other nodes. After a move all nodes have the same new one.
     cluster_port: u16,
     skew_ms: i64,
     /// The error of its clock besides the skew.
-    off_ms: i64,
+    pub off_ms: i64,
     stop: Rc<Notify>,
 }
 
@@ -99,6 +103,8 @@ impl Node {
             down_ms: RESTART_MS,
             certificates: Arc::default(),
             mount: Mount::Own,
+            is_abandoned: false,
+            has_started_after_warning: false,
             cluster_port: CLUSTER_PORT,
             skew_ms,
             off_ms,
@@ -106,8 +112,15 @@ impl Node {
         }
     }
 
-    /// Starts a process.
-    pub fn start(&mut self, plan: &Plan, network: &SharedNetwork, watch: &Rc<RefCell<Watch>>, start: &StartNode) {
+    /// Starts a process. It gets `stray_disk` instead of the node's own disk, if there is one.
+    pub fn start(
+        &mut self,
+        plan: &Plan,
+        network: &SharedNetwork,
+        watch: &Rc<RefCell<Watch>>,
+        start: &StartNode,
+        stray_disk: Option<SimulatedDisk>,
+    ) {
         self.incarnation += 1;
         network.power_on(&self.name);
         watch.borrow_mut().node_started(&self.name, self.incarnation);
@@ -150,8 +163,8 @@ impl Node {
             shutdown: Box::pin(async move { stop.notified().await }),
         };
         observe::set_foreign(&self.name, self.mount == Mount::Empty);
-        if self.mount == Mount::Empty {
-            node.environment = Hardware { disk: SimulatedDisk::new(seed), ..self.hardware.clone() }.environment(seed);
+        if let Some(disk) = stray_disk {
+            node.environment = Hardware { disk, ..self.hardware.clone() }.environment(seed);
             node.http_address = format!("{}:{EMPTY_NODE_PORT}", self.name);
             node.kafka_address.clear();
             node.join.clear();

@@ -12,6 +12,7 @@ use hourmark_console::process::{cores, tell};
 use indicatif::{ProgressBar, ProgressStyle};
 use simulation::Report;
 use simulation::coverage::SITUATIONS;
+use simulation::exceptions::EXCEPTIONS;
 use simulation::scenarios::SCENARIOS;
 use simulation::schedule::Plan;
 use std::collections::BTreeMap;
@@ -31,6 +32,8 @@ struct Sum {
     faults: u64,
     /// How many runs reached each situation.
     reached: BTreeMap<String, u64>,
+    /// In how many runs each exception applied.
+    excepted: BTreeMap<String, u64>,
 }
 
 /// Runs all plans. Fails if an invariant was violated, or if a large campaign never reached a required situation.
@@ -93,6 +96,9 @@ impl Sum {
         for name in report.situations.keys() {
             *self.reached.entry(name.clone()).or_default() += 1;
         }
+        for name in &report.exceptions {
+            *self.excepted.entry(name.clone()).or_default() += 1;
+        }
         if !report.held() {
             self.broken.push((report, again));
         }
@@ -136,7 +142,12 @@ impl Sum {
             let runs = self.reached.get(situation.name).copied().unwrap_or(0);
             format!("  {runs:>6} runs  {}: {}\n", situation.name, situation.about)
         });
-        format!("{}Situations reached:\n{}", self.totals(), reached.collect::<String>())
+        let excepted = EXCEPTIONS.iter().map(|exception| {
+            let runs = self.excepted.get(exception.name).copied().unwrap_or(0);
+            format!("  {runs:>6} runs  {}: {}\n", exception.name, exception.description())
+        });
+        let (reached, excepted) = (String::from_iter(reached), String::from_iter(excepted));
+        format!("{}Situations reached:\n{reached}Exceptions made:\n{excepted}", self.totals())
     }
 
     fn totals(&self) -> String {

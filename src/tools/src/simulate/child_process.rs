@@ -84,6 +84,7 @@ fn lost(plan: &Plan, detail: &str) -> Report {
         waits_ms: Vec::new(),
         faults: plan.steps.len() as u64,
         situations: Default::default(),
+        exceptions: Vec::new(),
         last_lines: Vec::new(),
     }
 }

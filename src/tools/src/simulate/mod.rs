@@ -22,6 +22,7 @@ use hourmark_console::output::{Format, Table};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use seeds::Seeds;
+use simulation::exceptions::EXCEPTIONS;
 use simulation::scenarios::SCENARIOS;
 use simulation::schedule::wording::FAULTS;
 use simulation::schedule::{Plan, file};
@@ -119,6 +120,7 @@ fn list(arguments: &Arguments) -> Outcome {
     if arguments.verbose || format != Format::Table {
         simulation::INVARIANTS.iter().for_each(|(name, source)| row("invariant", name, source));
         simulation::coverage::SITUATIONS.iter().for_each(|situation| row("situation", situation.name, situation.about));
+        EXCEPTIONS.iter().for_each(|exception| row("exception", exception.name, &exception.description()));
     }
     FAULTS.iter().for_each(|(name, about)| row("fault", name, about));
     match format {
