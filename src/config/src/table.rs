@@ -577,8 +577,8 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "log_filter",
         what: "Which messages to log to stderr, in RUST_LOG syntax, such as `warn` or `info,cluster=debug`. \
-               `history=debug` also logs what happens to each log entry. Release builds have no messages below the \
-               `debug` level.",
+               `history=debug` also logs what happens to each log entry. The Raft library logs only if the filter \
+               names it, as in `warn,openraft=warn`. Release builds have no messages below the `debug` level.",
         why: "The default logs elections, joins and rejections. It logs nothing for individual requests, and only \
               warnings from libraries.",
         empty_default: "",

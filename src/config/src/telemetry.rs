@@ -1,7 +1,7 @@
 //! Sets up logging to stderr, one line for each message.
 //!
 //! A filter in the syntax of `tracing-subscriber` selects what is logged, for example `info,cluster::raft=debug`. The
-//! history of each log entry is included only if the filter names it (`history=debug`).
+//! history of each log entry and the messages of openraft are included only if the filter names them (`history=debug`, `openraft=warn`).
 
 use std::io::IsTerminal;
 use tracing::Dispatch;
@@ -108,9 +108,8 @@ fn directives(filter: &str) -> String {
             }
         }
     }
-    if !filter.contains(cluster_base::HISTORY) {
-        directives.push(format!("{}=off", cluster_base::HISTORY));
-    }
+    let unnamed = [cluster_base::HISTORY, "openraft"].into_iter().filter(|target| !filter.contains(target));
+    directives.extend(unnamed.map(|target| format!("{target}=off")));
     directives.join(",")
 }
 
@@ -137,8 +136,18 @@ mod tests {
     #[test]
     fn filters_may_name_the_targets_of_released_versions() {
         let filter = "warn,hourmark::rollup=debug,hourmark::query=off,history=debug";
-        let added = "hourmark_store=debug,hourmark_query=off,hourmark_server::query=off";
+        let added = "hourmark_store=debug,hourmark_query=off,hourmark_server::query=off,openraft=off";
         assert_eq!(directives(filter), format!("{filter},{added}"));
+    }
+
+    #[test]
+    fn openraft_logs_only_if_the_filter_names_it() {
+        let logs = |filter: &str| {
+            let targets: tracing_subscriber::filter::Targets = directives(filter).parse().unwrap();
+            targets.would_enable("openraft::replication", &tracing::Level::WARN)
+        };
+        assert_eq!(["warn", "debug", FILTER_DEFAULT].map(logs), [false; 3]);
+        assert_eq!(["openraft=warn", "error,openraft::replication=info"].map(logs), [true; 2]);
     }
 
     #[test]
