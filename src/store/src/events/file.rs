@@ -11,6 +11,7 @@ use hourmark_model::domain::Hour;
 use serde::{Deserialize, Serialize};
 use std::io::{self, IoSlice};
 use std::ops::Range;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 /// A file ends once it has this many bytes. Expiry frees whole files, and an erasure holds one in memory.
@@ -25,6 +26,9 @@ pub struct EventFile {
     /// A range with the hours of all its events. The first sweep finds it, so that a flush need not decode them.
     #[serde(skip)]
     pub hours: OnceLock<Range<Hour>>,
+    /// Whether a full disk has made the node remove it, although it is still listed. Changes under the lock for compacting.
+    #[serde(skip)]
+    pub is_given_up: AtomicBool,
 }
 
 /// Writes pages to new files. If it is dropped before [`Writer::keep`], they are removed.

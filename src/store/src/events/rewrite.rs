@@ -14,6 +14,7 @@ use hourmark_model::domain::Hour;
 use hourmark_scan::{EventRun, EventSelection, EventStart};
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 /// A sweep flushes after it has copied this much, which bounds the disk space that it needs.
@@ -131,6 +132,11 @@ impl PartitionState {
         file: &Arc<EventFile>,
         tombstone: &Arc<Tombstone>,
     ) -> Result<Option<Vec<EventPage>>, Error> {
+        // A file that was given up is missing on purpose, and its erased events are gone with it. The lock keeps it from going during the read.
+        let _turn = self.shared.compacting.lock().await;
+        if file.is_given_up.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
         let (file, tombstones) = (Arc::clone(file), [Arc::clone(tombstone)]);
         let files = self.shared.event_files.clone();
         let first = mark(self).first;

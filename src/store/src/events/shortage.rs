@@ -8,6 +8,7 @@ use crate::state::{Condition, Inner, PartitionState};
 use hourmark_model::format::RetentionMark;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Returns when the events of the oldest file that is left arrived, in ms since the epoch.
 pub fn oldest_file_ms(state: &PartitionState) -> Option<u64> {
@@ -27,6 +28,7 @@ pub async fn give_up_oldest_file(state: &PartitionState) -> io::Result<u64> {
     };
     let (files, number) = (state.shared.event_files.clone(), file.number);
     state.shared.environment.tasks.blocking(move || files.remove_all(&[number])).await?;
+    file.is_given_up.store(true, Ordering::Relaxed);
     Ok(file.bytes())
 }
 
