@@ -14,6 +14,9 @@ const RECOVERY_ADVICE: &str = "--from-data-dir";
 /// Some responses of a starting node have the code `unavailable`.
 const STARTING_MESSAGE: &str = "the node is starting";
 
+/// Changes of settings and erasures report a full disk with the code `unavailable`.
+const DISK_FULL_MESSAGE: &str = "disk is full";
+
 /// The cause of an [`Error::Unavailable`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outage {
@@ -25,7 +28,7 @@ pub enum Outage {
     Restoring,
     /// The retained events that were requested are damaged.
     EventsDamaged,
-    /// The node has named another cause, and what to do.
+    /// The node has named another cause, such as a full disk.
     Explained,
     /// Any other cause, such as a lost majority.
     Unknown,
@@ -42,6 +45,7 @@ impl Outage {
             () if has_code("not_ready") || last.contains(STARTING_MESSAGE) => Outage::Starting,
             () if last.contains(RESTORING_MESSAGE) => Outage::Restoring,
             () if last.contains(STATUS_ADVICE) => Outage::Explained,
+            () if has_code("disk_full") || last.contains(DISK_FULL_MESSAGE) => Outage::Explained,
             () => Outage::Unknown,
         })
     }

@@ -21,6 +21,8 @@ use tokio::time::Instant;
 /// How long an answer waits for its outcome to be recorded. Without that the record says that it is not known.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(2);
 
+const FULL_DISK_ADVICE: &str = "enlarge the disk, or delete files that do not belong to the node";
+
 /// Characters of a description that are kept.
 const WHAT_MAX: usize = 400;
 
@@ -88,10 +90,9 @@ impl Audit {
         }
         entry.store(record, DECISION_TIMEOUT).await.map_err(|error| {
             lock(&entry.draft).0 = Stage::Abandoned;
+            let advice = if error == AppendError::DiskFull { FULL_DISK_ADVICE } else { LOST_MAJORITY_ADVICE };
             Problem::unavailable(
-                format!(
-                    "nothing was changed, because the audit log cannot be written: {error}; {LOST_MAJORITY_ADVICE}"
-                ),
+                format!("nothing was changed, because the audit log cannot be written: {error}; {advice}"),
                 RETRY_AFTER,
             )
         })?;
