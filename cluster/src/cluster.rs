@@ -7,7 +7,7 @@ use crate::config::{Config, FIRST_LEVEL};
 use crate::control::removal;
 use crate::control::replication::{self, FactorChange, Replication};
 use crate::error::Error;
-use crate::log::Activity;
+use crate::log::{Activity, Allowance};
 use crate::membership::command::{Command, Confidential, Outcome};
 use crate::membership::machine;
 use crate::node::Node;
@@ -430,6 +430,12 @@ impl Cluster {
     pub fn keep_free(&self, reserve_bytes: u64, free_bytes: u64) -> bool {
         self.node.context.log.keep_free(reserve_bytes, free_bytes);
         self.node.context.log.accepts_appends()
+    }
+
+    /// Returns what clients may append before the product has measured the disk again. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn allowance(&self) -> &Allowance {
+        self.node.context.log.allowance()
     }
 
     /// Says for each partition that this node leads why it cannot drop a replica that it should drop.

@@ -7,6 +7,9 @@ use std::process::Command;
 
 const SEGMENT_BYTES: u64 = 56 << 20;
 
+/// Half of the smallest reserve of these disks. The metric of the reserve can still include a backlog that has been flushed.
+const LEFT_BYTES: usize = 4 << 20;
+
 /// Long and distinct routes make much log from few events.
 fn body() -> String {
     let letter = |number: u64| char::from(b'g' + (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 60) as u8);
@@ -68,9 +71,8 @@ fn a_held_log_is_dropped_when_the_other_disks_reach_their_reserve() {
 
         for (node, disk) in cluster.nodes.iter().zip(&disks[..2]) {
             eventually("the flush", || (node.metric("store_dirty_rows") == Some(0.0)).then_some(()));
-            let [free, reserve] =
-                ["disk_free_bytes", "disk_reserve_bytes"].map(|name| node.metric(name).unwrap() as usize);
-            std::fs::write(disk.join("ballast"), vec![1; free - reserve / 2]).unwrap();
+            let free = node.metric("disk_free_bytes").unwrap() as usize;
+            std::fs::write(disk.join("ballast"), vec![1; free - LEFT_BYTES]).unwrap();
         }
         eventually("a shorter log", || disks[..2].iter().all(|disk| segments(disk) < 4).then_some(()));
         node.post_surely("test", sent, &body);

@@ -6,6 +6,7 @@
 
 mod clocks;
 mod default_address;
+mod fast_import;
 mod foreign_files;
 mod held_log;
 mod history;

@@ -19,8 +19,9 @@
 //! **Full disk.** The next segment is created before it is needed. When that fails, at most half of the current segment is in use:
 //! the other half is room for what was already proposed, and for what other leaders replicate to this node. From then on
 //! [`Log::accepts_appends`] is false, and leaders propose only checkpoints, maintenance entries and metadata.
-//! In addition, leaders and followers reserve room
-//! with [`GroupLog::admit`] before they hand entries to Raft. An append that finds no room all the same, because the segment was
+//! In addition, leaders and followers reserve room with [`GroupLog::admit`] before they hand entries to Raft. The end of the last
+//! segment is kept for small entries, such as a command that frees space.
+//! An append that finds no room all the same, because the segment was
 //! full before the failure was known, waits until there is space, and its group with it. Votes, truncations and purges have a
 //! reserve of their own, and wait only when that is used up as well. Purging ends the shortage: it frees segments, which are used
 //! again as they are, or removed.
@@ -30,6 +31,7 @@
 //!
 //! **Left to others.** When to purge (the product knows what it has stored durably), and what entries mean.
 
+mod allowance;
 mod config;
 mod error;
 mod group_state;
@@ -43,6 +45,9 @@ mod shared;
 mod state;
 mod writer;
 
+pub(crate) use allowance::Allowed;
+#[doc(hidden)]
+pub use allowance::{Allowance, Unmeasured};
 pub use config::LogConfig;
 pub use error::Error;
 pub use group_state::GroupState;
@@ -137,6 +142,7 @@ impl Log {
             room: Notify::new(),
             running: watch::channel(2).0,
             activity: Mutex::default(),
+            allowance: Allowance::default(),
         });
         let running = Running(Arc::clone(&shared));
         environment.tasks.spawn("log writer", async move { writer::run(&running.0).await });
@@ -182,6 +188,16 @@ impl Log {
         if state.is_disk_tight && state.spares.len() > 1 {
             self.shared.chores.notify_one();
         }
+    }
+
+    /// Returns what clients may append before the product has measured the disk again.
+    pub(crate) fn allowance(&self) -> &Allowance {
+        &self.shared.allowance
+    }
+
+    /// Returns whether [`GroupLog::admit`] has room for an entry with such a payload.
+    pub(crate) fn admits_entry(&self, payload_bytes: usize) -> bool {
+        self.shared.lock().admits(payload_bytes as u64 + RECORD_OVERHEAD_BYTES)
     }
 
     /// Returns whether the disk has room for the entries that members need to catch up, even beyond the log's usual limit.
@@ -292,6 +308,7 @@ impl GroupLog {
             let entry = Change::Entry { position, entry_kind, length, payload: Some(payload) };
             let done = if number + 1 == count { done.take() } else { None };
             self.change(entry, done).await?;
+            self.shared.allowance.note_logged(length.into());
         }
         self.shared.press(&mut self.shared.lock());
         // Without entries there is nothing to wait for.

@@ -1,5 +1,6 @@
 //! What the log's handles and its two tasks share: the state, and how they wake each other.
 
+use super::allowance::Allowance;
 use super::config::LogConfig;
 use super::record::Kind;
 use super::state::{Bounds, State};
@@ -33,6 +34,7 @@ pub(super) struct Shared {
     /// How many of the log's tasks run.
     pub running: watch::Sender<usize>,
     pub activity: Mutex<Activity>,
+    pub allowance: Allowance,
 }
 
 /// Counts a task as running until it is dropped.

@@ -25,6 +25,9 @@ use std::sync::Arc;
 const RECORD_SHARE: u64 = 4;
 /// Bytes reserved for records that are not entries while there is no spare segment: some 700 votes.
 const RESERVE_BYTES: u64 = 64 << 10;
+/// Records of more than a 1,024th of a segment leave its last 64th to smaller ones: some thousand commands and changes of settings.
+const SMALL_SHARE: u64 = 1024;
+const KEPT_FOR_SMALL_SHARE: u64 = 64;
 /// The list of cached records is cleaned of dropped entries when it has more than this: 100 KB.
 const CACHED_UNTIDIED: usize = 4096;
 
@@ -36,7 +39,7 @@ pub enum Space {
     /// The disk is full: the next segment cannot be created, or only the product's reserve is left. Propose nothing; there is still
     /// room for what leaders replicate to this node.
     Low,
-    /// A record of the largest size may not fit any more: refuse entries before they are handed to Raft.
+    /// A record of the largest size may not fit any more: check each entry before it is handed to Raft.
     Full,
 }
 
@@ -208,7 +211,7 @@ impl State {
     /// Returns how much free space the next segment must leave to others. That is nothing if the log could not continue otherwise: without
     /// room for checkpoints and erasures, nobody could use the reserve to free space.
     pub fn bytes_to_leave(&self) -> u64 {
-        if self.admits(0) { self.kept_free_bytes } else { 0 }
+        if self.admits(self.bounds.segment_bytes / RECORD_SHARE) { self.kept_free_bytes } else { 0 }
     }
 
     /// Why a change does not fit a group, or `None` if it does.
@@ -245,12 +248,12 @@ impl State {
     pub fn space(&self) -> Space {
         match () {
             () if !self.is_disk_full && !self.is_disk_short => Space::Ok,
-            () if self.admits(0) => Space::Low,
+            () if self.admits(self.bounds.segment_bytes / RECORD_SHARE) => Space::Low,
             () => Space::Full,
         }
     }
 
-    /// Whether there is room for so many bytes of records, at least for one of the largest size, besides what is promised.
+    /// Whether there is room for so many bytes of records, besides what is promised.
     pub fn admits(&self, bytes: u64) -> bool {
         // A record that does not fit into the rest of a segment leaves that empty, and a spare begins with the groups' states: each
         // may take as much as a record of the largest size.
@@ -261,14 +264,19 @@ impl State {
     /// Returns the size that the current segment would need for what [`State::admits`] asks.
     fn end_after(&self, bytes: u64) -> u64 {
         let promised: u64 = self.promises.values().map(Promise::open_bytes).sum();
-        self.position + promised + bytes.max(self.bounds.segment_bytes / RECORD_SHARE) + reserve(self.current().bytes)
+        let segment_bytes = self.bounds.segment_bytes;
+        let kept = if bytes > segment_bytes / SMALL_SHARE { segment_bytes / KEPT_FOR_SMALL_SHARE } else { 0 };
+        // Nothing is kept at the expense of the largest record, which must fit unless the log reports `Space::Full`.
+        let needed = (bytes + kept).min(bytes.max(segment_bytes / RECORD_SHARE));
+        self.position + promised + needed + reserve(self.current().bytes)
     }
 
     /// Returns how many spares the disk has room for.
     pub fn spares_max(&self) -> usize {
+        let largest_bytes = self.bounds.segment_bytes / RECORD_SHARE;
         match () {
             // A flush that has found no space needs the room more, because no segment can be released without it.
-            () if self.yields_room && self.end_after(0) <= self.current().bytes => 0,
+            () if self.yields_room && self.end_after(largest_bytes) <= self.current().bytes => 0,
             () if self.is_disk_tight => 1,
             () => self.bounds.spares_max,
         }

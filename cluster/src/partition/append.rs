@@ -2,14 +2,14 @@
 
 use super::replica::{CREDIT_BYTES, Replica};
 use super::rounds::{Priority, Proposal};
-use crate::log::Space;
+use crate::log::{Allowed, Space};
 use crate::raft::{WriteError, Written};
 use bytes::Bytes;
 use cluster_base::{LIVE_BYTES_MAX, NodeId, Offset, Term};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// Wait before the next attempt at a leader that may not write at the moment.
 const RETRY: Duration = Duration::from_millis(20);
@@ -59,7 +59,7 @@ pub(crate) enum Rejection {
 impl Replica {
     /// Appends as the leader of `term`, and not otherwise: for entries that only this leadership may write, such as checkpoints.
     ///
-    /// On a full disk this is accepted for longer than clients' appends, as long as the largest entry is sure to fit: checkpoints
+    /// On a full disk this is accepted for longer than clients' appends, as long as the entry is sure to fit: checkpoints
     /// are what lets the log shrink again.
     pub async fn propose(&self, term: Term, payload: Bytes, deadline: Instant) -> Result<Appended, AppendError> {
         self.append_here(Some(term), Priority::Live, payload, deadline).await.map_err(|refusal| match refusal {
@@ -68,8 +68,9 @@ impl Replica {
         })
     }
 
-    /// Appends as the leader, of `term` if given. Waits while too many bytes are in flight, and while the leader may not write at
-    /// the moment. An entry of more than [`LIVE_BYTES_MAX`] is a bulk append, whatever `priority` says.
+    /// Appends as the leader, of `term` if given. Waits while too many bytes are in flight, while the log's allowance is used up,
+    /// and while the leader may not write at the moment. An entry of more than [`LIVE_BYTES_MAX`] is a bulk append, whatever `priority`
+    /// says.
     pub(crate) async fn append_here(
         &self,
         term: Option<Term>,
@@ -89,17 +90,28 @@ impl Replica {
         let may_use_reserve =
             term.is_some() || priority == Priority::Maintenance || self.inner.group.id().partition().is_none();
         let priority = if payload.len() > LIVE_BYTES_MAX { Priority::Bulk } else { priority };
+        // The rejection must reach the caller before its deadline, which it would take for a sign of a lost majority.
+        let now = Instant::now();
+        let held_until = now + deadline.saturating_duration_since(now) * 3 / 4;
         loop {
             let has_room = match context.log.space() {
                 // Followers cannot tell which entries may use their reserves, so the leader checks for them.
                 Space::Ok => may_use_reserve || !self.inner.lacks_quorum_with_room.load(Ordering::Relaxed),
                 Space::Low => may_use_reserve,
-                Space::Full => false,
+                Space::Full => may_use_reserve && context.log.admits_entry(payload.len()),
             };
             if !has_room {
                 return Err(Rejection::Failed(AppendError::DiskFull));
             }
-            match self.submit(term, priority, payload.clone(), deadline).await? {
+            let allowed = if may_use_reserve { None } else { context.log.allowance().take(payload.len() as u64) };
+            if allowed.is_none() && !may_use_reserve {
+                if Instant::now() + RETRY >= held_until {
+                    return Err(Rejection::Failed(AppendError::DiskFull));
+                }
+                sleep(RETRY).await;
+                continue;
+            }
+            match self.submit(term, priority, payload.clone(), allowed, deadline).await? {
                 Ok(written) => return Ok(Appended { offset: written.offset, answer: written.answer }),
                 Err(WriteError::NotLeader(leader)) => return Err(Rejection::NotLeader(leader)),
                 Err(WriteError::Unknown | WriteError::Stopped) => {
@@ -123,6 +135,7 @@ impl Replica {
         term: Option<Term>,
         priority: Priority,
         payload: Bytes,
+        allowed: Option<Allowed>,
         deadline: Instant,
     ) -> Result<Result<Written, WriteError>, Rejection> {
         let units = u32::try_from(payload.len() / CREDIT_BYTES + 1).expect("a payload has at most 13 MiB");
@@ -140,7 +153,7 @@ impl Replica {
         match term {
             None => {
                 // Fails only if the replica is closed; then `done` is dropped and the caller notices.
-                let _ = self.inner.proposals.send(Proposal { payload, priority, credit, done });
+                let _ = self.inner.proposals.send(Proposal { payload, priority, credit, allowed, done });
             }
             // These entries bypass the rounds, which may be held until a checkpoint lets the log's reader continue.
             Some(term) => {

@@ -17,6 +17,7 @@
 mod test_backpressure;
 
 use super::lag::{Lag, Size};
+use crate::log::Allowed;
 use crate::raft::{Group, READ_BYTES_MAX, WriteError, Written};
 use bytes::Bytes;
 use cluster_base::{Offset, ReaderPosition};
@@ -62,6 +63,8 @@ pub(super) struct Proposal {
     pub priority: Priority,
     /// Held until Raft is done with the entry, also when the caller has stopped waiting.
     pub credit: OwnedSemaphorePermit,
+    /// Held as long, for the entry of a client.
+    pub allowed: Option<Allowed>,
     pub done: oneshot::Sender<Result<Written, WriteError>>,
 }
 
@@ -267,9 +270,9 @@ async fn run_round(group: &Group, proposals: Vec<Proposal>) -> Round {
     let payloads = proposals.iter().map(|proposal| proposal.payload.clone()).collect();
     // If the group stops, there are fewer outcomes than entries.
     let mut outcomes = group.write_many(payloads).await.fuse();
-    for Proposal { credit, done, .. } in proposals {
+    for Proposal { credit, allowed, done, .. } in proposals {
         let outcome = outcomes.next().await.unwrap_or(Err(WriteError::Stopped));
-        drop(credit);
+        drop((credit, allowed));
         round.last = outcome.as_ref().ok().map(|written| written.offset).max(round.last);
         // The caller may have given up at its deadline.
         let _ = done.send(outcome);
@@ -289,7 +292,13 @@ mod tests {
         let callers = sizes.iter().map(|size| {
             let (done, caller) = oneshot::channel();
             let credit = credit.clone().try_acquire_owned().unwrap();
-            waiting.push(Proposal { payload: vec![0; *size].into(), priority: Priority::Live, credit, done });
+            waiting.push(Proposal {
+                payload: vec![0; *size].into(),
+                priority: Priority::Live,
+                credit,
+                allowed: None,
+                done,
+            });
             caller
         });
         let callers = callers.collect();

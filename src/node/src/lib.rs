@@ -267,7 +267,7 @@ impl Node {
         clock_marks::start(environment, &cluster, &store);
         freshness::start(environment, &cluster, &store);
         producers::start(environment, &cluster, &store, capacity, &metrics.producers);
-        start_retention(config, environment, &cluster, &store, &host, &metrics);
+        start_retention(config, environment, &cluster, &store, &aggregation, &host, &metrics);
 
         // Reads come before writes, which ask them whether an app is new.
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
@@ -475,6 +475,7 @@ fn start_retention(
     environment: &Environment,
     cluster: &Cluster,
     store: &Store,
+    aggregation: &Aggregation,
     host: &ProductHost,
     metrics: &Metrics,
 ) {
@@ -483,6 +484,7 @@ fn start_retention(
         environment: environment.clone(),
         cluster: cluster.clone(),
         store: store.clone(),
+        aggregation: aggregation.clone(),
         shortage: host.shortage.clone(),
         outlook: host.disk.clone(),
         metrics: metrics.clone(),

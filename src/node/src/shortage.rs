@@ -1,6 +1,9 @@
 //! Keeps a reserve of disk space, because the store must write before it can delete. Writes stop when only the reserve is left.
 //!
-//! Before that, the node gives up its oldest retained events, and tells the evaluator about it.
+//! What a write costs is known only after its flush, and writes arrive faster than the disk is measured. So the node accepts only as many as
+//! would fit beside the reserve in the worst case. Further writes wait while a checkpoint and a flush show the real cost.
+//!
+//! Before writes stop, the node gives up its oldest retained events, and tells the evaluator about it.
 //!
 //! Retained events are a copy of what the rollups have counted, so they are worth less than the writes that a full disk would reject.
 //!
@@ -12,28 +15,32 @@ use bytes::Bytes;
 use cluster::Cluster;
 use cluster::environment::{DiskUsage, Environment, lock};
 use futures::future::join_all;
+use hourmark_aggregate::Aggregation;
 use hourmark_detect::Notice;
 use hourmark_metrics::Metrics;
 use hourmark_model::format::{LEVEL_0_4, NodeRequest, codec};
-use hourmark_store::space::{self, Needs, Reclaimer};
+use hourmark_store::space::{self, GROWTH_FACTOR_MAX, Needs, Reclaimer};
 use hourmark_store::{Store, events};
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 const VERSION: u8 = NodeRequest::DiskShortage as u8;
 
 /// Retained events leave a tenth of the space that the node could use, up to this much. The alert for a low disk comes earlier.
 const EVENTS_MARGIN_BYTES_MAX: u64 = 1 << 30;
 
-/// Writes leave a thirty-second of that space, up to this much, for what arrives between two measurements.
+/// Writes leave a thirty-second of that space, up to this much, for what other nodes and other programs write between two measurements.
 const WRITES_MARGIN_BYTES_MAX: u64 = 512 << 20;
 
 /// Measuring lists all files of the node, so it is rare while there is much room. In between, only the free space is read.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The pause between two measurements while writes wait. They wait for several times as long before they are rejected.
+const PAUSE_WHILE_WRITES_WAIT: Duration = Duration::from_millis(200);
 
 /// A shortage counts for this long after events were last given up. That is several flushes, each of which may bring the next file.
 const REMEMBERED_FOR: Duration = Duration::from_mins(5);
@@ -50,6 +57,7 @@ pub struct DiskWatch {
     pub environment: Environment,
     pub cluster: Cluster,
     pub store: Store,
+    pub aggregation: Aggregation,
     pub shortage: Shortage,
     pub outlook: Arc<DiskOutlook>,
     pub metrics: Metrics,
@@ -86,8 +94,9 @@ impl DiskWatch {
         let full = Arc::new(Notify::new());
         tasks.spawn("reclaimed space", reclaim_when_full(self.store.clone(), full.clone()));
         tasks.spawn("disk watch", async move {
+            let mut warned_at = None;
             loop {
-                if let Err(error) = self.look(&full).await {
+                if let Err(error) = self.look(&full, &mut warned_at).await {
                     tracing::warn!(%error, "cannot keep disk space free; retrying");
                     sleep(PAUSE_MIN).await;
                 }
@@ -95,24 +104,42 @@ impl DiskWatch {
         });
     }
 
-    /// Measures the disk, acts on a shortage, and returns when it is time to look again.
-    async fn look(&self, full: &Notify) -> io::Result<()> {
+    /// Measures the disk, acts on a shortage, and returns when it is time to look again. `warned_at`: when large writes were last reported.
+    async fn look(&self, full: &Notify, warned_at: &mut Option<Instant>) -> io::Result<()> {
+        let allowance = self.cluster.allowance();
+        let unmeasured = allowance.begin_measurement();
+        let wanted_bytes = GROWTH_FACTOR_MAX * allowance.take_wanted_bytes();
         let (disk, store) = (self.environment.disk.clone(), self.store.clone());
-        let measure = move || io::Result::Ok((disk.usage()?, space::needs(&store)?));
-        let (usage, needs) = self.environment.tasks.blocking(measure).await?;
+        // In this order, a flush that ends in between is counted twice. In the other order, it would be missed.
+        let measure = move || io::Result::Ok((space::needs(&store)?, disk.usage()?));
+        let (needs, usage) = self.environment.tasks.blocking(measure).await?;
         let mut reserves = Reserves::of(&usage, needs, self.segment_bytes);
-        if cluster::planted::has("keeps-no-reserve") {
+        let keeps_reserve = !cluster::planted::has("keeps-no-reserve");
+        if !keeps_reserve {
             reserves.writes = 0;
         }
-        let freed = self.give_up_events(&usage, reserves.events).await?;
+        let freed = self.give_up_events(&usage, reserves.events.max(reserves.writes + wanted_bytes)).await?;
 
         self.metrics.disk_reserve_bytes.set(reserves.writes);
         let free_bytes = usage.free_bytes.saturating_add(freed);
         let accepts_writes = self.cluster.keep_free(reserves.writes, free_bytes);
-        let room_bytes = if accepts_writes { free_bytes.saturating_sub(reserves.writes) } else { 0 };
+        let unreserved_bytes = free_bytes.saturating_sub(reserves.writes);
+        if keeps_reserve {
+            allowance.grant(unmeasured, unreserved_bytes.saturating_sub(needs.uncertain) / GROWTH_FACTOR_MAX);
+        }
+        let room_bytes = if accepts_writes { unreserved_bytes } else { 0 };
         self.outlook.record(self.environment.clock.now_ms(), usage.used_bytes, room_bytes);
         self.outlook.record_largest_replica(needs.replica, free_bytes);
-        if !accepts_writes {
+        let is_write_too_large = wanted_bytes > unreserved_bytes + needs.flush;
+        if is_write_too_large && accepts_writes && warned_at.is_none_or(|at| at.elapsed() >= REMEMBERED_FOR) {
+            *warned_at = Some(Instant::now());
+            tracing::warn!(
+                wanted_bytes,
+                unreserved_bytes,
+                "rejecting large writes, because the disk is almost full; free space, or send smaller requests"
+            );
+        }
+        if !accepts_writes || is_write_too_large {
             // Each step of a deletion waits for a flush, and a flush lowers the reserve.
             self.store.request_flush();
             full.notify_one();
@@ -120,14 +147,30 @@ impl DiskWatch {
             sleep(PAUSE_MIN).await;
             return Ok(());
         }
+        if wanted_bytes > 0 {
+            self.flush_backlog();
+            sleep(PAUSE_WHILE_WRITES_WAIT).await;
+            return Ok(());
+        }
         self.wait_for_less_than((usage.free_bytes / 2).max(2 * reserves.events)).await
     }
 
-    /// Returns when less than this is free, or after [`PAUSE_MAX`].
+    /// Requests the checkpoints and the flush that replace the worst case by the real cost.
+    fn flush_backlog(&self) {
+        for state in self.store.partitions().iter().filter(|state| space::waits_for_checkpoint(state)) {
+            self.aggregation.checkpoint_now(state.id());
+        }
+        self.store.request_flush();
+    }
+
+    /// Returns when less than this is free, when the allowance for writes runs low, or after [`PAUSE_MAX`].
     async fn wait_for_less_than(&self, free_bytes: u64) -> io::Result<()> {
         let deadline = Instant::now() + PAUSE_MAX;
+        let allowance = self.cluster.allowance();
         loop {
-            sleep(PAUSE_MIN).await;
+            if timeout(PAUSE_MIN, allowance.exceeded()).await.is_ok() || allowance.is_half_used() {
+                return Ok(());
+            }
             let disk = self.environment.disk.clone();
             if self.environment.tasks.blocking(move || disk.free_bytes()).await? < free_bytes
                 || Instant::now() >= deadline
@@ -228,7 +271,7 @@ mod tests {
     #[test]
     fn the_reserves_fit_small_disks_and_are_bounded_on_large_ones() {
         let reserves_mib = |used: u64, free: u64, rows: u64| {
-            let needs = Needs { flush: 1 << 20, segment: 2 << 20, rows: rows << 20, replica: 0 };
+            let needs = Needs { flush: 1 << 20, segment: 2 << 20, rows: rows << 20, ..Needs::default() };
             let reserves = Reserves::of(&DiskUsage { used_bytes: used << 20, free_bytes: free << 20 }, needs, 64 << 20);
             [reserves.writes >> 20, reserves.events >> 20]
         };

@@ -250,6 +250,7 @@ impl Inner {
     fn capture(&mut self) -> Option<Captured> {
         self.behind_since.filter(|_| self.condition == Condition::Sound && !self.is_changing)?;
         self.epoch += 1;
+        self.flushing = self.dirty();
         let producers = take_pieces(&mut self.identities_at_consumed.producers, &self.identities_at_applied.producers);
         let bodies =
             take_pieces(&mut self.identities_at_consumed.bodies.pages, &self.identities_at_applied.bodies.pages);
@@ -280,6 +281,7 @@ impl Inner {
         self.segments.not_written(captured.segments);
         self.events.not_written(captured.events);
         self.has_failed_write = true;
+        self.flushing = Amount::default();
         self.recent_dirty = recent.dirty();
         self.identities_at_consumed.producers.return_dirty(pieces(captured.producers));
         self.identities_at_consumed.ingest_nodes.return_dirty(pieces(captured.ingest_nodes));
@@ -406,6 +408,7 @@ impl Shared {
         recent.written(&captured.taken, share);
         let mut inner = self.lock();
         inner.recent_dirty = recent.dirty();
+        inner.flushing = Amount::default();
         inner.durable = captured.summary.durable();
         inner.durable_bytes = captured.consumed_bytes;
         inner.segments.written(captured.segments);

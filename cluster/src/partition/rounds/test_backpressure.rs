@@ -76,7 +76,7 @@ impl Leader {
             let (done, written) = oneshot::channel();
             let credit = self.credit.clone().try_acquire_owned().unwrap();
             let payload = Bytes::from_static(&ZEROS[..bytes]);
-            self.arrivals.send(Proposal { payload, priority, credit, done }).unwrap();
+            self.arrivals.send(Proposal { payload, priority, credit, allowed: None, done }).unwrap();
             if timeout(2 * SECOND, written).await.is_ok() {
                 return start.elapsed();
             }

@@ -157,6 +157,8 @@ pub(crate) struct Inner {
     pub quarantine_changes: usize,
     /// [`Recent::dirty`], to be read without its lock.
     pub recent_dirty: Amount,
+    /// What the running flush has taken of [`Inner::dirty`].
+    pub flushing: Amount,
     /// How much of that there may be; `None` until the store has said so.
     pub share: Option<Share>,
     /// The last batch for this partition failed. It may be in the row store in part, or be there and still get lost.

@@ -129,6 +129,7 @@ impl StoredPartition {
             lost: BTreeMap::new(),
             quarantine_changes: 0,
             recent_dirty: Amount::default(),
+            flushing: Amount::default(),
             share: None,
             has_failed_write: false,
             durable,

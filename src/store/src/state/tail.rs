@@ -70,6 +70,7 @@ pub struct TailEntry {
 pub struct Tail {
     entries: VecDeque<TailEntry>,
     events: u64,
+    input_bytes: u64,
     commands: usize,
     marks: VecDeque<RetentionMark>,
 }
@@ -124,6 +125,7 @@ impl Tail {
             self.marks.push_back(mark);
         }
         self.events += entry.events();
+        self.input_bytes += entry.input_bytes();
         self.commands += usize::from(entry.is_command());
         self.entries.push_back(entry);
     }
@@ -139,6 +141,7 @@ impl Tail {
         let count = self.entries.partition_point(|entry| entry.position.offset <= through);
         let taken: Vec<_> = self.entries.drain(..count).collect();
         self.events -= taken.iter().map(TailEntry::events).sum::<u64>();
+        self.input_bytes -= taken.iter().map(TailEntry::input_bytes).sum::<u64>();
         self.commands -= taken.iter().filter(|entry| entry.is_command()).count();
         self.marks.drain(..taken.iter().filter(|entry| matches!(entry.kind, TailKind::Mark(_))).count());
         taken
@@ -152,6 +155,11 @@ impl Tail {
     /// Events in all entries.
     pub fn events(&self) -> u64 {
         self.events
+    }
+
+    /// The size of the entries that a checkpoint will turn into rows and segments. The last checkpoint itself is not one of them.
+    pub fn input_bytes(&self) -> u64 {
+        self.input_bytes
     }
 
     /// The first entry with events, if there is one.
@@ -219,6 +227,10 @@ impl Tail {
 }
 
 impl TailEntry {
+    fn input_bytes(&self) -> u64 {
+        if self.events() > 0 || self.restore_step().is_some() { self.bytes } else { 0 }
+    }
+
     fn is_command(&self) -> bool {
         self.command().is_some() || self.restore_step().is_some()
     }

@@ -3,14 +3,24 @@
 //! Deleting writes first: a flush must make the tombstone durable, files with other data are rewritten, and sled shrinks only by a copy.
 
 use super::{Store, StoreShared};
+use crate::state::PartitionState;
 use std::io;
 use std::sync::atomic::Ordering;
+
+/// The disk space that one byte of an entry with events may come to need, for its checkpoint and its flush. Of the measured inputs, new apps
+/// with short names and one event each need the most, 31 times their size. Long, distinct routes need 9 times their size.
+pub const GROWTH_FACTOR_MAX: u64 = 32;
+
+/// What sled may write for one changed row, because it rewrites whole pages. Rows of new apps with names of 200 bytes take 2.2 KiB.
+const ROW_BYTES_MAX: u64 = 4 << 10;
 
 /// What a store may write before it has freed anything, in bytes.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Needs {
     /// For flushing all that was accepted.
     pub flush: u64,
+    /// What the same data may need beyond `flush` in the worst case. A checkpoint and a flush bring this to zero.
+    pub uncertain: u64,
     /// For rewriting the largest segment.
     pub segment: u64,
     /// For a copy of sled.
@@ -28,6 +38,9 @@ pub fn needs(store: &Store) -> io::Result<Needs> {
             let inner = state.shared.lock();
             // Rows are written to the redo file and to sled, and events are stored by minute and by hour.
             needs.flush += 2 * (inner.dirty().bytes as u64 + inner.applied_bytes - inner.consumed_bytes);
+            needs.uncertain += GROWTH_FACTOR_MAX * inner.tail.input_bytes()
+                + ROW_BYTES_MAX * (inner.dirty().rows + inner.flushing.rows) as u64
+                + 2 * inner.flushing.bytes as u64;
             inner.segments.buckets().clone()
         };
         let largest = buckets.values().flatten().map(|listed| listed.segment.bytes()).max();
@@ -38,6 +51,11 @@ pub fn needs(store: &Store) -> io::Result<Needs> {
         needs.replica = needs.replica.max(segments + events + needs.rows / states.len() as u64);
     }
     Ok(needs)
+}
+
+/// Returns whether a checkpoint of this partition would lower [`Needs::uncertain`].
+pub fn waits_for_checkpoint(state: &PartitionState) -> bool {
+    state.shared.lock().tail.input_bytes() > 0
 }
 
 /// Compacts sled on a full disk. A copy is costly, so it is repeated only if its result could differ.
