@@ -144,10 +144,10 @@ mod tests {
     fn openraft_logs_only_if_the_filter_names_it() {
         let logs = |filter: &str| {
             let targets: tracing_subscriber::filter::Targets = directives(filter).parse().unwrap();
-            targets.would_enable("openraft::replication", &tracing::Level::WARN)
+            targets.would_enable("openraft", &tracing::Level::WARN)
         };
         assert_eq!(["warn", "debug", FILTER_DEFAULT].map(logs), [false; 3]);
-        assert_eq!(["openraft=warn", "error,openraft::replication=info"].map(logs), [true; 2]);
+        assert_eq!(["openraft=warn", "error,openraft=info"].map(logs), [true; 2]);
     }
 
     #[test]
