@@ -303,6 +303,27 @@ fn a_single_clock_that_stays_behind_for_hours_shortens_nothing() {
 }
 
 #[test]
+fn a_night_without_power_does_not_hide_the_repair_of_a_clock() {
+    let mut cluster = single(&[]);
+    cluster.nodes[0].wait_for_breakdowns();
+    cluster.nodes[0].run(0, "settings --event-retention 6h --yes");
+    settle(&cluster, 0, 0);
+    // The clock falls behind by seven hours, stays so during a night of eight hours, and is repaired.
+    for (sequence, hours) in (1..).zip([-7, 1, 8]) {
+        let node = &mut cluster.nodes[0];
+        node.signal("TERM");
+        set_clock_ahead(node, hours * HOUR);
+        node.start();
+        wait_for_correction(node);
+        settle(&cluster, hours * HOUR, sequence);
+    }
+    let node = &cluster.nodes[0];
+    node.run(0, "settings --event-retention 5h --yes");
+    settle(&cluster, 8 * HOUR, 4);
+    assert_eq!(node.run(0, "events").lines().count(), 5 * APPS);
+}
+
+#[test]
 fn the_only_voter_accepts_writes_after_nights_without_its_leftover_member() {
     let mut cluster = single(&[]);
     let unreachable = reserve_address();

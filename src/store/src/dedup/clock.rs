@@ -33,7 +33,7 @@ pub struct LogClock {
 /// How far the nodes' clocks may be behind, because they have set a log's clock back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lead {
-    /// The sum of the steps back, less the repairs since then.
+    /// The sum of the steps back. It becomes 0 when the clock jumps forward by just as much.
     pub total_ms: u64,
     /// The smallest error that the clocks have ever had. After a log was really ahead, a later error can be much smaller than the sum.
     pub least_ms: u64,
@@ -131,7 +131,8 @@ impl LogClock {
                 LogClock { lead: Some(lead), ..next }
             }
             Some(Shift::Repair(by_ms)) => {
-                let total_ms = lead_after_repair(total_ms, by_ms).unwrap_or(0);
+                // Any other jump may as well be a downtime, after which the clocks are still behind.
+                let total_ms = if by_ms.abs_diff(total_ms) <= CLOCK_AHEAD_MAX_MS { 0 } else { total_ms };
                 let least_ms = lead_after_repair(least_ms, by_ms).unwrap_or(least_ms);
                 // If the jump came from a single wrong clock, a later mark contradicts this stamp, which brings the lead back.
                 LogClock { stamp_ms: latest_ms, lead: Some(Lead { total_ms, least_ms }), ..next }

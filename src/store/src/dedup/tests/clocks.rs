@@ -79,7 +79,7 @@ fn clocks_that_are_behind_make_no_request_older_however_long_they_run_and_howeve
             true_ms += if errors_in_hours == [490_000] { 720 * HOUR_MS } else { 0 };
             for error_ms in errors_in_hours.iter().map(|hours| hours * HOUR_MS) {
                 for _ in 0..=running_minutes / errors_in_hours.len() / 5 {
-                    true_ms += 5 * 60_000;
+                    true_ms += 4 * 60_000;
                     log.now_ms = true_ms - error_ms;
                     log.mark(log.now_ms, log.now_ms, true);
                 }
@@ -89,8 +89,12 @@ fn clocks_that_are_behind_make_no_request_older_however_long_they_run_and_howeve
             log.now_ms = true_ms;
             log.mark(true_ms, true_ms, true);
             assert_eq!([log.send_both(1), log.send_both(2)], [[false; 2]; 2], "{errors_in_hours:?}, {running_minutes}");
-            assert_eq!(log.identities.clock.step_ms_max(), None);
-            log.mark(true_ms + 26 * HOUR_MS, true_ms + 26 * HOUR_MS, true);
+            // Only an exact repair ends the lead. Running time counts in any case.
+            let is_exact = matches!(errors_in_hours, [3] | [72]);
+            assert_eq!(log.identities.clock.step_ms_max().is_none(), is_exact, "{errors_in_hours:?}");
+            for time_ms in (true_ms..=true_ms + 26 * HOUR_MS).step_by(5 * 60_000) {
+                log.mark(time_ms, time_ms, true);
+            }
             assert_eq!(log.send_homed(1), Accepted, "time counts again");
         }
     }
@@ -122,4 +126,22 @@ fn a_short_error_is_repaired_in_a_log_that_was_once_years_ahead() {
         log.mark(time_ms, time_ms, true);
     }
     assert_eq!(log.send_both(1), [false; 2]);
+}
+
+#[test]
+fn downtimes_while_the_clocks_are_behind_do_not_hide_their_repair() {
+    for downtimes in [&[36, 36][..], &[80], &[8, 100, 30]] {
+        let mut log = Log::new();
+        let error_ms = 72 * HOUR_MS;
+        log.mark(log.now_ms, log.now_ms, true);
+        log.now_ms -= error_ms;
+        for hours in [0].iter().chain(downtimes) {
+            log.now_ms += hours * HOUR_MS;
+            log.mark(log.now_ms, log.now_ms, true);
+        }
+        log.send_both(1);
+        log.now_ms += error_ms;
+        log.mark(log.now_ms, log.now_ms, true);
+        assert_eq!(log.send_both(1), [false; 2], "{downtimes:?}");
+    }
 }
