@@ -145,14 +145,29 @@ impl Node {
         *self.has_left.borrow() || state.nodes.get(&self.id()).is_some_and(|known| known.standing == NodeState::Left)
     }
 
-    /// Notes that a node of another cluster has taken this one for a member. If this node is alone in a cluster of its own, it has
-    /// probably created that cluster by mistake, while the nodes of its real one were away.
+    /// Notes that a node of another cluster has taken this one for a member. If this node has created its cluster, it has probably done so
+    /// by mistake, while the nodes of its real one were away.
     pub fn note_call(&self, cluster: ClusterId) {
-        let config = self.config();
-        let is_alone = config.founding_wait.is_some() && config.join.is_empty() && self.state().nodes.len() == 1;
-        if is_alone && self.conflict.note(cluster) {
+        // One node may have joined before the first call. In a larger cluster, the caller is more likely to be the one that has strayed.
+        if self.config().join.is_empty() && (1..=2).contains(&self.state().nodes.len()) {
+            self.note_conflict(cluster);
+        }
+    }
+
+    /// Stops serving clients for good, because this node should be in another cluster, unless the operator has confirmed this one.
+    pub fn note_conflict(&self, cluster: ClusterId) {
+        if self.config().founding_wait.is_some() && self.conflict.note(cluster) {
             self.spawn("conflict", conflict::store(self.environment().clone(), cluster));
         }
+    }
+
+    /// Returns the addresses of `--join` that no node of this cluster has.
+    pub fn unknown_addresses(&self) -> Vec<&str> {
+        let state = self.state();
+        let is_known = |address: &str| {
+            address == self.address.cluster || state.nodes.values().any(|node| node.address.cluster == address)
+        };
+        self.config().join.iter().map(String::as_str).filter(|address| !is_known(address)).collect()
     }
 
     /// How far this node is with what protects the cluster.

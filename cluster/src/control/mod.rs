@@ -11,4 +11,5 @@ pub mod level;
 pub mod removal;
 pub mod replication;
 pub mod space;
+pub mod stray;
 pub mod succession;

@@ -17,7 +17,7 @@ const KIND: Kind = Kind { path: "conflict", magic: *b"HMCF", version: 1 };
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The other cluster that has called this node as its member.
+/// The other cluster that has called this node as its member, or that this node was meant to join.
 #[derive(Debug, Default)]
 pub struct Conflict(OnceLock<ClusterId>);
 
@@ -47,7 +47,7 @@ impl Conflict {
         let cluster = self.0.get()?;
         // This node may also be a healthy single-node cluster whose address the callers once knew, so that case comes first.
         Some(format!(
-            "nodes of cluster {cluster} have connected to this node as their member, but its data belongs to another \
+            "nodes of cluster {cluster} have connected to this node or are listed in --join, but its data belongs to another \
              cluster. If this node is meant to be a separate cluster, keep this directory, and restart the node with \
              --founding-wait off. If it is meant to be one of them, check --data-dir and that its disk is mounted. \
              Only if its data from their cluster is lost, move this directory aside (it contains the events accepted \

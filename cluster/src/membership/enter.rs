@@ -3,7 +3,7 @@
 use super::command::NodeAddress;
 use super::founding::NewNode;
 use super::founding_responder::FoundingResponder;
-use super::join::{JoinRequest, JoinResponse, ask};
+use super::join::{JoinRequest, JoinResponse, ask, cluster_at};
 use crate::config::Config;
 use crate::transport::{Gate, Identity, try_certificates};
 use cluster_base::LOST_MAJORITY_ADVICE;
@@ -130,16 +130,9 @@ async fn check_one_cluster(environment: &Environment, config: &Config, gate: &Ga
     if others.len() < 2 || cluster_base::planted::has("stray-node-admits") {
         return Ok(());
     }
-    // No cluster has this id, so a member responds with nothing but its identity.
-    let question = JoinRequest::Nodes { cluster: ClusterId(0) };
-    let responses =
-        others.iter().map(|address| ask(environment, gate, address, &question, config.startup_reply_timeout()));
-    let mut clusters = BTreeMap::new();
-    for (address, response) in others.iter().zip(join_all(responses).await) {
-        if let Ok((member, JoinResponse::Refused)) = response {
-            clusters.entry(member.cluster).or_insert(address.as_str());
-        }
-    }
+    let responses = others.iter().map(|address| cluster_at(environment, gate, address, config.startup_reply_timeout()));
+    let responses = others.iter().zip(join_all(responses).await);
+    let clusters: BTreeMap<_, _> = responses.filter_map(|(address, cluster)| Some((cluster?, *address))).collect();
     match Vec::from_iter(clusters.into_values())[..] {
         [one, other, ..] => Err(format!(
             "{one} and {other} belong to different clusters; check that both have their data directories, or list only \

@@ -76,6 +76,14 @@ impl JoinResponse {
     }
 }
 
+/// Returns the cluster of the node at an address. Returns `None` if that node does not respond, has no cluster, or knows that it has strayed.
+pub async fn cluster_at(environment: &Environment, gate: &Gate, address: &str, timeout: Duration) -> Option<ClusterId> {
+    // No cluster has this id, so a member responds with nothing but its identity.
+    let question = JoinRequest::Nodes { cluster: ClusterId(0) };
+    let (member, response) = ask(environment, gate, address, &question, timeout).await.ok()?;
+    (response == JoinResponse::Refused).then_some(member.cluster)
+}
+
 /// Sends one member an [`JoinRequest`]. Returns who it is, and its answer.
 pub async fn ask(
     environment: &Environment,

@@ -4,7 +4,7 @@ pub mod offline;
 mod rejoin;
 
 use crate::config::Config;
-use crate::control::{announce, clock, controller, encryption, heartbeats, hosting, level, space, succession};
+use crate::control::{announce, clock, controller, encryption, heartbeats, hosting, level, space, stray, succession};
 use crate::error::Error;
 use crate::membership::command::{Command, NodeAddress, Outcome};
 use crate::membership::directory;
@@ -142,6 +142,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
         identity::write(&environment, member).await.map_err(disk("cannot write the `identity` file"))?;
     }
     node.spawn("decide", controller::decide(node.clone()));
+    node.spawn("stray", stray::watch_other_addresses(node.clone()));
     node.spawn("succession", succession::run(node.clone()));
     node.spawn("hosting", hosting::run(node.clone(), opening));
     node.spawn("announce", announce::announce(node.clone()));

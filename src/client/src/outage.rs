@@ -17,6 +17,9 @@ const STARTING_MESSAGE: &str = "the node is starting";
 /// Changes of settings and erasures report a full disk with the code `unavailable`.
 const DISK_FULL_MESSAGE: &str = "disk is full";
 
+/// A node that has started without its data directory says what to do.
+const OTHER_CLUSTER_MESSAGE: &str = "belongs to another cluster";
+
 /// The cause of an [`Error::Unavailable`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outage {
@@ -44,7 +47,7 @@ impl Outage {
             () if has_code("events_damaged") => Outage::EventsDamaged,
             () if has_code("not_ready") || last.contains(STARTING_MESSAGE) => Outage::Starting,
             () if last.contains(RESTORING_MESSAGE) => Outage::Restoring,
-            () if last.contains(STATUS_ADVICE) => Outage::Explained,
+            () if last.contains(STATUS_ADVICE) || last.contains(OTHER_CLUSTER_MESSAGE) => Outage::Explained,
             () if has_code("disk_full") || last.contains(DISK_FULL_MESSAGE) => Outage::Explained,
             () => Outage::Unknown,
         })

@@ -85,7 +85,7 @@ pub const SETTINGS: &[Setting] = &[
         name: "founding_wait",
         what: "How long a node with an empty data directory and no `join` list waits before it creates a cluster. If \
                nodes of an existing cluster connect during this time, the node assumes that it has lost its data, and \
-               stops. If they connect later, while the node is still the only member of its cluster, the node rejects \
+               stops. If they connect later, while its cluster has at most one other node, the node rejects \
                requests and new nodes, also after a restart. Set to `off` to skip both checks, and to confirm the cluster \
                of such a node.",
         why: "The default is long enough because nodes try to connect to a missing member at least once per second.",

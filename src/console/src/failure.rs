@@ -157,6 +157,7 @@ mod tests {
             ("no leader", true, 1),
             (cluster_base::LOST_MAJORITY_ADVICE, true, 1),
             (RESTORING_MESSAGE, true, 0),
+            ("but its data belongs to another cluster", true, 0),
             ("the node is starting: opening its files", true, 0),
             ("503 disk_full: some events may have been counted", true, 0),
             ("503 unavailable: the audit log cannot be written: the leader's disk is full", true, 0),
