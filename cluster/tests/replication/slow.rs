@@ -1,5 +1,6 @@
 //! Nodes that are slower than the others, or say nothing at all.
 
+use crate::flush_and_purge_beyond;
 use crate::support::{
     MIB, Node, Place, append, deadline, eventual_leader, eventually, fully_replicated, large, start_replicated,
     three_places,
@@ -101,4 +102,35 @@ fn a_node_stays_ready_while_only_partitions_of_other_nodes_are_down() {
         status.partitions.iter().any(|partition| partition.leader.is_none()).then_some(()).ok_or(status)
     });
     eventually("the node is ready", || nodes[0].cluster.ready());
+}
+
+#[test]
+fn a_replica_that_is_needed_for_the_majority_gets_its_snapshot_once() {
+    let places = three_places(|config| {
+        config.partitions = 1;
+        config.log_bytes_held_max = 0;
+    });
+    let mut nodes = start_replicated(&places);
+    nodes.pop().unwrap().kill();
+    (0..300).for_each(|number| drop(nodes[0].append(0, number).unwrap()));
+    nodes.iter().for_each(|node| flush_and_purge_beyond(node, 0, 100));
+    nodes.pop().unwrap().kill();
+
+    // The installation begins only after the receiver has been told to hold it.
+    let sender = nodes[0].toy(0);
+    let sending = sender.transfers.blocking_lock();
+    let returned = places[2].start();
+    eventually("the replica", || returned.held_toy(0).map(drop).ok_or(()));
+    let receiver = returned.toy(0);
+    let installing = receiver.transfers.blocking_lock();
+    drop(sending);
+    eventually("the installation", || (receiver.installs_begun.load(Ordering::Relaxed) > 0).then_some(()).ok_or(()));
+
+    // The leader loses its lease and begins again, but can send no chunk any more.
+    let _sending = sender.transfers.blocking_lock();
+    let captures = sender.captures.load(Ordering::Relaxed);
+    eventually("another attempt", || (sender.captures.load(Ordering::Relaxed) > captures).then_some(()).ok_or(()));
+    drop(installing);
+    eventually("a write", || nodes[0].append(0, 300).map(drop));
+    assert_eq!(receiver.installs.load(Ordering::Relaxed), 1);
 }
