@@ -95,3 +95,27 @@ fn a_fast_import_stops_while_data_can_still_be_flushed_and_deleted() {
         assert!(!node.told().contains("cannot flush"));
     });
 }
+
+#[test]
+fn a_request_that_cannot_fit_costs_no_retained_events() {
+    on_small_disk("fast_import::a_request_that_cannot_fit_costs_no_retained_events", "260m", |disk| {
+        let mut node = Node::new(disk, "n1", None, &["--partitions", "1", "--write-out-interval", "1s"]);
+        node.start();
+        node.wait_for_breakdowns();
+        node.run(0, "settings --event-retention 2d --yes");
+        let now_ms = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_millis() as u64;
+        node.post_surely("test", 0, &(0..300).map(|number| line("kept", now_ms, number)).collect::<String>());
+        eventually("a file of events", || {
+            (node.query("/v1/events/retention")["bytes"].as_u64() > Some(0)).then_some(())
+        });
+
+        let large = new_apps(0..20_000, now_ms);
+        eventually("the warning", || {
+            // With an identity, a request is one entry.
+            let identity = [("hourmark-producer", "large"), ("hourmark-sequence", "0")];
+            assert_eq!(node.post(&identity, &large)?.status, 503);
+            node.told().contains("rejecting large writes").then_some(())
+        });
+        assert_eq!(node.run(0, "events").lines().count(), 300);
+    });
+}

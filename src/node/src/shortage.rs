@@ -118,7 +118,12 @@ impl DiskWatch {
         if !keeps_reserve {
             reserves.writes = 0;
         }
-        let freed = self.give_up_events(&usage, reserves.events.max(reserves.writes + wanted_bytes)).await?;
+        // A write that cannot fit even without the retained events must not cost them.
+        let retained_bytes: u64 =
+            self.store.partitions().iter().filter_map(events::usage).map(|usage| usage.bytes).sum();
+        let available_bytes = usage.free_bytes.saturating_add(retained_bytes);
+        let for_write = Some(reserves.writes + wanted_bytes).filter(|bytes| *bytes <= available_bytes);
+        let freed = self.give_up_events(&usage, reserves.events.max(for_write.unwrap_or(0))).await?;
 
         self.metrics.disk_reserve_bytes.set(reserves.writes);
         let free_bytes = usage.free_bytes.saturating_add(freed);
