@@ -86,6 +86,7 @@ impl Filling {
         self.table.set_window(arguments.partition.window());
         let first_hour = arguments.minute_limits().map(|limits| limits.first_hour);
         self.table.set_minutes_from(first_hour.map(|first| first.max(arguments.partition.minutes_from())));
+        self.table.set_confirmed_time(arguments.environment.clock.expiry_ms());
         while let Some(entry) = entries.pop_front_if(|next| self.has_room_for(next, arguments)) {
             let offset = entry.position.offset;
             assert_eq!(

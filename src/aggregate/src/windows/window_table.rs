@@ -44,6 +44,8 @@ pub struct WindowTable {
     window: Window,
     /// Events from this hour on are recorded in their minutes too.
     minutes_from: Option<Hour>,
+    /// A time that the leader knows to have been reached, in ms since the Unix epoch.
+    confirmed_ms: u64,
     /// Whether any batch had routes, outcomes or weights.
     has_details: bool,
     /// Whether any batch had labels.
@@ -82,6 +84,7 @@ impl Default for WindowTable {
             pending_max: PENDING_MAX,
             window: Window::Hour,
             minutes_from: None,
+            confirmed_ms: 0,
             has_details: false,
             has_labels: false,
             bytes: 0,
@@ -105,6 +108,11 @@ impl WindowTable {
     #[doc(hidden)]
     pub fn set_minutes_from(&mut self, first: Option<Hour>) {
         self.minutes_from = first;
+    }
+
+    /// Sets a time that has certainly been reached. Events up to the hour after it keep their minutes, whatever their stamp.
+    pub(crate) fn set_confirmed_time(&mut self, confirmed_ms: u64) {
+        self.confirmed_ms = confirmed_ms;
     }
 
     /// Aggregates an entry as if the partition had no earlier data, see [`WindowTable::aggregate_after`].
@@ -158,8 +166,9 @@ impl WindowTable {
         let stamp_ms = entry.stamp_ms;
         let watermark_before = *watermark;
         // Minutes far in the future would not expire, and the disk budget would remove the present ones first.
-        // The stamp alone does not tell the present, because the clock of the node that received the events may be behind.
-        let present = EventTime(stamp_ms.max(watermark.reached_ms()));
+        // The stamp alone does not tell the present, because the node that received the events may have a clock that is behind, or
+        // may have been cut off while all machines slept.
+        let present = EventTime(stamp_ms.max(watermark.reached_ms()).max(self.confirmed_ms));
         let minutes_end = Minute::all_of(Hour(present.hour().0.saturating_add(1))).end;
         let minutes = self.minutes_from.map_or(minutes_end, Minute::of)..minutes_end;
         for (part, batch) in batches {

@@ -256,13 +256,16 @@ fn events_go_to_their_app_and_hour() {
 
 #[test]
 fn events_keep_their_minutes_if_a_node_whose_clock_is_behind_received_them() {
-    let mut table = WindowTable::default();
-    table.set_minutes_from(Some(Hour(1)));
     let entry = EventsEntry { stamp_ms: 2 * HOUR, ..entry(vec![part(&[("a", 50 * HOUR, 5), ("a", 55 * HOUR, 5)])]) };
-    aggregate(&mut table, &entry, &Acceptance::All, &mut Watermark::new(50 * HOUR, HOUR)).unwrap();
-    let deltas = checkpoint(&table, true, usize::MAX).0.deltas;
-    let has_minutes: Vec<_> = deltas.iter().map(|delta| delta.2.has_minutes()).collect();
-    assert_eq!(has_minutes, [true, false], "hour 55 is too far ahead by every clock");
+    for (watermark_ms, confirmed_ms) in [(50 * HOUR, 0), (0, 50 * HOUR)] {
+        let mut table = WindowTable::default();
+        table.set_minutes_from(Some(Hour(1)));
+        table.set_confirmed_time(confirmed_ms);
+        aggregate(&mut table, &entry, &Acceptance::All, &mut Watermark::new(watermark_ms, HOUR)).unwrap();
+        let deltas = checkpoint(&table, true, usize::MAX).0.deltas;
+        let has_minutes: Vec<_> = deltas.iter().map(|delta| delta.2.has_minutes()).collect();
+        assert_eq!(has_minutes, [true, false], "hour 55 is too far ahead by every clock");
+    }
 }
 
 #[test]
