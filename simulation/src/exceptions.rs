@@ -38,7 +38,8 @@ pub enum Reason {
 }
 
 enum Scope {
-    /// A plan for which the function returns true goes without the subjects.
+    /// A plan for which the function returns true goes without the subjects. A row without subjects describes a limit of the values that
+    /// plans draw.
     Plan(&'static [Subject], fn(&Plan) -> bool),
     /// The exception applies when a check calls [`applied`].
     Run,
@@ -60,6 +61,8 @@ pub(crate) enum Subject {
     ImpatientOperator,
     Kafka,
     Exporters,
+    /// Replacements, empty directories, sleeps, abandoned members and clocks that are behind together.
+    Mistakes,
     /// A second node that leaves, or a first one in a small cluster.
     Departure,
     /// The check that queries include every acknowledged event.
@@ -104,7 +107,7 @@ pub const EXCEPTIONS: &[Exception] = &[
         "if at least half of the clocks are wrong by over 30 minutes, minutes, exemplars and links may be missing",
         Guarantee("details-that-can-be-lost"),
         &[Minutes, ExemplarsAndLinks],
-        |plan| plan.cannot_outvote_clock(CLOCK_ERROR_MS_MAX),
+        |plan| plan.cannot_outvote_clock(|by_ms| by_ms.unsigned_abs() > CLOCK_ERROR_MS_MAX),
     ),
     planned(
         "minute_budget",
@@ -119,6 +122,13 @@ pub const EXCEPTIONS: &[Exception] = &[
         Guarantee("wrong-clocks"),
         &[HourRetention],
         |plan| plan.nodes < 3 && plan.world.wrong_clock.is_some_and(|(_, by_ms)| by_ms.unsigned_abs() >= 120 * HOUR_MS),
+    ),
+    planned(
+        "most_clocks_days_behind",
+        "no retention of hours is set if at least half of the clocks are behind by days, because old hours then stay",
+        Guarantee("wrong-clocks"),
+        &[HourRetention],
+        |plan| plan.cannot_outvote_clock(|by_ms| by_ms <= -120 * HOUR_MS.cast_signed()),
     ),
     planned(
         "expiry_waits_for_clocks",
@@ -163,6 +173,11 @@ pub const EXCEPTIONS: &[Exception] = &[
         "retained events age when the clock of a single node steps forward without repairing a known error",
         Guarantee("wrong-clocks"),
     ),
+    running(
+        "aged_by_sleep",
+        "retained events may expire during a sleep, also if a lead could keep them",
+        Guarantee("wrong-clocks"),
+    ),
     running("events_given_up", "a full disk may expire retained events early", Guarantee("details-that-can-be-lost")),
     running(
         "large_checkpoint",
@@ -172,7 +187,7 @@ pub const EXCEPTIONS: &[Exception] = &[
     running("sequence_forgotten", "a full table of producers rejects an old retry", Guarantee("exactly-once")),
     running(
         "joined_unwarned_stray",
-        "a new node joins a node without its disk before either has heard of the real cluster, and starts over",
+        "a new node joins a node without its disk before either has heard of the real cluster; both start over at once",
         Guarantee("exactly-once"),
     ),
     running(
@@ -272,9 +287,9 @@ pub const EXCEPTIONS: &[Exception] = &[
     ),
     planned(
         "clone_beside_other_faults",
-        "a machine is cloned only at a calm moment, and never beside a replacement or an empty directory",
+        "a machine is cloned only at a calm moment, and never beside a replacement, an empty directory, a sleep or shared wrong clocks",
         NotBuilt,
-        &[],
+        &[Mistakes],
         |plan| plan.has(|fault| matches!(fault, Fault::Clone { .. })),
     ),
     planned(
@@ -283,6 +298,13 @@ pub const EXCEPTIONS: &[Exception] = &[
         NotBuilt,
         &[],
         |plan| plan.has(|fault| matches!(fault, Fault::FlipBit { .. })),
+    ),
+    planned(
+        "clocks_behind_briefly",
+        "clocks are behind for less than a minute, and a downtime in that time excuses earlier retained events",
+        NotBuilt,
+        &[],
+        |plan| plan.cannot_outvote_clock(|by_ms| by_ms < -CLOCK_ERROR_MS_MAX.cast_signed()),
     ),
     planned("swarm_without_security", "random plans use neither API keys nor TLS", NotBuilt, &[], |plan| {
         plan.scenario == "swarm"

@@ -27,7 +27,7 @@ pub(super) fn add_mistakes(random: &mut StdRng, plan: &mut Plan) {
         add_wrong_clock(random, plan);
     }
     // A clone must find calm, and would take the number of a replacement.
-    if plan.has(|fault| matches!(fault, Fault::Clone { .. })) {
+    if !plan.allows(Subject::Mistakes) {
         return;
     }
     let room = 8u64.saturating_sub(plan.nodes_in_the_end());
@@ -54,8 +54,7 @@ pub(super) fn add_mistakes(random: &mut StdRng, plan: &mut Plan) {
 
 /// Draws the faults that most clocks share, so that no majority can outvote them.
 pub(super) fn add_shared_clock_faults(random: &mut StdRng, plan: &mut Plan) {
-    // A clone must find calm.
-    if plan.has(|fault| matches!(fault, Fault::Clone { .. })) {
+    if !plan.allows(Subject::Mistakes) {
         return;
     }
     if random.random_bool(CLOCKS_BEHIND) {

@@ -382,14 +382,14 @@ impl Plan {
         jumps.chain(self.world.wrong_clock.map(|(_, by_ms)| by_ms)).map(i64::unsigned_abs).max().unwrap_or(0)
     }
 
-    /// Returns whether so many clocks are wrong by more than this at the same time that the right ones are no majority.
-    pub(crate) fn cannot_outvote_clock(&self, error_ms: u64) -> bool {
+    /// Returns whether so many clocks have such an error at the same time that the others are no majority.
+    pub(crate) fn cannot_outvote_clock(&self, is_wrong: impl Fn(i64) -> bool) -> bool {
         let jumps = self.steps.iter().filter_map(|step| match step.fault {
             Fault::ClockJump { who, by_ms, ms } => Some((who, by_ms, step.at_ms..=step.at_ms.saturating_add(ms))),
             _ => None,
         });
         let from_start = self.world.wrong_clock.map(|(node, by_ms)| (Who::Node(node), by_ms, 0..=u64::MAX));
-        let wrong: Vec<_> = jumps.chain(from_start).filter(|(_, by_ms, _)| by_ms.unsigned_abs() > error_ms).collect();
+        let wrong: Vec<_> = jumps.chain(from_start).filter(|(_, by_ms, _)| is_wrong(*by_ms)).collect();
         wrong.iter().any(|(.., moment)| {
             let together = wrong.iter().enumerate().filter(|(_, (.., period))| period.contains(moment.start()));
             // Each fault of a leader may hit another node.

@@ -187,7 +187,9 @@ impl Eraser {
         let expires = self.revision % 2 == 1 && self.has_retention();
         let rules =
             json!({ ERASED_PREFIX: kept, format!("{ERASED_PREFIX}old-"): if expires { &kept } else { "forever" } });
-        let window = if self.revision % 3 == 2 { "1h" } else { "15m" };
+        // Each request has to change something, because only a change counts as a revision.
+        let is_hourly = if self.has_retention() { self.revision % 3 == 2 } else { self.revision % 2 == 1 };
+        let window = if is_hourly { "1h" } else { "15m" };
         let settings =
             json!({"retention": "forever", "window": window, "retention_by_prefix": rules, "revision": self.revision});
         let settings = self.actor.shared.with_limits(settings);

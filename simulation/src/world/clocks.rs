@@ -36,6 +36,7 @@ impl World {
     /// Lets time pass for all nodes and clients, without their timers noticing.
     pub(super) fn sleep_all(&mut self, by_ms: u64) {
         coverage::reached("all_slept");
+        exceptions::applied("aged_by_sleep");
         time::sleep_all(Duration::from_millis(by_ms));
         self.shared.time_skipped_at.set(Some(time::now()));
     }
