@@ -34,6 +34,8 @@ struct Counts {
     grant: Option<(Unmeasured, u64)>,
     /// The largest payload that was held back since the product last asked.
     wanted_bytes: u64,
+    /// Whether the last append of a client was held back.
+    is_stalled: bool,
 }
 
 impl Allowance {
@@ -59,6 +61,11 @@ impl Allowance {
         std::mem::take(&mut lock(&self.counts).wanted_bytes)
     }
 
+    /// Returns whether no append was allowed since one was last held back.
+    pub fn is_stalled(&self) -> bool {
+        lock(&self.counts).is_stalled
+    }
+
     /// Completes when an append is held back.
     pub async fn exceeded(&self) {
         self.exceeded.notified().await;
@@ -67,7 +74,8 @@ impl Allowance {
     /// Counts a client's append. Returns `None` if it has to wait for a larger grant.
     pub(crate) fn take(&self, bytes: u64) -> Option<Allowed> {
         let mut counts = lock(&self.counts);
-        if counts.grant.is_some_and(|(from, granted)| counts.used_since(from) + bytes > granted) {
+        counts.is_stalled = counts.grant.is_some_and(|(from, granted)| counts.used_since(from) + bytes > granted);
+        if counts.is_stalled {
             counts.wanted_bytes = counts.wanted_bytes.max(bytes);
             self.exceeded.notify_one();
             return None;
@@ -117,8 +125,8 @@ mod tests {
         let from = allowance.begin_measurement();
         drop(in_flight);
         allowance.grant(from, 100);
-        assert!(allowance.take(41).is_none());
+        assert!(allowance.take(41).is_none() && allowance.is_stalled());
         allowance.grant(allowance.begin_measurement(), 100);
-        assert!(allowance.take(100).is_some());
+        assert!(allowance.take(100).is_some() && !allowance.is_stalled());
     }
 }

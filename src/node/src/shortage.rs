@@ -45,6 +45,9 @@ const PAUSE_WHILE_WRITES_WAIT: Duration = Duration::from_millis(200);
 /// A shortage counts for this long after events were last given up. That is several flushes, each of which may bring the next file.
 const REMEMBERED_FOR: Duration = Duration::from_mins(5);
 
+/// Writes count as stopped for this long after one was too large, unless another one is accepted. Senders retry sooner.
+const STOPPED_FOR: Duration = Duration::from_mins(1);
+
 /// How long the evaluator waits for the other nodes.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -63,6 +66,13 @@ pub struct DiskWatch {
     pub metrics: Metrics,
     /// The size of a segment of the log.
     pub segment_bytes: u64,
+}
+
+/// When a write was last too large for the disk, and when that was last logged.
+#[derive(Default)]
+struct LargeWrites {
+    rejected_at: Option<Instant>,
+    warned_at: Option<Instant>,
 }
 
 impl Shortage {
@@ -94,9 +104,9 @@ impl DiskWatch {
         let full = Arc::new(Notify::new());
         tasks.spawn("reclaimed space", reclaim_when_full(self.store.clone(), full.clone()));
         tasks.spawn("disk watch", async move {
-            let mut warned_at = None;
+            let mut large_writes = LargeWrites::default();
             loop {
-                if let Err(error) = self.look(&full, &mut warned_at).await {
+                if let Err(error) = self.look(&full, &mut large_writes).await {
                     tracing::warn!(%error, "cannot keep disk space free; retrying");
                     sleep(PAUSE_MIN).await;
                 }
@@ -104,8 +114,8 @@ impl DiskWatch {
         });
     }
 
-    /// Measures the disk, acts on a shortage, and returns when it is time to look again. `warned_at`: when large writes were last reported.
-    async fn look(&self, full: &Notify, warned_at: &mut Option<Instant>) -> io::Result<()> {
+    /// Measures the disk, acts on a shortage, and returns when it is time to look again.
+    async fn look(&self, full: &Notify, large_writes: &mut LargeWrites) -> io::Result<()> {
         let allowance = self.cluster.allowance();
         let unmeasured = allowance.begin_measurement();
         let wanted_bytes = GROWTH_FACTOR_MAX * allowance.take_wanted_bytes();
@@ -132,18 +142,17 @@ impl DiskWatch {
         if keeps_reserve {
             allowance.grant(unmeasured, unreserved_bytes.saturating_sub(needs.uncertain) / GROWTH_FACTOR_MAX);
         }
-        let room_bytes = if accepts_writes { unreserved_bytes } else { 0 };
+        let returned_by_flush = if needs.uncertain > 0 { needs.flush } else { 0 };
+        let is_write_too_large = wanted_bytes > unreserved_bytes + returned_by_flush;
+        if is_write_too_large && accepts_writes {
+            large_writes.note_rejection(wanted_bytes, unreserved_bytes);
+        }
+        // If all senders have large requests, the reserve is never reached, but the disk is full for them.
+        let is_stopped =
+            allowance.is_stalled() && large_writes.rejected_at.is_some_and(|at| at.elapsed() < STOPPED_FOR);
+        let room_bytes = if accepts_writes && !is_stopped { unreserved_bytes } else { 0 };
         self.outlook.record(self.environment.clock.now_ms(), usage.used_bytes, room_bytes);
         self.outlook.record_largest_replica(needs.replica, free_bytes);
-        let is_write_too_large = wanted_bytes > unreserved_bytes + needs.flush;
-        if is_write_too_large && accepts_writes && warned_at.is_none_or(|at| at.elapsed() >= REMEMBERED_FOR) {
-            *warned_at = Some(Instant::now());
-            tracing::warn!(
-                wanted_bytes,
-                unreserved_bytes,
-                "rejecting large writes, because the disk is almost full; free space, or send smaller requests"
-            );
-        }
         if !accepts_writes || is_write_too_large {
             // Each step of a deletion waits for a flush, and a flush lowers the reserve.
             self.store.request_flush();
@@ -155,6 +164,10 @@ impl DiskWatch {
         if wanted_bytes > 0 {
             self.flush_backlog();
             sleep(PAUSE_WHILE_WRITES_WAIT).await;
+            return Ok(());
+        }
+        if is_stopped {
+            sleep(PAUSE_MIN).await;
             return Ok(());
         }
         self.wait_for_less_than((usage.free_bytes / 2).max(2 * reserves.events)).await
@@ -222,6 +235,20 @@ impl DiskWatch {
             );
         }
         *lock(&self.shortage.0) = Some(Instant::now());
+    }
+}
+
+impl LargeWrites {
+    fn note_rejection(&mut self, wanted_bytes: u64, unreserved_bytes: u64) {
+        self.rejected_at = Some(Instant::now());
+        if self.warned_at.is_none_or(|at| at.elapsed() >= REMEMBERED_FOR) {
+            self.warned_at = self.rejected_at;
+            tracing::warn!(
+                wanted_bytes,
+                unreserved_bytes,
+                "rejecting large writes, because the disk is almost full; free space, or send smaller requests"
+            );
+        }
     }
 }
 
