@@ -285,7 +285,18 @@ impl RaftStateMachine<TypeConfig> for Applier {
         if self.shared.machine.durable().position.is_none() {
             return Ok(None);
         }
-        let captured = self.shared.machine.snapshot().await?;
+        let captured = match self.shared.machine.snapshot().await {
+            Ok(captured) => captured,
+            // An error would stop the node, although the replica may only be waiting to be closed and rebuilt. Without data, the transfer
+            // fails and is tried again.
+            Err(error) => {
+                tracing::debug!(group = %GroupLabel(self.shared.group), %error, "cannot capture a snapshot at the moment");
+                return Ok(Some(Snapshot {
+                    meta: self.meta(&self.shared.machine.durable())?,
+                    snapshot: SnapshotData(None),
+                }));
+            }
+        };
         let meta = self.meta(&captured.durable)?;
         Ok(Some(Snapshot { meta, snapshot: SnapshotData(Some(captured.chunks)) }))
     }
