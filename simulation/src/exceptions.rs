@@ -60,6 +60,7 @@ pub(crate) enum Subject {
     AllFeatures,
     ImpatientOperator,
     Kafka,
+    /// The clients that send spans, whose retries are recognised by their body.
     Exporters,
     /// Replacements, empty directories, sleeps, abandoned members and clocks that are behind together.
     Mistakes,
@@ -71,6 +72,8 @@ pub(crate) enum Subject {
     Minutes,
     /// The checks that no exemplar and no link between apps is missing.
     ExemplarsAndLinks,
+    /// The check that retained events stay for their whole retention.
+    EventRetention,
     /// The check that a retention of hours deletes only old hours.
     HourRetention,
     /// The check that the oldest hour expires when the next hour begins.
@@ -131,6 +134,13 @@ pub const EXCEPTIONS: &[Exception] = &[
         |plan| plan.cannot_outvote_clock(|by_ms| by_ms <= -120 * HOUR_MS.cast_signed()),
     ),
     planned(
+        "most_clocks_ahead",
+        "if at least half of several clocks are ahead by over 30 minutes together, retained events may expire early",
+        Guarantee("wrong-clocks"),
+        &[EventRetention],
+        |plan| plan.nodes > 1 && plan.cannot_outvote_clock(|by_ms| by_ms > CLOCK_ERROR_MS_MAX.cast_signed()),
+    ),
+    planned(
         "expiry_waits_for_clocks",
         "after a wrong clock or a sleep, an hour may expire late",
         Guarantee("wrong-clocks"),
@@ -153,12 +163,12 @@ pub const EXCEPTIONS: &[Exception] = &[
     ),
     planned(
         "repair_waits",
-        "with spare nodes, the replicas of a lost node are replaced only after `replace_after`",
+        "with spare nodes or zones, the replicas of a lost node are replaced only after `replace_after`",
         Guarantee("failures"),
         &[PromptRepair],
         |plan| {
             let has_spares = plan.partitions == 1 || plan.nodes > u64::from(plan.world.replication_factor);
-            has_spares && plan.has(|fault| matches!(fault, Fault::Replace { .. }))
+            (has_spares || plan.world.zones > 0) && plan.has(|fault| matches!(fault, Fault::Replace { .. }))
         },
     ),
     planned(
@@ -182,6 +192,11 @@ pub const EXCEPTIONS: &[Exception] = &[
     running(
         "large_checkpoint",
         "a checkpoint that is too large loses its exemplars and links",
+        Guarantee("details-that-can-be-lost"),
+    ),
+    running(
+        "very_large_checkpoint",
+        "a checkpoint that is still too large loses its labels, which are then not checked",
         Guarantee("details-that-can-be-lost"),
     ),
     running("sequence_forgotten", "a full table of producers rejects an old retry", Guarantee("exactly-once")),
@@ -307,6 +322,9 @@ pub const EXCEPTIONS: &[Exception] = &[
         |plan| plan.cannot_outvote_clock(|by_ms| by_ms < -CLOCK_ERROR_MS_MAX.cast_signed()),
     ),
     planned("swarm_without_security", "random plans use neither API keys nor TLS", NotBuilt, &[], |plan| {
+        plan.scenario == "swarm"
+    }),
+    planned("swarm_without_impatience", "random plans have no impatient operator", NotBuilt, &[], |plan| {
         plan.scenario == "swarm"
     }),
     running("links_after_erasure", "after an erasure of an app with calls, any link may be missing", NotBuilt),

@@ -52,6 +52,9 @@ impl Subscriber for MessageSubscriber {
         if event.metadata().fields().field("exemplars_dropped").is_some() {
             observe::exemplars_dropped();
         }
+        if message.text.ends_with("its events will lose labels") {
+            observe::labels_dropped();
+        }
         let level = *event.metadata().level();
         let line = format!("{} {level}: {}{}", time::running(), message.text, message.fields);
         // Debug messages are not recorded, so that a verbose run has the same trace as a quiet one.

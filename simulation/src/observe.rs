@@ -30,6 +30,7 @@ struct Observer {
     has_client_panicked: bool,
     /// How many checkpoints were so large that they have given up their exemplars and links.
     exemplar_drops: u64,
+    has_dropped_labels: bool,
     /// The machines whose process belongs to another cluster.
     foreign: BTreeSet<String>,
     /// The machines that have joined a cluster since the world last asked.
@@ -97,6 +98,17 @@ pub fn exemplars_dropped() {
 /// Returns how often [`exemplars_dropped`] was called. No exemplar or link is lost that was sent since this number last changed.
 pub fn exemplar_drops() -> u64 {
     OBSERVER.with_borrow(|observer| observer.exemplar_drops)
+}
+
+/// Reports that a checkpoint has given up all of its labels.
+pub fn labels_dropped() {
+    OBSERVER.with_borrow_mut(|observer| observer.has_dropped_labels = true);
+    crate::exceptions::applied("very_large_checkpoint");
+}
+
+/// Returns whether [`labels_dropped`] was called.
+pub fn has_dropped_labels() -> bool {
+    OBSERVER.with_borrow(|observer| observer.has_dropped_labels)
 }
 
 /// Says whether the process of a machine belongs to another cluster, so that its observations mean nothing.

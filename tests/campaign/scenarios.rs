@@ -82,6 +82,16 @@ fn assert_reaches(scenario: &str, situations: &[&str]) {
 }
 
 #[test]
+fn a_stalled_aggregator_is_replaced() {
+    assert_reaches("aggregators-hang", &["aggregator_stalled"]);
+}
+
+#[test]
+fn an_impatient_operator_loses_nothing() {
+    assert_reaches("impatient-operator", &["removed_node_switched_off", "source_fenced"]);
+}
+
+#[test]
 fn retried_kafka_batches_count_once() {
     assert_reaches("kafka-retries", &["kafka_batch_retried", "kafka_batch_moved", "kafka_sequence_wrapped"]);
 }

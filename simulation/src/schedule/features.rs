@@ -29,7 +29,7 @@ pub(super) fn add_features(random: &mut StdRng, plan: &mut Plan) {
         erases: true,
         annotates: true,
         replays: true,
-        traces: true,
+        traces: plan.allows(Subject::Exporters),
         forgets: true,
         rest_ms: plan.load_ms / ROUNDS,
         // Exemplars and the links between apps expire with the minutes.

@@ -6,13 +6,13 @@
 use super::actor::{Actor, may_try_again};
 use super::values::AHEAD_MS;
 use crate::client::NoAnswer;
-use crate::coverage;
 use crate::invariants::{
     LabelRankings, Minutes, Violation, first_hour_with_minutes, labels_add_up, minutes_add_up, outcomes_add_up,
     routes_add_up,
 };
 use crate::oracle::{AppCells, Bounds, Cells, ERASED_PREFIX, ROUTES, SHARED_PREFIX, VERSIONS, has_labels, hour_of};
 use crate::schedule::MONTH_MS;
+use crate::{coverage, observe};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -141,7 +141,7 @@ fn check(actor: &Actor, host: &str, app: &str, audit: &Audit, bounds: &Bounds) -
     routes_add_up(&place, &audit.routes, bounds)?;
     outcomes_add_up(&place, [&audit.ok["total"], &audit.error["total"], &audit.routes["total"]], bounds)?;
     minutes_add_up(&place, &audit.minutes, first_hour_with_minutes(&shared.plan, shared.now_ms()), bounds)?;
-    if let Some(labels) = &audit.labels {
+    if let Some(labels) = audit.labels.as_ref().filter(|_| !observe::has_dropped_labels()) {
         labels_add_up(&place, labels, bounds)?;
     }
     let Minutes { range, app: series, .. } = &audit.minutes;

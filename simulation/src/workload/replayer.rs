@@ -3,11 +3,13 @@
 
 use super::actor::{Actor, may_try_again};
 use crate::answer::hour_text;
+use crate::exceptions::Subject;
 use crate::invariants::{Expirable, Retained, Violation, expiry_justified, replayed_once};
 use crate::oracle::{REPLAYED_PREFIX, hour_of};
 use crate::{coverage, exceptions};
 use rand::RngExt;
 use serde_json::{Value, json};
+use std::time::Duration;
 use tokio::time::Instant;
 
 const APPS: u64 = 6;
@@ -157,6 +159,9 @@ impl Replayer {
         let shared = &self.actor.shared;
         if shared.disks_full_until.get().is_some() {
             exceptions::applied("events_given_up");
+        }
+        if !shared.plan.allows(Subject::EventRetention) {
+            return Expirable::OlderThan(Duration::ZERO);
         }
         Expirable::after(shared.disks_full_until.get().max(shared.time_skipped_at.get()))
     }

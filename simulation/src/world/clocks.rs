@@ -23,11 +23,11 @@ impl World {
             coverage::reached("most_clocks_behind");
         }
 
-        // A clock that comes back from a much later time is compared with the true time, because the node has not trusted the later one.
-        let trusted_ms = if before_ms > *TRUSTED_STEPS_MS.end() { 0 } else { before_ms };
         // A log that has begun with a wrong clock has no later time by which it could notice the error.
-        let is_repair = before_ms < -NOTICED_ERROR_MS && self.plan.world.wrong_clock.is_none();
-        if self.shared.plan.nodes == 1 && TRUSTED_STEPS_MS.contains(&(off_ms - trusted_ms)) && !is_repair {
+        let was_known_behind = before_ms < -NOTICED_ERROR_MS && self.plan.world.wrong_clock.is_none();
+        // After a time that the node has not trusted, a step counts from the true time.
+        let trusted_ms = if was_known_behind || before_ms > *TRUSTED_STEPS_MS.end() { 0 } else { before_ms };
+        if self.shared.plan.nodes == 1 && TRUSTED_STEPS_MS.contains(&(off_ms - trusted_ms)) {
             exceptions::applied("step_taken_for_downtime");
             self.shared.time_skipped_at.set(Some(time::now()));
         }
