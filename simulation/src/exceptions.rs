@@ -327,6 +327,13 @@ pub const EXCEPTIONS: &[Exception] = &[
     planned("swarm_without_impatience", "random plans have no impatient operator", NotBuilt, &[], |plan| {
         plan.scenario == "swarm"
     }),
+    planned(
+        "hang_without_stall",
+        "a hang also holds the aggregator's checkpoint, so its supervisor waits instead of replacing it",
+        NotBuilt,
+        &[],
+        |plan| plan.has(|fault| matches!(fault, Fault::AggregatorsHang { .. })),
+    ),
     running("links_after_erasure", "after an erasure of an app with calls, any link may be missing", NotBuilt),
 ];
 

@@ -82,11 +82,6 @@ fn assert_reaches(scenario: &str, situations: &[&str]) {
 }
 
 #[test]
-fn a_stalled_aggregator_is_replaced() {
-    assert_reaches("aggregators-hang", &["aggregator_stalled"]);
-}
-
-#[test]
 fn an_impatient_operator_loses_nothing() {
     assert_reaches("impatient-operator", &["removed_node_switched_off", "source_fenced"]);
 }

@@ -60,11 +60,12 @@ impl DiskPace {
     }
 }
 
-/// Whether the tasks that wake a node's aggregators hang. Clones are the same node's.
-///
-/// Checkpoints still run, because an aggregator that waits for one does not count as stalled.
+/// Whether the tasks that a node's aggregators depend on hang. Clones are the same node's.
 #[derive(Debug, Clone, Default)]
 pub struct AggregatorTasks(Arc<watch::Sender<bool>>);
+
+/// The names that the product gives these tasks. An aggregator stalls if neither runs.
+const NAMES: [&str; 2] = [cluster::history::WAKER_TASK, cluster::history::CHECKPOINT_TASK];
 
 impl AggregatorTasks {
     /// Makes tasks that start from now on hang, or lets all go on.
@@ -105,7 +106,6 @@ impl TaskRunner for SimulatedTasks {
 
     fn hold(&self, name: &'static str) -> Option<BoxFuture<'static, ()>> {
         let hangs = self.aggregator_tasks.0.subscribe();
-        (name == cluster::history::WAKER_TASK && *hangs.borrow())
-            .then(|| AggregatorTasks::until_released(hangs).boxed())
+        (NAMES.contains(&name) && *hangs.borrow()).then(|| AggregatorTasks::until_released(hangs).boxed())
     }
 }

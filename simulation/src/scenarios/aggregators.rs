@@ -21,11 +21,8 @@ pub(super) fn aggregator_panics(seed: u64) -> Plan {
 
 pub(super) fn aggregators_hang(seed: u64) -> Plan {
     let mut random = random(seed);
-    let mut plan = Plan::new("aggregators-hang", seed, 110_000);
-    // A query and the result of a checkpoint wake an aggregator too, so it stalls only in a lull.
-    plan.load = Load { readers: 0, pause_ms: 3000, ..Load::default() };
-    plan.world.checkpoint_ms = 200;
-    plan.at(3000, Fault::AggregatorsHang { who: leader(&mut random), ms: 45_000 })
+    Plan::new("aggregators-hang", seed, 110_000)
+        .at(3000, Fault::AggregatorsHang { who: leader(&mut random), ms: 45_000 })
         .at(60_000, Fault::AggregatorsHang { who: leader(&mut random), ms: 40_000 })
         .at(70_000, Fault::Kill { who: leader(&mut random), down_ms: 3000 })
 }

@@ -30,6 +30,8 @@ struct Script {
     deadly: Mutex<Option<(Offset, u32)>>,
     /// How long the log takes to return the result of a checkpoint, in seconds.
     merging_s: AtomicU32,
+    /// So many reads of the log never return.
+    reads_hanging: AtomicU32,
     proposals_lost: AtomicU32,
     proposals_rejected: AtomicU32,
     checks_rejected: AtomicU32,
@@ -55,6 +57,7 @@ impl Script {
             applied,
             deadly: Mutex::default(),
             merging_s: AtomicU32::new(0),
+            reads_hanging: AtomicU32::new(0),
             proposals_lost: AtomicU32::new(0),
             proposals_rejected: AtomicU32::new(0),
             checks_rejected: AtomicU32::new(0),
@@ -114,6 +117,9 @@ impl Partition for Script {
     }
 
     async fn tail(&self, from: Offset, _: usize) -> std::io::Result<Vec<Committed>> {
+        if self.reads_hanging.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok() {
+            std::future::pending::<()>().await;
+        }
         let state = self.state.lock().unwrap();
         let entries = state.log.iter().enumerate().skip(from.0 as usize).take(3);
         let committed = entries.map(|(offset, entry)| Committed {
@@ -337,6 +343,15 @@ async fn aggregator_that_dies_is_replaced_and_nothing_is_counted_twice() {
     world.script.consumed_through(last).await;
     assert_eq!(world.script.sum("a"), 11);
     assert_eq!(world.metrics.restarts.get(), u64::from(DEATHS_MAX - 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn aggregator_that_hangs_is_replaced_and_nothing_is_counted_twice() {
+    let world = world().await;
+    world.script.consumed_through(world.script.append_events("a", &[1])).await;
+    world.script.reads_hanging.store(1, Relaxed);
+    world.script.consumed_through(world.script.append_events("a", &[10])).await;
+    assert_eq!((world.script.sum("a"), world.metrics.restarts.get()), (11, 1));
 }
 
 /// A world in which no checkpoint is due by time.
