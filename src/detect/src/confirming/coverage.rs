@@ -15,7 +15,9 @@ impl Finding {
         let scope = later.scope.as_ref().and_then(Group::route);
         let Some(route) = later.named_route().or(scope) else { return true };
         let is_total = matches!(later.criterion, Criterion::Share { found: TOTAL_FAILURE_SHARE.., .. });
-        !self.leaves_out(route, is_total && scope.is_some() && later.start.0 > self.start.0 + LASTING_MINUTES)
+        // The start of a finding that began earlier is the limit of the search, which moves with the clock.
+        let has_begun_later = !later.began_earlier && later.start.0 > self.start.0 + LASTING_MINUTES;
+        !self.leaves_out(route, is_total && scope.is_some() && has_begun_later)
     }
 
     /// Returns whether this finding does not cover the same problem on `route`. `is_total` says whether nearly all of that route's requests

@@ -114,7 +114,7 @@ impl Reader<'_> {
 
     /// Fills in the current and the usual numbers of an explained finding.
     pub async fn describe(&self, mut finding: Finding) -> Result<Finding, Error> {
-        let history = self.history(&finding.app, finding.measured().as_ref()).await?;
+        let history = self.history(&finding.app, finding.gauged().as_ref()).await?;
         let describe = move |sketch: &SketchConfig| {
             let earlier = history.today.within(before(finding.start.0));
             let mut references: Vec<_> = rise::reference_minutes(&history)

@@ -8,7 +8,7 @@ use crate::confirming::veto::Veto;
 use crate::input::history::{History, Timeline, merged};
 use crate::measures::burstiness::{lasting_minutes, usual_episode_minutes};
 use crate::measures::statistics::{Tally, change_point, highest, suffixes};
-use crate::measures::usual::{FIRST_DAY, Level, OUTAGE, Reference, levels};
+use crate::measures::usual::{FIRST_DAY, Level, OUTAGE, Reference, Standard, levels};
 use crate::records::incident::Problem;
 use crate::tuning::{
     CERTAIN, CURRENT_MINUTES, HITS_MIN, IDLE_MINUTES, LASTING_MINUTES, LIKELY, NOTICEABLE_PART, OUTAGE_MINUTES,
@@ -32,11 +32,17 @@ pub struct Rise {
 
 /// Returns the periods that show what is usual: the earlier days, and the older half of today's minutes.
 pub fn reference_minutes(history: &History) -> Vec<&[Rollup]> {
-    let today = &history.today;
-    let older_half =
-        today.active().next().map(|first| today.within(first..first.midpoint(history.now.ago(LASTING_MINUTES))));
-    let periods = history.days.iter().map(|day| day.minutes.as_slice()).chain(older_half);
-    periods.filter(|minutes| minutes.iter().map(Rollup::events).sum::<u64>() >= REFERENCE_SAMPLES_MIN).collect()
+    let periods = history.days.iter().map(|day| day.minutes.as_slice()).chain(older_half(history));
+    periods.filter(|minutes| is_reference(minutes)).collect()
+}
+
+fn older_half(history: &History) -> Option<&[Rollup]> {
+    let first = history.today.active().next()?;
+    Some(history.today.within(first..first.midpoint(history.now.ago(LASTING_MINUTES))))
+}
+
+fn is_reference(minutes: &[Rollup]) -> bool {
+    minutes.iter().map(Rollup::events).sum::<u64>() >= REFERENCE_SAMPLES_MIN
 }
 
 /// Returns the clearest rise of `today` above what is usual in `history`.
@@ -71,16 +77,29 @@ pub fn find_failures(history: &History, sketch: &SketchConfig) -> Option<Rise> {
     }
     find(Problem::Failing, today, history, sketch)
         .or_else(|| above(first_day?, today, history, |window| has_lasted(window, LASTING_MINUTES), sketch))
+        .or_else(|| find_daily_failures(history, sketch))
+}
+
+/// Finds failures that most earlier days had too, so that they look usual. Only today's earlier minutes show their rise.
+fn find_daily_failures(history: &History, sketch: &SketchConfig) -> Option<Rise> {
+    let of_today = older_half(history).filter(|minutes| is_reference(minutes))?;
+    let level = levels_of(Problem::Failing, &[of_today], history, sketch).pop()?;
+    let rise = above(level, &history.today, history, |window| has_lasted(window, LASTING_MINUTES), sketch)?;
+    is_pattern(&rise, history, sketch).then_some(Rise { is_daily: true, ..rise })
 }
 
 fn usual_levels(problem: Problem, history: &History, sketch: &SketchConfig) -> Vec<Level> {
+    levels_of(problem, &reference_minutes(history), history, sketch)
+}
+
+fn levels_of(problem: Problem, references: &[&[Rollup]], history: &History, sketch: &SketchConfig) -> Vec<Level> {
     let in_blocks = |minutes: &[Rollup]| {
         let blocks: Vec<Rollup> = minutes.chunks(LASTING_MINUTES as usize).map(|block| merged(block, sketch)).collect();
         (merged(&blocks, sketch), blocks)
     };
-    let periods: Vec<_> = reference_minutes(history).into_iter().map(in_blocks).collect();
+    let periods: Vec<_> = references.iter().copied().map(in_blocks).collect();
     let references: Vec<_> = periods.iter().map(|(whole, blocks)| Reference { whole, blocks }).collect();
-    let levels = levels(problem, &references, sketch);
+    let levels = levels(problem, &references, Standard::Median, sketch);
     if history.is_part { levels.into_iter().map(Level::for_part).collect() } else { levels }
 }
 

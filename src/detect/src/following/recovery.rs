@@ -81,9 +81,9 @@ impl Reader<'_> {
         }
 
         // The numbers describe a route or the whole app, which need not be the part in which the problem was found.
-        let measured = finding.measured();
-        if measured != finding.scope {
-            history.today = self.today(&finding.app, measured.as_ref(), self.followed_minutes(finding)).await?;
+        let gauged = finding.gauged();
+        if gauged != finding.scope {
+            history.today = self.today(&finding.app, gauged.as_ref(), self.followed_minutes(finding)).await?;
         }
         finding.measure(&history, self.sketch());
         Ok(())

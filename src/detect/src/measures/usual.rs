@@ -1,6 +1,6 @@
 //! Derives from reference periods which share of bad requests is usual for a series, and which is still tolerated. Pure.
 //!
-//! Every statistic is the median over the references, so a past incident in one reference changes nothing.
+//! An examination takes the median over its references, so a past incident in one of them changes nothing.
 
 use crate::measures::statistics::{Tally, excess_deviation, median};
 use crate::measures::symptom::{Symptom, quantile_ms};
@@ -36,6 +36,23 @@ pub struct Reference<'a> {
     pub whole: &'a Rollup,
     /// The same events in blocks of a few minutes, which show how much the series varies. May be empty.
     pub blocks: &'a [Rollup],
+}
+
+/// Which of the references decides what is usual.
+#[derive(Debug, Clone, Copy)]
+pub enum Standard {
+    Median,
+    /// The one with the fewest bad requests. It still shows a fault that most references had too.
+    Best,
+}
+
+impl Standard {
+    fn of(self, values: impl Iterator<Item = f64>) -> Option<f64> {
+        match self {
+            Standard::Median => median(values),
+            Standard::Best => values.min_by(f64::total_cmp),
+        }
+    }
 }
 
 impl Level {
@@ -86,11 +103,11 @@ impl SlowStep {
 }
 
 /// Returns the levels that a series must not exceed for one of [`RISES`]. The references must not be empty rollups.
-pub fn levels(problem: Problem, references: &[Reference<'_>], sketch: &SketchConfig) -> Vec<Level> {
+pub fn levels(problem: Problem, references: &[Reference<'_>], standard: Standard, sketch: &SketchConfig) -> Vec<Level> {
     match problem {
-        Problem::Failing => Vec::from_iter(level(Symptom::Failed, ERROR_MARGIN, references, sketch)),
-        Problem::Rejecting => Vec::from_iter(level(Symptom::Rejected, REJECTION_MARGIN, references, sketch)),
-        _ => slow_levels(references, sketch),
+        Problem::Failing => Vec::from_iter(level(Symptom::Failed, ERROR_MARGIN, references, standard, sketch)),
+        Problem::Rejecting => Vec::from_iter(level(Symptom::Rejected, REJECTION_MARGIN, references, standard, sketch)),
+        _ => slow_levels(references, standard, sketch),
     }
 }
 
@@ -100,25 +117,31 @@ pub fn grown(usual: f64) -> f64 {
     (usual * SHARE_FACTOR).min(f64::midpoint(usual, 1.0))
 }
 
-fn slow_levels(references: &[Reference<'_>], sketch: &SketchConfig) -> Vec<Level> {
+fn slow_levels(references: &[Reference<'_>], standard: Standard, sketch: &SketchConfig) -> Vec<Level> {
     let deviation = median(references.iter().map(|reference| speed_deviation(reference, sketch))).unwrap_or(0.0);
     let slowdown = SLOWDOWN.max((DEVIATIONS * deviation).exp());
     let of_step = |step: &SlowStep| {
-        let base_ms = median(references.iter().map(|reference| step.base_ms(reference.whole, sketch)))?;
-        let level = level(Symptom::SlowerThan(slow_limit(base_ms, slowdown)), 0.0, references, sketch)?;
+        let base_ms = standard.of(references.iter().map(|reference| step.base_ms(reference.whole, sketch)))?;
+        let level = level(Symptom::SlowerThan(slow_limit(base_ms, slowdown)), 0.0, references, standard, sketch)?;
         Some(Level { tolerated: level.tolerated.max(step.share), ..level })
     };
     SLOW_STEPS.iter().filter_map(of_step).collect()
 }
 
-fn level(symptom: Symptom, margin: f64, references: &[Reference<'_>], sketch: &SketchConfig) -> Option<Level> {
+fn level(
+    symptom: Symptom,
+    margin: f64,
+    references: &[Reference<'_>],
+    standard: Standard,
+    sketch: &SketchConfig,
+) -> Option<Level> {
     let tallies: Vec<Tally> = references
         .iter()
         .map(|reference| symptom.tally(reference.whole, sketch))
         .filter(|tally| tally.trials > 0.0)
         .collect();
     let trials: f64 = tallies.iter().map(|tally| tally.trials).sum();
-    let usual = median(tallies.iter().map(|tally| tally.share()))?.max(UNSEEN_HITS / trials);
+    let usual = standard.of(tallies.iter().map(|tally| tally.share()))?.max(UNSEEN_HITS / trials);
     let deviation = median(references.iter().map(|reference| share_deviation(symptom, reference, sketch)))?;
     let mut tolerated = grown(usual).max(usual + margin).max(usual + DEVIATIONS * deviation);
     if symptom == Symptom::Failed {

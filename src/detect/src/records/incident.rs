@@ -442,7 +442,15 @@ impl Finding {
         if let Some(Group::Label(label)) = &self.cause { Some((label, self.contrast?)) } else { None }
     }
 
-    /// Returns the part of the app that the numbers describe.
+    /// Returns the series that the readings come from. The missing traffic of a label's value is compared with that value's own rate.
+    pub(crate) fn gauged(&self) -> Option<Group> {
+        match (&self.criterion, &self.scope) {
+            (Criterion::Traffic { .. }, Some(Group::Label(_))) => self.scope.clone(),
+            _ => self.measured(),
+        }
+    }
+
+    /// Returns the route that the numbers describe, or `None` if they cover all routes.
     pub(crate) fn measured(&self) -> Option<Group> {
         self.route.clone().filter(|_| self.of_route).map(Group::Route)
     }

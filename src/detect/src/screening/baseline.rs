@@ -1,7 +1,7 @@
 //! A summary of the earlier hours of a series, for the screening. The summary is much smaller than the rollups, and is kept between rounds.
 //! Pure.
 
-use crate::measures::usual::{Level, RISES, Reference, levels};
+use crate::measures::usual::{Level, RISES, Reference, Standard, levels};
 use crate::records::incident::Problem;
 use crate::tuning::REFERENCE_SAMPLES_MIN;
 use hourmark_model::domain::{Rollup, SketchConfig};
@@ -43,7 +43,9 @@ impl Baseline {
         let references = match usable(series, HOURS - 1) {
             Some(today) => {
                 let references = whole(days.chain([today]));
-                References::Levels(RISES.iter().flat_map(|problem| levels(*problem, &references, sketch)).collect())
+                References::Levels(
+                    RISES.iter().flat_map(|problem| levels(*problem, &references, Standard::Best, sketch)).collect(),
+                )
             }
             None => References::Days(days.cloned().collect()),
         };
@@ -57,7 +59,7 @@ impl Baseline {
             References::Days(days) => {
                 // The running minute is too short to be a reference.
                 let today = (HOURS..RUNNING).find_map(|place| usable(series, place));
-                levels(problem, &whole(days.iter().chain(today)), sketch)
+                levels(problem, &whole(days.iter().chain(today)), Standard::Best, sketch)
             }
         }
     }

@@ -15,7 +15,7 @@ use hourmark_model::domain::{Route, SketchConfig, UNMATCHED};
 use hourmark_scan::SeriesRollups;
 use std::ops::Range;
 
-/// How many minutes ago each reference hour is, oldest first. Two healthy earlier days and today's hour outvote a day that had an incident.
+/// How many minutes ago each reference hour is, oldest first. The best one counts, because a fault may have filled the others.
 const HOURS_AGO: [u32; HOURS] = [WEEK_DAYS * DAY_MINUTES, 2 * DAY_MINUTES, DAY_MINUTES, WINDOW_MINUTES_MAX + 60];
 
 /// How many minutes ago the later periods begin.

@@ -55,6 +55,8 @@ pub struct Usual {
     /// The rates in the last [`HARMFUL_MINUTES`] and in the last hour before the problem.
     pub recent_rate: f64,
     pub hour_rate: f64,
+    /// The recent rate, or that of the same hour on earlier days if it is lower. The end of a surge is no loss.
+    pub normal_rate: f64,
     /// Whether the series has served any request.
     pub has_worked: bool,
     median_ms: Option<f64>,
@@ -95,6 +97,7 @@ impl Usual {
         let [week_ago, day_ago, earlier, recent] = periods.map(|period| served(period, sketch));
         let recent_minutes = HARMFUL_MINUTES as f64;
         let recent_rate = recent / recent_minutes;
+        let daily_rate = week_ago.max(day_ago) / 60.0;
 
         // One of the periods may have had a slowdown too.
         let measurable = periods.into_iter().filter(|period| period.events() >= REFERENCE_SAMPLES_MIN);
@@ -106,6 +109,7 @@ impl Usual {
             expected_rate: recent_rate.max(earlier / (60.0 - recent_minutes)).max(week_ago / 60.0),
             recent_rate,
             hour_rate: (earlier + recent) / 60.0,
+            normal_rate: if daily_rate > 0.0 { recent_rate.min(daily_rate) } else { recent_rate },
             has_worked: week_ago + day_ago + earlier + recent > 0.0,
             median_ms: typical.map(|(median_ms, _)| *median_ms),
             slow_share: typical.map_or(0.0, |(median_ms, period)| too_slow(*median_ms).tally(period, sketch).share()),

@@ -155,7 +155,7 @@ impl Parts {
         let minutes: f64 = self.minutes.iter().sum();
         let rate = |series: &Series| series.served(sketch) / minutes;
         let has_stopped =
-            |series: &Series| series.usual.is_steady() && rate(series) <= STOPPED_FRACTION * series.usual.recent_rate;
+            |series: &Series| series.usual.is_steady() && rate(series) <= STOPPED_FRACTION * series.usual.normal_rate;
         let is_large =
             |rate: f64| rate > 0.0 && rate - staging_rate >= STOPPED_SHARE_MIN * self.total.usual.recent_rate;
         if let Some((label, series)) = &self.label

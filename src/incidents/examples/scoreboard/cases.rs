@@ -6,22 +6,20 @@ pub struct Story {
     pub name: &'static str,
     /// The minutes within which it must page. `None` if it should wake nobody.
     pub deadline: Option<i32>,
-    /// How long it is watched.
-    pub minutes: i32,
     /// Whether the app behaves as usual before it, so that it can be the second fault of a pair.
     pub can_follow: bool,
     pub play: fn(&mut Stage),
 }
 
 const fn ordinary(name: &'static str, play: fn(&mut Stage)) -> Story {
-    Story { name, deadline: None, minutes: 180, can_follow: false, play }
+    Story { name, deadline: None, can_follow: false, play }
 }
 
 const fn fault(name: &'static str, deadline: i32, play: fn(&mut Stage)) -> Story {
-    Story { name, deadline: Some(deadline), minutes: deadline + 15, can_follow: true, play }
+    Story { name, deadline: Some(deadline), can_follow: true, play }
 }
 
-const fn long_fault(name: &'static str, deadline: i32, play: fn(&mut Stage)) -> Story {
+const fn lone_fault(name: &'static str, deadline: i32, play: fn(&mut Stage)) -> Story {
     Story { deadline: Some(deadline), ..ordinary(name, play) }
 }
 
@@ -113,6 +111,7 @@ pub const ORDINARY: &[Story] = &[
         let rate = if app.is_in(0..60) { app.sized(20.0, 150.0) } else { 0.0 };
         app.streams.push(Stream { rate, rejections: 0.95, ..app.streams[0] });
     }),
+    ordinary("surge-on-one-route", |app| app.route("/orders", app.is_in(0..60), |route| route.rate *= 12.0)),
     ordinary("region-fails-over", |app| {
         let has_failed_over = app.has_begun();
         app.copy(0.5, |stream| Stream { region: if has_failed_over { "west" } else { "east" }, ..stream });
@@ -158,51 +157,56 @@ pub const FAULTS: &[Story] = &[
     fault("lost-region", 15, |app| {
         app.copy(if app.has_begun() { 0.0 } else { 0.5 }, |stream| Stream { region: "east", ..stream })
     }),
-    long_fault("errors-while-demand-grows-beside-probes", 8, |app| {
+    lone_fault("errors-while-demand-grows-beside-probes", 8, |app| {
         app.scale(app.clock >= 0, 1.5);
         app.fail(app.has_begun(), 0.3);
         app.streams.push(Stream::new("/status", 12.0, 2.0));
     }),
-    long_fault("renamed-route-fails", 10, |app| {
+    lone_fault("renamed-route-fails", 10, |app| {
         app.route("/orders", app.has_begun(), |route| (route.route, route.errors) = ("/v2/orders", 1.0))
     }),
-    long_fault("expired-key-in-the-morning", 15, |app| {
+    lone_fault("expired-key-in-the-morning", 15, |app| {
         app.office(9, 2);
         app.all(app.has_begun(), |stream| stream.rejections = 1.0);
     }),
-    long_fault("errors-like-on-earlier-days", 6, |app| app.fail(app.day >= -2 && (0..60).contains(&app.clock), 0.3)),
-    long_fault("errors-like-yesterday-in-an-office", 6, |app| {
+    lone_fault("errors-like-on-earlier-days", 6, |app| app.fail(app.day >= -2 && (0..60).contains(&app.clock), 0.3)),
+    lone_fault("errors-like-on-every-day", 8, |app| app.fail((0..60).contains(&app.clock), 0.2)),
+    lone_fault("read-only-database", 6, |app| {
+        app.route("/orders", app.has_begun(), |route| route.errors = 1.0);
+        app.route("/export", app.has_begun(), |route| route.errors = 1.0);
+    }),
+    lone_fault("errors-like-yesterday-in-an-office", 6, |app| {
         app.office(12, 1);
         app.fail(app.day >= -1 && (0..60).contains(&app.clock), 0.3);
     }),
-    long_fault("few-errors-for-hours", 45, |app| app.fail(app.has_begun(), app.sized(0.03, 0.05))),
-    long_fault("relapsing-outage", 3, |app| app.fail(app.is_in(0..100) && app.clock % 20 < 6, 0.8)),
-    long_fault("partial-becomes-total", 3, |app| app.fail(app.is_in(-20..30), if app.has_begun() { 1.0 } else { 0.3 })),
-    long_fault("route-fails-amid-errors", 12, |app| {
+    lone_fault("few-errors-for-hours", 45, |app| app.fail(app.has_begun(), app.sized(0.03, 0.05))),
+    lone_fault("relapsing-outage", 3, |app| app.fail(app.is_in(0..100) && app.clock % 20 < 6, 0.8)),
+    lone_fault("partial-becomes-total", 3, |app| app.fail(app.is_in(-20..30), if app.has_begun() { 1.0 } else { 0.3 })),
+    lone_fault("route-fails-amid-errors", 12, |app| {
         app.fail(app.is_in(-30..30), 0.15);
         app.route("/orders", app.is_in(0..30), |route| route.errors = 1.0);
     }),
-    long_fault("outage-of-quiet-app", 6, |app| {
+    lone_fault("outage-of-quiet-app", 6, |app| {
         app.scale(true, 0.1);
         app.fail(app.is_in(0..30), 1.0);
     }),
-    long_fault("crash-in-office-hours", 5, |app| {
+    lone_fault("crash-in-office-hours", 5, |app| {
         app.office(12, 1);
         app.scale(app.is_in(0..40), 0.0);
     }),
-    long_fault("crash-beside-staging", 8, |app| {
+    lone_fault("crash-beside-staging", 8, |app| {
         app.copy(0.15, |stream| Stream { environment: "staging", instance: "s", ..stream });
         app.all(app.is_in(0..40), |stream| stream.rate *= f64::from(stream.environment == "staging"));
     }),
-    long_fault("outage-of-review-service", 3, |app| {
+    lone_fault("outage-of-review-service", 3, |app| {
         app.all(true, |stream| (stream.app, stream.environment) = ("review/api", "production"));
         app.fail(app.is_in(0..30), 1.0);
     }),
-    long_fault("crash-before-office-hours", 130, |app| {
+    lone_fault("crash-before-office-hours", 130, |app| {
         app.scale(app.day < 0 && (40..80).contains(&app.clock), 0.0);
         app.scale(app.has_begun(), 0.0);
     }),
-    long_fault("failing-batch", 3, |app| {
+    lone_fault("failing-batch", 3, |app| {
         app.scale(!(-20..60).contains(&app.clock), 0.0);
         app.fail(app.has_begun(), 0.9);
     }),

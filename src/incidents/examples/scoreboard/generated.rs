@@ -18,6 +18,12 @@ const MARGIN_MINUTES: i32 = 170;
 const EARLIER_MINUTES: i32 = 40;
 const HANDLED_MINUTES: i32 = 10;
 
+/// How long a harmless story is watched.
+const ORDINARY_MINUTES: i32 = 180;
+
+/// A fault is watched for this long after its deadline, unless the trial says otherwise.
+const AFTER_DEADLINE_MINUTES: i32 = 15;
+
 /// What an operator does with the first incident of a pair.
 #[derive(Debug, Clone, Copy)]
 pub enum Handling {
@@ -33,6 +39,10 @@ pub struct Trial {
     pub earlier: Option<(&'static Story, Handling)>,
     pub background: Option<Background>,
     pub history_days: i32,
+    /// The minute of the hour in which the story begins.
+    pub start_minute: u32,
+    /// How long the story is watched.
+    pub minutes: i32,
 }
 
 /// What else happens in the week of a fault.
@@ -48,6 +58,13 @@ impl Handling {
 }
 
 impl Trial {
+    /// Returns a trial of a story alone, after a week of history. The seed selects its minute.
+    pub fn of(story: &'static Story, seed: u64) -> Trial {
+        let start_minute = Random::named(&format!("{seed} {} minute", story.name)).between(1.0, 60.0) as u32;
+        let minutes = story.deadline.map_or(ORDINARY_MINUTES, |deadline| deadline + AFTER_DEADLINE_MINUTES);
+        Trial { seed, story, earlier: None, background: None, history_days: 7, start_minute, minutes }
+    }
+
     pub fn name(&self) -> String {
         let earlier = self.earlier.map(|(first, handling)| format!(" after {} ({handling:?})", first.name));
         let background = self.background.map(|background| match background {
@@ -64,10 +81,11 @@ impl Trial {
         let [size, phase] = [(); 2].map(|()| random.between(0.0, 1.0));
         let mut drift = Noise::new(0.05, 20.0);
         let mut memory = Memory::default();
+        let onset = Minute(Minute::of(ONSET.hour()).0 + self.start_minute);
         for day in -self.history_days..=0 {
             let daily = random.between(0.0, 1.0);
-            for clock in -MARGIN_MINUTES..self.story.minutes + if day < 0 { MARGIN_MINUTES } else { 0 } {
-                let minute = Minute(ONSET.0.strict_add_signed(day * DAY_MINUTES + clock));
+            for clock in -MARGIN_MINUTES..self.minutes + if day < 0 { MARGIN_MINUTES } else { 0 } {
+                let minute = Minute(onset.0.strict_add_signed(day * DAY_MINUTES + clock));
                 let rhythm = 1.0 + 0.3 * (TAU * (phase + f64::from(clock) / f64::from(DAY_MINUTES))).sin();
                 let noise = drift.at(minute.0.into(), &mut random);
                 let routes = [("/items", 0.6, 1.0), ("/orders", 0.28, 1.5), ("/export", 0.12, 2.0)];
@@ -88,7 +106,7 @@ impl Trial {
                 }
             }
         }
-        Score::of(rehearsal, self.story.deadline)
+        Score::of(rehearsal, onset, self.story.deadline)
     }
 
     fn play(&self, mut stage: Stage) -> Vec<Stream> {

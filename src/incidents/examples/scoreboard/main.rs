@@ -14,6 +14,7 @@ mod random;
 mod recorded;
 mod score;
 mod stage;
+mod tolerated;
 mod traffic;
 
 use cases::{BACKGROUNDS, FAULTS, ORDINARY, UNRELATED};
@@ -26,8 +27,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
-/// One in this many crossed faults may page late.
-const CROSSED_PER_MISS: usize = 20;
+/// How long a fault is watched for repeated pages. A check looks back for two hours, so a fault outlasts all that it has seen.
+const FAULT_MINUTES: i32 = 6 * 60;
 
 /// Counts false pages, missed faults and wrong origins, and measures delays.
 #[derive(Parser)]
@@ -47,15 +48,9 @@ struct Flags {
     /// Also replays the CSV files in this directory. They have the columns app, minute and rate, and negative minutes are history.
     #[arg(long)]
     traffic: Option<PathBuf>,
-    /// Fails if a fault is missed or has a wrong origin, or if there are more false pages than this.
+    /// Fails if a case has a mistake that `tolerated.rs` does not list.
     #[arg(long)]
-    false_max: Option<usize>,
-    /// With --false-max, also fails if there are more repeated pages than this.
-    #[arg(long, default_value_t = 0, requires = "false_max")]
-    repeats_max: usize,
-    /// With --false-max, allows this many faults to page late or not at all.
-    #[arg(long, default_value_t = 0, requires = "false_max")]
-    missed_max: usize,
+    check: bool,
     /// Prints each incident.
     #[arg(long)]
     verbose: bool,
@@ -78,6 +73,7 @@ fn main() -> io::Result<()> {
     let flags = Flags::parse();
     let mut groups: BTreeMap<&str, Score> = BTreeMap::new();
     let mut effects: BTreeMap<Veto, Effect> = Veto::ALL.iter().map(|veto| (*veto, Effect::default())).collect();
+    let mut failures = Vec::new();
     for case in cases(&flags)?.iter().filter(|case| format!("{} {}", case.group, case.name).contains(&flags.only)) {
         let vetoes = Vetoes::default();
         let mut rehearsal = Rehearsal::new(!flags.by_kind, vetoes.clone());
@@ -85,6 +81,13 @@ fn main() -> io::Result<()> {
         if flags.verbose || score.has_mistakes() {
             println!("{} {}: {score}", case.group, case.name);
             score::print_incidents(&rehearsal);
+        }
+        // Real traffic has no labels, so its pages need not be false.
+        if score.has_mistakes() && case.group != "traffic" {
+            match tolerated::excuse(&case.name, &score) {
+                Some(reason) => println!("    tolerated: {reason}"),
+                None => failures.push(case.name.clone()),
+            }
         }
         for (veto, effect) in effects.iter_mut().filter(|(veto, _)| flags.vetoes && vetoes.was_used(**veto)) {
             let without = (case.run)(&mut Rehearsal::new(!flags.by_kind, Vetoes::without(*veto)));
@@ -100,30 +103,27 @@ fn main() -> io::Result<()> {
         println!("{veto:?} prevents noise in {} cases: {}", quieted.len(), some(quieted));
         println!("    and delays {} faults: {}", delayed.len(), some(delayed));
     }
-    // Some combinations look exactly like harmless cases, so these have a goal of their own.
-    let crossed = groups.remove("crossed").unwrap_or_default();
-    if flags.false_max.is_some() && (crossed.unreported > 0 || crossed.missed * CROSSED_PER_MISS > crossed.cases) {
-        return Err(io::Error::other(format!("missed a goal for the crossed faults: {crossed}")));
+    if groups.is_empty() {
+        return Err(io::Error::other(format!("no case matches {:?}", flags.only)));
     }
-    // Real traffic has no labels, so its pages need not be false.
-    groups.remove("traffic");
-    let mut total = Score::default();
-    groups.into_values().for_each(|score| total.add(score));
-    match flags.false_max {
-        Some(false_max) if !total.is_within(false_max, flags.repeats_max, flags.missed_max) => {
-            Err(io::Error::other(format!("missed a goal: {total}")))
-        }
-        _ => Ok(()),
+    if flags.check && !failures.is_empty() {
+        return Err(io::Error::other(format!("these cases have mistakes: {}", failures.join("; "))));
     }
+    Ok(())
 }
 
 fn cases(flags: &Flags) -> io::Result<Vec<Case>> {
     let seed = flags.seed;
     let generated =
         |group, trial: Trial| Case { group, name: trial.name(), run: Box::new(move |pagers| trial.run(pagers)) };
-    let alone = |story| Trial { seed, story, earlier: None, background: None, history_days: 7 };
+    let alone = |story| Trial::of(story, seed);
     let mut cases = Vec::from_iter(ORDINARY.iter().map(|story| generated("ordinary", alone(story))));
-    cases.extend(FAULTS.iter().map(|story| generated("faults", alone(story))));
+    for story in FAULTS {
+        let trial = Trial { minutes: FAULT_MINUTES, ..alone(story) };
+        cases.push(generated("faults", trial));
+        // The screening reads whole hours, which a fault of earlier days can fill.
+        cases.push(generated("full-hour", Trial { start_minute: 0, ..trial }));
+    }
     for story in FAULTS.iter().filter(|story| story.can_follow) {
         for earlier in UNRELATED.iter().flat_map(|first| Handling::ALL.map(|handling| Some((first, handling)))) {
             cases.push(generated("pairs", Trial { earlier, history_days: 1, ..alone(story) }));
@@ -168,13 +168,7 @@ mod tests {
         let mut compared = 0;
         for seed in 0..if std::env::var_os("EXHAUSTIVE").is_some() { 30 } else { 3 } {
             let mut random = random::Random::named(&seed.to_string());
-            let alone = Trial {
-                seed,
-                story: random.pick::<&cases::Story>(&faults),
-                earlier: None,
-                background: None,
-                history_days: 1,
-            };
+            let alone = Trial { history_days: 1, ..Trial::of(random.pick::<&cases::Story>(&faults), seed) };
             let pair = Trial { earlier: Some((random.pick(UNRELATED), *random.pick(&Handling::ALL))), ..alone };
             if run(alone).missed == 0 {
                 assert_eq!(run(pair).missed, 0, "seed {seed}: {}", pair.name());
@@ -186,18 +180,12 @@ mod tests {
 
     #[test]
     fn a_page_does_not_blame_what_an_earlier_incident_has_named() {
-        let story = |name: &str| FAULTS.iter().chain(UNRELATED).find(|story| story.name == name).unwrap();
         for (first, fault, route) in
             [("broken-staging", "outage", None), ("broken-export", "broken-route", Some("/orders"))]
         {
             for handling in [Handling::Open, Handling::Closed] {
-                let trial = Trial {
-                    seed: 1,
-                    story: story(fault),
-                    earlier: Some((story(first), handling)),
-                    background: None,
-                    history_days: 1,
-                };
+                let trial =
+                    Trial { earlier: Some((story(first), handling)), history_days: 1, ..Trial::of(story(fault), 1) };
                 let mut rehearsal = Rehearsal::new(true, Vetoes::default());
                 assert_eq!(trial.run(&mut rehearsal).missed, 0, "{}", trial.name());
                 let page = hourmark_detect::IncidentView::from(&rehearsal.pages.last().unwrap().1).finding;
@@ -215,8 +203,48 @@ mod tests {
     fn a_fault_pages_in_time_under_any_background() {
         let faults = FAULTS.iter().filter(|story| ["crash", "many-errors", "missing-route"].contains(&story.name));
         for (story, background) in faults.flat_map(|story| backgrounds().map(move |background| (story, background))) {
-            let trial = Trial { seed: 1, story, earlier: None, background: Some(background), history_days: 7 };
+            let trial = Trial { background: Some(background), ..Trial::of(story, 1) };
             assert_eq!(run(trial).missed, 0, "{}", trial.name());
+        }
+    }
+
+    fn story(name: &str) -> &'static cases::Story {
+        FAULTS.iter().chain(ORDINARY).chain(UNRELATED).find(|story| story.name == name).unwrap()
+    }
+
+    #[test]
+    fn an_unchanged_fault_pages_once_even_after_its_start_is_out_of_sight() {
+        for name in ["read-only-database", "broken-route", "many-errors"] {
+            let score = run(Trial { history_days: 1, minutes: 150, ..Trial::of(story(name), 1) });
+            assert_eq!((score.missed, score.repeats), (0, 0), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_fault_that_has_filled_whole_hours_of_earlier_days_pages_in_time() {
+        for name in ["errors-like-on-earlier-days", "errors-like-on-every-day"] {
+            for start_minute in [0, 30, 59] {
+                assert_eq!(run(Trial { start_minute, ..Trial::of(story(name), 1) }).missed, 0, "{name} {start_minute}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_lost_region_is_described_by_its_own_traffic() {
+        let mut rehearsal = Rehearsal::new(true, Vetoes::default());
+        Trial::of(story("lost-region"), 1).run(&mut rehearsal);
+        let summary = hourmark_detect::IncidentView::from(&rehearsal.pages[0].1).finding.summary;
+        assert!(summary.contains("region east: no events, usually"), "{summary}");
+    }
+
+    #[test]
+    fn the_end_of_a_surge_wakes_nobody() {
+        for seed in 1..=4 {
+            assert_eq!(
+                run(Trial { minutes: 90, ..Trial::of(story("surge-on-one-route"), seed) }).false_pages,
+                0,
+                "{seed}"
+            );
         }
     }
 
@@ -224,7 +252,7 @@ mod tests {
     fn bad_requests_that_cost_no_good_ones_wake_nobody() {
         for name in ["scanner", "unready-pod", "retrying-client", "new-long-poll", "crawler-on-main-route"] {
             let story = ORDINARY.iter().find(|story| story.name == name).unwrap();
-            let score = run(Trial { seed: 1, story, earlier: None, background: None, history_days: 1 });
+            let score = run(Trial { history_days: 1, ..Trial::of(story, 1) });
             assert_eq!(score.false_pages, 0, "{name}");
         }
     }
@@ -233,7 +261,7 @@ mod tests {
     fn staging_and_its_new_name_wake_nobody_and_a_relapse_keeps_its_page() {
         for (name, pages) in [("broken-staging", 0), ("split-environments", 0), ("relapsing-outage", 2)] {
             let story = ORDINARY.iter().chain(FAULTS).find(|story| story.name == name).unwrap();
-            let score = run(Trial { seed: 1, story, earlier: None, background: None, history_days: 1 });
+            let score = run(Trial { history_days: 1, minutes: 180, ..Trial::of(story, 1) });
             assert_eq!(score.false_pages + score.delays.len() + score.repeats, pages, "{name}");
         }
     }

@@ -64,7 +64,7 @@ impl Recording {
             }
             memory.record(&span.app, Minute::at(time), span.route.as_ref(), &span.labels, span.duration, span.outcome);
         }
-        let mut score = Score::of(rehearsal, self.is_harmful.then_some(FAULTY_LOOPS));
+        let mut score = Score::of(rehearsal, ONSET, self.is_harmful.then_some(FAULTY_LOOPS));
         let alerted = BTreeSet::from_iter(rehearsal.alerts.iter().map(|(_, incident)| incident.page_id()));
         let right = BTreeSet::from_iter(
             rehearsal.incidents().filter(|incident| self.is_named_by(incident)).map(Incident::page_id),

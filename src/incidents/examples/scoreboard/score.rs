@@ -7,7 +7,7 @@ use hourmark_incidents::Rehearsal;
 use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute};
 use std::fmt;
 
-/// The minute in which the story of each case begins: 2026-11-22T20:17.
+/// The minute in which a recorded case begins: 2026-11-22T20:17. A generated case begins in the same hour.
 pub const ONSET: Minute = Minute(498_716 * 60 + 17);
 
 #[derive(Default)]
@@ -29,11 +29,11 @@ pub struct Score {
 }
 
 impl Score {
-    /// Scores the pages after [`ONSET`]. With a deadline in minutes, the case is a fault.
-    pub fn of(rehearsal: &Rehearsal, deadline: Option<i32>) -> Score {
-        let after_onset = rehearsal.pages.iter().filter(|(at, _)| *at > ONSET.start());
+    /// Scores the pages after `onset`. With a deadline in minutes, the case is a fault.
+    pub fn of(rehearsal: &Rehearsal, onset: Minute, deadline: Option<i32>) -> Score {
+        let after_onset = rehearsal.pages.iter().filter(|(at, _)| *at > onset.start());
         let mut delays: Vec<f64> =
-            after_onset.map(|(at, _)| (at.0 - ONSET.start().0) as f64 / MS_PER_MINUTE as f64).collect();
+            after_onset.map(|(at, _)| (at.0 - onset.start().0) as f64 / MS_PER_MINUTE as f64).collect();
         let score = Score {
             cases: 1,
             incidents: rehearsal.incidents().count(),
@@ -45,7 +45,7 @@ impl Score {
         delays.truncate(1);
         Score {
             missed: delays.first().is_none_or(|delay| *delay > f64::from(deadline)).into(),
-            unreported: rehearsal.alerts.iter().all(|(at, _)| *at <= ONSET.start()).into(),
+            unreported: rehearsal.alerts.iter().all(|(at, _)| *at <= onset.start()).into(),
             repeats,
             delays,
             ..score
@@ -65,15 +65,7 @@ impl Score {
     }
 
     pub fn has_mistakes(&self) -> bool {
-        !self.is_within(0, 0, 0)
-    }
-
-    pub fn is_within(&self, false_max: usize, repeats_max: usize, missed_max: usize) -> bool {
-        self.cases > 0
-            && self.wrong_origins == 0
-            && self.missed <= missed_max
-            && self.false_pages <= false_max
-            && self.repeats <= repeats_max
+        self.false_pages + self.missed + self.repeats + self.wrong_origins > 0
     }
 
     pub fn is_noisier_than(&self, other: &Score) -> bool {

@@ -61,7 +61,7 @@ pub fn run(app: &str, rates: &Rates, seed: u64, rehearsal: &mut Rehearsal) -> Sc
             check(rehearsal, &memory, Minute(minute.0 + 1).start());
         }
     }
-    Score::of(rehearsal, None)
+    Score::of(rehearsal, ONSET, None)
 }
 
 fn row(line: &str) -> Option<(&str, i16, f64)> {

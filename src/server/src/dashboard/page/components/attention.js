@@ -41,6 +41,9 @@ export function measurement({ app_id: app, problem, route, of_route: isOfRoute, 
     const period = until === undefined ? "over the last 5 minutes at most" : "in the worst minutes";
     return ["Measured on all routes of ", nameText(`${cause.label} ${cause.value}`), `, ${period}.`];
   }
+  if (problem === "silent" && cause && cause.label !== "route") {
+    return ["Measured on all routes of ", nameText(`${cause.label} ${cause.value}`), ", since the silence began."];
+  }
   const subject = target ? ["the calls to ", nameText(target)] : isOfRoute && route ? nameText(route) : ["all routes of ", nameText(app)];
   const breadth = cause && cause.label !== "route" && [", with every ", nameText(cause.label)];
   const time = until ? "in the worst minutes" : problem === "silent" ? "since the silence began" : "over the last 5 minutes at most";
