@@ -53,4 +53,4 @@ pub use round::stages::{Report, check};
 pub use severity::harm::{Harm, Reason};
 pub use trace::topology::places;
 pub use tuning::{RECENT_MINUTES, STANDARD_ERRORS};
-pub use wording::page_summary;
+pub use wording::{growth_summary, page_summary};

@@ -3,7 +3,9 @@
 use crate::state::{Apps, Policy, Receiver, Recipient, State};
 use crate::views::in_seconds;
 use hourmark_api::{ReceiverKind, Severity};
-use hourmark_detect::{Acknowledgement, Error, Evaluator, Incident, IncidentId, Known, RollupSource, Vetoes};
+use hourmark_detect::{
+    Acknowledgement, Error, Evaluator, Incident, IncidentId, Known, LatestRound, RollupSource, Vetoes,
+};
 use hourmark_model::domain::EventTime;
 use hourmark_notify::{Destination, Event};
 
@@ -17,6 +19,10 @@ pub struct Rehearsal {
     pub alerts: Vec<(EventTime, Incident)>,
     /// What the second pager has got.
     pub pages: Vec<(EventTime, Incident)>,
+    /// The sum of the checked apps over all rounds.
+    pub checked: usize,
+    /// The same for the apps with a change that awaited its confirmation.
+    pub watched: usize,
 }
 
 impl Rehearsal {
@@ -35,13 +41,24 @@ impl Rehearsal {
             };
             state.receivers.put(&id.to_string(), Receiver::new(id, recipient));
         }
-        Rehearsal { state, evaluator: Evaluator::default(), judges_harm, vetoes, alerts: Vec::new(), pages: Vec::new() }
+        Rehearsal {
+            state,
+            evaluator: Evaluator::default(),
+            judges_harm,
+            vetoes,
+            alerts: Vec::new(),
+            pages: Vec::new(),
+            checked: 0,
+            watched: 0,
+        }
     }
 
     /// Runs a round, and collects its triggers. The time between two rounds never counts as an outage of the cluster.
     pub async fn round(&mut self, source: &dyn RollupSource, at: EventTime) -> Result<(), Error> {
         let known = Known { judges_harm: self.judges_harm, vetoes: self.vetoes.clone(), ..self.state.known(at) };
         let round = self.evaluator.round(source, at, &known).await?;
+        self.checked += round.app_count as usize;
+        self.watched += round.latest.as_ref().map_or(0, LatestRound::watched_count);
         self.state.apply(&round.changes, at);
         for (receiver, triggers) in self.state.receivers.rows().values().zip([&mut self.alerts, &mut self.pages]) {
             let mut pending = self.state.batch(receiver, usize::MAX);

@@ -113,11 +113,18 @@ impl State {
         // The escalation is a new alert, which someone has to take again, unless it only joins a page that is critical already.
         let is_new_alert = growth == Growth::Worse || !self.has_critical_neighbor(incident);
         stored.incident.acknowledged.take_if(|_| is_new_alert && (is_announced || turns_critical));
+        let earlier_excess = match growth {
+            // The receivers have not heard of an escalation that a mute holds back.
+            Growth::Worse if is_news && stored.missed != Some(Event::Escalated) => {
+                Some(stored.incident.announced_excess)
+            }
+            Growth::Worse | Growth::Harm => stored.incident.earlier_excess,
+        };
         let missed =
             if is_news { self.holding_back(Event::Escalated).filter(|_| !is_announced) } else { stored.missed };
         let tracked = self.replace(
             Tracked { missed, ..stored },
-            Incident { escalations, critical_from, ..incident.clone() },
+            Incident { escalations, critical_from, earlier_excess, ..incident.clone() },
             now,
         );
         if is_announced {
@@ -144,8 +151,8 @@ impl State {
         let is_missed = has_new_origin && !stored.told.is_empty() && self.is_muted(incident.finding.app.as_str(), now);
         let missed = stored.missed.or(self.holding_back(Event::Updated).filter(|_| is_missed));
         // A mute may have ended during the round.
-        let Incident { escalations, critical_from, .. } = stored.incident;
-        let incident = Incident { escalations, critical_from, ..incident.clone() };
+        let Incident { escalations, critical_from, earlier_excess, .. } = stored.incident;
+        let incident = Incident { escalations, critical_from, earlier_excess, ..incident.clone() };
         let tracked = self.replace(Tracked { missed, ..stored }, incident, now);
         if has_new_origin {
             self.announce_origin(&tracked, now);

@@ -1,7 +1,9 @@
 //! Notifications, and the text and the link that all receivers get.
 
 use crate::example::Example;
-use hourmark_detect::{Criterion, Finding, Incident, IncidentView, Notice, Problem, Symptom, page_summary};
+use hourmark_detect::{
+    Criterion, Finding, Incident, IncidentView, Notice, Problem, Symptom, growth_summary, page_summary,
+};
 use hourmark_model::domain::{AppId, EventTime, Minute};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -147,9 +149,12 @@ impl Entry {
     /// Returns the summary, marked with the event.
     pub fn text(&self) -> String {
         let has_recovered = self.event == Event::Updated && self.incident.closure.is_some();
+        let Incident { escalations, critical_from, .. } = self.incident;
+        let has_turned_critical = critical_from > 0 && escalations == critical_from;
         let mark = match self.event {
             Event::Updated if has_recovered => "Recovered: ",
             Event::Opened | Event::Test => "",
+            Event::Escalated if has_turned_critical => "Now critical: ",
             Event::Escalated => "Worse: ",
             Event::Closed => "Closed: ",
             Event::Updated => "Update: ",
@@ -159,18 +164,19 @@ impl Entry {
                 self.incident.acknowledged.as_ref().map(|taken| taken.by_whom()).unwrap_or_default()
             ),
         };
-        let Incident { escalations, critical_from, .. } = self.incident;
         let end = match self.event {
-            _ if has_recovered => " The page stays open until the error budget stops burning.",
+            _ if has_recovered => Some("The page stays open until the error budget stops burning.".to_owned()),
             // The numbers may not have changed since the warning.
-            Event::Escalated if critical_from > 0 && escalations == critical_from => {
-                &format!(" {}", self.view.severity_reason)
-            }
-            _ => "",
+            Event::Escalated if has_turned_critical => Some(self.view.severity_reason.clone()),
+            // Only the page has escalated.
+            Event::Escalated if escalations == 0 => Some("This problem is new since the last message.".to_owned()),
+            Event::Escalated => growth_summary(&self.incident),
+            _ => None,
         };
+        let end = end.map(|sentence| format!(" {sentence}")).unwrap_or_default();
         match &self.page {
             Some(page) => format!("{mark}{}{end}", page_summary(&self.incident, &page.others)),
-            None => format!("{mark}{}", self.view.finding.summary),
+            None => format!("{mark}{}{end}", self.view.finding.summary),
         }
     }
 

@@ -246,6 +246,22 @@ async fn a_heartbeat_fails_if_the_monitor_says_so_in_the_body() {
     }
 }
 
+#[test]
+fn an_escalation_says_what_has_changed() {
+    let text = |escalations, critical_from| {
+        let grown = Incident { announced_excess: 240.4, earlier_excess: Some(50.0), ..opened("shop").incident };
+        let notification = Notification::new(Event::Escalated, Incident { escalations, critical_from, ..grown });
+        crate::notification::Entry::new(&notification, DASHBOARD, notification.incident.opened).text()
+    };
+    for (text, start, end) in [
+        (text(1, 1), "Now critical: shop", "because of its kind."),
+        (text(2, 1), "Worse: shop", "It now affects about 240 requests a minute, up from 50."),
+        (text(0, 0), "Worse: shop", "This problem is new since the last message."),
+    ] {
+        assert!(text.starts_with(start) && text.ends_with(end), "{text}");
+    }
+}
+
 #[tokio::test]
 async fn each_escalation_is_news_to_every_receiver() {
     let second = [Notification {

@@ -190,7 +190,11 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
         (Some(until), Some(ending)) => Cell::from(format!("{} ({})", clock.minute(until), ending_name(ending))),
         _ => {
             let taken = incident.acknowledged.as_ref().map(|taken| format!(", acknowledged{}", taken.by_whom()));
-            Cell { text: format!("open{}", taken.unwrap_or_default()), tone: Color::Bad }
+            let taken = taken.unwrap_or_default();
+            match incident.finding.recovering_since {
+                Some(_) => Cell::from(format!("recovering{taken}")),
+                None => Cell { text: format!("open{taken}"), tone: Color::Bad },
+            }
         }
     });
     let mut columns = vec![

@@ -21,7 +21,7 @@ use hourmark_model::domain::{AppId, Label, LabelName, Minute, Rollup, SketchConf
 use hourmark_scan::{LabelFilter, SeriesRollups};
 
 impl Reader<'_> {
-    /// Returns the finding behind a suspicion, without an explanation and without numbers.
+    /// Returns the finding behind a suspicion, without an explanation and without numbers. A rise that has not lasted yet is only noted.
     pub async fn examine(&self, app: &AppId, suspicion: &Suspicion) -> Result<Option<Finding>, Error> {
         let Suspicion { problem, scope, .. } = suspicion.clone();
         if matches!(problem, Problem::Silent | Problem::Quieter) {
@@ -34,9 +34,15 @@ impl Reader<'_> {
                 (Problem::Failing, None) => rise::find_failures(&history, sketch),
                 _ => rise::find(problem, &history.today, &history, sketch),
             };
-            rise.map(|rise| (Finding { scope, ..of_rise(app, problem, rise, &history) }, rise))
+            let has_lasted = rise.is_some();
+            let rise = rise.or_else(|| rise::find_unconfirmed(problem, &history, sketch))?;
+            Some((Finding { scope, ..of_rise(app, problem, rise, &history) }, rise, has_lasted))
         };
-        let Some((finding, rise)) = self.compute(find).await else { return Ok(None) };
+        let Some((finding, rise, has_lasted)) = self.compute(find).await else { return Ok(None) };
+        if !has_lasted {
+            self.unconfirmed().push(finding);
+            return Ok(None);
+        }
         let is_vetoed = self.is_usual_and_harmless(rise, &finding).await?
             || self.vetoes_if_harmless(Veto::ChangeOfMix, self.is_change_of_mix(&finding).await?, &finding).await?;
         Ok((!is_vetoed).then_some(finding))

@@ -88,6 +88,19 @@ fn find_daily_failures(history: &History, sketch: &SketchConfig) -> Option<Rise>
     is_pattern(&rise, history, sketch).then_some(Rise { is_daily: true, ..rise })
 }
 
+/// Returns a rise that meets every condition except that it has lasted. A rise that is usual for the series is not worth watching.
+pub fn find_unconfirmed(problem: Problem, history: &History, sketch: &SketchConfig) -> Option<Rise> {
+    let today = &history.today;
+    let mut levels = usual_levels(problem, history, sketch);
+    if problem == Problem::Failing && !history.is_part {
+        levels.push(if history.days.is_empty() { FIRST_DAY } else { OUTAGE });
+    }
+    let is_young = |window: &Window<'_>| window.elapsed_minutes < f64::from(LASTING_MINUTES + 1);
+    let rises = levels.into_iter().filter_map(|level| above(level, today, history, is_young, sketch));
+    let rise = highest(rises, |rise| rise.evidence)?;
+    (spike_minutes(rise.level, today, history, sketch) == 0 && !is_pattern(&rise, history, sketch)).then_some(rise)
+}
+
 fn usual_levels(problem: Problem, history: &History, sketch: &SketchConfig) -> Vec<Level> {
     levels_of(problem, &reference_minutes(history), history, sketch)
 }

@@ -69,7 +69,9 @@ impl Finding {
     /// Returns whether the finding's readings differ enough from those of `recorded` to justify a write.
     pub(crate) fn has_news_for(&self, recorded: &Finding) -> bool {
         let differ = |(new, old): (Reading, Reading)| new.differs_from(&old) || new.is_stale != old.is_stale;
-        self.peak != recorded.peak || self.latest.zip(recorded.latest).is_some_and(differ)
+        self.peak != recorded.peak
+            || self.recovering_since != recorded.recovering_since
+            || self.latest.zip(recorded.latest).is_some_and(differ)
     }
 
     /// Copies the readings of a later check. The explanation stays as it was announced.
@@ -79,6 +81,7 @@ impl Finding {
         let is_worst = followed.peak != self.peak;
         self.contrast = followed.contrast.filter(|_| is_worst).or(self.contrast);
         self.peak = followed.peak;
+        self.recovering_since = followed.recovering_since;
         if let Some(latest) = followed.latest {
             self.show(latest);
         }

@@ -1,7 +1,8 @@
 //! Follows an open incident: decides whether its series has returned to the state before the incident.
 //!
 //! The series is compared with the finding's [`Criterion`], and not with its recent past, in which a lasting problem would look usual.
-//! A recovery counts once it has lasted for [`CURRENT_MINUTES`]. Budgets are followed with their objectives, in `burn`.
+//! A recovery counts once it has lasted for [`CURRENT_MINUTES`]. Until then, the incident is *recovering*. Budgets are followed with their
+//! objectives, in `burn`.
 
 use crate::confirming::traffic::daily_rate;
 use crate::input::history::{DAY_MINUTES, History, Now};
@@ -28,16 +29,27 @@ struct Shares {
     found: f64,
 }
 
+impl Shares {
+    /// A problem is usually found at its worst, so a recovery is tested against half of the rise. For example, after a rise from 1% to 21%,
+    /// the share must fit 1% clearly better than 11%.
+    fn halved(self) -> f64 {
+        self.found.midpoint(self.usual)
+    }
+}
+
 impl Reader<'_> {
     /// Updates the numbers of a finding, and returns its end if it has one.
     pub async fn follow(&self, finding: &mut Finding) -> Result<Option<End>, Error> {
         let history = self.followed_history(finding).await?;
         let mut end = end(finding, &history, self.sketch());
+        let mut recovery = recovery_start(finding, &history, self.sketch());
 
         // The app as a whole cannot recover while another of its routes has the same problem.
         if end.is_none() && finding.scope.is_none() && self.known.has_sibling(finding) {
             let of_route = Finding { scope: finding.measured(), ..finding.clone() };
-            end = self::end(&of_route, &self.followed_history(&of_route).await?, self.sketch());
+            let history = self.followed_history(&of_route).await?;
+            end = self::end(&of_route, &history, self.sketch());
+            recovery = recovery_start(&of_route, &history, self.sketch());
         }
 
         // A problem that has returned once will probably do so again, and must not page each time.
@@ -52,6 +64,8 @@ impl Reader<'_> {
         {
             end = Some(self.end_of_gap(finding, back_from).await?);
         }
+
+        finding.recovering_since = recovery.filter(|_| end.is_none()).map(|minute| Minute(minute).max(finding.start));
 
         // An expired incident has nothing to measure, and a withdrawn incident was a false alarm.
         if end.is_none_or(|(_, ending)| ending == Ending::Recovered) {
@@ -177,19 +191,35 @@ fn end(finding: &Finding, history: &History, sketch: &SketchConfig) -> Option<En
     }
 }
 
+/// Returns the minute since which a finding's symptom is clearly absent, however short that time is.
+fn recovery_start(finding: &Finding, history: &History, sketch: &SketchConfig) -> Option<u32> {
+    let today = &history.today;
+    match finding.criterion {
+        Criterion::Share { symptom, usual, tolerated, found } => {
+            let shares = Shares { usual, tolerated, found };
+            let tallies = symptom.tallies(&today.minutes, sketch);
+            removed_from(finding, history, &tallies, shares).or_else(|| {
+                let (index, _) = healthiest_part(&tallies, shares).filter(|(_, evidence)| *evidence >= CLEAR)?;
+                (!has_relapsed(&tallies[index..], shares)).then_some(today.start + index as u32)
+            })
+        }
+        Criterion::Traffic { rate, scale, left } => {
+            // The traffic of a crash loop returns, and then stops again.
+            let has_requests = today.samples(history.now.settled() - 1..history.now.end()) > 0.0;
+            traffic_back_from(history, rate, scale, left).filter(|_| has_requests)
+        }
+        Criterion::Budget { .. } => None,
+    }
+}
+
 /// Returns the end of a rise of bad requests. `tallies` has one tally for each of today's minutes.
 fn end_of_bad_requests(finding: &Finding, history: &History, tallies: &[Tally], shares: Shares) -> Option<End> {
     let History { now, today, .. } = history;
     assert_eq!(tallies.len(), today.minutes.len(), "positions in the tallies stand for minutes");
-    let Some(last_active) = tallies.iter().rposition(|tally| tally.trials > 0.0) else {
+    if tallies.iter().all(|tally| tally.trials == 0.0) {
         return Some((today.start, Ending::Expired));
-    };
-
-    // A bad version is rolled back, and a bad instance is taken out. Its label then has no requests that could become healthy.
-    let idle_from = today.start + last_active as u32 + 1;
-    let missing_requests = now.since(idle_from) * finding.excess / shares.found;
-    let is_removed = matches!(finding.scope, Some(Group::Label(_))) && missing_requests >= CERTAIN;
-    if is_removed && let Some(end) = lasting_recovery(idle_from, *now) {
+    }
+    if let Some(end) = removed_from(finding, history, tallies, shares).and_then(|from| lasting_recovery(from, *now)) {
         return Some(end);
     }
 
@@ -198,30 +228,46 @@ fn end_of_bad_requests(finding: &Finding, history: &History, tallies: &[Tally], 
     lasting_recovery(today.start + index as u32, *now)
 }
 
+/// Returns the minute from which the label's value of a finding has certainly had no requests. A bad version is rolled back, and a bad
+/// instance is taken out. Its label then has no requests that could become healthy.
+fn removed_from(finding: &Finding, history: &History, tallies: &[Tally], shares: Shares) -> Option<u32> {
+    let last_active = tallies.iter().rposition(|tally| tally.trials > 0.0)?;
+    let idle_from = history.today.start + last_active as u32 + 1;
+    let missing_requests = history.now.since(idle_from) * finding.excess / shares.found;
+    (matches!(finding.scope, Some(Group::Label(_))) && missing_requests >= CERTAIN).then_some(idle_from)
+}
+
 /// Returns a recovery in this minute, if it has lasted long enough to be more than a pause.
 fn lasting_recovery(minute: u32, now: Now) -> Option<End> {
     (minute <= now.ago(CURRENT_MINUTES)).then_some((minute, Ending::Recovered))
 }
 
 /// Returns the position from which the share is tolerable and clearly back at its usual level.
-fn healthy_from(tallies: &[Tally], Shares { usual, tolerated, found }: Shares) -> Option<usize> {
-    // A relapse in the newest minutes would be diluted by the healthy minutes before the relapse.
-    if suffixes(tallies).take(CURRENT_MINUTES as usize).any(|(_, sum)| sum.evidence_for(found, usual) >= CLEAR) {
+fn healthy_from(tallies: &[Tally], shares: Shares) -> Option<usize> {
+    if has_relapsed(tallies, shares) {
         return None;
     }
-
-    // A problem is usually found at its worst, so a recovery is tested against half of the rise. For example, after a rise from 1% to 21%,
-    // the share must fit 1% clearly better than 11%.
-    let halved = found.midpoint(usual);
-    let tolerable = suffixes(tallies).filter(|(_, sum)| sum.share() <= tolerated);
-    let (index, sum) = highest(tolerable, |(_, sum)| sum.evidence_for(usual, halved))?;
+    let (index, evidence) = healthiest_part(tallies, shares)?;
 
     // A quiet series may never gather the evidence, so it is enough that all the minutes that are read look healthy.
     let overall_share = tallies.iter().copied().sum::<Tally>().share();
-    if tallies.len() >= FOLLOWED_MINUTES as usize && overall_share <= tolerated.min(halved.midpoint(usual)) {
+    let share_max = shares.tolerated.min(shares.halved().midpoint(shares.usual));
+    if tallies.len() >= FOLLOWED_MINUTES as usize && overall_share <= share_max {
         return Some(0);
     }
-    (sum.evidence_for(usual, halved) >= CLEAR).then_some(index)
+    (evidence >= CLEAR).then_some(index)
+}
+
+/// Returns whether the newest minutes show the problem. The healthy minutes before a relapse would dilute it.
+fn has_relapsed(tallies: &[Tally], Shares { usual, found, .. }: Shares) -> bool {
+    suffixes(tallies).take(CURRENT_MINUTES as usize).any(|(_, sum)| sum.evidence_for(found, usual) >= CLEAR)
+}
+
+/// Returns the position from which the share is tolerable and fits its usual level best, and the evidence for that level.
+fn healthiest_part(tallies: &[Tally], shares: Shares) -> Option<(usize, f64)> {
+    let tolerable = suffixes(tallies).filter(|(_, sum)| sum.share() <= shares.tolerated);
+    let parts = tolerable.map(|(index, sum)| (index, sum.evidence_for(shares.usual, shares.halved())));
+    highest(parts, |(_, evidence)| *evidence)
 }
 
 /// Returns the minute from which the rate is closer to the expected rate than to the rate during the gap.

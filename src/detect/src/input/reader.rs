@@ -2,7 +2,7 @@
 
 use crate::input::history::{DAY_MINUTES, DAYS_AGO, Now, Timeline};
 use crate::input::source::{Edge, Error, RollupPage, RollupPages, RollupSource, Selection, partitions_of};
-use crate::records::incident::Group;
+use crate::records::incident::{Finding, Group};
 use crate::records::known::Known;
 use crate::records::notice::Unchecked;
 use crate::tuning::HISTORY_MINUTES;
@@ -32,6 +32,7 @@ pub struct Reader<'a> {
     pub known: &'a Known,
     work: Arc<AtomicUsize>,
     unchecked: Arc<Mutex<Unchecked>>,
+    unconfirmed: Arc<Mutex<Vec<Finding>>>,
     remembered: Arc<Mutex<Remembered>>,
 }
 
@@ -64,7 +65,15 @@ pub fn spans(periods: &[Range<u32>]) -> Spans {
 
 impl<'a> Reader<'a> {
     pub fn new(source: &'a dyn RollupSource, now: Now, known: &'a Known) -> Reader<'a> {
-        Reader { source, now, known, work: Arc::default(), unchecked: Arc::default(), remembered: Arc::default() }
+        Reader {
+            source,
+            now,
+            known,
+            work: Arc::default(),
+            unchecked: Arc::default(),
+            unconfirmed: Arc::default(),
+            remembered: Arc::default(),
+        }
     }
 
     /// Returns a reader for another time. Both readers add to the same count of work.
@@ -73,6 +82,7 @@ impl<'a> Reader<'a> {
             now,
             work: self.work.clone(),
             unchecked: self.unchecked.clone(),
+            unconfirmed: self.unconfirmed.clone(),
             remembered: self.remembered.clone(),
             ..*self
         }
@@ -88,6 +98,11 @@ impl<'a> Reader<'a> {
 
     pub fn unchecked(&self) -> MutexGuard<'_, Unchecked> {
         self.unchecked.lock().expect("nothing panics while it holds the lock")
+    }
+
+    /// Returns the rises that the examinations have found to be significant, but too young to count.
+    pub fn unconfirmed(&self) -> MutexGuard<'_, Vec<Finding>> {
+        self.unconfirmed.lock().expect("nothing panics while it holds the lock")
     }
 
     pub fn partition_of(&self, app: &AppId) -> u16 {

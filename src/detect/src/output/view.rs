@@ -81,6 +81,10 @@ pub struct FindingView {
     pub since: String,
     /// Whether the problem began at or before `since`, which is then the limit of the search.
     pub began_earlier: bool,
+    /// The first minute without the symptom, in UTC. Present only while an open incident waits to see whether the recovery lasts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime, nullable = false)]
+    pub recovering_since: Option<String>,
     /// The route that the problem is confined to, or the app's only route. Null if no route stands out.
     #[schema(required = true)]
     pub route: Option<String>,
@@ -181,7 +185,8 @@ impl From<&Incident> for IncidentView {
         if let Some(peak) = shown.peak.filter(|_| incident.closure.is_some()) {
             shown.show(peak);
         }
-        // The sentence about the load is about the present.
+        // The sentence about the load and the state of recovery are about the present.
+        shown.recovering_since.take_if(|_| incident.closure.is_some());
         shown.load.take_if(|_| incident.closure.is_some());
         let finding = FindingView {
             detail: detail(&incident.finding, incident.closure),
@@ -213,6 +218,7 @@ impl From<&Finding> for FindingView {
             problem: finding.problem.to_string(),
             since: finding.start.to_string(),
             began_earlier: finding.began_earlier,
+            recovering_since: finding.recovering_since.map(|minute| minute.to_string()),
             route: finding.route.as_ref().map(ToString::to_string),
             of_route: finding.of_route,
             current: finding.current,

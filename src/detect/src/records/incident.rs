@@ -30,7 +30,9 @@ pub struct Incident {
     pub finding: Finding,
     /// The [`Finding::excess`] when the incident opened or last escalated.
     pub announced_excess: f64,
-    /// The error rate at that time, if the problem is about failures.
+    /// The announced excess before the last escalation, if the problem has grown.
+    pub earlier_excess: Option<f64>,
+    /// The error rate when the incident opened or last escalated, if the problem is about failures.
     pub announced_share: Option<f64>,
     /// `None` while the incident is open.
     pub closure: Option<Closure>,
@@ -146,6 +148,8 @@ pub struct Finding {
     pub load: Option<Load>,
     /// The harm that decides the severity. `None` if the severity depends only on the kind of the finding.
     pub harm: Option<Harm>,
+    /// The first minute without the symptom, while the incident waits to see whether the recovery lasts.
+    pub recovering_since: Option<Minute>,
 }
 
 /// What a finding was made from, with the fields that only this kind has.
@@ -301,6 +305,7 @@ impl Incident {
             id,
             opened: at,
             announced_excess: finding.excess,
+            earlier_excess: None,
             announced_share: finding.failed_share(),
             finding,
             closure: None,
@@ -370,6 +375,7 @@ impl Finding {
             origin: None,
             load: None,
             harm: None,
+            recovering_since: None,
         }
     }
 

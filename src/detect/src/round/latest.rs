@@ -59,11 +59,17 @@ impl LatestRound {
                 .map(with_readings)
                 .collect(),
             findings: Vec::new(),
+            watched: self.report.watched.iter().filter(|finding| is_selected(&finding.app)).cloned().collect(),
             bad_calls: self.report.bad_calls.iter().filter(|finding| is_selected(&finding.app)).cloned().collect(),
             unchecked,
             partition_count: partitions.len(),
             work: 0,
         }
+    }
+
+    /// Returns how many apps had a change that awaited its confirmation.
+    pub fn watched_count(&self) -> usize {
+        self.report.watched.len()
     }
 
     /// Returns whether the round can still be reported. After an erasure, the round may contain names that were erased.

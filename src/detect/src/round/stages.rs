@@ -33,6 +33,9 @@ const ROUTINE_WORK_MAX: usize = 300_000;
 /// The work limit of each step of a round that leads to new incidents: about 500 new incidents.
 const FINDING_WORK_MAX: usize = 1_500_000;
 
+/// The work limit for describing the changes that await their confirmation: about 25 of them. Nobody is notified of these.
+const WATCHING_WORK_MAX: usize = 50_000;
+
 /// The result of a check.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
@@ -44,6 +47,8 @@ pub struct Report {
     pub followed: Vec<Incident>,
     /// The new findings. A finding may have the same problem as an open incident, if that incident is young or has become much worse.
     pub findings: Vec<Finding>,
+    /// At most one significant change of each app that has not lasted long enough yet, the worst first. These apps have no other problem.
+    pub watched: Vec<Finding>,
     /// The failing and slow calls. They are listed, but open no incidents.
     pub bad_calls: Vec<Finding>,
     /// What was skipped.
@@ -141,6 +146,7 @@ pub async fn run(
     }
     let problems = followed.iter().map(|incident| &incident.finding).chain(&findings);
     let listed: BTreeSet<AppId> = problems.map(|finding| finding.app.clone()).collect();
+    let watched = check.describe_unconfirmed(&listed).await;
     let mut new_calls = cache.calls.advance(reader, screen, apps, &listed, check.limit(ROUTINE_WORK_MAX)).await;
 
     // Older nodes can store neither origins nor notices.
@@ -162,6 +168,7 @@ pub async fn run(
         sending: totals.sending,
         followed,
         findings,
+        watched,
         bad_calls: cache.calls.with(new_calls, at),
         unchecked,
         partition_count: partitions_of(source, apps).len(),
@@ -263,6 +270,25 @@ impl Check<'_> {
             findings.extend(join_all(reads).await.into_iter().flatten().flatten());
         }
         findings
+    }
+
+    /// Completes the worst unconfirmed rise of each app that is not `listed` with a problem.
+    async fn describe_unconfirmed(&self, listed: &BTreeSet<AppId>) -> Vec<Finding> {
+        let reader = self.reader;
+        let mut unconfirmed = std::mem::take(&mut *reader.unconfirmed());
+        unconfirmed.sort_by(Finding::by_severity);
+        let mut seen = listed.clone();
+        unconfirmed.retain(|finding| seen.insert(finding.app.clone()));
+
+        let work_max = reader.work() + WATCHING_WORK_MAX;
+        let mut watched = Vec::new();
+        for finding in unconfirmed {
+            if reader.work() < work_max {
+                let app = finding.app.clone();
+                watched.extend(reader.attempt(&app, self.confirmation.complete(finding, |_| {})).await.flatten());
+            }
+        }
+        watched
     }
 
     /// Closes the incidents of budgets that no longer burn, and returns the findings for new burns.

@@ -53,6 +53,12 @@ pub fn page_summary(incident: &Incident, others: &[AppId]) -> String {
     joined([Some(text + &remark(incident)), affected("Also affected", others)])
 }
 
+/// Says how much the problem of an incident had grown when it last escalated. Returns `None` if that is unknown.
+pub fn growth_summary(incident: &Incident) -> Option<String> {
+    let [earlier, now] = [incident.earlier_excess?, incident.announced_excess].map(rounded);
+    (now > earlier).then(|| format!("It now affects about {now} requests a minute, up from {earlier}."))
+}
+
 fn load_summary(finding: &Finding, closure: Option<Closure>) -> Option<String> {
     load_detail(finding).filter(|_| closure.is_none())
 }
@@ -84,10 +90,13 @@ fn problem_summary(finding: &Finding, closure: Option<Closure>) -> String {
         problem => problem.as_str(),
     };
     let start = start_of(finding);
+    let before = if finding.began_earlier { "before " } else { "" };
     let mut text = match closure {
         Some(Closure { end, .. }) => {
-            let before = if finding.began_earlier { "before " } else { "" };
             format!("{app} was {state} from {before}{} UTC", interval(finding.start, end))
+        }
+        None if let Some(end) = finding.recovering_since => {
+            format!("{app} is recovering. It was {state} from {before}{} UTC", interval(finding.start, end))
         }
         None => match finding.target() {
             Some(target) => format!("The calls of {app} to {target} have been {state} since {start} UTC"),
@@ -141,15 +150,21 @@ pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
     }
     let latest = finding.reading();
     let peak = finding.peak.unwrap_or(latest);
+    let is_over = closure.is_some() || finding.recovering_since.is_some();
     if let (Problem::Silent, Criterion::Traffic { rate, .. }) = (finding.problem, finding.criterion)
         && (closure.is_some() || latest.degree >= 1.0)
     {
         return format!("no events, usually {} a minute", rounded(rate));
     }
     // At the end of an incident, the few remaining errors are not typical, so a closed incident shows the status of its peak.
-    let status = latest.status.filter(|_| closure.is_none()).or(peak.status);
+    let status = match closure {
+        Some(_) => peak.status,
+        // The status would stand beside the current value, which has hardly any errors.
+        None if is_over || latest.degree == 0.0 => None,
+        None => latest.status.or(peak.status),
+    };
     if let Some((label, contrast)) = finding.contrasted() {
-        return contrast_detail(finding.problem, label, contrast, status, closure);
+        return contrast_detail(finding.problem, label, contrast, status, is_over);
     }
     let Gauge { words: [before, after], values: [now, worst], usual } = gauge(finding, [latest, peak], status);
     let has_changed = now != worst && peak.degree > latest.degree && peak.differs_from(&latest);
@@ -170,18 +185,12 @@ pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
 }
 
 /// Returns a sentence such as "payments-2 fails 59% of its requests (mostly 503), the other instances none".
-fn contrast_detail(
-    problem: Problem,
-    label: &Label,
-    contrast: Contrast,
-    status: Option<u16>,
-    closure: Option<Closure>,
-) -> String {
-    let verb = match (problem, closure) {
-        (Problem::Failing, None) => "fails",
-        (Problem::Failing, Some(_)) => "failed",
-        (_, None) => "rejects",
-        (_, Some(_)) => "rejected",
+fn contrast_detail(problem: Problem, label: &Label, contrast: Contrast, status: Option<u16>, is_over: bool) -> String {
+    let verb = match (problem, is_over) {
+        (Problem::Failing, false) => "fails",
+        (Problem::Failing, true) => "failed",
+        (_, false) => "rejects",
+        (_, true) => "rejected",
     };
     let (subject, others) = match label.name.as_str() {
         LabelName::INSTANCE => (label.value.to_string(), "the other instances"),

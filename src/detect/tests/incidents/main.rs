@@ -13,6 +13,7 @@ mod objectives;
 mod origins;
 mod shared;
 mod system;
+mod waiting;
 
 use futures::FutureExt as _;
 use hourmark_detect::{Closure, Ending, Evaluator, Incident, IncidentView, Known, Objective, ObjectiveTarget, Problem};

@@ -30,6 +30,9 @@ use std::path::PathBuf;
 /// How long a fault is watched for repeated pages. A check looks back for two hours, so a fault outlasts all that it has seen.
 const FAULT_MINUTES: i32 = 6 * 60;
 
+/// The highest share of its minutes in which a harmless case may be watched, on average.
+const WATCHED_SHARE_MAX: f64 = 0.01;
+
 /// Counts false pages, missed faults and wrong origins, and measures delays.
 #[derive(Parser)]
 struct Flags {
@@ -105,6 +108,9 @@ fn main() -> io::Result<()> {
     }
     if groups.is_empty() {
         return Err(io::Error::other(format!("no case matches {:?}", flags.only)));
+    }
+    if groups.get("ordinary").is_some_and(|score| score.watched_share() > WATCHED_SHARE_MAX) {
+        failures.push("the ordinary cases, which are watched too often".to_owned());
     }
     if flags.check && !failures.is_empty() {
         return Err(io::Error::other(format!("these cases have mistakes: {}", failures.join("; "))));

@@ -24,6 +24,9 @@ pub struct Score {
     /// The pages after the first one of a fault.
     pub repeats: usize,
     pub wrong_origins: usize,
+    /// The sums over all rounds of the apps that were checked, and of those that were watched.
+    pub checked: usize,
+    pub watched: usize,
     /// The minutes until each fault's first page.
     pub delays: Vec<f64>,
 }
@@ -38,6 +41,8 @@ impl Score {
             cases: 1,
             incidents: rehearsal.incidents().count(),
             alerts: rehearsal.alerts.len(),
+            checked: rehearsal.checked,
+            watched: rehearsal.watched,
             ..Score::default()
         };
         let Some(deadline) = deadline else { return Score { false_pages: rehearsal.pages.len(), ..score } };
@@ -61,7 +66,13 @@ impl Score {
         self.unreported += other.unreported;
         self.repeats += other.repeats;
         self.wrong_origins += other.wrong_origins;
+        self.checked += other.checked;
+        self.watched += other.watched;
         self.delays.extend(other.delays);
+    }
+
+    pub fn watched_share(&self) -> f64 {
+        self.watched as f64 / self.checked.max(1) as f64
     }
 
     pub fn has_mistakes(&self) -> bool {
@@ -86,6 +97,7 @@ impl fmt::Display for Score {
             "{cases} cases, {incidents} incidents, {alerts} alerts; {false_pages} false pages, {missed} missed, "
         )?;
         write!(f, "{unreported} unreported, {repeats} repeated, {wrong_origins} wrong origins")?;
+        write!(f, "; {:.2}% watched", 100.0 * self.watched_share())?;
         let mut delays = self.delays.clone();
         delays.sort_by(f64::total_cmp);
         delays.last().map_or(Ok(()), |worst| {

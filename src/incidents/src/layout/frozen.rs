@@ -200,3 +200,10 @@ pub struct IncidentV10 {
     /// The share of the cause, and that of the others.
     pub contrast: Option<(f64, f64)>,
 }
+
+/// What version 11 appends. The default stands for a row of an earlier version.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub struct IncidentV11 {
+    pub recovering_since: Option<Minute>,
+    pub earlier_excess: Option<f64>,
+}

@@ -3,12 +3,13 @@
 use super::enums::{StoredGroup, StoredNotice, StoredSign};
 use super::frozen::{
     AcknowledgementV4, ClosureV1, DeployV1, DeployV2, FindingV1, FindingV2, HarmV9, IncidentV1, IncidentV2, IncidentV4,
-    IncidentV8, IncidentV9, IncidentV10, KindV2, LoadV8, NumbersV1, OriginV4, OriginV8, ReadingV2,
+    IncidentV8, IncidentV9, IncidentV10, IncidentV11, KindV2, LoadV8, NumbersV1, OriginV4, OriginV8, ReadingV2,
 };
 use hourmark_detect::{
     Acknowledgement, Closure, Contrast, Deploy, Finding, FindingKind, Harm, Incident, KeyScope, Load, Numbers,
     Operation, Origin, Problem, Reading, Repetition, Sign,
 };
+use hourmark_model::domain::Minute;
 
 /// An incident, divided among the versions that store its fields.
 pub struct StoredIncident {
@@ -18,6 +19,7 @@ pub struct StoredIncident {
     pub v8: IncidentV8,
     pub v9: IncidentV9,
     pub v10: IncidentV10,
+    pub v11: IncidentV11,
 }
 
 /// The parts of a [`StoredIncident`] that belong to its finding.
@@ -29,6 +31,7 @@ struct StoredFinding {
     harm: Option<HarmV9>,
     v8: IncidentV8,
     v10: IncidentV10,
+    recovering_since: Option<Minute>,
 }
 
 impl From<Incident> for StoredIncident {
@@ -48,8 +51,9 @@ impl From<Incident> for StoredIncident {
             reminder,
             announced_share,
             critical_from,
+            earlier_excess,
         } = incident;
-        let StoredFinding { v1, v2, kind, origin, v8, harm, v10 } = finding.into();
+        let StoredFinding { v1, v2, kind, origin, v8, harm, v10, recovering_since } = finding.into();
         let (acknowledged, scope) =
             acknowledged.map(|Acknowledgement { by, at, scope }| (AcknowledgementV4 { by, at }, scope.0)).unzip();
         StoredIncident {
@@ -59,12 +63,14 @@ impl From<Incident> for StoredIncident {
             v8,
             v9: IncidentV9 { harm, announced_share, critical_from, acknowledged_scope: scope.unwrap_or_default() },
             v10,
+            v11: IncidentV11 { recovering_since, earlier_excess },
         }
     }
 }
 
 impl From<StoredIncident> for Incident {
-    fn from(StoredIncident { v1, v2, v4, v8, v9, v10 }: StoredIncident) -> Incident {
+    fn from(StoredIncident { v1, v2, v4, v8, v9, v10, v11 }: StoredIncident) -> Incident {
+        let IncidentV11 { recovering_since, earlier_excess } = v11;
         let IncidentV1 { id, opened, finding: finding_v1, announced_excess, closure } = v1;
         let IncidentV2 { finding: finding_v2, remedy, kind, part_of, scope_erased, escalations } = v2;
         let IncidentV4 { origin, page, acknowledged, reminder } = v4;
@@ -73,7 +79,9 @@ impl From<StoredIncident> for Incident {
         Incident {
             id,
             opened,
-            finding: StoredFinding { v1: finding_v1, v2: finding_v2, kind, origin, v8, harm, v10 }.into(),
+            finding: StoredFinding { v1: finding_v1, v2: finding_v2, kind, origin, v8, harm, v10, recovering_since }
+                .into(),
+            earlier_excess,
             announced_share,
             critical_from,
             announced_excess,
@@ -115,6 +123,7 @@ impl From<Finding> for StoredFinding {
             load,
             harm,
             contrast,
+            recovering_since,
         } = finding;
         let [scope, cause] = [scope, cause].map(|group| group.map(StoredGroup));
         let deploy = deploy.map(DeployV2::from);
@@ -153,12 +162,13 @@ impl From<Finding> for StoredFinding {
             origin,
             v8,
             v10: IncidentV10 { contrast: contrast.map(|Contrast { share, others_share }| (share, others_share)) },
+            recovering_since,
         }
     }
 }
 
 impl From<StoredFinding> for Finding {
-    fn from(StoredFinding { v1, v2, kind, origin, v8, harm, v10 }: StoredFinding) -> Finding {
+    fn from(StoredFinding { v1, v2, kind, origin, v8, harm, v10, recovering_since }: StoredFinding) -> Finding {
         let FindingV1 {
             app,
             problem,
@@ -181,6 +191,7 @@ impl From<StoredFinding> for Finding {
         let [scope, cause] = [scope, cause].map(|group| group.map(|stored| stored.0));
         Finding {
             kind: live_kind(kind, problem),
+            recovering_since,
             contrast: v10.contrast.map(|(share, others_share)| Contrast { share, others_share }),
             harm: harm.map(|HarmV9 { reason, floor, is_relapse }| Harm { reason, floor, is_relapse }),
             app,

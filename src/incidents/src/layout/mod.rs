@@ -11,6 +11,7 @@
 //! | 8 | 20 | an incident or a notification | version 4, `IncidentV8`, and for an incident `TrackedV8` |
 //! | 9 | 21 | | version 8, and `IncidentV9` |
 //! | 10 | 22 | | version 9, and `IncidentV10` |
+//! | 11 | 23 | | version 10, and `IncidentV11` |
 //! | 1 | 10 | an objective | its target without an environment, its percentage and its limit |
 //! | 2 | 21 | | version 1, and the environment |
 //! | 1 | 10 | a receiver | `ReceiverV1` |

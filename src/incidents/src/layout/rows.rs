@@ -1,14 +1,14 @@
 //! The two rows that contain an incident: its own record, and a notification in the outbox.
 
 use super::frozen::{
-    IncidentV2, IncidentV4, IncidentV8, IncidentV9, IncidentV10, NotificationV1, TrackedV1, TrackedV8,
+    IncidentV2, IncidentV4, IncidentV8, IncidentV9, IncidentV10, IncidentV11, NotificationV1, TrackedV1, TrackedV8,
 };
 use super::incident::StoredIncident;
 use crate::row::{PLAIN, Row, open};
 use crate::state::Tracked;
 use bytes::Bytes;
 use hourmark_detect::Incident;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, codec};
+use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_0_7, codec};
 use hourmark_notify::Notification;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,13 +19,17 @@ const WITH_MISSED_EVENT: u8 = 6;
 const WITH_CAUSES: u8 = 8;
 const WITH_HARM: u8 = 9;
 const WITH_CONTRAST: u8 = 10;
+const WITH_RECOVERY: u8 = 11;
 
 impl Row for Tracked {
     fn encode(&self) -> Bytes {
         let Tracked { incident, told, missed, notified } = self.clone();
-        let StoredIncident { v1, v2, v4, v8, v9, v10 } = incident.into();
+        let StoredIncident { v1, v2, v4, v8, v9, v10, v11 } = incident.into();
         let row = TrackedV1 { incident: v1, told };
         match missed {
+            _ if v11 != IncidentV11::default() => {
+                codec::seal_value(WITH_RECOVERY, &(row, v2, v4, v8, TrackedV8 { missed, notified }, v9, v10, v11))
+            }
             _ if v10 != IncidentV10::default() => {
                 codec::seal_value(WITH_CONTRAST, &(row, v2, v4, v8, TrackedV8 { missed, notified }, v9, v10))
             }
@@ -42,7 +46,13 @@ impl Row for Tracked {
 
     fn decode(bytes: &[u8]) -> Result<Tracked, codec::Error> {
         let mut v10 = IncidentV10::default();
+        let mut v11 = IncidentV11::default();
         let (earlier, v9) = match bytes.first() {
+            Some(&WITH_RECOVERY) => {
+                let earlier;
+                (earlier, v10, v11) = open(WITH_RECOVERY, bytes)?;
+                earlier
+            }
             Some(&WITH_CONTRAST) => {
                 let earlier;
                 (earlier, v10) = open(WITH_CONTRAST, bytes)?;
@@ -60,7 +70,7 @@ impl Row for Tracked {
             _ => ((decode_versions(bytes)?, IncidentV8::default(), TrackedV8::default()), IncidentV9::default()),
         };
         let ((TrackedV1 { incident: v1, told }, v2, v4), v8, TrackedV8 { missed, notified }) = earlier;
-        Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8, v9, v10 }.into(), told, missed, notified })
+        Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8, v9, v10, v11 }.into(), told, missed, notified })
     }
 
     fn at_level(self, level: u16) -> Tracked {
@@ -77,9 +87,11 @@ impl Row for Notification {
     fn encode(&self) -> Bytes {
         // The example and the page are added just before each delivery.
         let Notification { event, incident, example: _, page: _ } = self.clone();
-        let StoredIncident { v1, v2, v4, v8, v9, v10 } = incident.into();
+        let StoredIncident { v1, v2, v4, v8, v9, v10, v11 } = incident.into();
         let row = NotificationV1 { event, incident: v1 };
-        if v10 != IncidentV10::default() {
+        if v11 != IncidentV11::default() {
+            codec::seal_value(WITH_RECOVERY, &(row, v2, v4, v8, v9, v10, v11))
+        } else if v10 != IncidentV10::default() {
             codec::seal_value(WITH_CONTRAST, &(row, v2, v4, v8, v9, v10))
         } else if v9 != IncidentV9::default() {
             codec::seal_value(WITH_HARM, &(row, v2, v4, v8, v9))
@@ -92,7 +104,13 @@ impl Row for Notification {
 
     fn decode(bytes: &[u8]) -> Result<Notification, codec::Error> {
         let mut v10 = IncidentV10::default();
+        let mut v11 = IncidentV11::default();
         let (((NotificationV1 { event, incident: v1 }, v2, v4), v8), v9) = match bytes.first() {
+            Some(&WITH_RECOVERY) => {
+                let earlier;
+                (earlier, v10, v11) = open(WITH_RECOVERY, bytes)?;
+                earlier
+            }
             Some(&WITH_CONTRAST) => {
                 let earlier;
                 (earlier, v10) = open(WITH_CONTRAST, bytes)?;
@@ -102,7 +120,7 @@ impl Row for Notification {
             Some(&WITH_CAUSES) => (open(WITH_CAUSES, bytes)?, IncidentV9::default()),
             _ => ((decode_versions(bytes)?, IncidentV8::default()), IncidentV9::default()),
         };
-        Ok(Notification::new(event, StoredIncident { v1, v2, v4, v8, v9, v10 }.into()))
+        Ok(Notification::new(event, StoredIncident { v1, v2, v4, v8, v9, v10, v11 }.into()))
     }
 
     fn at_level(self, level: u16) -> Notification {
@@ -135,12 +153,13 @@ fn decode_versions<R: DeserializeOwned>(bytes: &[u8]) -> Result<(R, IncidentV2, 
 
 /// Returns an incident as it would be read from a row of a feature level.
 fn at_level(incident: Incident, level: u16) -> Incident {
-    if level >= LEVEL_0_6 {
+    if level >= LEVEL_0_7 {
         return incident;
     }
-    let StoredIncident { v1, v2, v4, v8, v9, v10: _ } = incident.into();
+    let StoredIncident { v1, v2, v4, v8, v9, v10, v11: _ } = incident.into();
     let (v2, v4) = if level >= LEVEL_0_3 { (v2, v4) } else { Default::default() };
     let v8 = if level >= LEVEL_0_4 { v8 } else { IncidentV8::default() };
     let v9 = if level >= LEVEL_0_5 { v9 } else { IncidentV9::default() };
-    StoredIncident { v1, v2, v4, v8, v9, v10: IncidentV10::default() }.into()
+    let v10 = if level >= LEVEL_0_6 { v10 } else { IncidentV10::default() };
+    StoredIncident { v1, v2, v4, v8, v9, v10, v11: IncidentV11::default() }.into()
 }

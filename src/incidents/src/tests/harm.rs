@@ -5,8 +5,8 @@ use super::{LATER, NOW, Stored, receiver};
 use crate::views::in_seconds;
 use hourmark_api::{ReceiverKind, Severity};
 use hourmark_detect::{Acknowledgement, Change, Harm, Incident, KeyScope, Objective, ObjectiveTarget, Reason};
-use hourmark_model::domain::Route;
-use hourmark_model::format::{LEVEL_0_4, codec, golden};
+use hourmark_model::domain::{Minute, Route};
+use hourmark_model::format::{LEVEL_0_4, LEVEL_0_6, codec, golden};
 
 fn judged(app: &str, reason: Reason) -> Incident {
     let mut incident = member(app);
@@ -60,6 +60,30 @@ fn a_key_does_not_silence_an_app_that_it_cannot_see() {
             assert!(stored.pending("ops")[2].starts_with(event), "{joining} after {first}");
         }
     }
+}
+
+#[test]
+fn version_11_is_stable_notifies_nobody_of_a_recovery_and_is_not_written_during_an_upgrade() {
+    let opened = judged("payments", Reason::Errors);
+    let worse = Incident { announced_excess: 80.0, ..opened.clone() };
+    let mut recovering = worse.clone();
+    recovering.finding.recovering_since = Some(Minute::at(LATER));
+    let changes = [Change::Opened(opened.clone()), Change::Escalated(worse), Change::Updated(recovering)];
+    let mut stored = Stored::new();
+    let mut upgrading = Stored::new();
+    for change in changes.chunks(1) {
+        stored.round(change, NOW);
+        upgrading.change(|state| {
+            state.set_level(LEVEL_0_6);
+            state.apply(change, NOW);
+        });
+    }
+    let incident = stored.state().incident(opened.id).cloned().unwrap();
+    assert_eq!(incident.finding.recovering_since, Some(Minute::at(LATER)));
+    assert_eq!(incident.earlier_excess, Some(opened.announced_excess));
+    assert_eq!(stored.pending("ops"), ["Opened payments", "Escalated payments"]);
+    golden::check("incident-records-v11", &codec::seal_value(1, &stored.0));
+    assert!(upgrading.0.values().all(|value| value[0] <= 10));
 }
 
 #[test]

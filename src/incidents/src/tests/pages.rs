@@ -287,7 +287,13 @@ fn what_has_changed_during_a_mute_is_announced_once_when_it_ends() {
         let mut stored = Stored::new();
         open_all(&mut stored, &["payments"]);
         stored.change(|state| state.mute(&Apps::all(), Some(LATER), NOW).unwrap());
-        stored.round(std::slice::from_ref(change), NOW);
+        stored.change(|state| {
+            // A newer level would also store the earlier excess, which needs another version.
+            if !is_removed {
+                state.set_level(hourmark_model::format::LEVEL_0_6);
+            }
+            state.apply(std::slice::from_ref(change), NOW);
+        });
         assert_eq!(stored.pending("ops"), ["Opened payments"]);
         if is_removed {
             stored.change(|state| state.unmute(&Apps::all(), NOW));

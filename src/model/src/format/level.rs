@@ -62,8 +62,8 @@ pub const LEVEL_0_5: u16 = 21;
 /// that a node which moves takes its new address from other members.
 pub const LEVEL_0_6: u16 = 22;
 
-/// Everything that release 0.7.0 has added: [clock marks](super::ClockMark) whose corrections can be undone, and version 9 of a partition's
-/// state.
+/// Everything that release 0.7.0 has added: [clock marks](super::ClockMark) whose corrections can be undone, version 9 of a partition's
+/// state, version 11 of incident records, and mutes of one problem or route.
 pub const LEVEL_0_7: u16 = 23;
 
 /// The highest level that this build understands.

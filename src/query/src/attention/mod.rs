@@ -17,12 +17,12 @@ use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::scan::SCAN_TIME_MAX;
 use hourmark_auth::Scope;
-use hourmark_detect::{Finding, IncidentId, Problem, RECENT_MINUTES, Report, check, rank};
+use hourmark_detect::{Finding, FindingView, IncidentId, Problem, RECENT_MINUTES, Report, check, rank};
 use hourmark_model::domain::{EventTime, Minute};
 use hourmark_scan::AppFilter;
 use jiff::Timestamp;
 use source::Scans;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most apps in a response.
 pub const APPS_MAX: usize = 1000;
@@ -100,6 +100,8 @@ fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> A
         finding.conceal(|app| scope.is_some_and(|scope| !scope.has(app.as_str())));
     }
     let problems = rank(problems);
+    let listed: BTreeSet<_> = problems.iter().map(|(finding, _)| &finding.app).collect();
+    let watched = report.watched.iter().filter(|finding| !listed.contains(&finding.app));
     let silent_count = problems.iter().filter(|(finding, _)| finding.problem == Problem::Silent).count();
     let entry = |(finding, id): &(Finding, Option<IncidentId>)| AttentionApp {
         finding: finding.into(),
@@ -113,6 +115,7 @@ fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> A
         flagged_count: problems.len() as u64,
         all_silent: silent_count > 1 && report.sending.is_empty(),
         apps: problems.iter().take(limit).map(entry).collect(),
+        watching: watched.take(limit).map(FindingView::from).collect(),
         unchecked: UncheckedApps::of(&report.unchecked),
         latest_round: false,
         unavailable: None,

@@ -25,6 +25,10 @@ pub struct AttentionResponse {
     pub all_silent: bool,
     /// One entry for each app, the most severe first. Entries with one origin follow each other, beginning with that app.
     pub apps: Vec<AttentionApp>,
+    /// The significant rises of failed, rejected or slow requests that have not lasted long enough to be a problem, the worst first. Their
+    /// apps are not in `apps`, and nobody is notified. Present only if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub watching: Vec<FindingView>,
     /// The apps that could not be checked. Present only if there are any.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

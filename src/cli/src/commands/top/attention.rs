@@ -3,6 +3,7 @@
 use crate::finding_view;
 use crate::queries::client::QueryClient;
 use crate::queries::flags::Parameters;
+use hourmark_console::escape::escaped;
 use hourmark_console::failure::unreadable;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::screen::Screen;
@@ -23,6 +24,8 @@ struct List {
     flagged_count: u64,
     all_silent: bool,
     apps: Vec<Entry>,
+    #[serde(default)]
+    watching: Vec<FindingView>,
     unchecked: Option<Unchecked>,
     unavailable: Option<String>,
 }
@@ -69,11 +72,19 @@ fn csv(list: &List) -> String {
 }
 
 fn text(list: &List, clock: &Clock, screen: &Screen) -> String {
+    let watching = list.watching.iter().map(|finding| screen.wrap(&format!("Watching: {}", escaped(&finding.summary))));
+    problems_text(list, clock, screen) + &watching.collect::<String>()
+}
+
+fn problems_text(list: &List, clock: &Clock, screen: &Screen) -> String {
     let List { app_count, flagged_count, apps, .. } = list;
     let at = format!("{} {}", clock.minute(&list.at), clock.zone());
     let checked = if *app_count == 1 { "1 app".to_owned() } else { format!("{app_count} apps") };
     if *app_count == 0 {
         return screen.wrap(&format!("No apps to check at {at}: none has recent events."));
+    }
+    if apps.is_empty() && !list.watching.is_empty() {
+        return screen.wrap(&format!("No problem is confirmed yet at {at} ({checked} checked)."));
     }
     if apps.is_empty() {
         return screen.wrap(&format!("Nothing needs attention at {at} ({checked} checked)."));
@@ -85,7 +96,10 @@ fn text(list: &List, clock: &Clock, screen: &Screen) -> String {
         title += &screen.wrap("No app is sending events. Check the senders and their connection to the cluster.");
     }
     let findings = || apps.iter().map(|entry| &entry.finding);
-    let problems = findings().map(|finding| Cell { text: finding.problem.clone(), tone: Color::Bad });
+    let problems = findings().map(|finding| match finding.recovering_since {
+        Some(_) => Cell::from("recovering".to_owned()),
+        None => Cell { text: finding.problem.clone(), tone: Color::Bad },
+    });
     let since = findings().map(|finding| {
         let start = clock.at(&finding.since);
         let time = start.strftime(if start.date() == clock.at(&list.at).date() { "%R" } else { "%F %R" }).to_string();
@@ -147,6 +161,21 @@ mod tests {
             assert!(table.contains(&format!("rejecting  2026-11-21 20:05  40% 4xx  {cause}\n")), "{table}");
         }
         assert!(csv(&flagged).ends_with(",/pay,false,9,,,,,,version,'=2,9f2c4e07b1d85a36,'=a\n"));
+    }
+
+    #[test]
+    fn a_waiting_state_is_neither_an_all_clear_nor_a_current_problem() {
+        let entry = json!({"app_id": "a", "problem": "failing", "since": "2026-11-22T20:05:00Z", "began_earlier": false,
+            "of_route": false, "current": {"count": 9}, "detail": "0% errors now", "summary": "a has been failing.",
+            "recovering_since": "2026-11-22T20:18:00Z"});
+        let show = |list: &List| text(list, &Clock::new(None), &Screen::plain(100, false));
+        let watched = List { watching: vec![serde_json::from_value(entry.clone()).unwrap()], ..list(&[]) };
+        assert_eq!(
+            show(&watched),
+            "No problem is confirmed yet at 2026-11-22 20:20 UTC (30 apps checked).\nWatching: a has been failing.\n"
+        );
+        let recovering = show(&list(&[entry]));
+        assert!(recovering.contains("recovering") && !recovering.contains("failing"), "{recovering}");
     }
 
     #[test]

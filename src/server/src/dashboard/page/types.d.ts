@@ -118,6 +118,9 @@ interface Finding {
   problem: string;
   since: string;
   began_earlier: boolean;
+  recovering_since?: string;
+  /** Set by the page for the entries of `watching`. */
+  isWatched?: boolean;
   route: string | null;
   of_route: boolean;
   cause?: { label: string; value: string } | null;
@@ -230,6 +233,7 @@ interface AttentionResponse {
   flagged_count: number;
   all_silent?: boolean;
   apps: Finding[];
+  watching?: Finding[];
   unchecked?: { detail: string };
   unavailable?: string;
 }

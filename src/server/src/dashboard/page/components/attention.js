@@ -22,9 +22,20 @@ export function problemOf({ problem, notice }) {
   return PROBLEMS[problem] ?? { label: problem, tone: "warn", sign: "alert" };
 }
 
+/** A waiting state takes the place of the problem. @param {Finding} finding @returns {(typeof PROBLEMS)[string]} */
+export function phaseOf(finding) {
+  if (finding.isWatched) return { label: "Watching", tone: "warn", sign: "search" };
+  return finding.recovering_since ? { label: "Recovering", tone: "plain", sign: "pulse" } : problemOf(finding);
+}
+
+/** Returns the problems, and then the changes that await their confirmation. @param {AttentionResponse | undefined} attention */
+export function withWatched(attention) {
+  return [...(attention?.apps ?? []), ...(attention?.watching ?? []).map(finding => ({ ...finding, isWatched: true }))];
+}
+
 /** @param {Finding} finding */
 export function problemChip(finding) {
-  const { label, tone, sign } = problemOf(finding);
+  const { label, tone, sign } = phaseOf(finding);
   return h(`span.chip.problem.${tone}`, {}, icon(sign), label);
 }
 
@@ -151,7 +162,7 @@ export function findingRow(finding, when, href, others = []) {
   // The page of the cause shows a higher rate. If the cause is a label, the detail already says so.
   const isDiluted = finding.cause?.label === "route" && !finding.of_route && ["failing", "rejecting"].includes(finding.problem);
   return h(
-    `li.${problemOf(finding).tone}`,
+    `li.${phaseOf(finding).tone}`,
     {},
     problemChip(finding),
     h("a.app", { href: href(finding.notice ? "" : app, "", { label: "" }) }, nameText(app)),
@@ -173,7 +184,7 @@ function sharedRow(group, when, href) {
   const { origin, origin_detail: calls, detail = "" } = first;
   const own = [appAnchor(first.app_id, href), first.target && " (only these calls)", `: ${visibleName(detail)}. `];
   return h(
-    `li.${problemOf(first).tone}`,
+    `li.${phaseOf(first).tone}`,
     {},
     problemChip(first),
     h("a.app", { href: href("", "", { view: "map", search: "" }) }, nameText(origin?.target ?? "")),
@@ -190,6 +201,7 @@ function sharedRow(group, when, href) {
 
 /** @param {Finding} finding @param {number} at */
 function sinceText(finding, at) {
+  if (finding.recovering_since) return `normal since ${timeOfDay(Date.parse(finding.recovering_since))}`;
   const since = Math.floor(Date.parse(finding.since) / MINUTE) * MINUTE;
   const lastedMs = Math.max(at - since, MINUTE);
   const start = lastedMs < DAY / 2 ? timeOfDay(since) : moment(since);
@@ -228,7 +240,8 @@ export function attentionCard(attention, { href, rows, moreHref, isLive }) {
   const at = Date.parse(attention.at);
   const liveWhen = attention.latest_round ? `at ${timeOfDay(at)}` : "now";
   const when = isLive ? liveWhen : `at ${moment(Math.floor(at / MINUTE) * MINUTE)}`;
-  if (!attention.apps.length) {
+  const findings = withWatched(attention);
+  if (!findings.length) {
     if (attention.unchecked) return attentionSection(uncheckedNote(attention), h("footer", {}, `No other app needs attention ${when}.`));
     if (!attention.app_count) return attentionSection(h("p.calm", {}, icon("pulse"), `No app has recent events to check ${when}.`));
     const detail = `${counted(attention.app_count, "app")} checked.`;
@@ -236,21 +249,22 @@ export function attentionCard(attention, { href, rows, moreHref, isLive }) {
       h("p.calm.good", {}, icon("check"), h("span", {}, h("b", {}, `Nothing needs attention ${when}. `), h("span.wide", {}, detail))),
     );
   }
-  const shown = byOrigin(attention.apps).slice(0, rows).flat();
+  const shown = byOrigin(findings).slice(0, rows).flat();
   // An app may have several problems.
-  const hidden = Math.max(attention.flagged_count, attention.apps.length) - shown.length;
+  const hidden = Math.max(attention.flagged_count, attention.apps.length) + (attention.watching?.length ?? 0) - shown.length;
+  const counts = attention.apps.length ? `${whole(attention.flagged_count)} of ${counted(attention.app_count, "app")}` : "not confirmed yet";
   return attentionSection(
     h(
       "header",
       {},
-      h("h2", {}, "Needs attention"),
-      h("p.unit", {}, `${whole(attention.flagged_count)} of ${counted(attention.app_count, "app")} ${when} · numbers of the last minutes`),
+      h("h2", {}, attention.apps.length ? "Needs attention" : "Watching"),
+      h("p.unit", {}, `${counts} ${when} · numbers of the last minutes`),
     ),
     uncheckedNote(attention),
     attention.all_silent &&
       h("p.calm", {}, icon("silent"), h("b", {}, "No app is sending events. Check the senders, their API key and the network.")),
     findingList(shown, attention.at, href),
     hidden > 0 &&
-      h("footer", {}, `${whole(hidden)} more`, shown.length < attention.apps.length && h("a", { href: moreHref }, "Show more problems")),
+      h("footer", {}, `${whole(hidden)} more`, shown.length < findings.length && h("a", { href: moreHref }, "Show more problems")),
   );
 }

@@ -2,7 +2,7 @@
 
 import { muteMenu, muteNotices, mutesSource } from "../actions.js";
 import { callCards, callSources, routeCallsCard } from "../calls.js";
-import { attentionSection, findingList, findingsBy, measurement, uncheckedNote } from "../components/attention.js";
+import { attentionSection, findingList, findingsBy, measurement, uncheckedNote, withWatched } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { h } from "../components/dom.js";
@@ -103,7 +103,7 @@ export const detailView = {
   ],
 
   content(state, { attention, totals, series, routes, hours, curves, usual, labels, versions, incidents, objectives, ...others }) {
-    const findings = findingsInView(state, attention?.apps);
+    const findings = findingsInView(state, withWatched(attention));
     const [worst] = findings;
     const list = attention && worst && [findingList(findings, attention.at, subjectLink), measurementFooter(state, worst)];
     const problem = attentionSection(uncheckedNote(attention), list);

@@ -2,7 +2,7 @@
 
 import { incidentActions, muteNotices, mutesSource } from "../actions.js";
 import { serverNow } from "../api.js";
-import { appAnchor, findingRow, problemOf } from "../components/attention.js";
+import { appAnchor, findingRow, phaseOf } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
 import { MINUTE, elapsed, moment, whole } from "../components/format.js";
@@ -30,7 +30,7 @@ function incidentStatus(incident) {
 /** @param {Incident} incident @returns {Child} */
 function incidentTitle(incident) {
   const { app_id: app, origin } = incident;
-  return origin?.shared ? ["Incident in ", nameText(origin.target ?? "")] : [nameText(app), ` · ${problemOf(incident).label}`];
+  return origin?.shared ? ["Incident in ", nameText(origin.target ?? "")] : [nameText(app), ` · ${phaseOf(incident).label}`];
 }
 
 /** An older node reports no severity. @param {Incident} incident */

@@ -2,7 +2,7 @@
 
 import { query } from "../api.js";
 import { CALLS_KEEP_MS, callParams } from "../calls.js";
-import { findingsBy, problemOf, uncheckedNote } from "../components/attention.js";
+import { findingsBy, phaseOf, uncheckedNote } from "../components/attention.js";
 import { h } from "../components/dom.js";
 import { counted, durationText, percent, shortName, throughput, visibleName, whole } from "../components/format.js";
 import { graphPicture } from "../components/graph-picture.js";
@@ -102,9 +102,9 @@ function mapBox({ id, name, kind }, edges, health, center) {
   const own = isApp ? health.findings.get(name) : undefined;
   const cause = health.origins.get(id);
   const finding = own ?? cause;
-  const tone = finding ? problemOf(finding).tone : !isApp && isFailing(parts) ? "bad" : "plain";
+  const tone = finding ? phaseOf(finding).tone : !isApp && isFailing(parts) ? "bad" : "plain";
   const average = parts.length > 0 && `avg ${durationText(parts.reduce((sum, part) => sum + part.sum_ms, 0) / totalCount(parts))}`;
-  const status = [own && problemOf(own).label, errorsText(parts)].filter(Boolean).join(" · ");
+  const status = [own && phaseOf(own).label, errorsText(parts)].filter(Boolean).join(" · ");
   const content = [
     h("bdi", {}, shortName(name)),
     h("small", {}, [health.rateText(parts, isApp ? "requests" : "calls"), average].filter(Boolean).join(" · ")),

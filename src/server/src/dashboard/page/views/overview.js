@@ -2,7 +2,7 @@
 
 import { muteNotices, mutesSource } from "../actions.js";
 import { getOptional } from "../api.js";
-import { attentionCard, findingsBy } from "../components/attention.js";
+import { attentionCard, findingsBy, withWatched } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
 import { compact, spanOf, throughput, visibleName } from "../components/format.js";
@@ -92,7 +92,7 @@ export const overviewView = {
       scopeHeading(state, state.search || state.env ? "These apps together" : "All apps together", ranking && spanOf(ranking.top)),
       redCharts(series?.timeline, options, asides),
       past,
-      rankingCard(state, ranking, findingsBy("app_id", attention?.apps)),
+      rankingCard(state, ranking, findingsBy("app_id", withWatched(attention))),
     ];
   },
 };
