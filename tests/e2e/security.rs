@@ -304,6 +304,6 @@ fn a_first_node_that_has_lost_its_directory_takes_nothing() {
     let refused = first.post(&[], event("a", "2026-01-01T12:00:00Z", "1")).unwrap();
     assert!(refused.status == 503 && is_told(&refused), "{refused:?}");
     // A healthy single-node cluster gets the same message, so the advice that keeps its data must come first.
-    let (first_advice, _) = refused.body["detail"].as_str().unwrap().split_once("--join").unwrap();
+    let (first_advice, _) = refused.body["detail"].as_str().unwrap().split_once("move this directory").unwrap();
     assert!(first_advice.contains("separate cluster, keep this directory"), "{refused:?}");
 }
