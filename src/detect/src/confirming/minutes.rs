@@ -239,11 +239,9 @@ impl Reader<'_> {
         let usual_rate = traffic::daily_rate(&history.days, &(start..now.end())).unwrap_or(0.0);
         let is_dead = problem == Problem::Silent && finding.scope.is_none();
         let may_be_crash = scale.is_some_and(|scale| scale >= TOLERATED_FRACTION)
-            && if is_dead {
-                usual_rate > 0.0
-            } else {
-                traffic::is_sudden(found, &history.today) && left * rate <= TOLERATED_FRACTION * usual_rate
-            };
+            && usual_rate > 0.0
+            && (is_dead
+                || (traffic::is_sudden(found, &history.today) && left * rate <= TOLERATED_FRACTION * usual_rate));
         // The harm of a crash loop shows only after several silences, so last week's loop must not hide today's first silence.
         if is_daily && may_be_crash && is_dead && self.known.judges_harm {
             is_daily = traffic::is_expected_without_last_week(found, history);

@@ -8,7 +8,7 @@ use crate::records::objective::Objective;
 use crate::round::own_outages::Watch;
 use crate::severity::harm::Reason;
 use crate::tuning::{LATER_MINUTES, RELAPSE_MINUTES};
-use hourmark_model::domain::{AppId, Environments, EventTime, Minute};
+use hourmark_model::domain::{AppId, Environments, EventTime, Minute, Route};
 
 /// The records that a check needs.
 #[derive(Debug, Clone, Default)]
@@ -94,6 +94,13 @@ impl Known {
             .iter()
             .filter(is_of_production)
             .any(|objective| objective.applies_to(app.as_str(), std::slice::from_ref(objective)))
+    }
+
+    /// Returns whether a route of an app has an objective of its own.
+    pub(crate) fn has_route_objective(&self, app: &AppId, route: &Route) -> bool {
+        let is_its_name = |written: &Route| written == route || written.without_ids().as_ref() == Some(route);
+        let mut of_route = self.objectives.iter().filter(|one| one.target.route.as_ref().is_some_and(is_its_name));
+        of_route.any(|objective| objective.applies_to(app.as_str(), std::slice::from_ref(objective)))
     }
 
     /// Returns whether the same problem recovered shortly before a finding began. A finding about a label is never a relapse, because the

@@ -38,7 +38,7 @@ pub enum Reason {
     Errors,
     /// The app or a part of it has lost most of its good requests, because they are several times slower.
     Slowdown,
-    /// A dependable app has stopped.
+    /// A dependable app, or a route with an objective, has stopped.
     Silence,
     /// The app or a part of it has lost most of its good requests in another way.
     LostTraffic,

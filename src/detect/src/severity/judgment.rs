@@ -215,6 +215,13 @@ impl Reader<'_> {
     }
 
     async fn reason_by_floor(&self, finding: &Finding, minutes: &Minutes, floor: Option<f64>) -> Result<Reason, Error> {
+        // An objective says that someone depends on the route, however small it is. Its silence has lasted when it is found.
+        if let (Problem::Silent, Some(Group::Route(route))) = (finding.problem, &finding.scope)
+            && finding.recovering_since.is_none()
+            && self.known.has_route_objective(&finding.app, route)
+        {
+            return Ok(Reason::Silence);
+        }
         let Some(floor) = floor else { return Ok(Reason::Demand) };
         let idle = minutes.counts.iter().rev().take_while(|minute| minute.requests == 0.0).count();
         let silent_minutes = self.now.since(minutes.range.end - idle as u32);

@@ -1,6 +1,6 @@
 //! Says why an incident is critical or not.
 
-use crate::records::incident::{Finding, Problem};
+use crate::records::incident::{Finding, Group, Problem};
 use crate::severity::harm::Reason;
 
 /// Returns one or two sentences.
@@ -16,6 +16,9 @@ pub fn severity_reason(finding: &Finding) -> String {
         }
         (Reason::Slowdown, _) => {
             "It is critical, because most requests of the app or of a part of it took four times their usual median for ten minutes."
+        }
+        (Reason::Silence, _) if matches!(finding.scope, Some(Group::Route(_))) => {
+            "It is critical, because the route has an objective, and had no traffic for three minutes."
         }
         (Reason::Silence, _) => {
             "It is critical, because the app should have traffic at this time, and had none for three minutes."

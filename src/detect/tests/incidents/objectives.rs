@@ -1,6 +1,6 @@
 //! Every objective can open an incident, whatever the others do.
 
-use super::{Fault, HEALTHY, START, Shop};
+use super::{DAY, Fault, HEALTHY, START, Shop};
 use hourmark_detect::{Ending, Objective, ObjectiveTarget, Problem};
 use hourmark_model::domain::{ResponseTime, Route};
 
@@ -76,4 +76,32 @@ fn a_slow_burn_is_a_warning_that_does_not_hide_a_fast_one() {
     assert_eq!(shop.burns(), [("/list", false, None)]);
     shop.live(START + 2..START + 8, TOO_SLOW);
     assert_eq!(shop.burns(), [("/list", false, Some(Ending::Superseded)), ("/list", true, None)]);
+}
+
+#[test]
+fn the_silence_of_a_small_route_is_critical_only_with_its_own_objective() {
+    const PING_STOPS: Fault = |request| request.respond_if(request.route == "/ping", None);
+    for (route, severity) in [("/ping", "critical"), ("/pay", "warning"), ("", "warning")] {
+        let mut shop = Shop::new();
+        shop.known.judges_harm = true;
+        shop.set_objective(route, 99.0);
+        shop.live(START..START + 6, PING_STOPS);
+        let incident = shop.only_incident();
+        assert_eq!((incident.finding.route.as_deref(), incident.severity.as_str()), (Some("/ping"), severity));
+    }
+}
+
+#[test]
+fn a_route_with_an_objective_may_stop_at_its_usual_time() {
+    const PING_STOPS: Fault = |request| request.respond_if(request.route == "/ping", None);
+    let mut shop = Shop::empty();
+    shop.known.judges_harm = true;
+    shop.set_objective("/ping", 99.0);
+    for start in [START - 2 * DAY, START - DAY] {
+        shop.send(start - 130..start, HEALTHY);
+        shop.send(start..start + 90, PING_STOPS);
+    }
+    shop.send(START - 130..START, HEALTHY);
+    shop.live(START..START + 15, PING_STOPS);
+    assert_eq!(shop.endings(), []);
 }
