@@ -297,6 +297,12 @@ impl Cluster {
         self.node.call_metadata_leader(request, deadline).await
     }
 
+    /// Like [`Cluster::call_metadata_leader`], at any node. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn call_node(&self, node: NodeId, request: Bytes, deadline: Instant) -> Option<Bytes> {
+        self.node.call_node(node, request, deadline).await
+    }
+
     /// This node's replica of a partition, if it has one that is open.
     pub fn replica(&self, partition: PartitionId) -> Option<Replica> {
         self.node.replica_of(partition.into())

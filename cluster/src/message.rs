@@ -27,7 +27,7 @@ pub const REPORT: u8 = 18;
 /// The controller asks a leader to hand over (`controller`).
 pub const HAND_OVER: u8 = 19;
 /// A request for `Host::serve` at the leader of the metadata group, which need not have a replica of any partition (`router`).
-pub const CALL_METADATA_LEADER: u8 = 20;
+pub const CALL_NODE: u8 = 20;
 
 /// A new node asks to enter, or a restarted one tells its address (`membership::join`). The only kind that nodes without an
 /// identity may send.

@@ -183,9 +183,7 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
         (message::FORWARD | message::CALL, _) => {
             tasks.spawn("forward", node.clone().serve_forwarded(request, reply));
         }
-        (message::CALL_METADATA_LEADER, _) => {
-            drop(tasks.spawn("call", node.clone().serve_metadata_call(request, reply)))
-        }
+        (message::CALL_NODE, _) => drop(tasks.spawn("call", node.clone().serve_node_call(request, reply))),
         (message::REPORT, Peer::Node(from)) => {
             if let Ok((report, log, address, build, progress)) = controller::decode_report(&request.header) {
                 node.incarnations.note_log(from, log);

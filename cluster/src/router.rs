@@ -317,17 +317,21 @@ impl Node {
 
     /// Sends a request to the product at the leader of the metadata group, without retries.
     pub async fn call_metadata_leader(&self, request: Bytes, deadline: Instant) -> Option<Bytes> {
-        let leader = self.leader_of(GroupId::METADATA)?;
-        if leader == self.id() {
-            return Some(self.host().serve(PartitionId(0), request).await);
-        }
-        let kind = message::CALL_METADATA_LEADER;
-        let request = Request { kind, group: GroupId::METADATA, header: Bytes::new(), body: vec![request] };
-        self.transport().call(leader, Lane::Control, request, deadline).await.ok()?.body.into_iter().next()
+        self.call_node(self.leader_of(GroupId::METADATA)?, request, deadline).await
     }
 
-    /// Serves what another node has sent with [`Node::call_metadata_leader`].
-    pub async fn serve_metadata_call(self: Arc<Self>, request: Request, reply: Reply) {
+    /// Sends a request to the product at a node, which needs no replica, without retries.
+    pub async fn call_node(&self, node: NodeId, request: Bytes, deadline: Instant) -> Option<Bytes> {
+        if node == self.id() {
+            return Some(self.host().serve(PartitionId(0), request).await);
+        }
+        let kind = message::CALL_NODE;
+        let request = Request { kind, group: GroupId::METADATA, header: Bytes::new(), body: vec![request] };
+        self.transport().call(node, Lane::Control, request, deadline).await.ok()?.body.into_iter().next()
+    }
+
+    /// Serves what another node has sent with [`Node::call_node`].
+    pub async fn serve_node_call(self: Arc<Self>, request: Request, reply: Reply) {
         let payload = request.body.into_iter().next().unwrap_or_default();
         reply.send(Response { header: Bytes::new(), body: vec![self.host().serve(PartitionId(0), payload).await] });
     }

@@ -32,6 +32,7 @@ mod manual;
 mod operation;
 mod otlp;
 mod query_commands;
+mod rejected_senders;
 mod replacements;
 mod requests;
 mod resent;

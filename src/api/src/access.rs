@@ -78,6 +78,10 @@ pub struct KeyList {
     /// The names of those that were created with `respond`. Their `can` has `read` in its place. Present only if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub responders: Vec<String>,
+    /// Up to three hosts that have sent events to this node without a known key in the last minutes. Present only if there are any, and
+    /// authentication is disabled.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keyless_senders: Vec<String>,
 }
 
 /// A permission of a new API key: `write`, `read`, `admin`, or `respond`, which adds the actions on incidents to `read`.

@@ -16,7 +16,9 @@ mod otlp;
 mod overload;
 mod producers;
 mod rejected_exports;
+mod rejected_writes;
 mod rejections;
+mod senders;
 mod tally;
 
 pub use access::AccessMetrics;
@@ -31,7 +33,9 @@ pub use otlp::OtlpMetrics;
 pub use overload::{Overload, Resource};
 pub use producers::ProducerMetrics;
 pub use rejected_exports::{RejectedExport, RejectedExports};
+pub use rejected_writes::RejectedWrites;
 pub use rejections::RejectionCounts;
+pub use senders::RecentSenders;
 
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
@@ -54,6 +58,9 @@ pub struct Metrics {
     /// Exports of spans that got an error. Not part of the stable interface.
     #[doc(hidden)]
     pub rejected_exports: RejectedExports,
+    /// Writes that keep being rejected. Not part of the stable interface.
+    #[doc(hidden)]
+    pub rejected_writes: RejectedWrites,
     /// The port for Kafka producers.
     pub kafka: KafkaMetrics,
     /// How Kafka records are read. Not part of the stable interface.
@@ -212,6 +219,7 @@ impl Metrics {
             ingest,
             otlp,
             rejected_exports,
+            rejected_writes: RejectedWrites::default(),
             kafka,
             kafka_records,
             aggregate,

@@ -105,6 +105,7 @@ impl Kafka {
             counts: self.counts.clone(),
             record_metrics: self.metrics.kafka_records.clone(),
             warnings: Warnings::default(),
+            rejected_writes: self.metrics.rejected_writes.clone(),
         };
         self.server = Some(Server::start(bound.listener, bound.tls, bound.open_files_max, context));
     }

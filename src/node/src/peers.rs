@@ -27,3 +27,18 @@ pub async fn ask_holders<T: DeserializeOwned>(
     });
     join_all(requests).await.into_iter().flatten().collect()
 }
+
+/// Like [`ask_holders`], but also asks the live nodes without a replica, and does not retry.
+pub async fn ask_all<T: DeserializeOwned>(
+    cluster: &Cluster,
+    request: NodeRequest,
+    deadline: Instant,
+) -> BTreeMap<NodeId, T> {
+    let version = request as u8;
+    let nodes = cluster.status().nodes.into_iter().map(|node| node.id).filter(|node| cluster.is_alive(*node));
+    let requests = nodes.map(|node| async move {
+        let response = cluster.call_node(node, codec::seal_value(version, &()), deadline).await?;
+        Some((node, codec::open("response of a node", version, &response).and_then(Reader::last_value).ok()?))
+    });
+    join_all(requests).await.into_iter().flatten().collect()
+}

@@ -1,9 +1,10 @@
 //! `hourmark key`: creates, lists and removes keys.
 
 use crate::cluster_view::{self, NodeNames};
-use crate::confirm::new_key;
+use crate::confirm::{new_key, require_yes};
 use cluster::Secret;
 use cluster::environment::SystemEntropy;
+use futures::future::join_all;
 use hourmark_api::{KeyChange, KeyList, KeyRequest, Permission};
 use hourmark_auth::{KEY_PREFIX, Right, check_name};
 use hourmark_client::{Client, Credentials, Error, Method};
@@ -14,9 +15,11 @@ use hourmark_console::output::{Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::{format_bytes, parse_bytes};
+use std::collections::BTreeSet;
+use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
-/// How long to wait for the node's security warnings. The key exists by then, so they must not hold up the command.
+/// How long to wait for what only causes a warning. A node that is down must not hold up the command.
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Create, list and remove API keys
@@ -93,6 +96,9 @@ struct Create {
     /// Maximum total size of request bodies in flight, such as 32MiB
     #[arg(long, value_name = "SIZE", help_heading = "Quotas", value_parser = size)]
     bytes_in_flight: Option<u64>,
+    /// Do not ask before enabling authentication while senders without a key are active
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     cluster: ConnectionFlags,
 }
@@ -144,6 +150,9 @@ impl Create {
     async fn run(&self) -> Outcome {
         let (secret, name) = (Secret::draw(KEY_PREFIX, &SystemEntropy), checked(&self.name)?);
         let mut credentials = self.cluster.connection.credentials()?;
+        if self.can.contains(&Permission::Admin) {
+            self.confirm_lockout().await?;
+        }
         let created = self.send(&secret, credentials.clone()).await;
         let print = || output::print(&format!("{}\n", secret.reveal()));
         if let Err(Error::Unavailable { was_reached: true, .. }) = created {
@@ -164,6 +173,20 @@ impl Create {
             tell_exposure(&client).await;
         }
         Ok(())
+    }
+
+    /// Warns if this key will lock out active senders. On a terminal, the user has to agree.
+    async fn confirm_lockout(&self) -> Outcome {
+        let senders = keyless_senders(&self.cluster.connection.client()?).await;
+        if senders.is_empty() {
+            return Ok(());
+        }
+        tell(format_args!(
+            "warning: events without an API key have just arrived from {}. This key enables authentication, so further ones will be \
+             rejected. To lose none, first give each sender a key from `hourmark key create NAME --can write`",
+            Vec::from_iter(senders).join(", ")
+        ));
+        if self.yes || !io::stdin().is_terminal() { Ok(()) } else { require_yes("Enable authentication now?") }
     }
 
     async fn send(&self, secret: &Secret, mut credentials: Credentials) -> Result<KeyChange, Error> {
@@ -240,6 +263,22 @@ impl Remove {
         tell_pending(&client, &change).await;
         Ok(())
     }
+}
+
+/// Returns the hosts that have recently written without a key, at the nodes that can be reached.
+async fn keyless_senders(client: &Client) -> BTreeSet<String> {
+    let list = async |client: &Client| client.ask::<KeyList>("/v1/keys", WARNINGS_TIMEOUT).await.ok();
+    let Some(own) = list(client).await else { return BTreeSet::new() };
+    let mut lists = vec![own];
+    if let Ok(view) = cluster_view::fetch(client, WARNINGS_TIMEOUT).await
+        && !view.security.needs_key
+    {
+        let others = view.nodes.iter().filter(|node| node.alive && node.id != view.node_id);
+        let clients: Vec<Client> =
+            others.filter_map(|node| client.of_node(&node.http_addr, &view.security).ok()).collect();
+        lists.extend(join_all(clients.iter().map(|client| list(client))).await.into_iter().flatten());
+    }
+    lists.into_iter().flat_map(|list| list.keyless_senders).collect()
 }
 
 fn checked(name: &str) -> Result<&str, Failure> {

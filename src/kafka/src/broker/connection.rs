@@ -112,7 +112,7 @@ async fn read_request(session: &mut Session, reader: &mut (impl AsyncRead + Unpi
         match wait_for_admission(session, size).await? {
             Ok((pass, permit)) => return start_produce(session, reader, frame, size, pass, permit).await,
             Err(reason) => {
-                session.warn(&reason);
+                session.report_denial(&reason);
                 denial = Some(reason);
             }
         }

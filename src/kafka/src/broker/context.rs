@@ -39,6 +39,8 @@ pub struct Context {
     pub record_metrics: RecordMetrics,
     /// Limits the warnings about clients.
     pub warnings: Warnings,
+    /// Learns of the producers that are denied, and of the batches that cannot be retried.
+    pub rejected_writes: hourmark_metrics::RejectedWrites,
 }
 
 impl Context {

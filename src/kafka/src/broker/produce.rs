@@ -143,6 +143,8 @@ impl Target<'_> {
         self.context.metrics.batches_failed.inc();
         if [RETRY, ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND].contains(&failure.error) {
             intake.metrics().refused.inc();
+        } else if failure.error != ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
+            self.context.rejected_writes.report("kafka_batch_rejected", &failure.message, &peer.address);
         }
         if failure.is_out_of_memory {
             intake.overload().report(Resource::WriteMemory, self.account.as_ref().map(|account| account.name.as_str()));

@@ -58,6 +58,12 @@ impl Session {
         self.context.warnings.warn(&self.peer.address, reason);
     }
 
+    /// Reports why the client may not write.
+    pub(super) fn report_denial(&self, reason: &str) {
+        self.warn(reason);
+        self.context.rejected_writes.report("kafka_denied", reason, &self.peer.address);
+    }
+
     /// Returns the frame that responds to any request but `Produce`.
     pub(super) fn respond(&mut self, header: &Header, body: Bytes) -> Result<Vec<u8>, Malformed> {
         Ok(match header.key {
@@ -105,7 +111,7 @@ impl Session {
     /// Returns why the client may not write, and logs it.
     fn denial(&self) -> Option<String> {
         let Err(Refusal::Denied(reason)) = self.admit() else { return None };
-        self.warn(&reason);
+        self.report_denial(&reason);
         Some(reason)
     }
 

@@ -88,6 +88,7 @@ impl Node {
             counts: Arc::default(),
             record_metrics: metrics.kafka_records.clone(),
             warnings: Warnings::default(),
+            rejected_writes: hourmark_metrics::RejectedWrites::default(),
             environment,
         };
         Node { log, context: Arc::new(context), stop: watch::channel(false).0 }

@@ -193,6 +193,8 @@ impl WarningSource for Warnings {
         let table = &self.metrics.producers;
         let short = limits::short_windows(table.producers.get(), table.sequences.get(), table.sequences_max.get());
         let faults = faults.chain(short.map(|detail| ("retries_limited", detail)));
+        let rejections = self.metrics.rejected_writes.warnings().into_iter();
+        let faults = faults.chain(rejections.map(|detail| ("senders_rejected", detail)));
         let is_leaderless = self.is_metadata_unavailable();
         let faults =
             faults.chain(is_leaderless.then(|| (METADATA_UNAVAILABLE, faults::no_metadata_leader(&self.cluster))));
@@ -206,7 +208,11 @@ impl WarningSource for Warnings {
     }
 
     async fn all(&self) -> Vec<NodeWarning> {
-        let mut others = reports(&self.cluster).await;
+        // A node without a replica accepts writes too.
+        let mut others: BTreeMap<NodeId, Report> = BTreeMap::new();
+        if self.cluster.feature_level() >= LEVEL_0_5 {
+            others = peers::ask_all(&self.cluster, NodeRequest::Warnings, Instant::now() + CALL_TIMEOUT).await;
+        }
         others.remove(&self.cluster.node_id());
         let own = self.own().into_iter().map(|NodeWarning { code, detail, node }| (code, detail, node));
         let distinct: BTreeSet<_> = others.into_values().flat_map(|report| report.warnings).chain(own).collect();

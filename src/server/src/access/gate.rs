@@ -3,21 +3,24 @@
 use super::rules::Requirement;
 use crate::http::{Peer, Problem};
 use axum::http::StatusCode;
-use cluster::environment::Environment;
+use cluster::environment::{Environment, lock};
 use cluster::{Cluster, KeySource, PROTECTION_LEVEL, Secret, SecretHash};
 use hourmark_auth::account::{Account, InProgress};
 use hourmark_auth::key::Right;
 use hourmark_auth::keyring::{Keyring, Table};
-use hourmark_metrics::{AccessMetrics, Overload, Resource};
+use hourmark_metrics::{AccessMetrics, Overload, RecentSenders, Resource};
 use hourmark_model::domain::EventTime;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 /// How long the metadata group may take to decide: longer than an election.
 pub(super) const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// A sender counts as active for this long. A job that sends every five minutes stays active.
+const SENDER_ACTIVE_FOR: Duration = Duration::from_mins(6);
 
 /// Lets requests pass by their keys. Cheap to clone.
 #[derive(Clone)]
@@ -31,6 +34,8 @@ struct Shared {
     requests_per_key_max: AtomicU64,
     metrics: AccessMetrics,
     overload: Overload,
+    /// Who has written without a known key.
+    keyless: Mutex<RecentSenders>,
 }
 
 impl KeyGate {
@@ -63,6 +68,7 @@ impl KeyGate {
             requests_per_key_max: AtomicU64::new(u64::MAX),
             metrics,
             overload,
+            keyless: Mutex::default(),
         }))
     }
 
@@ -89,6 +95,16 @@ impl KeyGate {
     /// Whether this peer may make requests without a key.
     pub(super) fn is_open_to(&self, peer: &Peer) -> bool {
         !self.is_closed() && (peer.is_encrypted || !self.0.refuses_plain)
+    }
+
+    /// Notes a write that would be rejected if authentication were enabled.
+    pub(super) fn note_keyless_write(&self, address: &str) {
+        lock(&self.0.keyless).note(address);
+    }
+
+    /// Returns the hosts of the latest such writes, while authentication is disabled.
+    pub(super) fn keyless_senders(&self) -> Vec<String> {
+        if self.is_closed() { Vec::new() } else { lock(&self.0.keyless).within(SENDER_ACTIVE_FOR) }
     }
 
     pub(super) fn environment(&self) -> &Environment {

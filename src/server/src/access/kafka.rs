@@ -12,6 +12,9 @@ const WRITE: Requirement = Requirement::ForItsApps(Right::Write);
 impl Gate for KeyGate {
     fn admit_producer(&self, secret: Option<SecretHash>, peer: &Peer) -> Result<Pass, Refusal> {
         let admitted = self.admit(secret, WRITE, &as_http(peer)).and_then(|account| {
+            if account.is_none() {
+                self.note_keyless_write(&peer.address);
+            }
             let in_progress = account.as_ref().map(|account| self.begin_request(account)).transpose()?;
             Ok(Pass { account, in_progress })
         });

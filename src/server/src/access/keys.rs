@@ -47,7 +47,11 @@ pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeyLis
     });
     let hashes = responders(&table);
     let responders = table.stored.iter().filter(|(_, key)| hashes.contains(&key.hash)).map(|(name, _)| name.clone());
-    Ok(Json(KeyList { keys: keys.collect(), responders: responders.collect() }))
+    Ok(Json(KeyList {
+        keys: keys.collect(),
+        responders: responders.collect(),
+        keyless_senders: gate.keyless_senders(),
+    }))
 }
 
 /// Creates an API key.

@@ -12,6 +12,7 @@ use axum::response::{IntoResponse, Response};
 use cluster::{Cluster, SecretHash};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use hourmark_auth::Right;
 use hourmark_auth::account::InProgress;
 use std::future::ready;
 use std::sync::Arc;
@@ -46,6 +47,9 @@ impl Gate for KeyGate {
                 return ready(rejection(&request, problem)).boxed();
             }
         };
+        if account.is_none() && need == Requirement::ForItsApps(Right::Write) {
+            self.note_keyless_write(&peer.address);
+        }
         // Its empty results would pass for those of the real cluster. This response makes clients try another node.
         if let Some(reason) = self.cluster().ok().and_then(Cluster::conflict)
             && !asks_for_status(request.method(), request.uri().path())

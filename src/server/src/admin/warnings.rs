@@ -17,7 +17,7 @@ pub trait WarningSource: Send + Sync {
     /// Returns those that this node has.
     fn own(&self) -> Vec<NodeWarning>;
 
-    /// Also asks the running nodes that have replicas.
+    /// Also asks the other running nodes.
     async fn all(&self) -> Vec<NodeWarning>;
 }
 
@@ -39,7 +39,7 @@ struct Api;
 
 /// Returns what needs an operator's attention on this node.
 #[utoipa::path(get, path = "/v1/cluster/warnings", tag = "operation",
-    params(("all" = Option<bool>, Query, description = "Also ask the other running nodes that have replicas")),
+    params(("all" = Option<bool>, Query, description = "Also ask the other running nodes")),
     responses(
         (status = 200, description = "The warnings", body = NodeWarnings),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")

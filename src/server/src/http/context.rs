@@ -9,7 +9,7 @@ use super::routes::Routes;
 use axum::http::HeaderValue;
 use cluster::environment::Environment;
 use hourmark_limits::Workers;
-use hourmark_metrics::RejectedExports;
+use hourmark_metrics::{RejectedExports, RejectedWrites};
 use std::sync::{Arc, RwLock};
 use tokio::sync::watch;
 
@@ -25,6 +25,7 @@ pub struct Context {
     pub stopped: watch::Receiver<bool>,
     pub dates: Dates,
     pub rejected_exports: RejectedExports,
+    pub rejected_writes: RejectedWrites,
 }
 
 impl Context {

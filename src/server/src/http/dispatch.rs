@@ -5,7 +5,7 @@ use super::connections::{Link, hold_until_sent};
 use super::context::Context;
 use super::drain::SharedBody;
 use super::error::Problem;
-use super::kind::{is_ingest, is_query_or_write};
+use super::kind::{is_ingest, is_native_write, is_query_or_write};
 use super::otlp::{Transport, is_export, report_error, translate_error};
 use super::pacing::{Paced, Periodic};
 use axum::body::Body;
@@ -45,6 +45,7 @@ pub fn answer(
     let ends_with_client = head.version != Version::HTTP_2 && is_query_or_write(&head);
     let otlp = Transport::of(&head.uri, &head.headers);
     let is_export = is_export(&head.method, &head.uri, &head.headers);
+    let is_write = is_export || is_native_write(&head);
     let version = head.version;
     let in_progress = link.begin_request();
     if link.take_pause() && otlp.is_some() {
@@ -76,6 +77,9 @@ pub fn answer(
         if is_export {
             report_error(&context.rejected_exports, &response, &link.peer.address);
         }
+        if is_write && response.status().is_client_error() {
+            report_rejection(&context, &response, &link.peer.address);
+        }
         // gRPC has no status 503, and OTLP uses it for further errors, so the status is taken before the translation.
         let status = response.status();
         response = translate_error(otlp, response);
@@ -88,6 +92,15 @@ pub fn answer(
             link.mark_paced();
         }
         Ok(with_date(response, &context))
+    }
+}
+
+/// Notes a write with a status from 400 to 499, unless its cause is only a busy node or a bad connection.
+fn report_rejection(context: &Context, response: &Response<Body>, address: &str) {
+    if let Some(problem) = response.extensions().get::<Problem>()
+        && !matches!(&*problem.code, "overloaded" | "request_timeout" | "incomplete_body")
+    {
+        context.rejected_writes.report(&problem.code, &problem.detail, address);
     }
 }
 

@@ -10,6 +10,11 @@ pub fn is_ingest(path: &str) -> bool {
     path == EVENTS_PATH || path == "/v1/calls" || Signal::of_path(path).is_some()
 }
 
+/// Whether a request sends events or calls in Hourmark's own way, as opposed to OTLP.
+pub fn is_native_write(head: &Parts) -> bool {
+    head.method == Method::POST && matches!(head.uri.path(), EVENTS_PATH | "/v1/calls")
+}
+
 /// Whether a request queries data or sends events, as opposed to changing the cluster or erasing data.
 pub fn is_query_or_write(head: &Parts) -> bool {
     let path = head.uri.path();

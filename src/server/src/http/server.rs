@@ -21,7 +21,7 @@ use cluster::environment::{Environment, Listener, write_lock};
 use cluster::listener::{Connection, Dropped, Encryption, Port, Protocol};
 use cluster::tls::Tls;
 use hourmark_limits::Workers;
-use hourmark_metrics::{HttpMetrics, RejectedExports, Resource};
+use hourmark_metrics::{HttpMetrics, RejectedExports, RejectedWrites, Resource};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -51,6 +51,7 @@ pub struct BoundServer {
     address: String,
     metrics: HttpMetrics,
     rejected_exports: RejectedExports,
+    rejected_writes: RejectedWrites,
 }
 
 impl BoundServer {
@@ -65,6 +66,7 @@ impl BoundServer {
             address,
             metrics: HttpMetrics::default(),
             rejected_exports: RejectedExports::default(),
+            rejected_writes: RejectedWrites::default(),
         })
     }
 
@@ -83,6 +85,12 @@ impl BoundServer {
     #[doc(hidden)]
     pub fn reporting_exports_to(self, rejected_exports: RejectedExports) -> BoundServer {
         BoundServer { rejected_exports, ..self }
+    }
+
+    /// Makes the server report the writes that it rejects. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn reporting_writes_to(self, rejected_writes: RejectedWrites) -> BoundServer {
+        BoundServer { rejected_writes, ..self }
     }
 
     /// The address that is being listened on, with the real port.
@@ -126,6 +134,7 @@ impl BoundServer {
                 stopped: stopped.clone(),
                 dates: Dates::default(),
                 rejected_exports: self.rejected_exports.clone(),
+                rejected_writes: self.rejected_writes.clone(),
             });
             tasks.spawn("http accept", port.run(tasks.clone(), "http connection", context));
         };

@@ -108,7 +108,10 @@ pub fn of_problem(mut problem: Problem, key: &RequestQuota, errors_max: Option<u
     problem.parameter = problem.parameter.map(|name| shortened(name.into(), TEXT_BYTES_MAX).into());
     // With the scope, a client can leave out the lines of other apps and send the rest.
     match key.scope().filter(|_| problem.status == StatusCode::FORBIDDEN && errors_max.is_some()) {
-        Some(scope) => Problem::with_more(StatusCode::FORBIDDEN, &Forbidden { problem, scope: Some(scope.texts()) }),
+        Some(scope) => {
+            let body = Forbidden { problem, scope: Some(scope.texts()) };
+            with_problem(Problem::with_more(StatusCode::FORBIDDEN, &body), body.problem)
+        }
         None => problem.into_response(),
     }
 }
@@ -153,7 +156,14 @@ pub fn of_receipt(intake: &Intake, receipt: Receipt, translation: Translation, e
     if errors_max.is_none() {
         receipt.drop_errors_beyond(BODY_BYTES_MAX - json_bytes(&problem));
     }
-    Problem::with_more(StatusCode::BAD_REQUEST, &AllRejected { problem, receipt })
+    let body = AllRejected { problem, receipt };
+    with_problem(Problem::with_more(StatusCode::BAD_REQUEST, &body), body.problem)
+}
+
+/// Attaches the problem, as a plain one does by itself, so that the server can report the rejection.
+fn with_problem(mut response: Response, problem: Problem) -> Response {
+    response.extensions_mut().insert(problem);
+    response
 }
 
 /// Logs the 1st, 2nd, 4th, 8th such request and so on, because many senders never read the response.

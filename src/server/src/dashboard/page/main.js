@@ -217,7 +217,7 @@ async function showWarnings() {
   if (!(await refreshWarnings())) return;
   renderHeader(currentState(), knownCluster);
   const showsView = shownSubject && !["login", "error"].includes(shownSubject);
-  if (showsView && viewOf(currentState()) === clusterView) render();
+  if (showsView && [clusterView, overviewView].includes(viewOf(currentState()))) render();
 }
 
 /** Has its own timer, so that slow queries delay neither the news of an outage nor the news of its end. */

@@ -9,7 +9,7 @@ const NOTICE_ICONS = /** @type {const} */ ({ good: "check", plain: "pulse", warn
 const notices = new Map();
 
 /**
- * @param {"outage" | "action"} topic each topic has one banner
+ * @param {"outage" | "action" | "rejections"} topic each topic has one banner
  * @param {string} text an empty text removes it
  * @param {Tone} tone
  * @param {Child} button
@@ -23,4 +23,9 @@ export function setNotice(topic, text, tone = "plain", button = null) {
       h(`p.notice.${name}.${notice.tone}`, {}, icon(NOTICE_ICONS[notice.tone]), h("span", {}, notice.text), notice.button),
     ),
   );
+}
+
+/** Returns whether the banner about rejected writes is shown. Nothing else may then say that all is well. */
+export function areWritesRejected() {
+  return notices.has("rejections");
 }

@@ -232,9 +232,9 @@ export function uncheckedNote(attention) {
 
 /**
  * @param {AttentionResponse | undefined} attention absent while it is loading
- * @param {{href: SubjectHref, rows: number, moreHref: string, isLive: boolean}} options
+ * @param {{href: SubjectHref, rows: number, moreHref: string, isLive: boolean, lacksEvents: boolean}} options
  */
-export function attentionCard(attention, { href, rows, moreHref, isLive }) {
+export function attentionCard(attention, { href, rows, moreHref, isLive, lacksEvents }) {
   if (!attention) return attentionSection(h("p.calm", {}, icon("pulse"), "Checking for problems…"));
   if (attention.unavailable) return attentionSection(h("p.calm", {}, icon("pulse"), sentence(attention.unavailable)));
   const at = Date.parse(attention.at);
@@ -244,6 +244,7 @@ export function attentionCard(attention, { href, rows, moreHref, isLive }) {
   if (!findings.length) {
     if (attention.unchecked) return attentionSection(uncheckedNote(attention), h("footer", {}, `No other app needs attention ${when}.`));
     if (!attention.app_count) return attentionSection(h("p.calm", {}, icon("pulse"), `No app has recent events to check ${when}.`));
+    if (isLive && lacksEvents) return attentionSection(h("p.calm", {}, icon("alert"), "The accepted events show no problem, but some writes are rejected."));
     const detail = `${counted(attention.app_count, "app")} checked.`;
     return attentionSection(
       h("p.calm.good", {}, icon("check"), h("span", {}, h("b", {}, `Nothing needs attention ${when}. `), h("span.wide", {}, detail))),

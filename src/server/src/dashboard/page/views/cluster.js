@@ -5,10 +5,13 @@ import { h } from "../components/dom.js";
 import { MINUTE, bytes, compact, counted, moment, sentence, visibleName, whole } from "../components/format.js";
 import { amount, card, head, message, nameText, pageHeading, statusText, table, tile } from "../components/widgets.js";
 import { csvButton } from "../download.js";
+import { areWritesRejected, setNotice } from "../notices.js";
 import { subjectLink } from "../state.js";
 
-/** The request goes to every node, and limits fill up over days. */
-const WARNINGS_KEEP_MS = 30_000;
+/** The request goes to every node. */
+const WARNINGS_KEEP_MS = 15_000;
+/** The banner must leave room for the view. */
+const REJECTIONS_SHOWN = 2;
 
 /** The header and the view show the same list. @type {ClusterWarning[]} */
 let clusterWarnings = [];
@@ -22,7 +25,15 @@ export async function refreshWarnings() {
   const response = await get("v1/cluster/warnings", { all: "true" }).catch(() => undefined);
   clusterWarnings = response?.warnings ?? [];
   warningsDueAt = performance.now() + WARNINGS_KEEP_MS;
+  showRejections(clusterWarnings.filter(({ code }) => code === "senders_rejected"));
   return true;
+}
+
+/** Lost events make every view misleading, so these warnings get a banner. @param {ClusterWarning[]} warnings */
+function showRejections(warnings) {
+  const texts = warnings.slice(0, REJECTIONS_SHOWN).map(({ node, detail }) => visibleName(`${node}: ${detail}.`));
+  if (warnings.length > texts.length) texts.push(`The Cluster view has ${counted(warnings.length - texts.length, "more warning")}.`);
+  setNotice("rejections", texts.join(" "), "warn");
 }
 
 /** Returns nothing if the API key is limited to some apps. @param {AbortSignal} signal */
@@ -46,6 +57,7 @@ export function healthOf({ nodes, partitions }) {
   if (leaderless) return { tone: "bad", text: dead.length ? down : `${counted(leaderless, "partition")} without a leader` };
   if (dead.length) return { tone: "warn", text: down };
   if (behind) return { tone: "warn", text: `${counted(behind, "partition")} catching up` };
+  if (areWritesRejected()) return { tone: "warn", text: "Writes are rejected" };
   if (clusterWarnings.length) return { tone: "warn", text: counted(clusterWarnings.length, "cluster warning") };
   return { tone: "good", text: "Cluster healthy" };
 }

@@ -5,6 +5,7 @@ import { h } from "../components/dom.js";
 import { iso, moment, visibleName } from "../components/format.js";
 import { icon, message } from "../components/widgets.js";
 import { rangeShowing } from "../extent.js";
+import { areWritesRejected } from "../notices.js";
 import { RANGES, link, rangeName } from "../state.js";
 import { importFile } from "../upload.js";
 
@@ -43,10 +44,17 @@ function gettingStarted() {
   const exporter = [`export OTEL_EXPORTER_OTLP_ENDPOINT=${address} OTEL_SERVICE_NAME=checkout`];
   if (session.key) exporter.push('export OTEL_EXPORTER_OTLP_HEADERS="authorization=Bearer%20$HOURMARK_KEY"');
   const keyHint = session.key ? " First set HOURMARK_KEY to an API key that can write to the app “checkout”." : "";
+  const state = areWritesRejected()
+    ? "Senders reach the cluster, but their writes are rejected. The banner above has the cause."
+    : [
+        session.key && "The apps that this API key can read have no events. ",
+        "New events appear here within seconds.",
+        session.key && " If a sender is running, “hourmark status” with a key for all apps shows whether its writes are rejected.",
+      ];
   return message(
     "pulse",
     "No events yet",
-    h("p", {}, session.key && "The apps that this API key can read have no events. ", "New events appear here within seconds."),
+    h("p", {}, state),
     dropzone(),
     h(
       "div.recipes",

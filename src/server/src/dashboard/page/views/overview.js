@@ -14,6 +14,7 @@ import { csvButton } from "../download.js";
 import { incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { environmentsSource } from "../label-sources.js";
 import { environmentBar } from "../labels.js";
+import { areWritesRejected } from "../notices.js";
 import { routeMatchesCard, routeMatchesSource } from "../route-search.js";
 import { attentionSource, rankingSource, seriesSource, usualSource } from "../sources.js";
 import { link, subjectLink } from "../state.js";
@@ -68,7 +69,8 @@ export const overviewView = {
 
   content(state, { attention, ranking, series, usual, incidents, matches }) {
     const rows = state.flagged ? Infinity : FINDING_ROWS;
-    const problems = attentionCard(attention, { href: subjectLink, rows, moreHref: link({ flagged: "all" }), isLive: !state.from });
+    const moreHref = link({ flagged: "all" });
+    const problems = attentionCard(attention, { href: subjectLink, rows, moreHref, isLive: !state.from, lacksEvents: areWritesRejected() });
     const routes = h("div.stack", {}, routeMatchesCard(matches));
     const past = pastIncidentsCard(state, incidents);
     if (ranking?.latest) return [routes, Boolean(attention?.apps.length) && problems, emptyRange(state, ranking.latest), past];
