@@ -131,6 +131,11 @@ def run(page, nodes, mailbox):
     hourmark(url, "slo", "remove", "cart")
 
     page.goto(f"{url}/#{fragment}")
+    page.get_by_text("Mute this problem").click()
+    press(page, "Until unmuted")
+    narrow = page.locator(".notice.muted", has_text="the problem “failing” of")
+    press(narrow, "Unmute")
+    expect(narrow).to_have_count(0)
     page.on("dialog", lambda dialog: dialog.accept())
     press(page, "Close")
     expect(page.locator(".coverage")).to_contain_text("dismissed")

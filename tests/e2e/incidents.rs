@@ -158,6 +158,13 @@ fn objectives_links_receivers_and_mutes_are_set_listed_and_removed() {
     cluster.wait_whole(1);
     assert!(run(node, 0, "status --check").contains("all notifications are muted"));
     run(node, 0, "notify unmute --all");
+    let narrow = "cart --problem rejecting --route /pay";
+    assert!(run(node, 0, &format!("notify mute {narrow}")).contains("the problem rejecting of route \"/pay\" of app"));
+    let mute = json!({"app_id": "cart", "prefix": null, "problem": "rejecting", "route": "/pay", "until": null});
+    assert_eq!(node.query("/v1/mutes")["mutes"], json!([mute]));
+    run(node, 2, "notify mute cart --problem angry");
+    run(node, 3, "notify unmute cart");
+    run(node, 0, &format!("notify unmute {narrow}"));
     run(node, 0, "notify remove team");
     assert_eq!(node.query("/v1/receivers"), json!({"receivers": [], "mutes": []}));
     run(node, 3, "notify test team");

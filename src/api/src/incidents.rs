@@ -277,6 +277,14 @@ pub struct NewMute {
     pub app_id: Option<String>,
     /// Mutes the apps whose name starts with this. Empty for all apps.
     pub prefix: Option<String>,
+    /// Mutes only this `problem` of incidents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(example = "rejecting")]
+    pub problem: Option<String>,
+    /// Mutes only the incidents that have exactly this `route`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(example = "GET /export")]
+    pub route: Option<String>,
     /// How long the mute lasts. The default is until it is removed.
     #[schema(example = "2h")]
     pub duration: Option<String>,
@@ -289,13 +297,21 @@ pub struct MuteList {
     pub mutes: Vec<Mute>,
 }
 
-/// Apps whose incidents are recorded without notifying anyone.
+/// Incidents that are recorded without notifying anyone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Mute {
     /// The app. Null for a prefix.
     pub app_id: Option<String>,
     /// The beginning of the apps' names, empty for all apps. Null for one app.
     pub prefix: Option<String>,
+    /// Present if only this problem is muted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub problem: Option<String>,
+    /// Present if only the incidents of this route are muted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub route: Option<String>,
     /// When the mute ends, in UTC. Null if it lasts until it is removed.
     #[schema(format = DateTime)]
     pub until: Option<String>,

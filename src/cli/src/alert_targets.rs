@@ -60,13 +60,15 @@ impl Target {
         Target::of_receiver(name, prefix.as_deref().unwrap_or_default(), apps.as_deref().unwrap_or_default())
     }
 
-    pub fn of_mute(app: Option<String>, prefix: Option<String>) -> Target {
-        Target::new("the mute of", app, prefix)
+    pub fn of_mute(mute: &Mute) -> Target {
+        let target = Target::new("the mute of", mute.app_id.clone(), mute.prefix.clone());
+        let place = mute.route.as_ref().map(|route| format!(" (route {route})")).unwrap_or_default();
+        Target { description: target.description + &place, route: mute.route.clone(), ..target }
     }
 
     pub fn all_of(list: &ReceiverList) -> impl Iterator<Item = Target> {
         let receivers = list.receivers.iter().flat_map(|one| Target::of_receiver(&one.name, &one.prefix, &one.apps));
-        receivers.chain(list.mutes.iter().cloned().map(|Mute { app_id, prefix, .. }| Target::of_mute(app_id, prefix)))
+        receivers.chain(list.mutes.iter().map(Target::of_mute))
     }
 
     fn new(what: &str, app: Option<String>, prefix: Option<String>) -> Target {

@@ -40,7 +40,7 @@ impl State {
     fn announce_missed(&mut self, now: EventTime) {
         let held_back = self.incidents.values().filter(|tracked| tracked.missed.is_some());
         for mut tracked in held_back.cloned().collect::<Vec<_>>() {
-            if self.is_muted(tracked.incident.finding.app.as_str(), now) || self.is_commit_full() {
+            if self.is_muted(&tracked.incident.finding, now) || self.is_commit_full() {
                 continue;
             }
             let is_escalation = tracked.missed.take() == Some(Event::Escalated);
@@ -185,16 +185,17 @@ impl State {
 
     /// Returns whether a receiver should learn of an incident now. A notice concerns the receivers of the apps that it affects.
     pub(crate) fn concerns(&self, receiver: &Receiver, incident: &Incident, now: EventTime) -> bool {
-        let has_app = |app: &AppId| receiver.recipient.covers(app.as_str()) && !self.is_muted(app.as_str(), now);
+        let has_app = |app: &AppId| receiver.recipient.covers(app.as_str()) && !self.is_app_muted(app.as_str(), now);
+        let has = |finding: &Finding| receiver.recipient.covers(finding.app.as_str()) && !self.is_muted(finding, now);
         receiver.is_notified()
             && (receiver.recipient.kind == ReceiverKind::Webhook || incident.finding.reason() != Some(Reason::Demand))
             && (receiver.recipient.policy.severity_min == Severity::Warning || incident.finding.is_critical())
             && match incident.finding.notice() {
-                None => incident.part_of.is_none() && has_app(&incident.finding.app),
-                Some(Notice::NoTelemetry { .. }) => self.open_parts(incident.id).any(|part| has_app(&part.finding.app)),
+                None => incident.part_of.is_none() && has(&incident.finding),
+                Some(Notice::NoTelemetry { .. }) => self.open_parts(incident.id).any(|part| has(&part.finding)),
                 Some(Notice::Apps { names, count }) if names.len() == *count => names.iter().any(has_app),
                 // It is not known which apps are affected.
-                Some(_) => !self.is_muted(incident.finding.app.as_str(), now),
+                Some(_) => !self.is_muted(&incident.finding, now),
             }
     }
 

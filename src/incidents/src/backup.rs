@@ -24,7 +24,7 @@ pub fn for_backup(records: &Records) -> Result<Records, codec::Error> {
 /// Mutes all apps, because they look silent to a restored cluster until their senders use it.
 pub fn for_restore(mut records: Records) -> Records {
     let mut muted = State::empty();
-    muted.mutes.put(&Apps::all().key(), Mute { apps: Apps::all(), until: None, is_of_restore: true });
+    muted.mutes.put(&Apps::all().key(), Mute { target: Apps::all().into(), until: None, is_of_restore: true });
     records.extend(added(&muted));
     records
 }

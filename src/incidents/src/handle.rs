@@ -4,7 +4,7 @@ use crate::declaration::Declaration;
 use crate::error::Error;
 use crate::examples::ReadExemplars;
 use crate::settings::objective_key;
-use crate::state::{Apps, Receiver, Recipient, State, WRITES_BYTES_MAX};
+use crate::state::{MuteTarget, Receiver, Recipient, State, WRITES_BYTES_MAX};
 use crate::views::{NO_DESTINATION, in_seconds, status};
 use cluster::environment::{Backoff, Environment, lock};
 use cluster::{AppendError, Cluster};
@@ -180,16 +180,16 @@ impl Incidents {
     }
 
     /// Adds or replaces a mute. Without `until`, it lasts until it is removed.
-    pub async fn mute(&self, apps: &Apps, until: Option<EventTime>) -> Result<(), Error> {
-        self.try_change(&|state| state.mute(apps, until, self.now())).await
+    pub async fn mute(&self, target: &MuteTarget, until: Option<EventTime>) -> Result<(), Error> {
+        self.try_change(&|state| state.mute(target, until, self.now())).await
     }
 
     /// Removes a mute, and announces the incidents that are still open.
-    pub async fn unmute(&self, apps: &Apps) -> Result<(), Error> {
-        if !self.state().mutes.contains_key(&apps.key()) {
-            return Err(Error::NotFound(format!("a mute of {apps}")));
+    pub async fn unmute(&self, target: &MuteTarget) -> Result<(), Error> {
+        if !self.state().mutes.contains_key(&target.key()) {
+            return Err(Error::NotFound(format!("a mute of {target}")));
         }
-        self.change(|state| state.unmute(apps, self.now())).await
+        self.change(|state| state.unmute(target, self.now())).await
     }
 
     /// Adds or replaces an objective.

@@ -42,4 +42,4 @@ pub use examples::ReadExemplars;
 pub use handle::Incidents;
 pub use leader::{RoundInputs, start};
 pub use rehearsal::Rehearsal;
-pub use state::{Apps, Policy, Recipient, State};
+pub use state::{Apps, MuteTarget, Policy, Recipient, State};

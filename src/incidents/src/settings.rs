@@ -1,11 +1,11 @@
 //! Changes what admins define: receivers, mutes, objectives and links. No I/O.
 
 use crate::error::Error;
-use crate::state::{Apps, Mute, Receiver, State};
+use crate::state::{Apps, Mute, MuteTarget, Receiver, State};
 use crate::table::Table;
-use hourmark_detect::{Objective, ObjectiveTarget};
+use hourmark_detect::{Finding, Objective, ObjectiveTarget};
 use hourmark_model::domain::EventTime;
-use hourmark_model::format::{LEVEL_0_4, LEVEL_0_5};
+use hourmark_model::format::{LEVEL_0_4, LEVEL_0_5, LEVEL_0_7};
 
 /// Each receiver has a task and a connection on the leader, and each round compares it with the open incidents.
 pub const RECEIVERS_MAX: usize = 500;
@@ -56,23 +56,26 @@ impl State {
         }
     }
 
-    pub(crate) fn mute(&mut self, apps: &Apps, until: Option<EventTime>, now: EventTime) -> Result<(), Error> {
+    pub(crate) fn mute(&mut self, target: &MuteTarget, until: Option<EventTime>, now: EventTime) -> Result<(), Error> {
+        if !target.is_whole() && self.level < LEVEL_0_7 {
+            return Err(Error::FeatureLevel(LEVEL_0_7));
+        }
         self.expire_mutes(now);
-        let key = apps.key();
+        let key = target.key();
         check_room(&self.mutes, &key, MUTES_MAX, "mutes")?;
         let is_of_restore = self.mutes.get(&key).is_some_and(|mute| mute.is_of_restore);
-        self.mutes.put(&key, Mute { apps: apps.clone(), until, is_of_restore });
+        self.mutes.put(&key, Mute { target: target.clone(), until, is_of_restore });
         Ok(())
     }
 
-    pub(crate) fn unmute(&mut self, apps: &Apps, now: EventTime) {
+    pub(crate) fn unmute(&mut self, target: &MuteTarget, now: EventTime) {
         // The grace period of a restore begins now, even if no round has seen the mute.
-        if self.mutes.get(&apps.key()).is_some_and(|mute| mute.is_of_restore) {
+        if self.mutes.get(&target.key()).is_some_and(|mute| mute.is_of_restore) {
             let mut watch = self.watch();
             watch.note_outage(now);
             self.set_watch(watch);
         }
-        self.mutes.delete(&apps.key());
+        self.mutes.delete(&target.key());
         self.announce_open(now);
     }
 
@@ -84,8 +87,14 @@ impl State {
         }
     }
 
-    pub(crate) fn is_muted(&self, app: &str, now: EventTime) -> bool {
-        self.mutes.values().any(|mute| mute.is_active(now) && mute.apps.has(app))
+    /// Returns whether a mute keeps receivers from hearing of a finding.
+    pub fn is_muted(&self, finding: &Finding, now: EventTime) -> bool {
+        self.mutes.values().any(|mute| mute.is_active(now) && mute.target.has(finding))
+    }
+
+    /// Returns whether everything about an app is muted.
+    pub(crate) fn is_app_muted(&self, app: &str, now: EventTime) -> bool {
+        self.mutes.values().any(|mute| mute.is_active(now) && mute.target.is_whole() && mute.target.apps.has(app))
     }
 
     pub(crate) fn mute_of_all(&self, now: EventTime) -> Option<&Mute> {

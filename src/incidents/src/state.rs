@@ -6,8 +6,8 @@ use crate::row::PlainRow;
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
 use hourmark_api::{ReceiverKind, Severity};
-use hourmark_detect::{Incident, Objective, Watch};
-use hourmark_model::domain::{EventTime, Hour};
+use hourmark_detect::{Finding, Incident, Objective, Problem, Watch};
+use hourmark_model::domain::{EventTime, Hour, Route};
 use hourmark_model::format::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4, LEVEL_INCIDENTS, codec};
 use hourmark_notify::{Destination, Event, Notification};
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub struct State {
     pub(crate) backlog: Table<Backlog>,
     /// By target.
     pub(crate) objectives: Table<Objective>,
-    /// By [`Apps::key`].
+    /// By [`MuteTarget::key`].
     pub(crate) mutes: Table<Mute>,
     /// URL templates by name.
     pub(crate) links: Table<String>,
@@ -128,10 +128,21 @@ pub struct Apps {
     pub is_prefix: bool,
 }
 
-/// Apps whose openings and escalations are not announced.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-pub struct Mute {
+/// The incidents that a mute selects.
+#[derive(Debug, Clone, PartialEq)]
+pub struct MuteTarget {
+    /// Their apps.
     pub apps: Apps,
+    /// `None` for all problems.
+    pub problem: Option<Problem>,
+    /// The route to which they are confined. `None` for all incidents of the apps.
+    pub route: Option<Route>,
+}
+
+/// Incidents whose openings and escalations are not announced.
+#[derive(Clone, PartialEq)]
+pub struct Mute {
+    pub target: MuteTarget,
     pub until: Option<EventTime>,
     /// Whether it also stops heartbeats, so that a restored copy cannot hide that the original cluster is down.
     pub is_of_restore: bool,
@@ -317,13 +328,51 @@ impl fmt::Display for Apps {
     }
 }
 
+impl MuteTarget {
+    /// Returns whether it selects everything about its apps, including notices.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.problem.is_none() && self.route.is_none()
+    }
+
+    pub(crate) fn has(&self, finding: &Finding) -> bool {
+        self.apps.has(finding.app.as_str())
+            // The problem of a notice is only a placeholder.
+            && (self.is_whole() || finding.notice().is_none())
+            && self.problem.is_none_or(|problem| problem == finding.problem)
+            && (self.route.is_none() || self.route == finding.route)
+    }
+
+    /// No app has a line break in its name.
+    pub(crate) fn key(&self) -> String {
+        let apps = self.apps.key();
+        let problem = self.problem.map_or("", Problem::as_str);
+        let route = self.route.as_ref().map_or("", Route::as_str);
+        if self.is_whole() { apps } else { format!("{apps}\n{problem}\n{route}") }
+    }
+}
+
+impl From<Apps> for MuteTarget {
+    fn from(apps: Apps) -> MuteTarget {
+        MuteTarget { apps, problem: None, route: None }
+    }
+}
+
+impl fmt::Display for MuteTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.apps)?;
+        if let Some(problem) = self.problem {
+            write!(f, ", problem {problem}")?;
+        }
+        self.route.as_ref().map_or(Ok(()), |route| write!(f, ", route {:?}", route.as_str()))
+    }
+}
+
 impl Mute {
     pub fn is_active(&self, now: EventTime) -> bool {
         self.until.is_none_or(|until| now < until)
     }
 }
 
-impl PlainRow for Mute {}
 impl PlainRow for Trace {}
 impl PlainRow for String {}
 impl PlainRow for u64 {}

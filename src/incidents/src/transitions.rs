@@ -106,7 +106,7 @@ impl State {
             && stored.incident.finding.scope == incident.finding.scope
             && !turns_critical;
         let is_news = !is_repeat && !stored.told.is_empty();
-        let is_announced = is_news && !self.is_muted(incident.finding.app.as_str(), now);
+        let is_announced = is_news && !self.is_muted(&incident.finding, now);
         let escalations = stored.incident.escalations + u32::from(is_announced);
         let critical_from =
             if turns_critical && is_news { stored.incident.escalations + 1 } else { stored.incident.critical_from };
@@ -148,7 +148,7 @@ impl State {
         let place =
             |finding: &Finding| (finding.source().clone(), finding.origin.clone().and_then(|origin| origin.target));
         let has_new_origin = place(&stored.incident.finding) != place(&incident.finding);
-        let is_missed = has_new_origin && !stored.told.is_empty() && self.is_muted(incident.finding.app.as_str(), now);
+        let is_missed = has_new_origin && !stored.told.is_empty() && self.is_muted(&incident.finding, now);
         let missed = stored.missed.or(self.holding_back(Event::Updated).filter(|_| is_missed));
         // A mute may have ended during the round.
         let Incident { escalations, critical_from, earlier_excess, .. } = stored.incident;

@@ -1,7 +1,7 @@
 //! What the state shows to the HTTP API and to the evaluator. None of it has a secret.
 
 use crate::error::Error;
-use crate::state::{Apps, Receiver, Recipient, State};
+use crate::state::{Apps, MuteTarget, Receiver, Recipient, State};
 use hourmark_api::{FailingReceiver, Link, LinkList, Mute, NotificationHealth, ReceiverList, ReceiverStatus};
 use hourmark_detect::{Incident, IncidentId, Known, Objective};
 use hourmark_model::domain::{EventTime, format_duration};
@@ -40,12 +40,18 @@ impl State {
 
     /// Returns the active mutes.
     pub fn mutes(&self, now: EventTime) -> Vec<Mute> {
-        let mutes = self.mutes.values().filter(|mute| mute.is_active(now)).map(|mute| Mute {
-            app_id: (!mute.apps.is_prefix).then(|| mute.apps.text.clone()),
-            prefix: mute.apps.is_prefix.then(|| mute.apps.text.clone()),
-            until: mute.until.map(in_seconds),
-        });
-        mutes.collect()
+        let active = self.mutes.values().filter(|mute| mute.is_active(now));
+        let view = |mute: &crate::state::Mute| {
+            let MuteTarget { apps, problem, route } = &mute.target;
+            Mute {
+                app_id: (!apps.is_prefix).then(|| apps.text.clone()),
+                prefix: apps.is_prefix.then(|| apps.text.clone()),
+                problem: problem.map(|problem| problem.to_string()),
+                route: route.as_ref().map(ToString::to_string),
+                until: mute.until.map(in_seconds),
+            }
+        };
+        active.map(view).collect()
     }
 
     /// Returns the links.

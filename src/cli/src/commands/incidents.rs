@@ -12,9 +12,9 @@ use hourmark_console::output::screen::Screen;
 use hourmark_console::output::table::{Cell, Color, Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{self, Format, Output, Table, json, table};
-use hourmark_console::process::tell;
+use hourmark_console::process::{quoted, tell};
 use hourmark_console::runtime::block_on;
-use hourmark_detect::{Ending, IncidentId, IncidentView};
+use hourmark_detect::{Ending, FindingView, IncidentId, IncidentView};
 
 /// List open and past incidents with their causes
 ///
@@ -159,8 +159,9 @@ async fn show(choice: &Choice) -> Outcome {
             choice.connection.client()?.ask(&format!("/v1/incidents/{id}"), DEFAULT_TIMEOUT).await?;
         let taken =
             incident.acknowledged.map(|taken| format!(" It is acknowledged{}.", taken.by_whom())).unwrap_or_default();
+        let muted = if incident.muted { " It is muted; `hourmark notify list` shows the mutes." } else { "" };
         output::print(&escaped_lines(&format!(
-            "{id}: {}\n{}{taken}\n",
+            "{id}: {}\n{}{taken}{muted}\n",
             incident.finding.summary, incident.severity_reason
         )))?;
     }
@@ -173,7 +174,20 @@ async fn act(id: &str, connection: &Connection, action: &str) -> Outcome {
     let taken = incident.acknowledged.filter(|_| incident.until.is_none());
     let state = taken.map_or("closed".to_owned(), |taken| format!("acknowledged{}", taken.by_whom()));
     tell(format_args!("incident {id} is {state}: {}", incident.finding.summary));
+    if incident.ending == Some(Ending::Dismissed) && incident.notice.is_none() {
+        tell(format_args!(
+            "it can page again if it returns; to prevent that, run: {}",
+            mute_command(&incident.finding)
+        ));
+    }
     Ok(())
+}
+
+/// Returns the command that mutes only this problem of this route.
+fn mute_command(finding: &FindingView) -> String {
+    let route = finding.route.as_ref().map(|route| format!(" --route={}", quoted(route))).unwrap_or_default();
+    let separator = if finding.app_id.starts_with('-') { "-- " } else { "" };
+    format!("hourmark notify mute --problem {}{route} {separator}{}", quoted(&finding.problem), quoted(&finding.app_id))
 }
 
 fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
@@ -190,7 +204,7 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
         (Some(until), Some(ending)) => Cell::from(format!("{} ({})", clock.minute(until), ending_name(ending))),
         _ => {
             let taken = incident.acknowledged.as_ref().map(|taken| format!(", acknowledged{}", taken.by_whom()));
-            let taken = taken.unwrap_or_default();
+            let taken = taken.unwrap_or_default() + if incident.muted { ", muted" } else { "" };
             match incident.finding.recovering_since {
                 Some(_) => Cell::from(format!("recovering{taken}")),
                 None => Cell { text: format!("open{taken}"), tone: Color::Bad },
@@ -247,6 +261,16 @@ fn incident_id(text: &str) -> Result<IncidentId, &'static str> {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn the_names_in_a_suggested_mute_stay_text() {
+        let finding = json!({"app_id": "-a $b", "problem": "rejecting", "since": "2026-11-22T20:05:00Z", "began_earlier": false,
+            "route": "GET /it's", "of_route": true, "current": {"count": 9}});
+        assert_eq!(
+            mute_command(&serde_json::from_value(finding).unwrap()),
+            r"hourmark notify mute --problem rejecting --route='GET /it'\''s' -- '-a $b'"
+        );
+    }
 
     #[test]
     fn a_closed_incident_shows_its_end_in_the_time_zone_and_its_app_as_text() {

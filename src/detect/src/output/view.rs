@@ -49,6 +49,9 @@ pub struct IncidentView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub acknowledged: Option<Acknowledgement>,
+    /// True if the incident is open and a mute keeps receivers from hearing of it, and otherwise absent. It is not in webhooks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub muted: bool,
     /// The first messages about it that a receiver has accepted, and the latest one. A message about a whole page counts for its foremost
     /// incident. Present only if there are any, and not in webhooks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -204,6 +207,7 @@ impl From<&Incident> for IncidentView {
             notice: incident.finding.notice().map(|notice| notice.kind().to_owned()),
             part_of: incident.part_of.map(|id| id.to_string()),
             acknowledged: incident.acknowledged.clone(),
+            muted: false,
             notified: Vec::new(),
             page: incident.page_id().to_string(),
             recovered_after: incident.remedy.as_ref().map(IncidentDeploy::from),

@@ -14,6 +14,8 @@
 //! | 11 | 23 | | version 10, and `IncidentV11` |
 //! | 1 | 10 | an objective | its target without an environment, its percentage and its limit |
 //! | 2 | 21 | | version 1, and the environment |
+//! | 1 | 10 | a mute | its apps, its end, and whether a restore has set it |
+//! | 2 | 23 | | version 1, the problem and the route |
 //! | 1 | 10 | a receiver | `ReceiverV1` |
 //! | 3 | 19 | | version 1, and `ReceiverV3` |
 //! | 5 | 19 | | version 3, and `ReceiverV5` |
@@ -26,6 +28,7 @@
 pub(crate) mod enums;
 mod frozen;
 mod incident;
+mod mute;
 mod objective;
 mod receiver;
 mod rows;

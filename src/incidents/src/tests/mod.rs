@@ -3,6 +3,7 @@
 mod harm;
 mod mail;
 mod many_receivers;
+mod mutes;
 mod pages;
 mod reminders;
 
@@ -134,7 +135,7 @@ fn a_notice_reaches_the_receivers_of_its_apps_and_names_only_theirs() {
     for (id, prefix) in [(2, "cart"), (3, "login"), (4, "mail")] {
         stored.change(|state| state.add_receiver(prefix, &receiver(id, prefix), NOW).unwrap());
     }
-    stored.change(|state| state.mute(&Apps { text: "login".to_owned(), is_prefix: false }, None, NOW).unwrap());
+    stored.change(|state| state.mute(&Apps { text: "login".to_owned(), is_prefix: false }.into(), None, NOW).unwrap());
     let counts = |stored: &Stored| ["ops", "cart", "login", "mail"].map(|name| stored.pending(name).len());
     stored.round(&[Change::Opened(notice(unchecked(&["cart", "login"])))], NOW);
     assert_eq!(counts(&stored), [1, 1, 0, 0]);
@@ -215,7 +216,7 @@ fn a_stale_evaluator_neither_duplicates_nor_revives_an_incident() {
 fn a_mute_delays_openings_but_not_the_closing_of_an_announced_incident() {
     let mut stored = Stored::new();
     stored.round(&[opened("cart")], NOW);
-    stored.change(|state| state.mute(&Apps::all(), Some(LATER), NOW).unwrap());
+    stored.change(|state| state.mute(&Apps::all().into(), Some(LATER), NOW).unwrap());
     stored.round(&[escalated("cart"), opened("brief"), opened("lasting")], NOW);
     assert_eq!(stored.repeats("ops", NOW), [(Event::Opened, 0)]);
     stored.round(&[closed("cart"), closed("brief")], NOW);
@@ -276,7 +277,7 @@ fn settings_are_bounded() {
         );
         assert_eq!(state.add_receiver(&name, &receiver(number as u64, ""), NOW).is_ok(), number < RECEIVERS_MAX);
         assert_eq!(state.set_link(&name, "").is_ok(), number < LINKS_MAX);
-        assert_eq!(state.mute(&Apps { text: name, is_prefix: false }, None, NOW).is_ok(), number < MUTES_MAX);
+        assert_eq!(state.mute(&Apps { text: name, is_prefix: false }.into(), None, NOW).is_ok(), number < MUTES_MAX);
     }
     assert_eq!(state.set_link("0", "replaced"), Ok(()));
 }
@@ -330,7 +331,7 @@ fn a_restored_cluster_has_no_secret_and_no_outbox_and_is_muted() {
     assert!(restored.state().receivers(NOW).receivers[0].error.is_some());
     restored.change(|state| state.add_receiver("ops", &receiver(2, ""), NOW).unwrap());
     assert!(restored.state().outbox.is_empty() && restored.state().health(NOW).muted);
-    restored.change(|state| state.unmute(&Apps::all(), NOW));
+    restored.change(|state| state.unmute(&Apps::all().into(), NOW));
     assert_eq!(restored.pending("ops"), ["Opened cart"]);
 }
 
@@ -362,7 +363,7 @@ fn the_layouts_of_records_are_stable() {
         state.record_attempt(1, 1, &Ok(()), NOW);
         state.record_attempt(1, 2, &Err(SendError::from("failed".to_owned())), LATER);
         state.set_objective(&objective).unwrap();
-        state.mute(&Apps::all(), Some(LATER), NOW).unwrap();
+        state.mute(&Apps::all().into(), Some(LATER), NOW).unwrap();
         state.set_link("Logs", "https://logs.example").unwrap();
         state.counters.put("erasures", 3);
     });

@@ -99,7 +99,8 @@ fn a_receiver_for_a_prefix_hears_of_its_own_apps() {
 #[test]
 fn a_muted_origin_does_not_mute_its_callers() {
     let mut stored = Stored::new();
-    stored.change(|state| state.mute(&Apps { text: "payments".to_owned(), is_prefix: false }, None, NOW).unwrap());
+    stored
+        .change(|state| state.mute(&Apps { text: "payments".to_owned(), is_prefix: false }.into(), None, NOW).unwrap());
     open_all(&mut stored, &["payments", "checkout", "gateway"]);
     assert_eq!(stored.pending("ops"), ["Opened checkout"]);
 }
@@ -286,7 +287,7 @@ fn what_has_changed_during_a_mute_is_announced_once_when_it_ends() {
     {
         let mut stored = Stored::new();
         open_all(&mut stored, &["payments"]);
-        stored.change(|state| state.mute(&Apps::all(), Some(LATER), NOW).unwrap());
+        stored.change(|state| state.mute(&Apps::all().into(), Some(LATER), NOW).unwrap());
         stored.change(|state| {
             // A newer level would also store the earlier excess, which needs another version.
             if !is_removed {
@@ -296,7 +297,7 @@ fn what_has_changed_during_a_mute_is_announced_once_when_it_ends() {
         });
         assert_eq!(stored.pending("ops"), ["Opened payments"]);
         if is_removed {
-            stored.change(|state| state.unmute(&Apps::all(), NOW));
+            stored.change(|state| state.unmute(&Apps::all().into(), NOW));
         } else {
             golden::check("incident-records-v6", &codec::seal_value(1, &stored.0));
         }

@@ -56,7 +56,7 @@ fn a_page_is_repeated_until_it_is_acknowledged_and_a_round_keeps_the_acknowledge
 fn a_mute_stops_reminders() {
     let mut stored = with_policy();
     open_all(&mut stored, &["payments"]);
-    stored.change(|state| state.mute(&Apps::all(), None, NOW).unwrap());
+    stored.change(|state| state.mute(&Apps::all().into(), None, NOW).unwrap());
     rounds(&mut stored, &[0, 11], &[]);
     assert_eq!(stored.pending("team"), ["Opened payments"]);
 }
@@ -138,10 +138,10 @@ fn an_escalation_has_to_be_acknowledged_again() {
         open_all(&mut stored, &["payments"]);
         acknowledge(&mut stored, "payments");
         if is_muted {
-            stored.change(|state| state.mute(&Apps::all(), None, NOW).unwrap());
+            stored.change(|state| state.mute(&Apps::all().into(), None, NOW).unwrap());
         }
         stored.round(&[Change::Escalated(Incident { announced_excess: 1000.0, ..member("payments") })], NOW);
-        stored.change(|state| state.unmute(&Apps::all(), NOW));
+        stored.change(|state| state.unmute(&Apps::all().into(), NOW));
         rounds(&mut stored, &[0, 11], &[]);
         acknowledge(&mut stored, "payments");
         assert_eq!(

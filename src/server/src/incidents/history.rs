@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, Uri};
 use hourmark_api::IncidentList;
 use hourmark_detect::{Ending, Incident, IncidentId, IncidentView, KeyScope};
 use hourmark_incidents::{Error, Incidents};
-use hourmark_model::domain::Resolution;
+use hourmark_model::domain::{EventTime, Resolution};
 use hourmark_query::request::parse_limit;
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use serde::Deserialize;
@@ -87,7 +87,11 @@ pub async fn list_incidents(
     found.sort_by_key(|incident| Reverse((incident.finding.start, incident.opened)));
     let truncated = found.len() > limit;
     Ok(Json(IncidentList {
-        incidents: found.into_iter().take(limit).map(|incident| view(&state, incident, &caller)).collect(),
+        incidents: found
+            .into_iter()
+            .take(limit)
+            .map(|incident| view(&state, incident, &caller, incidents.now()))
+            .collect(),
         truncated,
     }))
 }
@@ -178,7 +182,7 @@ fn checked_id(parameter: &str, text: &str) -> Result<IncidentId, Problem> {
 
 fn find(incidents: &Incidents, caller: &Caller, id: IncidentId) -> Result<Json<IncidentView>, Problem> {
     let state = incidents.state();
-    Ok(Json(view(&state, visible(&state, caller, id)?, caller)))
+    Ok(Json(view(&state, visible(&state, caller, id)?, caller, incidents.now())))
 }
 
 /// An incident outside the key's scope is not found, because `app_not_allowed` would name its app.
@@ -189,10 +193,11 @@ fn visible<'a>(state: &'a hourmark_incidents::State, caller: &Caller, id: Incide
         .ok_or_else(|| Error::NotFound(format!("incident {id}")))
 }
 
-fn view(state: &hourmark_incidents::State, incident: &Incident, caller: &Caller) -> IncidentView {
+fn view(state: &hourmark_incidents::State, incident: &Incident, caller: &Caller, now: EventTime) -> IncidentView {
     let mut shown = incident.clone();
     shown.finding.conceal(|app| caller.0.scope().is_some_and(|scope| !scope.has(app.as_str())));
-    IncidentView { notified: state.notified(incident.id), ..IncidentView::from(&shown) }
+    let muted = incident.closure.is_none() && state.is_muted(&incident.finding, now);
+    IncidentView { muted, notified: state.notified(incident.id), ..IncidentView::from(&shown) }
 }
 
 /// A notice can name any app, so it needs a key for all apps.

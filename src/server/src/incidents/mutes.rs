@@ -1,15 +1,15 @@
-//! `/v1/mutes`: suspends the notifications about some apps.
+//! `/v1/mutes`: suspends the notifications about some apps, or about one of their problems or routes.
 
 use super::input::{apps, audited, check_scope, keep_empty};
-use crate::access::{Audit, Caller};
+use crate::access::{Audit, Caller, hashed_name};
 use crate::http::{Problem, read_json, read_parameters};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use hourmark_api::{MuteList, NewMute};
-use hourmark_incidents::Incidents;
-use hourmark_model::domain::{EventTime, parse_duration};
+use hourmark_incidents::{Apps, Incidents, MuteTarget};
+use hourmark_model::domain::{EventTime, Route, parse_duration};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -22,6 +22,12 @@ struct Removal {
     /// The mute's prefix, which is empty for the mute of all apps. Use it instead of `app_id`.
     #[serde(default, deserialize_with = "keep_empty")]
     prefix: Option<String>,
+    /// The mute's problem, if it has one.
+    #[serde(default, deserialize_with = "keep_empty")]
+    problem: Option<String>,
+    /// The mute's route, if it has one.
+    #[serde(default, deserialize_with = "keep_empty")]
+    route: Option<String>,
 }
 
 /// Lists the active mutes that cover any app of the key.
@@ -39,9 +45,9 @@ pub async fn list_mutes(State(incidents): State<Incidents>, caller: Caller) -> J
     Json(MuteList { mutes })
 }
 
-/// Mutes apps.
+/// Mutes apps, or one of their problems or routes.
 ///
-/// Their incidents are still recorded. A receiver that was notified of an incident is still notified of its end.
+/// The incidents are still recorded. A receiver that was notified of an incident is still notified of its end.
 #[utoipa::path(put, path = "/v1/mutes", tag = "incidents", request_body = NewMute, responses(
     (status = 200, description = "All mutes", body = MuteList),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
@@ -56,12 +62,12 @@ pub async fn set_mute(
     body: Body,
 ) -> Result<Json<MuteList>, Problem> {
     let given: NewMute = read_json(&headers, body).await?;
-    let apps = apps(given.app_id, given.prefix)?;
-    check_scope(&caller, &apps)?;
+    let target = target(apps(given.app_id, given.prefix)?, given.problem, given.route)?;
+    check_scope(&caller, &target.apps)?;
     let until = given.duration.map(|duration| end(&duration, incidents.now())).transpose()?;
     let limit = until.map(|until| format!(" until {until}")).unwrap_or_default();
-    audit.begin(&format!("mute {}{limit}", audited(&apps)), false).await?;
-    incidents.mute(&apps, until).await?;
+    audit.begin(&format!("mute {}{limit}", audited_target(&target)), false).await?;
+    incidents.mute(&target, until).await?;
     Ok(list_mutes(State(incidents), caller).await)
 }
 
@@ -81,11 +87,30 @@ pub async fn remove_mute(
     uri: Uri,
 ) -> Result<Json<MuteList>, Problem> {
     let given: Removal = read_parameters(&uri)?;
-    let apps = apps(given.app_id, given.prefix)?;
-    check_scope(&caller, &apps)?;
-    audit.begin(&format!("unmute {}", audited(&apps)), false).await?;
-    incidents.unmute(&apps).await?;
+    let target = target(apps(given.app_id, given.prefix)?, given.problem, given.route)?;
+    check_scope(&caller, &target.apps)?;
+    audit.begin(&format!("unmute {}", audited_target(&target)), false).await?;
+    incidents.unmute(&target).await?;
     Ok(list_mutes(State(incidents), caller).await)
+}
+
+/// An empty problem or route is an error, because it would widen the mute to the whole app.
+fn target(apps: Apps, problem: Option<String>, route: Option<String>) -> Result<MuteTarget, Problem> {
+    let problems = hourmark_detect::Problem::ALL;
+    let unknown = || {
+        let names = problems.map(hourmark_detect::Problem::as_str).join(", ");
+        Problem::bad_parameter("problem", format!("must be one of {names}"))
+    };
+    let invalid = || Problem::bad_parameter("route", "must be the name of a route, such as GET /cart");
+    let problem = problem.map(|name| problems.into_iter().find(|known| known.as_str() == name).ok_or_else(unknown));
+    let route = route.map(|name| Route::new(&name).ok_or_else(invalid));
+    Ok(MuteTarget { apps, problem: problem.transpose()?, route: route.transpose()? })
+}
+
+fn audited_target(MuteTarget { apps, problem, route }: &MuteTarget) -> String {
+    let problem = problem.map(|problem| format!(", problem {problem}")).unwrap_or_default();
+    let route = route.as_ref().map(|route| format!(", route {}", hashed_name(route.as_str()))).unwrap_or_default();
+    format!("{}{problem}{route}", audited(apps))
 }
 
 fn end(duration: &str, now: EventTime) -> Result<EventTime, Problem> {

@@ -32,7 +32,9 @@ Examples:
   # Call a webhook, and save the secret that signs its requests
   hourmark notify add bot --webhook https://bot.example.com/hook > secret.txt
   # Mute an app during maintenance
-  hourmark notify mute checkout --for 2h")]
+  hourmark notify mute checkout --for 2h
+  # Accept the 4xx responses of a disabled feature
+  hourmark notify mute checkout --problem rejecting --route 'GET /export'")]
 pub struct Arguments {
     #[command(subcommand)]
     action: Action,
@@ -55,7 +57,7 @@ enum Action {
     /// Mute notifications. Incidents are still recorded
     Mute {
         #[command(flatten)]
-        apps: mute::Apps,
+        selection: mute::Selection,
         /// How long the mute lasts: 30m, 2h, 7d [default: until you unmute]
         #[arg(long = "for", value_name = "DURATION")]
         duration: Option<String>,
@@ -65,7 +67,7 @@ enum Action {
     /// Remove the mute that was set with the same arguments
     Unmute {
         #[command(flatten)]
-        apps: mute::Apps,
+        selection: mute::Selection,
         #[command(flatten)]
         connection: Connection,
     },
@@ -87,8 +89,10 @@ pub fn run(arguments: &Arguments) -> Outcome {
             Action::List { connection, output } => list(&connection.client()?, output.format()).await,
             Action::Test(target) => target.test().await,
             Action::Remove(target) => target.remove().await,
-            Action::Mute { apps, duration, connection } => apps.mute(&connection.client()?, duration.clone()).await,
-            Action::Unmute { apps, connection } => apps.unmute(&connection.client()?).await,
+            Action::Mute { selection, duration, connection } => {
+                selection.mute(&connection.client()?, duration.clone()).await
+            }
+            Action::Unmute { selection, connection } => selection.unmute(&connection.client()?).await,
         }
     })
 }

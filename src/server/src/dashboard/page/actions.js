@@ -8,6 +8,8 @@ import { setNotice } from "./notices.js";
 
 const USER_ITEM = "hourmark-user";
 const MUTE_DURATIONS = { "1h": "1 hour", "4h": "4 hours", "1d": "1 day", "7d": "7 days" };
+/** An intended change usually stays, so a mute of one problem may have no end. */
+const PROBLEM_MUTE_DURATIONS = { "1d": "For 1 day", "7d": "For 7 days", "": "Until unmuted" };
 const MUTES_SHOWN = 5;
 
 let userName = withStorage(() => localStorage.getItem(USER_ITEM)) ?? "";
@@ -40,21 +42,30 @@ export function mutesSource() {
 }
 
 /** @param {Mute} mute */
-function muteNotice({ app_id: app, prefix, until }) {
+function muteNotice({ app_id: app, prefix, problem, route, until }) {
   const subject = app ? nameText(app) : prefix ? ["apps that start with ", nameText(prefix)] : "all apps";
   const query = new URLSearchParams(app ? { app_id: app } : { prefix: prefix ?? "" });
+  if (problem) query.set("problem", problem);
+  if (route) query.set("route", route);
+  const part = [problem && `the problem “${problem}” of `, route && [nameText(route), " of "]];
   return h(
     "p.notice.warn.muted",
     {},
     icon("silent"),
-    h("span", {}, "Notifications for ", subject, " are muted", until && ` until ${moment(Date.parse(until))}`, "."),
+    h("span", {}, "Notifications for ", part, subject, " are muted", until && ` until ${moment(Date.parse(until))}`, "."),
     h("button.control", { onclick: () => perform(change("DELETE", `v1/mutes?${query}`), "The mute was removed.") }, "Unmute"),
   );
 }
 
 /** @param {Mute} mute @param {string} app */
-export function covers(mute, app) {
+function covers(mute, app) {
   return mute.prefix === null ? app === mute.app_id : app.startsWith(mute.prefix);
+}
+
+/** @param {Mute} mute @param {Incident} incident */
+export function hides(mute, { app_id: app, problem, route, notice }) {
+  if (!mute.problem && !mute.route) return covers(mute, app);
+  return covers(mute, app) && !notice && (mute.problem ?? problem) === problem && (mute.route ?? route) === route;
 }
 
 /** Shows the mutes that cover any of some apps, or all mutes. @param {MuteList | undefined} list @param {string[]} [apps] */
@@ -83,10 +94,25 @@ export function muteMenu(apps) {
   );
 }
 
+/** Mutes only the problems of some incidents, each on its route if it has one. @param {Incident[]} open */
+function problemMuteMenu(open) {
+  const incidents = open.filter(member => !member.notice);
+  const subject = incidents.length === 1 ? "this problem" : "these problems";
+  const mute = async (/** @type {string} */ duration) => {
+    for (const { app_id, problem, route } of incidents) {
+      await change("PUT", "v1/mutes", { app_id, problem, route: route ?? undefined, duration: duration || undefined });
+    }
+  };
+  const choices = Object.entries(PROBLEM_MUTE_DURATIONS).map(([duration, words]) =>
+    h("button.control", { onclick: () => perform(mute(duration), `Muted ${subject}. Other problems still notify you.`) }, words),
+  );
+  return incidents.length > 0 && h("details.mute", {}, h("summary.control", {}, `Mute ${subject}`, icon("down")), h("div", {}, choices));
+}
+
 /** @param {Incident[]} open */
 function closeIncidents(open) {
   const subject = counted(open.length, "incident");
-  if (!confirm(`Close ${subject}? This accepts the change as intended, and you will not be notified of it again.`)) return;
+  if (!confirm(`Close ${subject}? This accepts the change as intended. If it ends and returns, you are notified again, unless you mute the problem.`)) return;
   const close = async () => {
     for (const { id } of open) await change("POST", `v1/incidents/${id}/close`);
   };
@@ -115,6 +141,7 @@ export function incidentActions(members) {
     {},
     free && [name, h("button.button", { onclick: acknowledge }, "Acknowledge")],
     muteMenu([...new Set(open.map(member => member.app_id))]),
+    problemMuteMenu(open),
     h("button.control", { onclick: () => closeIncidents(open) }, "Close"),
   );
 }

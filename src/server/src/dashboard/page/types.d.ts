@@ -149,6 +149,8 @@ interface Incident extends Finding {
 interface Mute {
   app_id: string | null;
   prefix: string | null;
+  problem?: string;
+  route?: string;
   until: string | null;
 }
 interface MuteList {

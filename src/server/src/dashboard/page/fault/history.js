@@ -1,6 +1,6 @@
 // The timeline of a fault: its deploys, its problems, the notifications, and what people did.
 
-import { covers } from "../actions.js";
+import { hides } from "../actions.js";
 import { problemOf } from "../components/attention.js";
 import { h } from "../components/dom.js";
 import { MINUTE, dayName, moment, timeOfDay } from "../components/format.js";
@@ -83,12 +83,12 @@ function mergedEntries(entries) {
  * @param {Incident[]} members @param {MuteList | undefined} list
  */
 function muteRows(members, list) {
-  const open = [...new Set(members.filter(member => !member.until).map(member => member.app_id))];
+  const open = members.filter(member => !member.until);
   const entries = (list?.mutes ?? []).map(mute => ({
     at: 0,
     text: mute.until ? `Muted until ${moment(Math.floor(Date.parse(mute.until) / MINUTE) * MINUTE)}` : "Muted",
     tone: /** @type {Tone} */ ("plain"),
-    apps: open.filter(app => covers(mute, app)),
+    apps: [...new Set(open.filter(member => hides(mute, member)).map(member => member.app_id))],
   }));
   return mergedEntries(entries).map(({ text, tone, apps }) => apps.length > 0 && entryRow(h("span", {}, "Now"), tone, text, apps));
 }
