@@ -1,4 +1,4 @@
-//! The part of the interface that is about who may do what: keys, join tokens and the audit. All changes need [`PROTECTION_LEVEL`].
+//! The part of the interface that is about who may do what: keys, join tokens and the audit. All changes need [`ClusterFeature::Protection`].
 
 use crate::membership::command::{Command, Outcome};
 use crate::membership::machine;
@@ -8,7 +8,7 @@ use crate::node::Node;
 use crate::partition::AppendError;
 use crate::transport::Roster as _;
 use bytes::Bytes;
-use cluster_base::{GroupId, NodeId, PROTECTION_LEVEL, SecretHash};
+use cluster_base::{ClusterFeature, GroupId, NodeId, SecretHash};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -86,7 +86,10 @@ impl Access {
     }
 
     async fn decide(&self, command: &Command, deadline: Instant) -> Result<Outcome, AppendError> {
-        assert!(self.node.state().features.level >= PROTECTION_LEVEL, "old nodes cannot read {command:?}");
+        assert!(
+            ClusterFeature::Protection.is_supported_at(self.node.state().features.level),
+            "old nodes cannot read {command:?}"
+        );
         let appended = self.node.append(GroupId::METADATA, machine::encode_command(command), deadline).await?;
         machine::decode_outcome(&appended.answer).map_err(|_| AppendError::Unavailable)
     }

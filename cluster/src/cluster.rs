@@ -19,7 +19,7 @@ use bytes::Bytes;
 use cluster_base::environment::Environment;
 use cluster_base::history::{self, Observation};
 use cluster_base::label::GroupLabel;
-use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId, Term};
+use cluster_base::{ClusterFeature, ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId, Term};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -290,14 +290,8 @@ impl Cluster {
         self.node.call(partition, target, request, deadline).await
     }
 
-    /// Like [`Cluster::call`], at the node that last led the metadata group, and without retries. Its host gets the request for partition
-    /// 0, of which it may have no replica. Returns `None` without a response. Not part of the stable interface.
-    #[doc(hidden)]
-    pub async fn call_metadata_leader(&self, request: Bytes, deadline: Instant) -> Option<Bytes> {
-        self.node.call_metadata_leader(request, deadline).await
-    }
-
-    /// Like [`Cluster::call_metadata_leader`], at any node. Not part of the stable interface.
+    /// Like [`Cluster::call`], at any node and without retries. The node's host gets the request for partition 0, of which it may have no
+    /// replica. Returns `None` without a response. Not part of the stable interface.
     #[doc(hidden)]
     pub async fn call_node(&self, node: NodeId, request: Bytes, deadline: Instant) -> Option<Bytes> {
         self.node.call_node(node, request, deadline).await
@@ -370,7 +364,7 @@ impl Cluster {
         to: u8,
         deadline: Instant,
     ) -> Result<FactorChange, AppendError> {
-        assert!(self.feature_level() >= cluster_base::ZONES_LEVEL, "old nodes cannot read the change");
+        assert!(ClusterFeature::Zones.is_supported_at(self.feature_level()), "old nodes cannot read the change");
         assert!((1..=cluster_base::REPLICATION_FACTOR_MAX).contains(&to), "the factor is within its limits");
         replication::change_factor(&self.node, from, to, deadline).await
     }

@@ -315,11 +315,6 @@ impl Node {
         }
     }
 
-    /// Sends a request to the product at the leader of the metadata group, without retries.
-    pub async fn call_metadata_leader(&self, request: Bytes, deadline: Instant) -> Option<Bytes> {
-        self.call_node(self.leader_of(GroupId::METADATA)?, request, deadline).await
-    }
-
     /// Sends a request to the product at a node, which needs no replica, without retries.
     pub async fn call_node(&self, node: NodeId, request: Bytes, deadline: Instant) -> Option<Bytes> {
         if node == self.id() {

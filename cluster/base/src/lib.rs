@@ -9,6 +9,7 @@
 
 mod address;
 mod advice;
+mod compat;
 pub mod environment;
 pub mod history;
 mod ids;
@@ -25,8 +26,9 @@ pub mod tls_client;
 
 pub use address::ip_of;
 pub use advice::LOST_MAJORITY_ADVICE;
+pub use compat::{ClusterFeature, PROTECTION_LEVEL};
 pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
-pub use limits::{LIVE_BYTES_MAX, PAYLOAD_BYTES_MAX, PROTECTION_LEVEL, REPLICATION_FACTOR_MAX, ZONES_LEVEL};
+pub use limits::{LIVE_BYTES_MAX, PAYLOAD_BYTES_MAX, REPLICATION_FACTOR_MAX};
 pub use node_state::NodeState;
 pub use secret::{Secret, SecretHash};
 pub use state_machine::{

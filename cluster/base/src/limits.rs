@@ -3,16 +3,9 @@
 /// The largest payload of one append in bytes, whatever the configuration says.
 pub const PAYLOAD_BYTES_MAX: usize = 13 * 1024 * 1024;
 
-/// The feature level of keys, certificates of nodes, join tokens and the audit.
-pub const PROTECTION_LEVEL: u16 = 3;
-
 /// A larger entry always counts as a bulk append, which waits for the log's reader on the leader. 128 KiB: half of the size at which
 /// an ingest node closes an entry, so that the imports of nodes that do not mark bulk appends count too.
 pub const LIVE_BYTES_MAX: usize = 128 << 10;
-
-/// The feature level of zones, and of changes to the replication factor. Not part of the stable interface.
-#[doc(hidden)]
-pub const ZONES_LEVEL: u16 = 19;
 
 /// The most replicas of a partition. Not part of the stable interface.
 #[doc(hidden)]

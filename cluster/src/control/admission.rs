@@ -9,7 +9,7 @@ use crate::membership::protection::{AuditRecord, JoinToken, invitation};
 use crate::membership::state::State;
 use crate::node::Node;
 use crate::tls::Certificate;
-use cluster_base::{GroupId, PROTECTION_LEVEL, SecretHash};
+use cluster_base::{ClusterFeature, GroupId, SecretHash};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -72,7 +72,7 @@ pub async fn answer(
         None => Command::AddNode { entry, node: new.clone() },
     };
     let id = match decide(node, &command, deadline).await {
-        JoinResponse::Entered(id) if level >= PROTECTION_LEVEL => id,
+        JoinResponse::Entered(id) if ClusterFeature::Protection.is_supported_at(level) => id,
         JoinResponse::Refused if name.is_some() => return JoinResponse::NeedsToken,
         answer => return answer,
     };

@@ -13,7 +13,7 @@ use crate::tls::Tls;
 use crate::transport::try_certificates;
 use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
-use cluster_base::{GroupId, NodeId, NodeState, PROTECTION_LEVEL, SecretHash};
+use cluster_base::{ClusterFeature, GroupId, NodeId, NodeState, SecretHash};
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,8 @@ pub async fn run(node: Arc<Node>) {
     loop {
         let state = node.state();
         node.trust.set_may_be_behind(may_be_behind(&node, &state));
-        let is_due = !state.protection.is_encrypted() && state.features.level >= PROTECTION_LEVEL;
+        let is_due =
+            !state.protection.is_encrypted() && ClusterFeature::Protection.is_supported_at(state.features.level);
         if is_due && node.leaderships.of(GroupId::METADATA).is_some() {
             match certified(&node, &state).await {
                 Ok(certified) => {

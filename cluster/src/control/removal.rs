@@ -9,16 +9,13 @@ use crate::membership::state::State;
 use crate::node::Node;
 use crate::partition::AppendError;
 use cluster_base::label::GroupLabel;
-use cluster_base::{GroupId, NodeId, NodeState, planted};
+use cluster_base::{ClusterFeature, GroupId, NodeId, NodeState, planted};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// How often to check whether enough nodes have responded.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The feature level of [`Command::RemoveDrained`].
-pub const REMOVE_DRAINED_LEVEL: u16 = 8;
 
 /// The most groups that a message lists.
 const GROUPS_LISTED_MAX: usize = 8;
@@ -43,9 +40,10 @@ pub async fn remove(node: &Node, id: NodeId, deadline: Instant) -> Result<bool, 
             return Ok(true);
         }
         if groups_that_need(node, &state, id, drained.elapsed()).is_empty() {
-            let command = match state.features.level {
-                REMOVE_DRAINED_LEVEL.. => Command::RemoveDrained { id, base: state.placement_version },
-                _ => Command::RemoveNode { id },
+            let command = if ClusterFeature::DrainedRemovals.is_supported_at(state.features.level) {
+                Command::RemoveDrained { id, base: state.placement_version }
+            } else {
+                Command::RemoveNode { id }
             };
             if decide(node, &command, deadline).await? {
                 return Ok(true);

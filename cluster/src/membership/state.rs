@@ -12,12 +12,9 @@ use super::records::Records;
 use super::zones::Zones;
 use crate::config::{FIRST_LEVEL, PARTITIONS_MAX};
 use bytes::Bytes;
-use cluster_base::{ClusterId, NodeId, NodeState, PartitionId, SecretHash};
+use cluster_base::{ClusterFeature, ClusterId, NodeId, NodeState, PartitionId, SecretHash};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The feature level from which a member has no known address once another member has moved there.
-const MOVES_LEVEL: u16 = 22;
 
 /// Number of slots that keys are hashed into. Each slot belongs to a partition; a key's slot never changes.
 pub const SLOTS: usize = 1024;
@@ -281,7 +278,8 @@ impl State {
             return Outcome::Refused;
         };
         // A member that moves does not replace the member whose address it takes, as a new node would. That one has moved too.
-        if self.features.level >= MOVES_LEVEL && known.address.cluster != address.cluster {
+        if ClusterFeature::AddressSwaps.is_supported_at(self.features.level) && known.address.cluster != address.cluster
+        {
             for other in self.nodes.values_mut().filter(|other| other.address.cluster == address.cluster) {
                 other.address.cluster.clear();
             }

@@ -88,6 +88,9 @@ impl Protocol for Server {
     }
 }
 
+/// The handshake has failed or was rejected, so the connection must be closed.
+struct NotAdmitted;
+
 impl Server {
     /// Accepts connections until the transport stops. The port's places are for those that have not said which node they are.
     pub(super) async fn listen(shared: Arc<Shared>, listener: Arc<dyn Listener>) {
@@ -124,8 +127,8 @@ impl Server {
                 return self.noise(address, &with_sources(&error));
             }
         };
-        let Some(node) = self.admit(&hello, encryption, address, &mut writer).await else { return };
-        let Some(link) = self.admit_incarnation(&hello, address, &mut reader, &mut writer).await else { return };
+        let Ok(node) = self.admit(&hello, encryption, address, &mut writer).await else { return };
+        let Ok(link) = self.admit_incarnation(&hello, address, &mut reader, &mut writer).await else { return };
         let peer = hello.peer();
         let end = match (hello, node) {
             (Hello::Node { identity, lane, .. }, Some(permit)) => {
@@ -144,16 +147,16 @@ impl Server {
         self.log_end(peer, address, &end);
     }
 
-    /// Answers a hello. `None` if the connection is refused, otherwise the permit of a node's connection.
+    /// Responds to a hello. Returns the permit for the connection if the peer is a node.
     async fn admit<W: AsyncWrite + Unpin>(
         &self,
         hello: &Hello,
         encryption: &Encryption,
         address: &str,
         writer: &mut W,
-    ) -> Option<Option<OwnedSemaphorePermit>> {
+    ) -> Result<Option<OwnedSemaphorePermit>, NotAdmitted> {
         let Shared { identity, gate, limits, counters, handler, .. } = &*self.shared;
-        // Who does not pass the gate is not told who is here.
+        // A peer that fails the gate must not learn this node's identity.
         let (mut verdict, identity) = match gate.check(hello.claim(), encryption) {
             Ok(()) => (hello.verdict(*identity), *identity),
             Err(verdict) => (verdict, Identity { cluster: ClusterId(0), node: NodeId(0) }),
@@ -167,7 +170,7 @@ impl Server {
         if let (Acceptance::Welcome, Hello::Node { identity, .. }) = (verdict, hello)
             && !handler.may_connect(identity.node)
         {
-            return None;
+            return Err(NotAdmitted);
         }
         let mut permit = None;
         if verdict == Acceptance::Welcome && matches!(hello, Hello::Node { .. }) {
@@ -182,24 +185,23 @@ impl Server {
         if verdict != Acceptance::Welcome {
             counters.connections_refused.add(1);
             self.log_refusal(hello, verdict, address);
-            return None;
+            return Err(NotAdmitted);
         }
-        written.ok()?;
+        written.map_err(|_| NotAdmitted)?;
         counters.connections_accepted.add(1);
-        Some(permit)
+        Ok(permit)
     }
 
-    /// Exchanges incarnations, if both nodes can. `None` if the connection is refused, otherwise what ends it when that incarnation is
-    /// over.
+    /// Exchanges incarnations if both nodes support that, and then returns the watch that ends the connection with the peer's incarnation.
     async fn admit_incarnation<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         &self,
         hello: &Hello,
         address: &str,
         reader: &mut FrameReader<R>,
         writer: &mut W,
-    ) -> Option<Option<IncarnationWatch>> {
+    ) -> Result<Option<IncarnationWatch>, NotAdmitted> {
         let Shared { handler, limits, counters, .. } = &*self.shared;
-        let Hello::Node { identity, lane, .. } = hello else { return Some(None) };
+        let Hello::Node { identity, lane, .. } = hello else { return Ok(None) };
         let refuse = |why: IncarnationRefusal| {
             counters.connections_refused.add(1);
             self.log_once(format!("{identity:?} {why:?}"), || {
@@ -208,20 +210,20 @@ impl Server {
                     "rejected a connection"
                 );
             });
-            None
+            Err(NotAdmitted)
         };
         let Some(own) = handler.incarnation().filter(|_| hello.tells_incarnation()) else {
             return if handler.expects_incarnation(identity.node) {
                 refuse(IncarnationRefusal::Older)
             } else {
-                Some(None)
+                Ok(None)
             };
         };
         let said = match expect_incarnation(reader, FrameType::Hello, limits, counters).await {
             Ok(said) => said,
             Err(error) => {
                 self.log_end(hello.peer(), address, &End::Read(error));
-                return None;
+                return Err(NotAdmitted);
             }
         };
         let met = self.shared.admit_incarnation(identity.node, said.incarnation, Some(*lane));
@@ -230,9 +232,12 @@ impl Server {
         let written = written.await;
         match met {
             Ok(link) => {
-                written.ok()?;
-                let refusal = expect_incarnation(reader, FrameType::Hello, limits, counters).await.ok()?.refusal;
-                refusal.inspect(|why| handler.on_refused(identity.node, *why)).is_none().then_some(link)
+                written.map_err(|_| NotAdmitted)?;
+                let refusal = expect_incarnation(reader, FrameType::Hello, limits, counters)
+                    .await
+                    .map_err(|_| NotAdmitted)?
+                    .refusal;
+                refusal.inspect(|why| handler.on_refused(identity.node, *why)).map_or(Ok(link), |_| Err(NotAdmitted))
             }
             Err(why) => refuse(why),
         }

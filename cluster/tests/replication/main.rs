@@ -138,7 +138,8 @@ fn calls_are_served_at_the_leader_and_locally_from_any_node() {
             assert_eq!(node.block_on(call).unwrap(), "4:ping");
         }
         eventually("the metadata leader responds", || {
-            let response = node.block_on(node.cluster.call_metadata_leader(Bytes::from_static(b"ping"), deadline()));
+            let leader = node.cluster.status().metadata_leader.ok_or(None)?;
+            let response = node.block_on(node.cluster.call_node(leader, Bytes::from_static(b"ping"), deadline()));
             if response.as_deref() == Some(b"0:ping") { Ok(()) } else { Err(response) }
         });
     }

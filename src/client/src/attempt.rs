@@ -123,7 +123,7 @@ async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
         // The caller shows the progress, and repeats the request.
         Some(problem) if problem.code == "removal_pending" => return Ok(reply),
         Some(ErrorResponse { status, code, detail, .. }) => {
-            Failed { why: crate::outage::describe(status, &code, &detail), pause, cause: Cause::Passing }
+            Failed { why: crate::compat::describe(status, &code, &detail), pause, cause: Cause::Passing }
         }
         None => {
             Failed { why: reply.foreign(), pause, cause: if pause.is_zero() { Cause::Proxy } else { Cause::Passing } }

@@ -8,9 +8,9 @@
 //! a redirect, a rejected certificate, or a proxy's error page in response to a query.
 
 mod attempt;
+pub mod compat;
 mod download;
 mod error;
-pub mod outage;
 mod page;
 mod servers;
 mod tls;

@@ -2,7 +2,7 @@
 
 use super::DEFAULT_SERVER;
 use super::process::tell;
-use hourmark_client::outage::{Outage, advises_recovery};
+use hourmark_client::compat::{Outage, advises_recovery};
 use std::process::{ExitCode, ExitStatus};
 use {hourmark_client as client, hourmark_config as config};
 

@@ -6,6 +6,7 @@
 use crate::row::{PLAIN, Row, open};
 use crate::state::{Backlog, State};
 use bytes::Bytes;
+use hourmark_model::compat::Feature;
 use hourmark_model::format::codec;
 use hourmark_notify::Notification;
 
@@ -44,7 +45,8 @@ impl State {
     /// Returns whether a notification can be added that would be lost otherwise, because its transition does not continue when repeated.
     pub(crate) fn can_postpone(&self) -> bool {
         !self.is_commit_full()
-            || (self.has_level_0_4() && self.written_bytes() - self.writes_bytes_max < self.writes_bytes_max / 2)
+            || (self.supports(Feature::PostponedNotifications)
+                && self.written_bytes() - self.writes_bytes_max < self.writes_bytes_max / 2)
     }
 }
 

@@ -12,8 +12,8 @@ use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use hourmark_api::{Link, ReceiverStatus, ReceiverTest};
 use hourmark_detect::{Acknowledgement, IncidentId, KeyScope, Known, LatestRound, Objective, ObjectiveTarget};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
-use hourmark_model::format::{LEVEL_0_3, LEVEL_INCIDENTS};
 use hourmark_notify::{Destination, Sender};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -103,7 +103,7 @@ impl Incidents {
 
     /// Records who has taken some incidents of one page. The first one to do so stays.
     pub async fn acknowledge(&self, ids: &[IncidentId], by: String, scope: KeyScope) -> Result<(), Error> {
-        self.require(LEVEL_0_3)?;
+        self.require(Feature::Acknowledgements)?;
         let acknowledgement = Acknowledgement { by, at: in_seconds(self.now()), scope };
         self.change(|state| state.acknowledge(ids, &acknowledgement)).await
     }
@@ -118,7 +118,7 @@ impl Incidents {
 
     /// Adds a receiver, and announces the open incidents to it.
     pub async fn add_receiver(&self, name: &str, recipient: Recipient) -> Result<ReceiverStatus, Error> {
-        self.require(recipient.level())?;
+        self.require(recipient.feature())?;
         let receiver = Receiver::new(self.environment.entropy.next_u64(), recipient);
         let add = |state: &mut State| {
             state.begin_watch(self.now());
@@ -229,7 +229,7 @@ impl Incidents {
     }
 
     pub(crate) fn is_enabled(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_INCIDENTS
+        self.cluster.feature_level().supports(Feature::Incidents)
     }
 
     /// Returns whether a majority confirms that this node has the newest state. It costs an empty commit.
@@ -257,7 +257,7 @@ impl Incidents {
         &self,
         transition: &(dyn Fn(&mut State) -> Result<(), Error> + Sync),
     ) -> Result<(), Error> {
-        self.require(LEVEL_INCIDENTS)?;
+        self.require(Feature::Incidents)?;
         let mut pauses = Backoff::new(CONFLICT_PAUSE_MIN, CONFLICT_PAUSE_MAX);
         let mut deadline = Instant::now() + DECISION_TIMEOUT;
         let mut writes_bytes_max = WRITES_BYTES_MAX;
@@ -284,8 +284,8 @@ impl Incidents {
         Err(Error::Unavailable("this node does not have the newest incidents yet".to_owned()))
     }
 
-    fn require(&self, level: u16) -> Result<(), Error> {
-        if self.cluster.feature_level() < level { Err(Error::FeatureLevel(level)) } else { Ok(()) }
+    fn require(&self, feature: Feature) -> Result<(), Error> {
+        if self.cluster.feature_level().supports(feature) { Ok(()) } else { Err(Error::FeatureLevel(feature.level())) }
     }
 
     fn decoded(&self) -> Arc<Decoded> {

@@ -4,6 +4,7 @@ use crate::deliveries::{Deliveries, PAUSE_MAX, PAUSE_MIN};
 use crate::state::{Failure, Receiver, State};
 use crate::timeline;
 use cluster::environment::Backoff;
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::EventTime;
 use hourmark_notify::{Destination, Mail, Notification, Refusal, SendError};
 use std::collections::BTreeMap;
@@ -144,7 +145,7 @@ impl State {
         let slowest = ahead.values().copied().min().unwrap_or(0);
         let fastest = ahead.values().copied().max().unwrap_or(0);
         // Older nodes cannot store where each address stands.
-        let start = slowest.max(fastest.saturating_sub(if self.has_level_0_4() { LAG_MAX } else { 0 }));
+        let start = slowest.max(fastest.saturating_sub(if self.supports(Feature::MailRetries) { LAG_MAX } else { 0 }));
         ahead.retain(|_, next| *next > start);
 
         let name = name.clone();

@@ -3,6 +3,7 @@
 use crate::state::{Failure, Receiver, State};
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{Finding, FindingKind, Incident, IncidentId, Notice};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::EventTime;
 use hourmark_notify::{ALERT_LIFETIME_MS, Event, Notification, SendError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +52,7 @@ impl State {
         if event == Event::Updated && receiver.recipient.kind == ReceiverKind::PagerDuty {
             return;
         }
-        if self.is_commit_full() && self.has_level_0_4() {
+        if self.is_commit_full() && self.supports(Feature::PostponedNotifications) {
             self.postpone(receiver.id, Notification::new(event, incident.clone()));
         } else {
             self.push(name, event, incident);

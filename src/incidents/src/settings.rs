@@ -4,8 +4,8 @@ use crate::error::Error;
 use crate::state::{Apps, Mute, MuteTarget, Receiver, State};
 use crate::table::Table;
 use hourmark_detect::{Finding, Objective, ObjectiveTarget};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::EventTime;
-use hourmark_model::format::{LEVEL_0_4, LEVEL_0_5, LEVEL_0_7};
 
 /// Each receiver has a task and a connection on the leader, and each round compares it with the open incidents.
 pub const RECEIVERS_MAX: usize = 500;
@@ -29,8 +29,8 @@ impl State {
     /// Like [`State::add_receiver`], without announcing anything.
     pub(crate) fn insert_receiver(&mut self, name: &str, receiver: &Receiver) -> Result<(), Error> {
         check_room(&self.receivers, name, RECEIVERS_MAX, "receivers")?;
-        if !self.has_level_0_4() && check_room(&self.receivers, name, OLD_RECEIVERS_MAX, "receivers").is_err() {
-            return Err(Error::FeatureLevel(LEVEL_0_4));
+        if check_room(&self.receivers, name, OLD_RECEIVERS_MAX, "receivers").is_err() {
+            self.require(Feature::ManyReceivers)?;
         }
         match self.receivers.get(name) {
             Some(stored) if stored.recipient == receiver.recipient => {}
@@ -57,8 +57,8 @@ impl State {
     }
 
     pub(crate) fn mute(&mut self, target: &MuteTarget, until: Option<EventTime>, now: EventTime) -> Result<(), Error> {
-        if !target.is_whole() && self.level < LEVEL_0_7 {
-            return Err(Error::FeatureLevel(LEVEL_0_7));
+        if !target.is_whole() {
+            self.require(Feature::NarrowMutes)?;
         }
         self.expire_mutes(now);
         let key = target.key();
@@ -107,8 +107,8 @@ impl State {
     }
 
     pub(crate) fn set_objective(&mut self, objective: &Objective) -> Result<(), Error> {
-        if objective.target.environment.is_some() && self.level < LEVEL_0_5 {
-            return Err(Error::FeatureLevel(LEVEL_0_5));
+        if objective.target.environment.is_some() {
+            self.require(Feature::EnvironmentObjectives)?;
         }
         let key = objective_key(&objective.target);
         check_room(&self.objectives, &key, OBJECTIVES_MAX, "objectives")?;

@@ -2,13 +2,15 @@
 //!
 //! Each [`PlainRow`] is stored with postcard as it is, so its fields keep their order. The other rows are converted by `layout`.
 
+use crate::error::Error;
 use crate::row::PlainRow;
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
 use hourmark_api::{ReceiverKind, Severity};
 use hourmark_detect::{Finding, Incident, Objective, Problem, Watch};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{EventTime, Hour, Route};
-use hourmark_model::format::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4, LEVEL_INCIDENTS, codec};
+use hourmark_model::format::{FEATURE_LEVEL, codec};
 use hourmark_notify::{Destination, Event, Notification};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -191,12 +193,17 @@ impl State {
 
     /// Returns whether some nodes read only version 1 of the rows.
     pub(crate) fn is_upgrading(&self) -> bool {
-        self.level < LEVEL_0_3
+        !self.level.supports(Feature::IncidentOrigins)
     }
 
-    /// Returns whether all nodes can read what 0.4.0 has added to the records.
-    pub(crate) fn has_level_0_4(&self) -> bool {
-        self.level >= LEVEL_0_4
+    /// Returns whether all nodes support a feature.
+    pub(crate) fn supports(&self, feature: Feature) -> bool {
+        self.level.supports(feature)
+    }
+
+    /// Fails unless all nodes support a feature.
+    pub(crate) fn require(&self, feature: Feature) -> Result<(), Error> {
+        if self.supports(feature) { Ok(()) } else { Err(Error::FeatureLevel(feature.level())) }
     }
 
     /// Returns the records that have changed since decoding.
@@ -256,17 +263,16 @@ impl Recipient {
         if let [Apps { is_prefix: true, .. }] = self.apps[..] { &[] } else { &self.apps }
     }
 
-    /// Returns the feature level at which all nodes can read it.
-    pub(crate) fn level(&self) -> u16 {
-        if !self.listed_apps().is_empty() {
-            return LEVEL_0_4;
-        }
-        let has_newer_kind = matches!(
-            self.kind,
-            ReceiverKind::Email | ReceiverKind::Teams | ReceiverKind::Discord | ReceiverKind::GoogleChat
-        );
-        let has_newer_options = self.wants_exemplars || self.policy != Policy::default();
-        if has_newer_kind || has_newer_options { LEVEL_0_3 } else { LEVEL_INCIDENTS }
+    /// Returns the newest feature that a node needs to read it.
+    pub(crate) fn feature(&self) -> Feature {
+        use ReceiverKind::{Alertmanager, Discord, Email, GoogleChat, Heartbeat, PagerDuty, Slack, Teams, Webhook};
+        let of_kind = match self.kind {
+            Webhook | Slack | PagerDuty | Alertmanager | Heartbeat => Feature::Incidents,
+            Email | Teams | Discord | GoogleChat => Feature::MoreReceivers,
+        };
+        let of_options = (self.wants_exemplars || self.policy != Policy::default()).then_some(Feature::MoreReceivers);
+        let of_apps = (!self.listed_apps().is_empty()).then_some(Feature::ManyReceivers);
+        [of_options, of_apps].into_iter().flatten().fold(of_kind, Feature::newer)
     }
 }
 

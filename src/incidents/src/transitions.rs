@@ -7,6 +7,7 @@ use crate::state::{State, Tracked};
 use cluster::planted;
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{Change, Closure, Ending, Finding, Incident, IncidentId};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
 use hourmark_notify::Event;
 use std::collections::BTreeSet;
@@ -134,7 +135,7 @@ impl State {
 
     /// Returns the event to announce after a mute, if all nodes can store it.
     fn holding_back(&self, event: Event) -> Option<Event> {
-        (self.has_level_0_4() && !planted::has("forgets-muted-changes")).then_some(event)
+        (self.supports(Feature::PostponedNotifications) && !planted::has("forgets-muted-changes")).then_some(event)
     }
 
     fn revise(&mut self, incident: &Incident, now: EventTime) {

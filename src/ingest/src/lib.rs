@@ -17,11 +17,11 @@ mod authorization;
 mod batcher;
 mod body;
 mod buffers;
+mod compat;
 pub mod intake;
 mod lane;
 mod log;
 mod pace;
-mod released;
 mod request;
 pub mod testing;
 
@@ -29,10 +29,10 @@ pub use admission::{Overloaded, Permit, key_share};
 pub use batcher::SEQUENCE_SPAN_MAX;
 pub use body::{Body, DecompressError, append_snappy_block, collect, decompress, decompress_snappy};
 pub use buffers::POOLED_BYTES_MIN;
+pub use compat::Append;
 pub use intake::{BodyHash, Error, Intake, Receipt, Settings, Source, Submission};
 pub use lane::Lane;
 pub use log::{AppendError, BodyHomes, EventLog};
 #[doc(hidden)]
 pub use pace::until_paced_reading;
-pub use released::Append;
 pub use request::{BatchTooLarge, PartitionEvents, Request};

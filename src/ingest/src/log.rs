@@ -5,7 +5,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_auth::KnownApps;
-use hourmark_model::domain::{AnnotationPolicy, CLOCK_AHEAD_MAX_MS, CallDetail, Expiry, RouteTemplates};
+use hourmark_model::compat::Feature;
+use hourmark_model::domain::{AnnotationPolicy, CLOCK_AHEAD_MAX_MS, Expiry, RouteTemplates};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -26,24 +27,14 @@ pub trait EventLog: Send + Sync + 'static {
     /// Returns the apps that the log has; `None` if it accepts any number of apps.
     fn known_apps(&self) -> Option<&KnownApps>;
 
-    /// Returns whether all replicas can recognise a request by its body.
-    fn identifies_bodies(&self) -> bool;
+    /// Returns whether all nodes support a feature.
+    fn supports(&self, feature: Feature) -> bool;
 
     /// Returns where such requests are recognised first.
     fn body_homes(&self) -> BodyHomes;
 
     /// Records for all nodes that no request uses the shared home any more.
     fn end_handover(&self);
-
-    /// Returns whether all replicas can store routes, outcomes and weights. If not, routes and outcomes are dropped, and requests
-    /// with weights are rejected.
-    fn stores_details(&self) -> bool;
-
-    /// Returns whether all replicas can store labels. If not, labels are dropped.
-    fn stores_labels(&self) -> bool;
-
-    /// Returns what all replicas can store of a call. The rest is dropped.
-    fn call_detail(&self) -> CallDetail;
 
     /// Returns which parts of annotations the cluster keeps.
     fn annotation_policy(&self) -> AnnotationPolicy;

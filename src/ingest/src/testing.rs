@@ -9,9 +9,10 @@ use cluster_base::PartitionId;
 use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, TcpNetwork, ThreadPool, WallClock};
 use hourmark_auth::KnownApps;
 use hourmark_metrics::Level;
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{
-    AnnotationPolicy, CallDetail, Coverage, DedupResult, DedupResults, Expiry, Identity, ProducerId, ProducerKind,
-    RouteTemplates, SLOTS, TimeLimits,
+    AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, Identity, ProducerId, ProducerKind, RouteTemplates,
+    SLOTS, TimeLimits,
 };
 use hourmark_model::format::{Batch, Entry, EventsEntry};
 use std::collections::{BTreeMap, VecDeque};
@@ -220,8 +221,14 @@ impl EventLog for FakeLog {
         None
     }
 
-    fn identifies_bodies(&self) -> bool {
-        true
+    fn supports(&self, feature: Feature) -> bool {
+        match feature {
+            Feature::Breakdowns => !self.is_upgrading.load(Ordering::Relaxed),
+            Feature::Labels | Feature::CallOperations | Feature::CallSites => {
+                !self.lacks_labels.load(Ordering::Relaxed)
+            }
+            _ => true,
+        }
     }
 
     fn body_homes(&self) -> BodyHomes {
@@ -230,18 +237,6 @@ impl EventLog for FakeLog {
 
     fn end_handover(&self) {
         *self.body_homes.lock().expect("no test has panicked with the lock") = BodyHomes::Own;
-    }
-
-    fn stores_details(&self) -> bool {
-        !self.is_upgrading.load(Ordering::Relaxed)
-    }
-
-    fn stores_labels(&self) -> bool {
-        !self.lacks_labels.load(Ordering::Relaxed)
-    }
-
-    fn call_detail(&self) -> CallDetail {
-        if self.stores_labels() { CallDetail::Site } else { CallDetail::Target }
     }
 
     fn annotation_policy(&self) -> AnnotationPolicy {

@@ -7,11 +7,9 @@ use cluster::environment::{Environment, Tasks};
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
-use hourmark_model::domain::{AnnotationPolicy, CallDetail, Expiry, RouteTemplates};
-use hourmark_model::format::{
-    LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE,
-    RESTORING_RESPONSE,
-};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
+use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
+use hourmark_model::format::{RESTORING_MESSAGE, RESTORING_RESPONSE};
 use hourmark_settings::ClusterSettings;
 use hourmark_settings::current_settings::{CurrentSettings, Settings};
 use std::sync::Arc;
@@ -43,14 +41,14 @@ impl EventLog for ClusterAppend {
         Some(&self.apps)
     }
 
-    fn identifies_bodies(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_BODY_IDENTITIES
+    fn supports(&self, feature: Feature) -> bool {
+        self.cluster.feature_level().supports(feature)
     }
 
     fn body_homes(&self) -> BodyHomes {
         match ClusterSettings::founding_level(&self.cluster.settings()) {
-            _ if self.cluster.feature_level() < LEVEL_0_3 => BodyHomes::Shared,
-            Some(LEVEL_0_3..) => BodyHomes::Own,
+            _ if !self.supports(Feature::OwnBodyHomes) => BodyHomes::Shared,
+            founded if founded.supports(Feature::OwnBodyHomes) => BodyHomes::Own,
             _ if self.settings.get().is_some_and(|current| current.settings.is_handed_over) => BodyHomes::Own,
             _ => BodyHomes::Upgraded,
         }
@@ -61,12 +59,8 @@ impl EventLog for ClusterAppend {
         self.tasks.spawn("end of the handover", async move {
             let edit = |settings| Ok(Settings { is_handed_over: true, ..settings });
             // After a failure, the next node that starts asks the shared home once more, and tries again.
-            let _ = setting_changes::change(&cluster, &current, LEVEL_0_3, edit).await;
+            let _ = setting_changes::change(&cluster, &current, Feature::OwnBodyHomes, edit).await;
         });
-    }
-
-    fn stores_details(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_BREAKDOWNS
     }
 
     fn splits_environments(&self) -> bool {
@@ -87,18 +81,6 @@ impl EventLog for ClusterAppend {
 
     fn stores_calls(&self) -> bool {
         self.settings.events().is_some_and(|events| events.calls == Some(true))
-    }
-
-    fn stores_labels(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_LABELS
-    }
-
-    fn call_detail(&self) -> CallDetail {
-        match self.cluster.feature_level() {
-            LEVEL_0_5.. => CallDetail::Site,
-            LEVEL_0_4.. => CallDetail::Operation,
-            _ => CallDetail::Target,
-        }
     }
 
     async fn append(

@@ -10,8 +10,9 @@ use cluster::{Cluster, NodeId, Target};
 use futures::future::join_all;
 use hourmark_kafka::broker::Directory;
 use hourmark_kafka::codec::Broker;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
+use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_model::format::{LEVEL_KAFKA, NodeRequest};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -98,7 +99,7 @@ impl Directory for Brokers {
     }
 
     fn deduplicates(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_KAFKA
+        self.cluster.feature_level().supports(Feature::Kafka)
     }
 }
 

@@ -9,8 +9,9 @@ use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use hourmark_api::{FileCheck, ReplicaCheck};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
+use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_model::format::{LEVEL_0_5, NodeRequest};
 use hourmark_store::{Error, Store, check_row_files, damaged_row_file, events};
 use std::io;
 use std::time::Duration;
@@ -121,7 +122,11 @@ impl Checks {
 /// Has another node read its files, and returns whether its rollups of a partition are whole. Returns `None` if the node does not
 /// respond, or is too old for the request.
 pub async fn is_whole_at(cluster: &Cluster, node: NodeId, partition: PartitionId) -> Option<bool> {
-    let kind = if cluster.feature_level() >= LEVEL_0_5 { NodeRequest::WholeReplicas } else { NodeRequest::Check };
+    let kind = if cluster.feature_level().supports(Feature::WholeReplicas) {
+        NodeRequest::WholeReplicas
+    } else {
+        NodeRequest::Check
+    };
     let mut number: Option<u64> = None;
     loop {
         let request = codec::seal_value(kind as u8, &number);

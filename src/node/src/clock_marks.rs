@@ -3,7 +3,7 @@
 use cluster::Cluster;
 use cluster::environment::Environment;
 use futures::future::join_all;
-use hourmark_model::format::LEVEL_0_6;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_store::{Store, due_clock_mark};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -21,7 +21,7 @@ pub fn start(environment: &Environment, cluster: &Cluster, store: &Store) {
 async fn mark_led_partitions(cluster: Cluster, store: Store) {
     loop {
         sleep(LOOK_INTERVAL).await;
-        if cluster.feature_level() < LEVEL_0_6 {
+        if !cluster.feature_level().supports(Feature::ClockMarks) {
             continue;
         }
         let led = cluster.leaderships().borrow().clone();

@@ -7,10 +7,11 @@ use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::{join, join_all, try_join_all};
 use hourmark_incidents::Incidents;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{Coverage, DedupResults, ErasedDetails, ErasedSeries, ProducerId, SLOTS, Selection};
 use hourmark_model::format::{
-    Command, CommandEntry, Envelope, LEVEL_0_4, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, Parsing,
-    RESTORING_MESSAGE, RESTORING_RESPONSE, RequestId, RequestKey, Token, WriteResult, encode_command,
+    Command, CommandEntry, Envelope, Parsing, RESTORING_MESSAGE, RESTORING_RESPONSE, RequestId, RequestKey, Token,
+    WriteResult, encode_command,
 };
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
@@ -75,7 +76,7 @@ impl Commands {
         let is_expiry = matches!(command.selection(), Selection::Expired(_));
         let deadline = Instant::now() + APPEND_TIMEOUT + OUTCOME_TIMEOUT;
         // Counting whole apps reads no segment.
-        if self.cluster.feature_level() >= LEVEL_0_4 && (erases || series.is_some()) {
+        if self.cluster.feature_level().supports(Feature::Rehearsals) && (erases || series.is_some()) {
             self.rehearse(partition, Query::Damage(command.clone(), series.cloned())).await?;
         }
         let Some((offset, is_repeat)) = self.append_unless_restored(partition, command, series, identity).await? else {
@@ -253,12 +254,12 @@ impl CommandSender for Commands {
         series: Option<ErasedSeries>,
         key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError> {
-        let level = match &series {
-            None => LEVEL_COMMANDS,
-            Some(series) if series.label_name().is_some() => LEVEL_LABELS,
-            Some(_) => LEVEL_ROUTE_ERASURES,
+        let feature = match &series {
+            None => Feature::Commands,
+            Some(series) if series.label_name().is_some() => Feature::Labels,
+            Some(_) => Feature::RouteErasures,
         };
-        feature_level::check(&self.cluster, level)?;
+        feature_level::check(&self.cluster, feature)?;
         self.give_to_all(command, series.as_ref(), key).await
     }
 
@@ -268,7 +269,7 @@ impl CommandSender for Commands {
         series: Option<&ErasedSeries>,
         counted: &Token,
     ) -> Result<Option<ErasedDetails>, CommandError> {
-        if self.cluster.feature_level() < LEVEL_0_4 {
+        if !self.cluster.feature_level().supports(Feature::Rehearsals) {
             return Ok(None);
         }
         let parts = self.split(selection).into_iter().map(|(partition, selection)| async move {

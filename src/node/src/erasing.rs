@@ -8,6 +8,7 @@ use futures::future::join_all;
 use hourmark_incidents::Incidents;
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_metrics::RejectionCounts;
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{ErasedSeries, Expiry, Hour, Selection};
 use hourmark_model::format::{Command, MinuteLimits};
 use hourmark_model::segment::Bucket;
@@ -144,7 +145,7 @@ impl ErasureTasks {
             for id in led.into_keys() {
                 let Some(state) = self.store.find(id).filter(|state| !state.is_restoring()) else { continue };
                 let (_, end) = self.instances_from();
-                if !self.settings.has_labels() || applied.get(&id) == Some(&end) {
+                if !self.settings.supports(Feature::Labels) || applied.get(&id) == Some(&end) {
                     continue;
                 }
                 match self.merge_instances(&state, end).await {

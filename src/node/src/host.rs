@@ -14,7 +14,8 @@ use cluster::{Cluster, Host, KeySource, NodeId, Offset, PartitionId, StateMachin
 use hourmark_config::NodeConfig;
 use hourmark_incidents::Incidents;
 use hourmark_metrics::{Metrics, StoreMetrics};
-use hourmark_model::format::{LEVEL_0_3, NodeRequest};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
+use hourmark_model::format::NodeRequest;
 use hourmark_query::{PartitionReader, Query};
 use hourmark_recovery::Replicas;
 use hourmark_server::access::KeyGate;
@@ -194,7 +195,8 @@ impl Host for ProductHost {
     async fn is_whole(&self, partition: PartitionId, node: NodeId) -> bool {
         let Some(cluster) = self.cluster.get() else { return false };
         // Some older nodes cannot check their files, and replacing one of them must not wait for the upgrade.
-        cluster.feature_level() < LEVEL_0_3 || is_whole_at(cluster, node, partition).await == Some(true)
+        !cluster.feature_level().supports(Feature::FileChecks)
+            || is_whole_at(cluster, node, partition).await == Some(true)
     }
 
     fn follow_keys(&self, keys: Arc<dyn KeySource>) {

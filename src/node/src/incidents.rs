@@ -9,8 +9,8 @@ use hourmark_config::Config;
 use hourmark_detect::{Notice, RollupSource};
 use hourmark_incidents::{Incidents, ReadExemplars, RoundInputs};
 use hourmark_metrics::Metrics;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::Environments;
-use hourmark_model::format::LEVEL_0_4;
 use hourmark_query::request::Consistency;
 use hourmark_query::{AskEvaluator, Query};
 use hourmark_settings::current_settings::CurrentSettings;
@@ -73,10 +73,10 @@ fn evaluator_of(cluster: Cluster) -> AskEvaluator {
     Arc::new(move |request| {
         let cluster = cluster.clone();
         Box::pin(async move {
-            if cluster.feature_level() < LEVEL_0_4 {
+            if !cluster.feature_level().supports(Feature::EvaluatorRequests) {
                 return None;
             }
-            cluster.call_metadata_leader(request, Instant::now() + EVALUATOR_TIMEOUT).await
+            cluster.call_node(cluster.status().metadata_leader?, request, Instant::now() + EVALUATOR_TIMEOUT).await
         })
     })
 }

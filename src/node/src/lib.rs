@@ -433,8 +433,8 @@ async fn start_http(
     let requests_max = ingest_settings(config).in_flight_requests_max.min(limits.connections_max as u64);
     gate.limit_requests_per_key(hourmark_ingest::key_share(requests_max));
     let guard = Guard { tls, origins: Origins(config.cors_origins.clone()), gate: Arc::new(gate.clone()) };
-    let server = server.reporting_to(metrics.http.clone()).reporting_exports_to(metrics.rejected_exports.clone());
-    let server = server.reporting_writes_to(metrics.rejected_writes.clone());
+    let server = server.reporting_to(metrics.http.clone());
+    let server = server.reporting_rejections_to(metrics.rejected_exports.clone(), metrics.rejected_writes.clone());
     Ok((server.serve(starting.clone().routes(metrics.clone()), limits, guard), gate))
 }
 

@@ -10,7 +10,7 @@ use hourmark_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_config::OtlpConfig;
 use hourmark_kafka::values::SpanRules;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4};
+use hourmark_model::compat::Feature;
 use hourmark_query::Query;
 use hourmark_server::admin::OtlpAdmin;
 use hourmark_server::http::Problem;
@@ -90,8 +90,8 @@ impl OtlpAdmin for Otlp {
             let otlp = change.applied_to(&settings.otlp).map_err(|(field, why)| Problem::bad_parameter(field, why))?;
             Ok(Settings { otlp: Arc::new(otlp), ..settings })
         };
-        let level = if change.exclude.targets.is_empty() { LEVEL_0_3 } else { LEVEL_0_4 };
-        let (settings, pending_nodes) = setting_changes::change(&self.cluster, &self.settings, level, edit).await?;
+        let feature = if change.exclude.targets.is_empty() { Feature::OtlpSettings } else { Feature::ExcludedTargets };
+        let (settings, pending_nodes) = setting_changes::change(&self.cluster, &self.settings, feature, edit).await?;
         Ok(OtlpResponse { pending_nodes, ..OtlpResponse::from(&*settings.otlp) })
     }
 

@@ -4,8 +4,9 @@ use super::peers;
 use bytes::Bytes;
 use cluster::Cluster;
 use cluster::environment::lock;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
+use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, NodeRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,18 +25,18 @@ const APPS_MAX: usize = 2000;
 #[derive(Clone)]
 pub struct Senders {
     request: NodeRequest,
-    /// The feature level from which nodes know the request.
-    level: u16,
+    /// The feature that adds the request.
+    feature: Feature,
     seen: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
 impl Senders {
     pub fn of_metrics() -> Senders {
-        Senders { request: NodeRequest::MetricSenders, level: LEVEL_0_3, seen: Arc::default() }
+        Senders { request: NodeRequest::MetricSenders, feature: Feature::MetricSenders, seen: Arc::default() }
     }
 
     pub fn of_spans() -> Senders {
-        Senders { request: NodeRequest::SpanSenders, level: LEVEL_0_4, seen: Arc::default() }
+        Senders { request: NodeRequest::SpanSenders, feature: Feature::SpanSenders, seen: Arc::default() }
     }
 
     pub fn note(&self, apps: &[&str]) {
@@ -57,7 +58,7 @@ impl Senders {
     /// Returns the apps of this node, and of the nodes with a replica that respond before the deadline.
     pub async fn of_cluster(&self, cluster: &Cluster, deadline: Instant) -> BTreeSet<String> {
         let mut apps = BTreeSet::from_iter(self.recent());
-        if cluster.feature_level() >= self.level {
+        if cluster.feature_level().supports(self.feature) {
             let responses = peers::ask_holders::<Vec<String>>(cluster, self.request, deadline).await;
             apps.extend(responses.into_values().flatten());
         }

@@ -4,6 +4,7 @@ use super::commands::{APPEND_TIMEOUT, REPLICAS_TIMEOUT, not_appended};
 use super::retained;
 use async_trait::async_trait;
 use cluster::Cluster;
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{EventTime, Expiry};
 use hourmark_model::format::RetentionMark;
 use hourmark_query::Conditions as _;
@@ -18,14 +19,14 @@ use tokio::time::{Instant, sleep};
 /// The pause in which this node learns of newer settings.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Applies an edit that needs a feature level. Returns the new settings, and the nodes that have not confirmed them after a short wait.
+/// Applies an edit that needs a feature. Returns the new settings, and the nodes that have not confirmed them after a short wait.
 pub async fn change(
     cluster: &Cluster,
     current: &CurrentSettings,
-    level: u16,
+    feature: Feature,
     edit: impl Fn(Settings) -> Result<Settings, Problem>,
 ) -> Result<(Settings, Vec<u64>), Problem> {
-    feature_level::check(cluster, level)?;
+    feature_level::check(cluster, feature)?;
     let changed = compare_and_set(cluster, current, None, edit).await?;
     let pending = cluster.pending_for_settings(changed.revision, Instant::now() + REPLICAS_TIMEOUT).await;
     Ok((changed.after, pending.iter().map(|id| id.0).collect()))
@@ -46,7 +47,7 @@ impl SettingsStore for StoredSettings {
     }
 
     async fn change(&self, edit: &SettingsEdit, base: Option<u64>) -> Result<SettingsView, CommandError> {
-        feature_level::check(&self.cluster, edit.level())?;
+        feature_level::check(&self.cluster, edit.feature())?;
         let apply = |settings| Ok::<_, CommandError>(edited(settings, edit));
         let Changed { revision, before, after } = compare_and_set(&self.cluster, &self.current, base, apply).await?;
 
@@ -64,8 +65,8 @@ impl StoredSettings {
         SettingsView {
             expiry: Expiry { revision, retention: settings.retention.clone(), now: now.hour() },
             window: settings.window,
-            minutes: self.current.has_breakdowns().then_some(settings.minutes),
-            labels: self.current.has_labels().then_some(settings.labels),
+            minutes: self.current.supports(Feature::Breakdowns).then_some(settings.minutes),
+            labels: self.current.supports(Feature::Labels).then_some(settings.labels),
             events: self.current.with_defaults(settings.events),
             severity_by_harm: self.current.severity_by_harm(settings),
             environments: self.current.environments(settings),

@@ -18,7 +18,8 @@ use futures::future::join_all;
 use hourmark_aggregate::Aggregation;
 use hourmark_detect::Notice;
 use hourmark_metrics::Metrics;
-use hourmark_model::format::{LEVEL_0_4, NodeRequest, codec};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
+use hourmark_model::format::{NodeRequest, codec};
 use hourmark_store::space::{self, GROWTH_FACTOR_MAX, Needs, Reclaimer};
 use hourmark_store::{Store, events};
 use std::io;
@@ -83,7 +84,7 @@ impl Shortage {
 
     /// Returns a notice that names the nodes that have recently given up events, if there are any.
     pub async fn notice(cluster: &Cluster) -> Option<Notice> {
-        if cluster.feature_level() < LEVEL_0_4 {
+        if !cluster.feature_level().supports(Feature::DiskNotices) {
             return None;
         }
         let responses = peers::ask_holders(cluster, NodeRequest::DiskShortage, Instant::now() + CALL_TIMEOUT).await;

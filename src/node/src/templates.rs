@@ -4,8 +4,8 @@ use super::setting_changes;
 use async_trait::async_trait;
 use cluster::Cluster;
 use hourmark_api::{TemplatesChange, TemplatesResponse};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::RouteTemplates;
-use hourmark_model::format::LEVEL_TEMPLATES;
 use hourmark_server::admin::{TemplateStore, template_endpoints};
 use hourmark_server::http::{Endpoints, Problem};
 use hourmark_settings::current_settings::{CurrentSettings, Settings};
@@ -34,7 +34,7 @@ impl TemplateStore for Templates {
             Ok(Settings { templates, ..settings })
         };
         let (settings, pending_nodes) =
-            setting_changes::change(&self.cluster, &self.settings, LEVEL_TEMPLATES, edit).await?;
+            setting_changes::change(&self.cluster, &self.settings, Feature::Templates, edit).await?;
         Ok(TemplatesResponse { templates: settings.templates.into(), pending_nodes })
     }
 }

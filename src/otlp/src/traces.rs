@@ -11,7 +11,7 @@ use crate::rules::Rules;
 use crate::span::{Detail, Span};
 use hourmark_model::domain::{Annotation, Details, Event, Outcome, OutcomeKind, RouteTemplates, Weight};
 use hourmark_readers::spans::{SWITCHING_PROTOCOLS, is_excluded_as, is_excluded_by, not_work};
-use hourmark_readers::{Reason, Sink};
+use hourmark_readers::{FullEvent, Reason, Sink};
 use std::collections::BTreeSet;
 
 /// Few spans are shorter, so the size of a body says for how many to reserve memory.
@@ -211,14 +211,13 @@ impl Mapper<'_> {
             _ => "".into(),
         };
         write_hex(span.trace_id, self.encoding, &mut self.trace_id);
-        let route = sink.push_linked(
-            record,
-            &Event { app_id: app, time, response_time, details },
+        let full = FullEvent {
+            event: &Event { app_id: app, time, response_time, details },
             labels,
-            Annotation { trace_id: &self.trace_id, message: &message },
-            self.relatives.link(app, span),
-        );
-        Ok(Mapped::Pushed(route))
+            annotation: Annotation { trace_id: &self.trace_id, message: &message },
+            link: self.relatives.link(app, span),
+        };
+        Ok(Mapped::Pushed(sink.push_full(record, &full)))
     }
 }
 

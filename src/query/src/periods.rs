@@ -6,6 +6,7 @@ use crate::request::Consistency;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{Scan, SeriesKey};
 use futures::TryStreamExt as _;
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{MINUTES, Minute, Rollup};
 use hourmark_scan::Spans;
 use std::collections::BTreeMap;
@@ -39,7 +40,7 @@ impl Query {
         wanted: Vec<SeriesKey>,
         consistency: &Consistency,
     ) -> Result<Periods, Error> {
-        if !self.conditions().has_breakdowns() {
+        if !self.conditions().supports(Feature::Breakdowns) {
             return Ok(Periods::default());
         }
         let total = vec![Rollup::default(); scan.periods.0.len()];

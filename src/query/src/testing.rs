@@ -9,6 +9,7 @@ use cluster_base::environment::{Tasks, ThreadPool};
 use cluster_base::{Offset, PartitionId};
 use hourmark_limits::Workers;
 use hourmark_metrics::{Metrics, Overload, Resource};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{
     AppId, Event, EventTime, Expiry, Hour, Minute, QuarterHour, ResponseTime, Retention, Rollup, Route, SketchConfig,
     Window, slot_of,
@@ -441,20 +442,12 @@ impl Conditions for Fake {
         self.window
     }
 
-    fn can_scan(&self) -> bool {
-        self.can_scan
-    }
-
-    fn has_breakdowns(&self) -> bool {
-        self.has_breakdowns
-    }
-
-    fn has_labels(&self) -> bool {
-        self.has_breakdowns
-    }
-
-    fn sends_numbers(&self) -> bool {
-        self.has_breakdowns
+    fn supports(&self, feature: Feature) -> bool {
+        match feature {
+            Feature::Scans => self.can_scan,
+            Feature::Breakdowns | Feature::Labels | Feature::LeaderStatistics => self.has_breakdowns,
+            _ => false,
+        }
     }
 
     fn expiry(&self) -> Arc<Expiry> {

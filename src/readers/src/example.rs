@@ -73,8 +73,7 @@ fn recognise(options: &Options, text: &[u8]) -> Result<Plan, String> {
 
 /// Allows the named optional fields to appear only in later records, as they do after a change of the schema.
 fn expecting_fields(options: &Options) -> Options {
-    let named =
-        [&options.route, &options.status, &options.method, &options.success, &options.trace_id].into_iter().flatten();
+    let named = options.named_fields().filter(|(field, _)| !field.is_of_failures()).map(|(_, name)| name);
     let mut expecting = options.clone();
     expecting.context.later_fields.extend(named.chain(options.labels.iter().map(|label| &label.field)).cloned());
     expecting

@@ -11,7 +11,7 @@ use crate::formats::rows::Rows;
 use crate::formats::table::Table;
 use crate::joins::{Joins, Unfinished};
 use crate::kinds::Census;
-use crate::left_out::LeftOut;
+use crate::left_out::{LeftOut, LeftOutSummary};
 use crate::mapped::{Mapped, Shape, lines};
 use crate::mapping::{DateOrder, DecimalMark};
 use crate::options::LabelField;
@@ -206,6 +206,12 @@ impl Layout {
         Some(self.reader.as_ref()?.kinds.as_ref()?.census(self.mapped()?))
     }
 
+    /// Returns whether the app is the first segment of a log's paths, which any visitor can choose. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_section_as_app(&self) -> bool {
+        self.mapped().is_some_and(|mapped| mapped.rules.has_section_as_app && mapped.rules.fixed_app.is_none())
+    }
+
     fn mapped(&self) -> Option<&Mapped> {
         Some(&self.reader.as_ref()?.main)
     }
@@ -304,16 +310,22 @@ impl Layout {
 
     /// Like [`Layout::encode`], and returns how many records of each kind were left out.
     pub fn encode_counting(&self, text: &[u8]) -> (Encoded, BTreeMap<LeftOut, u64>) {
-        self.encode_inspecting(text, &mut |_| {})
+        let (encoded, left_out) = self.encode_inspecting(text, &mut |_| {});
+        (encoded, left_out.counts)
     }
 
     /// Like [`Layout::encode_counting`], and passes the events to `inspect` before it encodes them. Not part of the stable interface.
     #[doc(hidden)]
-    pub fn encode_inspecting(
+    pub fn encode_inspecting(&self, text: &[u8], inspect: &mut dyn FnMut(&BatchBuilder)) -> (Encoded, LeftOutSummary) {
+        self.encode_with_sink(text, &mut |sink| inspect(sink.events()))
+    }
+
+    /// Like [`Layout::encode_inspecting`], and passes the whole sink to `inspect`.
+    pub(crate) fn encode_with_sink(
         &self,
         text: &[u8],
-        inspect: &mut dyn FnMut(&BatchBuilder),
-    ) -> (Encoded, BTreeMap<LeftOut, u64>) {
+        inspect: &mut dyn FnMut(&Sink<'_>),
+    ) -> (Encoded, LeftOutSummary) {
         self.pool.with_builder(|builder| {
             builder.set_retained(self.is_retained);
             self.encode_into(text, Sink::unlimited(builder), inspect)
@@ -322,7 +334,7 @@ impl Layout {
 
     /// Like [`Layout::encode_counting`], with this builder. Not part of the stable interface.
     #[doc(hidden)]
-    pub fn encode_with(&self, builder: &mut BatchBuilder, text: &[u8]) -> (Encoded, BTreeMap<LeftOut, u64>) {
+    pub fn encode_with(&self, builder: &mut BatchBuilder, text: &[u8]) -> (Encoded, LeftOutSummary) {
         self.encode_into(text, Sink::unlimited(builder), &mut |_| {})
     }
 
@@ -338,13 +350,13 @@ impl Layout {
         &self,
         text: &[u8],
         mut sink: Sink<'_>,
-        inspect: &mut dyn FnMut(&BatchBuilder),
-    ) -> (Encoded, BTreeMap<LeftOut, u64>) {
+        inspect: &mut dyn FnMut(&Sink<'_>),
+    ) -> (Encoded, LeftOutSummary) {
         sink.use_templates(self.templates.clone());
         sink.set_route_kind(self.route_kind);
         self.read(text, &mut sink);
-        inspect(sink.events());
-        let left_out = sink.left_out().clone();
+        inspect(&sink);
+        let left_out = std::mem::take(&mut sink.left_out);
         let (mut batches, rejections) = sink.finish();
         let (_, events, batch) = batches.pop().unwrap_or_default();
         (Encoded { batch, events: events.into(), rejections }, left_out)

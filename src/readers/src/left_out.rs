@@ -2,9 +2,6 @@
 
 use std::collections::BTreeMap;
 
-/// Precedes the example in a warning.
-pub(crate) const EXAMPLE: &str = ". Example: ";
-
 /// Why a valid record is not counted as a request.
 #[non_exhaustive]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,9 +67,16 @@ impl LeftOut {
         matches!(self, LeftOut::Excluded | LeftOut::Filtered)
     }
 
-    /// The start of the warning about such records.
-    pub(crate) fn warning(self) -> String {
-        format!("{}s are left out", self.words().0)
+    /// Returns whether messages quote such a record, because the kind alone does not say what it is.
+    pub(crate) fn needs_example(self) -> bool {
+        matches!(self, LeftOut::Message | LeftOut::Repeated | LeftOut::RepeatedFailure)
+    }
+
+    /// Returns the warning about such records.
+    pub(crate) fn warning(self, example: Option<&str>) -> String {
+        let (record, why) = self.words();
+        let example = example.map_or(String::new(), |example| format!(" Example: {example}"));
+        format!("{record}s are left out: {why}.{example}")
     }
 
     /// The name of such a record, and the reason for leaving it out.
@@ -112,31 +116,34 @@ impl LeftOut {
 
 /// How many records of each kind were left out of an input, with the first example of each. Not part of the stable interface.
 #[doc(hidden)]
-#[derive(Debug, Default)]
-pub struct LeftOutSummary(BTreeMap<LeftOut, (u64, Option<String>)>);
+#[derive(Debug, Clone, Default)]
+pub struct LeftOutSummary {
+    pub(crate) counts: BTreeMap<LeftOut, u64>,
+    pub(crate) examples: BTreeMap<LeftOut, String>,
+}
 
 impl LeftOutSummary {
-    /// Returns the summary of one text, from its counts and its warnings.
-    pub fn new(counts: BTreeMap<LeftOut, u64>, warnings: &[String]) -> LeftOutSummary {
-        let example = |kind: LeftOut| {
-            let warning = warnings.iter().find(|warning| warning.starts_with(&kind.warning()))?;
-            Some(warning[warning.find(EXAMPLE)?..].to_owned())
-        };
-        LeftOutSummary(counts.into_iter().map(|(kind, count)| (kind, (count, example(kind)))).collect())
-    }
-
     /// Adds the summary of a later text.
     pub fn add(&mut self, later: LeftOutSummary) {
-        for (kind, (count, example)) in later.0 {
-            self.0.entry(kind).or_insert((0, example)).0 += count;
+        for (kind, count) in later.counts {
+            *self.counts.entry(kind).or_default() += count;
         }
+        for (kind, example) in later.examples {
+            self.examples.entry(kind).or_insert(example);
+        }
+    }
+
+    /// Returns the warnings that reading the text has added for these records.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.counts.keys().map(|kind| kind.warning(self.examples.get(kind).map(String::as_str)))
     }
 
     /// Returns a message for each kind. `input` is inserted after the message's level, such as `warning: `.
     pub fn messages(&self, input: &str) -> impl Iterator<Item = String> {
-        self.0.iter().map(move |(kind, (count, example))| {
+        self.counts.iter().map(move |(kind, count)| {
+            let example = self.examples.get(kind).map_or(String::new(), |example| format!(". Example: {example}"));
             let level = if kind.is_requested() { "" } else { "warning: " };
-            format!("{level}{input}{}{}", kind.describe(*count), example.as_deref().unwrap_or_default())
+            format!("{level}{input}{}{example}", kind.describe(*count))
         })
     }
 }

@@ -60,11 +60,16 @@ impl OptionStyle {
             OptionStyle::Both => format!("--{flag} {value} (HTTP API: {parameter})"),
         }
     }
+}
 
-    /// Returns whether a message has an [`OptionStyle::option`] with this flag, however the rest of the message is worded.
-    pub(crate) fn is_mentioned(flag: &str, message: &str) -> bool {
-        [OptionStyle::Flags, OptionStyle::Parameters].iter().any(|style| message.contains(&style.option(flag, "")))
-    }
+/// An option that an input may need, and that only the user can decide.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NeededOption {
+    FixedApp,
+    Unit,
+    Timezone,
+    DateOrder,
+    Decimal,
 }
 
 /// A unit of response times.

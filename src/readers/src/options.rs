@@ -3,9 +3,11 @@
 use crate::cells::clock::Clock;
 use crate::cells::record::CELLS;
 use crate::mapping::Mapping;
+use crate::named_field::NamedField;
 use crate::outcome::{ErrorStatuses, is_missing};
 use hourmark_model::domain::{EventTime, LABEL_NAMES_MAX, LabelName, ROUTE_BYTES_MAX, Route};
 use std::fmt;
+use std::ops::{Index, IndexMut};
 use std::str::FromStr;
 
 /// The most fields that can be selected as labels: as many as an app keeps.
@@ -40,15 +42,11 @@ pub struct Options {
     /// The fields that are read as labels. Not part of the stable interface.
     #[doc(hidden)]
     pub labels: Vec<LabelField>,
-    /// The field that has the trace ID. Not part of the stable interface.
-    #[doc(hidden)]
-    pub trace_id: Option<String>,
-    /// The field that has the message of a failure. Not part of the stable interface.
-    #[doc(hidden)]
-    pub error_message: Option<String>,
     /// Supplies the year for timestamps that lack it, unless `start` is set. Not part of the stable interface.
     #[doc(hidden)]
     pub clock: Option<Clock>,
+    /// The names of the optional fields that have no public member, by the number of their [`NamedField`].
+    pub(crate) newer_fields: [Option<String>; NamedField::ALL.len()],
     pub(crate) context: Context,
 }
 
@@ -69,23 +67,46 @@ impl Options {
     /// Whether no option is given.
     pub fn is_empty(&self) -> bool {
         self.mapping.is_empty()
-            && [
-                &self.log_format,
-                &self.route,
-                &self.status,
-                &self.method,
-                &self.error,
-                &self.success,
-                &self.trace_id,
-                &self.error_message,
-            ]
-            .iter()
-            .all(|text| text.is_none())
+            && self.log_format.is_none()
+            && self.named_fields().next().is_none()
             && self.start.is_none()
             && self.exclude.is_empty()
             && self.filter.is_none()
             && self.labels.is_empty()
             && self.error_statuses.is_empty()
+    }
+
+    /// Returns the fields that the user has named, with their names.
+    pub(crate) fn named_fields(&self) -> impl Iterator<Item = (NamedField, &String)> {
+        NamedField::ALL.into_iter().filter_map(|field| Some((field, self[field].as_ref()?)))
+    }
+}
+
+impl Index<NamedField> for Options {
+    type Output = Option<String>;
+
+    fn index(&self, field: NamedField) -> &Option<String> {
+        match field {
+            NamedField::Route => &self.route,
+            NamedField::Status => &self.status,
+            NamedField::Method => &self.method,
+            NamedField::Error => &self.error,
+            NamedField::Success => &self.success,
+            newer => &self.newer_fields[newer as usize],
+        }
+    }
+}
+
+impl IndexMut<NamedField> for Options {
+    fn index_mut(&mut self, field: NamedField) -> &mut Option<String> {
+        match field {
+            NamedField::Route => &mut self.route,
+            NamedField::Status => &mut self.status,
+            NamedField::Method => &mut self.method,
+            NamedField::Error => &mut self.error,
+            NamedField::Success => &mut self.success,
+            newer => &mut self.newer_fields[newer as usize],
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use crate::charset::text;
 use crate::doubts::Profile;
 use crate::left_out::LeftOut;
 use crate::optional::Optional;
-use crate::sink::Sink;
+use crate::sink::{FullEvent, Sink};
 use hourmark_model::domain::{Annotation, Event};
 
 /// A line that is not rejected.
@@ -47,5 +47,6 @@ impl Record<'_> {
 pub fn push_event(sink: &mut Sink<'_>, number: u64, event: &Event<'_>, optional: &Optional<'_>) {
     let labels = sink.label_set(&optional.labels);
     let raw = &optional.annotation;
-    sink.push_annotated(number, event, labels, Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) });
+    let annotation = Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) };
+    sink.push_full(number, &FullEvent { event, labels, annotation, link: None });
 }

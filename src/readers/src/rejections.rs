@@ -1,9 +1,8 @@
 //! Collects the rejected lines of one request, with their messages, and warnings about the accepted lines.
 
+use crate::cells::decimal::AMBIGUOUS_MIN;
 use crate::mapping::OptionStyle;
-use crate::ndjson::{AMBIGUOUS_MIN, app_and_time, explain_app};
-use crate::reason::{Field, Reason};
-use crate::rules::explain_time;
+use crate::reason::Reason;
 use crate::syntax;
 use hourmark_model::domain::{AppId, ResponseTime};
 use std::collections::BTreeMap;
@@ -13,7 +12,7 @@ use std::fmt;
 pub const REJECTIONS_LISTED_MAX: usize = 16_384;
 
 /// At most this many rejected lines are parsed again for a detailed message about their JSON, their app or their time.
-const EXPLAINED_MAX: usize = 100;
+pub(crate) const EXPLAINED_MAX: usize = 100;
 
 /// At most this many pairs of app and reason are counted separately in one request.
 const TALLIES_MAX: usize = 100;
@@ -76,24 +75,6 @@ impl Rejections {
         if self.count == self.listed.len() as u64 {
             self.explained.push((line, message));
         }
-    }
-
-    /// Adds a line of the native format that was rejected, and reads its `text` for the app and the cause. `what` names the text in the
-    /// message.
-    #[cold]
-    pub fn add_text(&mut self, line: u64, reason: Reason, what: &str, text: &[u8]) {
-        let [app, time] = if reason.field().is_some() { app_and_time(text) } else { Default::default() };
-        let message = match reason {
-            _ if self.explained.len() >= EXPLAINED_MAX => None,
-            Reason::BadAppId => explain_app(text),
-            _ if reason.field() == Some(Field::Timestamp) => explain_time(&time),
-            _ => None,
-        };
-        match message {
-            Some(message) => self.add_explained(line, reason, &app, message),
-            None => self.add(line, reason, &app),
-        }
-        self.explain(what, text);
     }
 
     /// Adds a warning, unless there is one of its kind.

@@ -8,7 +8,7 @@ use crate::cells::time::TimeError;
 use crate::cells::time::{LastDay, Times};
 use crate::charset::text;
 use crate::columns::Choice;
-use crate::mapping::{DecimalMark, OptionStyle, Unit};
+use crate::mapping::{DecimalMark, NeededOption, OptionStyle, Unit};
 use crate::options::Options;
 use crate::{Field, Reason};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppIdError, EventTime, NS_PER_MS, ResponseTime};
@@ -20,6 +20,8 @@ pub struct RowError {
     pub reason: Reason,
     /// Empty for [`Detail::ReasonOnly`].
     pub message: String,
+    /// The option that the message asks for.
+    pub needs: Option<NeededOption>,
 }
 
 /// How much a [`RowError`] says. Formatting a message costs more than parsing a short row, and only the first rejections are listed.
@@ -32,7 +34,7 @@ pub enum Detail {
 impl Detail {
     /// An error with this much detail. `message` is called only if the message is needed.
     pub fn error(self, reason: Reason, message: impl FnOnce() -> String) -> RowError {
-        RowError { reason, message: if self == Detail::Message { message() } else { String::new() } }
+        RowError { reason, message: if self == Detail::Message { message() } else { String::new() }, needs: None }
     }
 }
 
@@ -42,6 +44,8 @@ pub struct Rules {
     /// The names of the fields, by the places of their cells.
     pub names: [String; CELLS],
     pub fixed_app: Option<String>,
+    /// See [`Choice::has_section_as_app`].
+    pub has_section_as_app: bool,
     /// The values of [`KIND`] that make a record a request; empty if all are.
     pub kinds: &'static [&'static str],
     pub times: Times,
@@ -60,6 +64,7 @@ impl Rules {
         Rules {
             names: choice.names.clone(),
             fixed_app: mapping.fixed_app.clone(),
+            has_section_as_app: choice.has_section_as_app,
             kinds: if let Some(KindField::Metric(metrics)) = choice.kind { metrics } else { &[] },
             is_value_end: choice.is_value_end,
             times: Times {
@@ -162,7 +167,13 @@ impl Rules {
             | TimeError::AmbiguousDateOrder
             | TimeError::AmbiguousDst => Reason::AmbiguousTimestamp,
         };
-        detail.error(reason, || time_message(&self.names[TIME], &text(&time_of(cells)), error, self.option_style))
+        let needs = match error {
+            TimeError::NoZone | TimeError::AmbiguousZone => Some(NeededOption::Timezone),
+            TimeError::AmbiguousDateOrder => Some(NeededOption::DateOrder),
+            _ => None,
+        };
+        let message = || time_message(&self.names[TIME], &text(&time_of(cells)), error, self.option_style);
+        RowError { needs, ..detail.error(reason, message) }
     }
 
     #[cold]
@@ -171,7 +182,12 @@ impl Rules {
             return self.missing(Field::ResponseTime, VALUE, detail);
         }
         let reason = if let NumberError::Invalid(reason) = error { reason } else { Reason::BadResponseTime };
-        detail.error(reason, || {
+        let needs = match error {
+            NumberError::AmbiguousDecimalMark => Some(NeededOption::Decimal),
+            NumberError::NoUnit => Some(NeededOption::Unit),
+            NumberError::NoNumber | NumberError::Invalid(_) => None,
+        };
+        let message = || {
             let why = match error {
                 NumberError::NoNumber => "is not a number".to_owned(),
                 NumberError::AmbiguousDecimalMark => {
@@ -183,7 +199,8 @@ impl Rules {
                 NumberError::Invalid(_) => "is greater than 1e11 ms".to_owned(),
             };
             format!("{} {} {why}", self.names[VALUE], shown(&text(cell)))
-        })
+        };
+        RowError { needs, ..detail.error(reason, message) }
     }
 
     /// The error for a record without a field.

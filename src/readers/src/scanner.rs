@@ -4,10 +4,9 @@ use crate::charset::text;
 use crate::executor::{Entries, Executor, Hit, Output, Series};
 use crate::layout::Layout;
 use crate::record::Record;
-use crate::{LeftOut, Rejections, Sink};
+use crate::{LeftOutSummary, Rejections, Sink};
 use hourmark_model::domain::{Annotation, EventTime, ResponseTime};
 use hourmark_model::format::BatchBuilder;
-use std::collections::BTreeMap;
 
 /// Reads the chunks of one input on one thread.
 pub struct Scanner {
@@ -38,13 +37,13 @@ impl Scanner {
         &mut self,
         text: &[u8],
         each: impl FnMut(&mut Series, EventTime, ResponseTime, Annotation<'_>),
-    ) -> (Rejections, BTreeMap<LeftOut, u64>) {
+    ) -> (Rejections, LeftOutSummary) {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
         sink.use_templates(self.layout.templates().clone());
         sink.set_route_kind(self.layout.route_kind());
         self.executor.read(self.layout.syntax(), text, &mut sink, &mut Visitor { each, series: Series::default() });
-        let left_out = sink.left_out().clone();
+        let left_out = std::mem::take(&mut sink.left_out);
         (sink.finish().1, left_out)
     }
 }

@@ -6,8 +6,8 @@ use crate::cells::record::shown_line;
 use crate::charset::text;
 use crate::expired::Expired;
 use crate::labels::RawLabels;
-use crate::left_out::EXAMPLE;
-use crate::left_out::LeftOut;
+use crate::left_out::{LeftOut, LeftOutSummary};
+use crate::mapping::NeededOption;
 use crate::ndjson::check_time;
 use crate::reason::Reason;
 use crate::rejections::Rejections;
@@ -22,6 +22,26 @@ use std::collections::BTreeMap;
 
 /// The partition, the number of events and the batch of each partition that has events, ascending by partition.
 pub type Batches = Vec<(u16, u32, Bytes)>;
+
+/// An event with the parts that the released [`Event`] has no place for.
+#[derive(Clone, Copy)]
+pub struct FullEvent<'a> {
+    /// The app, the time, the response time and the details.
+    pub event: &'a Event<'a>,
+    /// The number of its labels in [`Sink::label_sets`].
+    pub labels: LabelSet,
+    /// The trace ID and the error message.
+    pub annotation: Annotation<'a>,
+    /// Identifies the call that may have caused the request.
+    pub link: Option<u64>,
+}
+
+impl<'a> From<&'a Event<'a>> for FullEvent<'a> {
+    #[inline]
+    fn from(event: &'a Event<'a>) -> FullEvent<'a> {
+        FullEvent { event, labels: LabelSet::EMPTY, annotation: Annotation::default(), link: None }
+    }
+}
 
 /// Receives the records of one request in ascending order. They are numbered from 1, as the client would count them.
 pub struct Sink<'s> {
@@ -46,7 +66,9 @@ pub struct Sink<'s> {
     has_dropped_weights: bool,
     /// The result of [`Sink::push_batch`].
     split: Batches,
-    left_out: BTreeMap<LeftOut, u64>,
+    pub(crate) left_out: LeftOutSummary,
+    /// The first option that the message of a rejection has asked for.
+    pub(crate) needed_option: Option<NeededOption>,
     pub(crate) rejections: Rejections,
 }
 
@@ -79,7 +101,8 @@ impl<'s> Sink<'s> {
             route_kind: RouteKind::Raw,
             has_dropped_weights: false,
             split: Vec::new(),
-            left_out: BTreeMap::new(),
+            left_out: LeftOutSummary::default(),
+            needed_option: None,
             rejections: Rejections::default(),
         }
     }
@@ -142,7 +165,7 @@ impl<'s> Sink<'s> {
         self.has_renamed_apps
     }
 
-    /// Returns the table that assigns numbers to sets of labels for [`Sink::push_labeled`]. Not part of the stable interface.
+    /// Returns the table that assigns numbers to sets of labels for [`Sink::push_full`]. Not part of the stable interface.
     #[doc(hidden)]
     #[inline]
     pub fn label_sets(&mut self) -> &mut LabelSets {
@@ -157,6 +180,36 @@ impl<'s> Sink<'s> {
     /// Accepts the event of a record, or rejects the record. The event may have any values.
     #[inline]
     pub fn push(&mut self, record: u64, event: &Event<'_>) {
+        self.push_full(record, &FullEvent::from(event));
+    }
+
+    /// Like [`Sink::push`] for an event with all its parts. Returns the number of its route, 0 if it has none, or `None` if the record was
+    /// rejected. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn push_full(&mut self, record: u64, full: &FullEvent<'_>) -> Option<u32> {
+        let FullEvent { event, labels, annotation, link } = *full;
+        let index = self.builder.len();
+        if labels != LabelSet::EMPTY && self.splits_environments {
+            self.add_in_environment(record, event, labels);
+        } else {
+            self.add(record, event);
+        }
+        if self.builder.len() == index {
+            return None;
+        }
+        if labels != LabelSet::EMPTY && self.keeps_labels {
+            self.builder.label_last(labels);
+        }
+        if !annotation.is_empty() {
+            self.annotate_last(annotation);
+        }
+        self.link_last(link);
+        Some(self.builder.details().get(index).map_or(0, |detail| detail.route))
+    }
+
+    #[inline]
+    fn add(&mut self, record: u64, event: &Event<'_>) {
         let Event { app_id, time, response_time, details } = *event;
         if response_time > ResponseTime::MAX {
             return self.reject(record, Reason::ResponseTimeOutOfRange, app_id);
@@ -172,32 +225,6 @@ impl<'s> Sink<'s> {
         }
         self.rejections.warn_if_implausible(app_id, response_time);
         self.describe_last(&details);
-    }
-
-    /// Like [`Sink::push`] for an event with labels. Not part of the stable interface.
-    #[doc(hidden)]
-    #[inline]
-    pub fn push_labeled(&mut self, record: u64, event: &Event<'_>, labels: LabelSet) {
-        let events_before = self.builder.len();
-        if labels != LabelSet::EMPTY && self.splits_environments {
-            self.push_in_environment(record, event, labels);
-        } else {
-            self.push(record, event);
-        }
-        if labels != LabelSet::EMPTY && self.keeps_labels && self.builder.len() > events_before {
-            self.builder.label_last(labels);
-        }
-    }
-
-    /// Like [`Sink::push_labeled`] for an event with an annotation. Not part of the stable interface.
-    #[doc(hidden)]
-    #[inline]
-    pub fn push_annotated(&mut self, record: u64, event: &Event<'_>, labels: LabelSet, annotation: Annotation<'_>) {
-        let events_before = self.builder.len();
-        self.push_labeled(record, event, labels);
-        if !annotation.is_empty() && self.builder.len() > events_before {
-            self.annotate_last(annotation);
-        }
     }
 
     /// Annotates the event that was just accepted.
@@ -231,8 +258,9 @@ impl<'s> Sink<'s> {
     }
 
     /// Accepts an outgoing call. The call's route is the final name of its target, and its method is the name of its operation, or empty.
-    /// Of the labels, only the environment matters. The route of `request` is the number that [`Sink::push_linked`] has returned for that
-    /// request. Not part of the stable interface.
+    /// Of the labels, only the environment matters. The route of `request` is the number that [`Sink::push_full`] has returned for that
+    /// request. All requests must be pushed before any call, because a request's app name could otherwise be accepted as the name of a
+    /// known companion. Not part of the stable interface.
     #[doc(hidden)]
     pub fn push_call(
         &mut self,
@@ -287,28 +315,6 @@ impl<'s> Sink<'s> {
         (route != 0).then_some(Attribution { route, risk: LossRisk::default() })
     }
 
-    /// Like [`Sink::push_annotated`] for a request that a call may have caused. All requests must be pushed before any call, because a
-    /// request's app name could otherwise be accepted as the name of a known companion. Returns the number of its route, 0 if it has none,
-    /// or `None` if it was rejected. Not part of the stable interface.
-    #[doc(hidden)]
-    #[inline]
-    pub fn push_linked(
-        &mut self,
-        record: u64,
-        event: &Event<'_>,
-        labels: LabelSet,
-        annotation: Annotation<'_>,
-        link: Option<u64>,
-    ) -> Option<u32> {
-        let index = self.builder.len();
-        self.push_annotated(record, event, labels, annotation);
-        if self.builder.len() == index {
-            return None;
-        }
-        self.link_last(link);
-        Some(self.builder.details().get(index).map_or(0, |detail| detail.route))
-    }
-
     /// Links are stored with the exemplars, so they are turned off with them.
     #[inline]
     fn link_last(&mut self, link: Option<u64>) {
@@ -331,7 +337,7 @@ impl<'s> Sink<'s> {
 
     /// Returns how many records of each kind were valid, but did not become events.
     pub fn left_out(&self) -> &BTreeMap<LeftOut, u64> {
-        &self.left_out
+        &self.left_out.counts
     }
 
     /// Counts a record that does not become an event. The first one of each kind adds a warning.
@@ -341,16 +347,12 @@ impl<'s> Sink<'s> {
 
     /// Like [`Sink::leave_out`]. The warning quotes the line if the kind alone does not say what it is.
     pub(crate) fn leave_out_line(&mut self, kind: LeftOut, line: &[u8]) {
-        let count = self.left_out.entry(kind).or_default();
+        let count = self.left_out.counts.entry(kind).or_default();
         *count += 1;
         if *count == 1 {
-            let (_, why) = kind.words();
-            self.rejections.warn(&kind.warning(), || match kind {
-                LeftOut::Message | LeftOut::Repeated | LeftOut::RepeatedFailure => {
-                    format!("{why}{EXAMPLE}{}", shown_line(&text(line)))
-                }
-                _ => format!("{why}."),
-            });
+            let example = kind.needs_example().then(|| shown_line(&text(line)));
+            self.rejections.warnings.push(kind.warning(example.as_deref()));
+            self.left_out.examples.extend(example.map(|example| (kind, example)));
         }
     }
 
@@ -428,7 +430,7 @@ impl<'s> Sink<'s> {
         self.route_kind
     }
 
-    /// Like [`Sink::push_labeled`] with the final name of a route. Returns the numbers of the app and the route of an accepted event.
+    /// Like [`Sink::push_full`] with the final name of a route. Returns the numbers of the app and the route of an accepted event.
     pub(crate) fn push_named(
         &mut self,
         record: u64,
@@ -436,10 +438,8 @@ impl<'s> Sink<'s> {
         route: &str,
         labels: LabelSet,
     ) -> Option<[u32; 2]> {
-        let events_before = self.builder.len();
-        self.push_labeled(record, event, labels);
-        (self.builder.len() > events_before)
-            .then(|| self.builder.name_last(if self.keeps_details { route } else { "" }))
+        self.push_full(record, &FullEvent { labels, ..event.into() })?;
+        Some(self.builder.name_last(if self.keeps_details { route } else { "" }))
     }
 
     /// Returns whether an event may have expired or may need renaming. Both decisions need the name of its app.
@@ -470,13 +470,13 @@ impl<'s> Sink<'s> {
         }
     }
 
-    /// Pushes an event under the name that its app has in the environment of these labels.
+    /// Adds an event under the name that its app has in the environment of these labels.
     #[inline(never)]
-    fn push_in_environment(&mut self, record: u64, event: &Event<'_>, labels: LabelSet) {
+    fn add_in_environment(&mut self, record: u64, event: &Event<'_>, labels: LabelSet) {
         let mut name = std::mem::take(&mut self.app_name);
         let renamed = app_in_environment(event.app_id, self.builder.label_sets().environment(labels), &mut name);
         self.has_renamed_apps |= renamed.is_some();
-        self.push(record, &Event { app_id: renamed.unwrap_or(event.app_id), ..*event });
+        self.add(record, &Event { app_id: renamed.unwrap_or(event.app_id), ..*event });
         self.app_name = name;
     }
 
@@ -497,7 +497,8 @@ impl<'s> Sink<'s> {
                 let trace_id = if trace_id.is_none() { String::new() } else { trace_id.to_string() };
                 let annotation = Annotation { trace_id: trace_id.as_bytes(), message };
                 record += 1;
-                self.push_annotated(record, &Event { app_id, time, response_time, details }, labels, annotation);
+                let event = &Event { app_id, time, response_time, details };
+                self.push_full(record, &FullEvent { event, labels, annotation, link: None });
             }
         });
     }
@@ -540,7 +541,8 @@ impl<'s> Sink<'s> {
         self.builder.clear();
         self.has_dropped_weights = false;
         self.has_renamed_apps = false;
-        self.left_out.clear();
+        self.left_out = LeftOutSummary::default();
+        self.needed_option = None;
         self.rejections = Rejections::default();
     }
 

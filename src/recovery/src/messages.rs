@@ -1,4 +1,4 @@
-//! The requests that nodes send to replicas for a backup or a restore. They need [`LEVEL_BACKUPS`].
+//! The requests that nodes send to replicas for a backup or a restore. They need [`Feature::Backups`].
 //!
 //! A message is a sealed layout (version 131, CRC32C) in postcard: a [`Request`], or a `Result` of its response and a [`ClusterError`].
 //! The first byte tells a request from those of other modules. Every request can be repeated.
@@ -6,8 +6,9 @@
 use bytes::Bytes;
 use cluster::{Cluster, LOST_MAJORITY_ADVICE, PartitionId, Target};
 use hourmark_backup::cluster::ClusterError;
+use hourmark_model::compat::Feature;
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_model::format::{FEATURE_LEVEL, LEVEL_BACKUPS, NodeRequest, RecordTotals, RestorePhase};
+use hourmark_model::format::{NodeRequest, RecordTotals, RestorePhase};
 use hourmark_model::segment::PeriodSummary;
 use hourmark_server::admin::CommandError;
 use hourmark_settings::feature_level;
@@ -34,9 +35,9 @@ pub enum Request {
     Page { id: u128, number: u64 },
     /// Requests the leader's [`Status`], once it has merged all steps that were acknowledged before.
     Status,
-    /// Like `Open`, with routes and minutes as chunks. Needs [`hourmark_model::segment::LEVEL_SEGMENTS`].
+    /// Like `Open`, with routes and minutes as chunks. Needs [`Feature::Segments`].
     OpenChunks { id: u128 },
-    /// Leaves out of an export what an earlier backup has. Needs [`hourmark_model::format::LEVEL_0_5`].
+    /// Leaves out of an export what an earlier backup has. Needs [`Feature::SkippedPeriods`].
     SkipUnchanged { id: u128, earlier: Vec<PeriodSummary> },
 }
 
@@ -54,7 +55,7 @@ pub struct Status {
 
 /// Checks that all nodes understand these messages, restore steps, and the time of the last backup.
 pub fn check_level(cluster: &Cluster) -> Result<(), ClusterError> {
-    feature_level::check(cluster, LEVEL_BACKUPS).map_err(|error| match error {
+    feature_level::check(cluster, Feature::Backups).map_err(|error| match error {
         CommandError::Unavailable(reason) => ClusterError::Unavailable(reason),
         error => ClusterError::Rejected(format!(
             "{error}; to back up an older version, stop a node and use `hourmark backup --from-data-dir`"
@@ -64,7 +65,7 @@ pub fn check_level(cluster: &Cluster) -> Result<(), ClusterError> {
 
 /// Checks that all nodes understand the records and settings of any backup.
 pub fn check_restore_level(cluster: &Cluster) -> Result<(), ClusterError> {
-    feature_level::check(cluster, FEATURE_LEVEL).map_err(|error| match error {
+    feature_level::check_all(cluster).map_err(|error| match error {
         CommandError::Unavailable(reason) => ClusterError::Unavailable(reason),
         error => ClusterError::Rejected(error.to_string()),
     })

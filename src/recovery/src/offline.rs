@@ -15,8 +15,9 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use hourmark_backup::cluster::{ClusterError, Export, ExportPage, Metadata, Source};
 use hourmark_metrics::Metrics;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::EventTime;
-use hourmark_model::format::{Baseline, FEATURE_LEVEL, LEVEL_BREAKDOWNS, PartitionHead, RecordTotals};
+use hourmark_model::format::{Baseline, FEATURE_LEVEL, PartitionHead, RecordTotals};
 use hourmark_model::segment::Bucket;
 use hourmark_settings::{ClusterSettings, current_settings};
 use hourmark_store::{Engine, PartitionState, Policy, SeriesLayout, Store, salvage};
@@ -311,7 +312,7 @@ fn read_metadata(stored: &offline::Metadata) -> io::Result<(Metadata, replay::Se
         lateness: Duration::from_millis(fixed.lateness_ms),
         window,
         // In a large cluster, one partition can have the whole disk budget, and a replay must not drop what it has stored.
-        minutes: (stored.feature_level >= LEVEL_BREAKDOWNS).then_some(minutes),
+        minutes: (stored.feature_level.supports(Feature::Breakdowns)).then_some(minutes),
     };
     let metadata = metadata::describe(stored.cluster, fixed, changeable, stored.keys.clone(), &stored.sources);
     Ok((metadata.map_err(io::Error::other)?, settings))

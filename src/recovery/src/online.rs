@@ -8,8 +8,8 @@ use cluster::environment::Environment;
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use futures::future::try_join_all;
 use hourmark_backup::cluster::{Checksums, ClusterError, Export, ExportPage, Metadata, Source};
-use hourmark_model::format::LEVEL_0_5;
-use hourmark_model::segment::{LEVEL_SEGMENTS, PeriodSummary};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
+use hourmark_model::segment::PeriodSummary;
 use hourmark_server::access::KeyGate;
 use hourmark_settings::ClusterSettings;
 use hourmark_store::SeriesLayout;
@@ -33,7 +33,7 @@ impl OnlineSource {
     async fn open_one(&self, partition: PartitionId, layout: SeriesLayout) -> Result<Export, ClusterError> {
         messages::check_partition(&self.cluster, partition)?;
         let id = self.environment.entropy.next_u128();
-        let has_chunks = layout == SeriesLayout::Chunks && self.cluster.feature_level() >= LEVEL_SEGMENTS;
+        let has_chunks = layout == SeriesLayout::Chunks && self.cluster.feature_level().supports(Feature::Segments);
         let request = if has_chunks { Request::OpenChunks { id } } else { Request::Open { id } };
         let node: NodeId = messages::call(&self.cluster, partition, Target::Leader, request).await?;
         Ok(Export { partition, node, id })
@@ -55,7 +55,7 @@ impl Source for OnlineSource {
         export: Export,
         earlier: &[PeriodSummary],
     ) -> Result<Option<Checksums>, ClusterError> {
-        if self.cluster.feature_level() < LEVEL_0_5 {
+        if !self.cluster.feature_level().supports(Feature::SkippedPeriods) {
             return Err(ClusterError::Rejected("some nodes are too old to compare backups".to_owned()));
         }
         let request = Request::SkipUnchanged { id: export.id, earlier: earlier.to_vec() };

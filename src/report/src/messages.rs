@@ -65,12 +65,12 @@ impl Messages {
         for warning in &rejections.warnings {
             let kind = warning.split(':').next().unwrap_or_default().to_owned();
             // Left-out records are reported with their count at the end.
-            if !kind.ends_with("are left out") && !self.warned.contains(&kind) {
+            if !left_out.warnings().any(|counted| counted == *warning) && !self.warned.contains(&kind) {
                 self.say(format_args!("warning: {}{warning}", self.prefix()));
                 self.warned.push(kind);
             }
         }
-        self.left_out.add(LeftOutSummary::new(left_out, &rejections.warnings));
+        self.left_out.add(left_out);
         for &(place, reason) in &rejections.listed {
             self.rejected += 1;
             let line = lines_before + place;

@@ -15,9 +15,8 @@ use cluster_base::environment::lock;
 use hourmark_console::failure::{Failure, Outcome};
 use hourmark_model::domain::{Annotation, EventTime, SketchConfig};
 use hourmark_model::format::{Batch, BatchBuilder};
-use hourmark_readers::{Layout, LeftOut, Reason, Rejections, Scanner};
+use hourmark_readers::{Layout, LeftOutSummary, Reason, Rejections, Scanner};
 use hourmark_send::{Chunker, Piece};
-use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::ops::Range;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -61,7 +60,7 @@ pub struct Remarks {
     /// The lines in `rejections` count from 1 after this many.
     pub lines_before: u64,
     pub rejections: Rejections,
-    pub left_out: BTreeMap<LeftOut, u64>,
+    pub left_out: LeftOutSummary,
     pub events: u64,
 }
 

@@ -32,7 +32,6 @@ pub fn encode(lines: Bytes, layout: Layout) -> (Encoded, Contents) {
     let (readers::Encoded { batch, events, rejections }, left_out) =
         layout.encode_inspecting(&lines, &mut |events| contents = Contents::of(events));
     let rejected_lines = list_rejected(&lines, &layout, &rejections);
-    let left_out = readers::LeftOutSummary::new(left_out, &rejections.warnings);
     let encoded = Encoded { batch, lines, layout, events, rejected_lines, warnings: rejections.warnings };
     (encoded, contents.with_left_out(left_out))
 }

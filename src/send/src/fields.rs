@@ -7,8 +7,8 @@ use hourmark_console::process::quoted;
 use hourmark_model::domain::{AppId, EventTime, Hour, RouteKind};
 use hourmark_model::zone::Zone;
 use hourmark_readers::{
-    Archive, Clock, DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, Mapping, OptionStyle,
-    Options, Plan, RoutePattern, Unit,
+    Archive, Clock, DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, Mapping, NamedField,
+    OptionStyle, Options, Plan, RoutePattern, Unit,
 };
 use std::path::PathBuf;
 
@@ -121,16 +121,24 @@ impl Fields {
         options.clock = Some(Clock::new(|| EventTime(SystemClock.since_epoch().as_millis() as u64)));
         options.filter.clone_from(&self.filter);
         options.error_statuses = self.error_status.clone().unwrap_or_default();
-        options.route.clone_from(&self.route_field);
-        options.status.clone_from(&self.status_field);
-        options.method.clone_from(&self.method_field);
-        options.error.clone_from(&self.error_field);
-        options.success.clone_from(&self.success_field);
-        options.trace_id.clone_from(&self.trace_id_field);
-        options.error_message.clone_from(&self.error_message_field);
+        for field in NamedField::ALL {
+            options[field].clone_from(self.name_of(field));
+        }
         options.exclude.clone_from(&self.exclude);
         options.labels.clone_from(&self.label_fields);
         options
+    }
+
+    fn name_of(&self, field: NamedField) -> &Option<String> {
+        match field {
+            NamedField::Route => &self.route_field,
+            NamedField::Status => &self.status_field,
+            NamedField::Method => &self.method_field,
+            NamedField::Error => &self.error_field,
+            NamedField::Success => &self.success_field,
+            NamedField::TraceId => &self.trace_id_field,
+            NamedField::ErrorMessage => &self.error_message_field,
+        }
     }
 
     /// Adds a value of `--label`. Not part of the stable interface.
@@ -190,7 +198,7 @@ impl Fields {
 
     /// Returns the name and the value of each flag that was given a value.
     pub fn given(&self) -> Vec<(&'static str, String)> {
-        let given = [
+        let mapping = [
             ("app", self.app_field.clone()),
             ("fixed-app", self.fixed_app.clone()),
             ("time", self.time.clone()),
@@ -200,13 +208,9 @@ impl Fields {
             ("timezone", self.timezone.as_ref().map(Zone::to_string)),
             ("date-order", self.date_order.map(|order| order.to_string())),
             ("decimal", self.decimal.map(|mark| mark.to_string())),
-            ("route-field", self.route_field.clone()),
-            ("status-field", self.status_field.clone()),
-            ("method-field", self.method_field.clone()),
-            ("error-field", self.error_field.clone()),
-            ("success-field", self.success_field.clone()),
-            ("trace-id-field", self.trace_id_field.clone()),
-            ("error-message-field", self.error_message_field.clone()),
+        ];
+        let named = NamedField::ALL.map(|field| (field.flag(), self.name_of(field).clone()));
+        let others = [
             ("log-format", self.log_format.clone()),
             ("start", self.start.map(|time| time.to_string())),
             ("where", self.filter.as_ref().map(FieldFilter::to_string)),
@@ -214,7 +218,8 @@ impl Fields {
         ];
         let excluded = self.exclude.iter().map(|pattern| ("exclude", Some(pattern.to_string())));
         let labels = self.label_fields.iter().map(|label| ("label", Some(label.to_string())));
-        given.into_iter().chain(excluded).chain(labels).filter_map(|(flag, value)| Some((flag, value?))).collect()
+        let given = mapping.into_iter().chain(named).chain(others).chain(excluded).chain(labels);
+        given.filter_map(|(flag, value)| Some((flag, value?))).collect()
     }
 }
 

@@ -10,15 +10,13 @@ use crate::fixed::ClusterSettings;
 use bytes::Bytes;
 use cluster::Cluster;
 use cluster::environment::{Environment, lock};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{
     Environments, EventSettings, EventTime, Expiry, Hour, LabelSettings, MinuteRetention, OtlpSettings, Retention,
     RouteTemplates, Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{
-    LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_0_7, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec,
-};
-use hourmark_model::segment::LEVEL_SEGMENTS;
+use hourmark_model::format::codec;
 use hourmark_query::Conditions;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -92,12 +90,13 @@ impl CurrentSettings {
 
     /// Returns how long minutes are kept; `None` until all nodes can store them.
     pub fn minutes(&self) -> Option<MinuteRetention> {
-        self.has_breakdowns().then(|| self.get().map(|current| current.settings.minutes).unwrap_or_default())
+        self.supports(Feature::Breakdowns)
+            .then(|| self.get().map(|current| current.settings.minutes).unwrap_or_default())
     }
 
     /// Returns the settings for labels; `None` until all nodes can store them.
     pub fn labels(&self) -> Option<LabelSettings> {
-        self.has_labels().then(|| self.get().map(|current| current.settings.labels).unwrap_or_default())
+        self.supports(Feature::Labels).then(|| self.get().map(|current| current.settings.labels).unwrap_or_default())
     }
 
     /// Returns what is kept of single events, with this cluster's defaults filled in; `None` until all nodes can keep anything.
@@ -107,11 +106,12 @@ impl CurrentSettings {
 
     /// Like [`CurrentSettings::events`], for the settings of any revision.
     pub fn with_defaults(&self, mut events: EventSettings) -> Option<EventSettings> {
-        if self.cluster.feature_level() < LEVEL_0_3 {
+        if !self.cluster.feature_level().supports(Feature::SingleEvents) {
             return None;
         }
         // An upgrade must not begin to store error messages or calls by itself.
-        let is_on_by_default = ClusterSettings::founding_level(&self.cluster.settings()) >= Some(LEVEL_0_3);
+        let is_on_by_default =
+            ClusterSettings::founding_level(&self.cluster.settings()).supports(Feature::SingleEvents);
         events.error_messages.get_or_insert(is_on_by_default);
         events.calls.get_or_insert(is_on_by_default);
         events.retention.get_or_insert_default();
@@ -120,18 +120,19 @@ impl CurrentSettings {
 
     /// Returns [`Settings::severity_by_harm`] or its default; `None` until all nodes support it. An upgrade must not change who is paged.
     pub fn severity_by_harm(&self, settings: &Settings) -> Option<bool> {
-        let default = || ClusterSettings::founding_level(&self.cluster.settings()) >= Some(LEVEL_0_5);
-        (self.cluster.feature_level() >= LEVEL_0_5).then(|| settings.severity_by_harm.unwrap_or_else(default))
+        let default = || ClusterSettings::founding_level(&self.cluster.settings()).supports(Feature::SeverityByHarm);
+        (self.cluster.feature_level().supports(Feature::SeverityByHarm))
+            .then(|| settings.severity_by_harm.unwrap_or_else(default))
     }
 
     /// Returns [`Settings::environments`]; `None` until all nodes support it.
     pub fn environments(&self, settings: &Settings) -> Option<Environments> {
-        (self.cluster.feature_level() >= LEVEL_0_6).then(|| settings.environments.clone())
+        (self.cluster.feature_level().supports(Feature::EnvironmentTiers)).then(|| settings.environments.clone())
     }
 
     /// Returns whether all nodes store routes and minutes in segments.
     pub fn has_segments(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_SEGMENTS
+        self.cluster.feature_level().supports(Feature::Segments)
     }
 
     /// Returns the time by which data expires. It stays behind a clock that is not confirmed.
@@ -170,32 +171,8 @@ impl Conditions for CurrentSettings {
         self.get().map(|current| current.settings.window).unwrap_or_default()
     }
 
-    fn can_scan(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_SCANS
-    }
-
-    fn has_breakdowns(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_BREAKDOWNS
-    }
-
-    fn has_labels(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_LABELS
-    }
-
-    fn selects_groups(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_0_5
-    }
-
-    fn undoes_corrections(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_0_7
-    }
-
-    fn sends_numbers(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_0_6
-    }
-
-    fn has_operations(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_0_4
+    fn supports(&self, feature: Feature) -> bool {
+        self.cluster.feature_level().supports(feature)
     }
 
     fn splits_environments(&self) -> bool {

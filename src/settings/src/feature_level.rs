@@ -1,11 +1,12 @@
 //! Checks the cluster's feature level, and delays the startup of a node while that level is about to be raised.
 //!
-//! Below level 5, writes lose their routes and outcomes, and their hour gets no minutes. That is unavoidable while a node runs an older
+//! Without [`Feature::Breakdowns`], writes lose their routes and outcomes, and their hour gets no minutes. That is unavoidable while a node runs an older
 //! version, but must not happen in the first moments of a new cluster, or after the last node of an upgrade has started.
 
 use cluster::Cluster;
 use cluster::label::NodeLabel;
 use hourmark_api::CommandError;
+use hourmark_model::compat::Feature;
 use hourmark_model::format::FEATURE_LEVEL;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -14,8 +15,17 @@ use tokio::time::{Instant, sleep};
 const WAIT_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Checks that the cluster has `level`. The error names the nodes that are too old for it.
-pub fn check(cluster: &Cluster, level: u16) -> Result<(), CommandError> {
+/// Checks that the cluster supports a feature. The error names the nodes that are too old for it.
+pub fn check(cluster: &Cluster, feature: Feature) -> Result<(), CommandError> {
+    check_level(cluster, feature.level())
+}
+
+/// Like [`check`] for all features of this build.
+pub fn check_all(cluster: &Cluster) -> Result<(), CommandError> {
+    check_level(cluster, FEATURE_LEVEL)
+}
+
+fn check_level(cluster: &Cluster, level: u16) -> Result<(), CommandError> {
     if cluster.feature_level() >= level {
         return Ok(());
     }

@@ -11,10 +11,10 @@ use hourmark_api::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
 };
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::source_fields::{self, Credentials, DETECTED, REGISTRY};
 use hourmark_model::format::{
-    Brokers, LEVEL_0_3, LEVEL_0_5, LEVEL_FENCES, LEVEL_KAFKA, LEVEL_LABELS, Sasl, SourceDefinition, SourceDefinitions,
-    SourceId, SourceMode, TopicOffsets, topic_positions,
+    Brokers, Sasl, SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets, topic_positions,
 };
 use hourmark_server::admin::{SourceAction, SourceError, SourceManager};
 use std::collections::BTreeMap;
@@ -79,7 +79,9 @@ impl SourceManager for Manager {
 
 impl Manager {
     async fn known(&self, name: &str) -> Result<SourceDefinition, SourceError> {
-        if !self.definitions.get().1.0.contains_key(name) && self.definitions.cluster.feature_level() >= LEVEL_KAFKA {
+        if !self.definitions.get().1.0.contains_key(name)
+            && self.definitions.cluster.feature_level().supports(Feature::Kafka)
+        {
             // Another node may just have added it. Even an empty change succeeds only once this node has the newest definitions.
             self.definitions.change(|_| Ok(())).await?;
         }
@@ -95,7 +97,7 @@ impl Manager {
             Ok(source.clone())
         });
         let (revision, source) = paused.await?;
-        if self.definitions.cluster.feature_level() < LEVEL_FENCES {
+        if !self.definitions.cluster.feature_level().supports(Feature::Fences) {
             tracing::warn!(source = name, "records in flight may still count, because some nodes are not upgraded yet");
             return Ok((revision, source));
         }
@@ -133,12 +135,12 @@ impl Manager {
         let (brokers, position) = (brokers_of(&request), position_of(&request));
         let SourceRequest { topic, exclude, .. } = request;
         let level = self.definitions.cluster.feature_level();
-        if level < fields.keys().map(|name| level_of_field(name)).fold(LEVEL_KAFKA, u16::max) {
+        if !level.supports(consumer::feature_of(&fields)) {
             return Err(SourceError::FeatureLevel);
         }
         let (kafka_cluster, start) = look_up(async {
             let mut topic = Topic::open(&self.definitions.environment, &brokers, &fields, &topic).await?;
-            let start = if level < LEVEL_FENCES {
+            let start = if !level.supports(Feature::Fences) {
                 topic.offsets(position).await?
             } else {
                 topic.start_offsets(position).await?
@@ -172,7 +174,7 @@ impl Manager {
         let client_certificate = credentials.client_certificate.as_deref().map(certificates_in);
         Credentials { client_certificate, ..credentials }.store_in(&mut fields);
         let mut warning = Some("layouts are detected only once all nodes are upgraded".to_owned());
-        if self.definitions.cluster.feature_level() >= LEVEL_0_5 {
+        if self.definitions.cluster.feature_level().supports(Feature::SourceDetection) {
             let detection = look_up(async {
                 let topic = self.open_requested(request).await?;
                 consumer::detect(&self.writer, topic, &fields, &request.exclude, position_of(request)).await
@@ -262,19 +264,6 @@ impl Manager {
             exclude: source.exclude,
             partitions: partitions.chain(idle).collect(),
         }
-    }
-}
-
-/// Returns the feature level at which every node can run a source with this entry in its mapping.
-fn level_of_field(name: &str) -> u16 {
-    match name {
-        "since" => LEVEL_FENCES,
-        "trace_id_field" | "error_message_field" => LEVEL_0_3,
-        source_fields::SPLIT_ENVIRONMENTS => LEVEL_LABELS,
-        _ if name.starts_with(source_fields::LABEL_PREFIX) => LEVEL_LABELS,
-        "method_field" | "error_field" | "success_field" | "log_format" => LEVEL_0_5,
-        _ if source_fields::is_connection_key(name) => LEVEL_0_5,
-        _ => LEVEL_KAFKA,
     }
 }
 

@@ -14,8 +14,8 @@ use hourmark_console::output;
 use hourmark_console::output::{Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::format_bytes;
-use hourmark_model::format::{LEVEL_0_5, LEVEL_INCIDENTS, LEVEL_KAFKA};
 use hourmark_query::events::RetainedEvents;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -89,7 +89,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Ok(events) => status.retained_events = events,
         Err(error) => status.cluster_warnings.push(format!("cannot get the state of retained events: {error}")),
     }
-    if is_led && view.feature_level >= Some(LEVEL_0_5) {
+    if is_led && view.feature_level.supports(Feature::NodeWarnings) {
         // A key that may see the nodes need not be allowed to read the settings.
         status.environments = tiers::fetch(&client, NODE_TIMEOUT).await.ok();
     }
@@ -108,7 +108,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     }
     let (all, led) = (view.partitions.len(), cluster_view::led(&view));
     if is_led {
-        if format == Format::Table && view.nodes.iter().all(|node| node.feature_level >= Some(LEVEL_0_5)) {
+        if format == Format::Table && view.nodes.iter().all(|node| node.feature_level.supports(Feature::NodeWarnings)) {
             output::print(&crate::environments::suggestion(&client, NODE_TIMEOUT).await.unwrap_or_default())?;
         }
         return match arguments.check && !status.problems.is_empty() {
@@ -161,7 +161,7 @@ async fn unready_nodes(client: &Client, view: &ClusterView, own_views: &BTreeMap
 
 /// Returns the state of the sources. A cluster below their feature level has none, and may not know the route.
 async fn sources(client: &Client, view: &ClusterView) -> Result<Vec<SourceStatus>, hourmark_client::Error> {
-    if view.feature_level < Some(LEVEL_KAFKA) {
+    if !view.feature_level.supports(Feature::Kafka) {
         return Ok(Vec::new());
     }
     Ok(client.ask::<SourceStatuses>("/v1/cluster/sources", NODE_TIMEOUT).await?.sources)
@@ -172,7 +172,7 @@ async fn notifications(
     client: &Client,
     view: &ClusterView,
 ) -> Result<Option<NotificationHealth>, hourmark_client::Error> {
-    if view.feature_level < Some(LEVEL_INCIDENTS) {
+    if !view.feature_level.supports(Feature::Incidents) {
         return Ok(None);
     }
     client.ask("/v1/notifications", NODE_TIMEOUT).await.map(Some)

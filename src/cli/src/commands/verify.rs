@@ -8,7 +8,7 @@ use crate::cluster_view;
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use futures::future::join_all;
 use hourmark_api::{Digest, DigestResponse};
-use hourmark_client::outage::Outage;
+use hourmark_client::compat::Outage;
 use hourmark_client::{Client, Error};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -16,7 +16,8 @@ use hourmark_console::output;
 use hourmark_console::output::{Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_model::format::{LEVEL_BACKUPS, RESTORING_MESSAGE};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
+use hourmark_model::format::RESTORING_MESSAGE;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use std::collections::{BTreeMap, BTreeSet};
@@ -137,7 +138,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
-        if view.feature_level >= Some(LEVEL_BACKUPS) && is_restoring(&client).await {
+        if view.feature_level.supports(Feature::Backups) && is_restoring(&client).await {
             return Err(Failure::new(Exit::Failed, RESTORING_MESSAGE));
         }
         comparison.problems = findings.problems;

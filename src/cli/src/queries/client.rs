@@ -163,7 +163,7 @@ pub fn failure(error: Error) -> Failure {
 
 /// Rewords the server's error for a parameter, so that it names flags instead of parameters.
 fn in_flags(message: &str) -> Option<String> {
-    let (name, why) = hourmark_client::outage::parameter_in(message).filter(|(name, _)| *name != "app_id")?;
+    let (name, why) = hourmark_client::compat::parameter_in(message).filter(|(name, _)| *name != "app_id")?;
     // The node's list of parameters would not help with flags.
     let Some(why) = why else {
         return Some(format!(

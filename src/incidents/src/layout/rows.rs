@@ -8,7 +8,8 @@ use crate::row::{PLAIN, Row, open};
 use crate::state::Tracked;
 use bytes::Bytes;
 use hourmark_detect::Incident;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_0_7, codec};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
+use hourmark_model::format::codec;
 use hourmark_notify::Notification;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -75,7 +76,7 @@ impl Row for Tracked {
 
     fn at_level(self, level: u16) -> Tracked {
         let incident = at_level(self.incident, level);
-        if level >= LEVEL_0_4 {
+        if level.supports(Feature::PostponedNotifications) {
             Tracked { incident, ..self }
         } else {
             Tracked { told: self.told, ..Tracked::new(incident) }
@@ -153,13 +154,13 @@ fn decode_versions<R: DeserializeOwned>(bytes: &[u8]) -> Result<(R, IncidentV2, 
 
 /// Returns an incident as it would be read from a row of a feature level.
 fn at_level(incident: Incident, level: u16) -> Incident {
-    if level >= LEVEL_0_7 {
+    if level.supports(Feature::IncidentRecoveries) {
         return incident;
     }
     let StoredIncident { v1, v2, v4, v8, v9, v10, v11: _ } = incident.into();
-    let (v2, v4) = if level >= LEVEL_0_3 { (v2, v4) } else { Default::default() };
-    let v8 = if level >= LEVEL_0_4 { v8 } else { IncidentV8::default() };
-    let v9 = if level >= LEVEL_0_5 { v9 } else { IncidentV9::default() };
-    let v10 = if level >= LEVEL_0_6 { v10 } else { IncidentV10::default() };
+    let (v2, v4) = if level.supports(Feature::IncidentOrigins) { (v2, v4) } else { Default::default() };
+    let v8 = if level.supports(Feature::IncidentLoads) { v8 } else { IncidentV8::default() };
+    let v9 = if level.supports(Feature::SeverityByHarm) { v9 } else { IncidentV9::default() };
+    let v10 = if level.supports(Feature::IncidentContrasts) { v10 } else { IncidentV10::default() };
     StoredIncident { v1, v2, v4, v8, v9, v10, v11: IncidentV11::default() }.into()
 }

@@ -5,8 +5,9 @@ use super::{LATER, NOW, Stored, receiver};
 use crate::views::in_seconds;
 use hourmark_api::{ReceiverKind, Severity};
 use hourmark_detect::{Acknowledgement, Change, Harm, Incident, KeyScope, Objective, ObjectiveTarget, Reason};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{Minute, Route};
-use hourmark_model::format::{LEVEL_0_4, LEVEL_0_6, codec, golden};
+use hourmark_model::format::{codec, golden};
 
 fn judged(app: &str, reason: Reason) -> Incident {
     let mut incident = member(app);
@@ -74,7 +75,7 @@ fn version_11_is_stable_notifies_nobody_of_a_recovery_and_is_not_written_during_
     for change in changes.chunks(1) {
         stored.round(change, NOW);
         upgrading.change(|state| {
-            state.set_level(LEVEL_0_6);
+            state.set_level(Feature::IncidentContrasts.level());
             state.apply(change, NOW);
         });
     }
@@ -99,7 +100,7 @@ fn version_10_is_stable_and_is_not_written_during_an_upgrade() {
 
     let mut upgrading = Stored::new();
     upgrading.change(|state| {
-        state.set_level(hourmark_model::format::LEVEL_0_5);
+        state.set_level(Feature::SeverityByHarm.level());
         state.apply(&changes, NOW);
     });
     assert_eq!(upgrading.state().incident(incident.id), Some(&plain));
@@ -121,7 +122,7 @@ fn version_9_is_stable_and_is_not_written_during_an_upgrade() {
 
     let mut upgrading = Stored::new();
     upgrading.change(|state| {
-        state.set_level(LEVEL_0_4);
+        state.set_level(Feature::IncidentLoads.level());
         state.apply(&changes, NOW);
         assert!(state.set_objective(&objective).is_err());
     });

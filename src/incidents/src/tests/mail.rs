@@ -4,7 +4,8 @@ use super::{NOW, Stored, opened, receiver};
 use crate::Apps;
 use crate::mail::{LAG_MAX, Progress};
 use hourmark_api::ReceiverKind;
-use hourmark_model::format::{LEVEL_0_3, codec, golden};
+use hourmark_model::compat::Feature;
+use hourmark_model::format::{codec, golden};
 use hourmark_notify::{Destination, Mail};
 
 /// Adds `mail` with the addresses `a` and `b`, and so many notifications.
@@ -59,7 +60,7 @@ fn an_address_that_stays_behind_does_not_fill_the_queue() {
 
     let mut upgrading = with_mail(2);
     upgrading.change(|state| {
-        state.set_level(LEVEL_0_3);
+        state.set_level(Feature::MoreReceivers.level());
         state.record_mail(2, &delivered(0, "a", Some("b is full")), NOW);
     });
     assert!(upgrading.state().receivers["mail"].ahead.is_empty());

@@ -5,8 +5,8 @@ use crate::outbox::{OUTBOX_MAX, PENDING_MIN};
 use crate::settings::RECEIVERS_MAX;
 use crate::{Apps, Declaration, Error, State};
 use hourmark_detect::{Acknowledgement, Watch};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::EventTime;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4};
 
 /// Replaces `ops` by the most receivers, each with a reminder and the apps `cart` and `shop-*`.
 fn with_all_receivers(dashboard_url: &str) -> Stored {
@@ -66,7 +66,7 @@ fn receivers_that_hang_neither_fill_the_records_nor_take_the_room_of_others() {
 #[test]
 fn more_than_20_receivers_need_the_upgrade_of_all_nodes() {
     let mut state = State::empty();
-    state.set_level(LEVEL_0_3);
+    state.set_level(Feature::MoreReceivers.level());
     let outcomes = Vec::from_iter((0..21).map(|id| state.add_receiver(&id.to_string(), &receiver(id, ""), NOW)));
-    assert_eq!(outcomes[19..], [Ok(()), Err(Error::FeatureLevel(LEVEL_0_4))]);
+    assert_eq!(outcomes[19..], [Ok(()), Err(Error::FeatureLevel(Feature::ManyReceivers.level()))]);
 }

@@ -3,8 +3,9 @@
 use super::{LATER, NOW, Stored, incident, notice, unchecked};
 use crate::{Apps, Error, MuteTarget, State, for_backup};
 use hourmark_detect::{Change, Finding, Incident, Notice, Problem};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::Route;
-use hourmark_model::format::{LEVEL_0_6, codec, golden};
+use hourmark_model::format::{codec, golden};
 
 fn target(problem: Option<Problem>, route: &str) -> MuteTarget {
     MuteTarget { apps: Apps::all(), problem, route: Route::new(route) }
@@ -65,7 +66,7 @@ fn such_a_mute_has_stable_bytes_is_backed_up_and_waits_for_the_upgrade() {
     let narrow = target(Some(Problem::Rejecting), "GET /export");
     let mut stored = Stored::new();
     stored.change(|state| {
-        state.set_level(LEVEL_0_6);
+        state.set_level(Feature::IncidentContrasts.level());
         assert!(matches!(state.mute(&narrow, None, NOW), Err(Error::FeatureLevel(_))));
         state.mute(&Apps::all().into(), None, NOW).unwrap();
     });

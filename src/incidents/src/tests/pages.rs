@@ -8,8 +8,9 @@ use hourmark_detect::{
     Acknowledgement, Change, Incident, IncidentId, Load, Operation, Origin, Place, Problem, Reading, Repetition, Sign,
     Watch, page_summary,
 };
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Label, Route};
-use hourmark_model::format::{LEVEL_0_3, codec, golden};
+use hourmark_model::format::{codec, golden};
 use hourmark_notify::Event;
 use std::collections::BTreeSet;
 
@@ -174,7 +175,7 @@ fn version_8_is_stable_and_is_not_written_during_an_upgrade() {
 
     let mut upgrading = Stored::new();
     upgrading.change(|state| {
-        state.set_level(LEVEL_0_3);
+        state.set_level(Feature::IncidentOrigins.level());
         state.record_round(&changes, &Watch::default(), 0, NOW);
     });
     assert!(upgrading.0.values().all(|value| value[0] <= 5));
@@ -291,7 +292,7 @@ fn what_has_changed_during_a_mute_is_announced_once_when_it_ends() {
         stored.change(|state| {
             // A newer level would also store the earlier excess, which needs another version.
             if !is_removed {
-                state.set_level(hourmark_model::format::LEVEL_0_6);
+                state.set_level(Feature::IncidentContrasts.level());
             }
             state.apply(std::slice::from_ref(change), NOW);
         });

@@ -11,6 +11,7 @@ use super::{Error, INLINE_BYTES_MAX, Intake};
 use crate::admission::Permit;
 use crate::body;
 use crate::log::BodyHomes;
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{ProducerId, Sequence, slot_of};
 use hourmark_model::format::RequestKey;
 use hourmark_readers::{Encoding, Format};
@@ -45,7 +46,7 @@ impl Intake {
         mut permit: Permit,
         first_app: impl FnOnce(&[u8]) -> Option<String> + Send + 'static,
     ) -> Result<(Sent, Permit, (ProducerId, Sequence)), Error> {
-        if !self.shared.log.identifies_bodies() {
+        if !self.shared.log.supports(Feature::BodyIdentities) {
             return Err(Error::Unsupported("some nodes are too old to deduplicate it".to_owned()));
         }
         let seed = xxh3_64_with_seed(options.as_bytes(), type_number(sent.declared));

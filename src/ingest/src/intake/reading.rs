@@ -6,6 +6,8 @@ use super::{DETAILS_DROPPED, Error, Shared, WEIGHTS_UNSUPPORTED};
 use crate::admission::Permit;
 use crate::request::{Request, partition_of};
 use cluster_base::PartitionId;
+use hourmark_model::compat::Feature;
+use hourmark_model::domain::CallDetail;
 use hourmark_model::format::{Naming, Parsing};
 use hourmark_readers::{Expired, Sink};
 use std::cell::Cell;
@@ -44,8 +46,10 @@ impl Shared {
     ) -> Result<Read, Error> {
         let reading = Reading { shared: self, source, hashing, parsing, slots, permit, lacks_room: Cell::new(false) };
         let content = source.content();
-        let kept =
-            Kept { details: self.log.stores_details(), calls: content != Content::Requests && self.log.stores_calls() };
+        let kept = Kept {
+            details: self.log.supports(Feature::Breakdowns),
+            calls: content != Content::Requests && self.log.stores_calls(),
+        };
         let mut read = reading.attempt(kept);
 
         // Calls never cause the requests beside them to be rejected.
@@ -95,10 +99,16 @@ impl Reading<'_> {
                 sink.keep_calls(&admits_caller, &has_requests);
             }
             sink.restrict_annotations(log.annotation_policy());
-            if !log.stores_labels() {
+            if !log.supports(Feature::Labels) {
                 sink.drop_labels();
             }
-            sink.restrict_calls(log.call_detail());
+            sink.restrict_calls(if log.supports(Feature::CallSites) {
+                CallDetail::Site
+            } else if log.supports(Feature::CallOperations) {
+                CallDetail::Operation
+            } else {
+                CallDetail::Target
+            });
             if self.parsing.naming == Naming::ByEnvironment {
                 sink.split_environments();
             }

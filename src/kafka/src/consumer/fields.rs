@@ -1,9 +1,10 @@
 //! Reads the field mapping of a source's definition.
 
+use super::field_keys::FieldKey;
 use super::writer::Writer;
 use crate::values::{Mapper, Schemas, SpanRules};
 use hourmark_model::domain::{AppId, EventTime, Hour};
-use hourmark_model::format::source_fields::{self, DETECTED, LAYOUT, LAYOUT_EXAMPLE, REGISTRY};
+use hourmark_model::format::source_fields::{self, LAYOUT, LAYOUT_EXAMPLE, REGISTRY};
 use hourmark_otlp::AppTemplate;
 use hourmark_readers::{Clock, LABEL_FIELDS_MAX, LabelField, Options};
 use std::collections::BTreeMap;
@@ -72,44 +73,41 @@ pub fn settings(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[S
     let mut weight_field = None;
     let mut since = None;
     for (name, value) in fields {
-        let is_option = !source_fields::is_connection_key(name) && !DETECTED.contains(&name.as_str());
-        let characters_max = if is_option && name != "log_format" { VALUE_CHARACTERS_MAX } else { TEXT_CHARACTERS_MAX };
+        let key = match FieldKey::parse(name) {
+            Some(key) => key,
+            None if name == "label" => return Err(r#"write each label as "label.NAME": "FIELD""#.to_owned()),
+            None => return Err(format!("{name:?} is not an option for the values of a topic")),
+        };
+        let is_text = matches!(key, FieldKey::Connection | FieldKey::Detected | FieldKey::LogFormat);
+        let characters_max = if is_text { TEXT_CHARACTERS_MAX } else { VALUE_CHARACTERS_MAX };
         if !(1..=characters_max).contains(&value.chars().count()) {
             return Err(format!("{name} must have 1 to {characters_max} characters"));
         }
-        if let Some(label) = name.strip_prefix(source_fields::LABEL_PREFIX) {
-            options.labels.push(LabelField { name: parse("label", label)?, field: value.clone() });
-            continue;
-        }
-        match name.as_str() {
-            "app" if fields.contains_key("fixed_app") => return Err("app cannot be combined with fixed_app".to_owned()),
-            "app" => options.mapping.app = Some(value.clone()),
-            "fixed_app" => {
+        match key {
+            FieldKey::App if fields.contains_key("fixed_app") => {
+                return Err("app cannot be combined with fixed_app".to_owned());
+            }
+            FieldKey::App => options.mapping.app = Some(value.clone()),
+            FieldKey::FixedApp => {
                 AppId::check(value).map_err(|error| format!("invalid {name}: {error}"))?;
                 options.mapping.fixed_app = Some(value.clone());
             }
-            "time" => options.mapping.time = Some(value.clone()),
-            "value" => options.mapping.value = Some(value.clone()),
-            "unit" => options.mapping.unit = Some(parse(name, value)?),
-            "timezone" => options.mapping.timezone = Some(parse(name, value)?),
-            "date_order" => options.mapping.date_order = Some(parse(name, value)?),
-            "decimal" => options.mapping.decimal = Some(parse(name, value)?),
-            "route_field" => options.route = Some(value.clone()),
-            "status_field" => options.status = Some(value.clone()),
-            "method_field" => options.method = Some(value.clone()),
-            "error_field" => options.error = Some(value.clone()),
-            "success_field" => options.success = Some(value.clone()),
-            "log_format" => options.log_format = Some(value.clone()),
-            "trace_id_field" => options.trace_id = Some(value.clone()),
-            "error_message_field" => options.error_message = Some(value.clone()),
-            "error_status" => options.error_statuses = parse(name, value)?,
-            "where" => options.filter = Some(parse(name, value)?),
-            "since" => since = Some(start_of_hour(value)?),
-            source_fields::SPLIT_ENVIRONMENTS => {}
-            "weight_field" => weight_field = Some(value.clone()),
-            "label" => return Err(r#"write each label as "label.NAME": "FIELD""#.to_owned()),
-            _ if is_option => return Err(format!("{name:?} is not an option for the values of a topic")),
-            _ => {}
+            FieldKey::Time => options.mapping.time = Some(value.clone()),
+            FieldKey::Value => options.mapping.value = Some(value.clone()),
+            FieldKey::Unit => options.mapping.unit = Some(parse(name, value)?),
+            FieldKey::Timezone => options.mapping.timezone = Some(parse(name, value)?),
+            FieldKey::DateOrder => options.mapping.date_order = Some(parse(name, value)?),
+            FieldKey::Decimal => options.mapping.decimal = Some(parse(name, value)?),
+            FieldKey::Named(field) => options[field] = Some(value.clone()),
+            FieldKey::LogFormat => options.log_format = Some(value.clone()),
+            FieldKey::ErrorStatus => options.error_statuses = parse(name, value)?,
+            FieldKey::Where => options.filter = Some(parse(name, value)?),
+            FieldKey::Since => since = Some(start_of_hour(value)?),
+            FieldKey::Weight => weight_field = Some(value.clone()),
+            FieldKey::Label(label) => {
+                options.labels.push(LabelField { name: parse("label", label)?, field: value.clone() })
+            }
+            FieldKey::SplitEnvironments | FieldKey::Connection | FieldKey::Detected => {}
         }
     }
     if options.labels.len() > LABEL_FIELDS_MAX {

@@ -14,6 +14,7 @@ mod crashes;
 mod decode;
 mod detect;
 mod divergence;
+mod field_keys;
 mod fields;
 mod offsets;
 mod preview;
@@ -28,6 +29,7 @@ mod writer;
 
 pub use detect::{Detection, detect};
 pub use divergence::{keep_offsets, rewind};
+pub use field_keys::feature_of;
 pub use fields::{check_fields, mapper};
 pub use preview::{Preview, preview};
 pub use reader::{PartitionProgress, Progress, Reader, StoredOffsets};

@@ -6,7 +6,7 @@ use hourmark_model::domain::{APP_ID_BYTES_MAX, EventTime};
 use hourmark_model::format::RecordCounts;
 use hourmark_otlp::Rules;
 use hourmark_readers::spans::entries;
-use hourmark_readers::{Field, FieldFilter, LABEL_FIELDS_MAX, LabelField, Layout, Options, example};
+use hourmark_readers::{Field, FieldFilter, LABEL_FIELDS_MAX, LabelField, Layout, NamedField, Options, example};
 use memchr::memmem::Finder;
 use serde_json::{Map, Value};
 use std::sync::Arc;
@@ -96,7 +96,7 @@ impl Mapper {
         let (date, clock) = time.split_once('+').map_or((time.as_str(), None), |(date, clock)| (date, Some(clock)));
         let fields = [
             (options.filter.as_ref().map(FieldFilter::field), ""),
-            (options.trace_id.as_deref(), ""),
+            (options[NamedField::TraceId].as_deref(), ""),
             (app.as_deref(), "app"),
             (Some(date), if clock.is_some() { "2026-01-01" } else { "2026-01-01T00:00:00Z" }),
             (clock, "00:00:00Z"),

@@ -14,7 +14,6 @@ mod command;
 mod entry;
 mod entry_kind;
 pub mod golden;
-mod level;
 mod node_request;
 mod producer_capacity;
 mod record_counts;
@@ -28,6 +27,8 @@ mod token;
 pub mod topic_positions;
 mod write_id;
 
+pub use crate::compat::FEATURE_LEVEL;
+pub use crate::compat::released::*;
 pub use backup::{
     Baseline, PartitionHead, Period, RECORD_REQUESTS_MAX, Record, RecordTotals, RememberedRequest, RequestsRecord,
     RollupsRecord,
@@ -47,11 +48,6 @@ pub use entry::{
     ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part, decode_command, encode_command,
 };
 pub use entry_kind::EntryKind;
-pub use level::{
-    FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_0_7, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES,
-    LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_FENCES, LEVEL_INCIDENTS, LEVEL_KAFKA, LEVEL_LABELS, LEVEL_ROUTE_ERASURES,
-    LEVEL_SCANS, LEVEL_TEMPLATES,
-};
 pub use node_request::NodeRequest;
 pub use producer_capacity::ProducerCapacity;
 pub use record_counts::RecordCounts;

@@ -40,6 +40,3 @@ pub use page::{PageReader, PageWriter};
 pub use record::{PeriodSummary, chunk_record, period_of, record_chunk, record_rollups, record_totals, rollup_records};
 pub use run::{Contents, Runs, RunsWriter, checkpoint_entry, checkpoint_runs};
 pub use sample::Sample;
-
-/// The feature level from which checkpoints carry [`Runs`], and backups carry chunks.
-pub const LEVEL_SEGMENTS: u16 = 8;

@@ -183,7 +183,7 @@ impl RunsWriter {
     }
 }
 
-/// Returns the log entry of a checkpoint with runs. It needs [`super::LEVEL_SEGMENTS`].
+/// Returns the log entry of a checkpoint with runs. It needs [`Feature::Segments`](crate::compat::Feature::Segments).
 ///
 /// The deltas must say whether they [have minutes](Rollup::has_minutes). Replicas expire the minutes before `limits.first_hour`, and ignore
 /// its `bytes_max`.

@@ -8,9 +8,8 @@ use cluster::environment::Tasks;
 use cluster::planted::has;
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
-use hourmark_model::domain::{
-    AnnotationPolicy, CallDetail, Coverage, DedupResult, DedupResults, Expiry, RouteTemplates,
-};
+use hourmark_model::compat::Feature;
+use hourmark_model::domain::{AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, RouteTemplates};
 use hourmark_model::format::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -70,8 +69,8 @@ impl EventLog for Faulty {
         self.append.known_apps()
     }
 
-    fn identifies_bodies(&self) -> bool {
-        self.append.identifies_bodies()
+    fn supports(&self, feature: Feature) -> bool {
+        self.append.supports(feature)
     }
 
     fn body_homes(&self) -> BodyHomes {
@@ -80,18 +79,6 @@ impl EventLog for Faulty {
 
     fn end_handover(&self) {
         self.append.end_handover();
-    }
-
-    fn stores_details(&self) -> bool {
-        self.append.stores_details()
-    }
-
-    fn stores_labels(&self) -> bool {
-        self.append.stores_labels()
-    }
-
-    fn call_detail(&self) -> CallDetail {
-        self.append.call_detail()
     }
 
     fn annotation_policy(&self) -> AnnotationPolicy {

@@ -19,8 +19,9 @@ use hourmark_auth::KnownApps;
 use hourmark_auth::key::{self, Keys};
 use hourmark_detect::{Limit, Notice};
 use hourmark_metrics::Metrics;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::EventTime;
-use hourmark_model::format::{LEVEL_0_5, NodeRequest, codec};
+use hourmark_model::format::{NodeRequest, codec};
 use hourmark_query::Query;
 use hourmark_server::admin::WarningSource;
 use hourmark_store::Store;
@@ -210,7 +211,7 @@ impl WarningSource for Warnings {
     async fn all(&self) -> Vec<NodeWarning> {
         // A node without a replica accepts writes too.
         let mut others: BTreeMap<NodeId, Report> = BTreeMap::new();
-        if self.cluster.feature_level() >= LEVEL_0_5 {
+        if self.cluster.feature_level().supports(Feature::NodeWarnings) {
             others = peers::ask_all(&self.cluster, NodeRequest::Warnings, Instant::now() + CALL_TIMEOUT).await;
         }
         others.remove(&self.cluster.node_id());
@@ -252,7 +253,7 @@ fn lacks_room(voters: &[NodeId], full: &BTreeSet<NodeId>, is_alive: impl Fn(Node
 }
 
 async fn reports(cluster: &Cluster) -> BTreeMap<NodeId, Report> {
-    if cluster.feature_level() < LEVEL_0_5 {
+    if !cluster.feature_level().supports(Feature::NodeWarnings) {
         return BTreeMap::new();
     }
     peers::ask_holders(cluster, NodeRequest::Warnings, Instant::now() + CALL_TIMEOUT).await

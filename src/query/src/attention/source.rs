@@ -13,6 +13,7 @@ use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_detect::{Edge, Forgotten, RollupPage, RollupPages, RollupSource, Selection};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{Hour, SketchConfig, slot_of};
 use hourmark_scan::{LabelFilter, RouteFilter};
 use std::ops::Range;
@@ -60,8 +61,8 @@ impl RollupSource for Scans {
         let conditions = self.query.conditions();
         let is_stored = match (&routes, &labels) {
             (_, LabelFilter::Merged) => true,
-            (RouteFilter::Merged, _) => conditions.has_labels(),
-            _ => conditions.has_operations(),
+            (RouteFilter::Merged, _) => conditions.supports(Feature::Labels),
+            _ => conditions.supports(Feature::CallOperations),
         };
         if periods.0.is_empty() || !is_stored {
             return Ok(futures::stream::empty().boxed());

@@ -15,8 +15,9 @@ use crate::scan::accumulator::Reduction;
 use crate::state::Version;
 use bytes::Bytes;
 use hourmark_detect::Forgotten;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{AppId, Hour, Quantile};
-use hourmark_model::format::{LEVEL_0_6, NodeRequest};
+use hourmark_model::format::NodeRequest;
 use hourmark_scan::{
     AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage,
     LinkSelection, PageSelection, SeriesSelection,
@@ -148,7 +149,7 @@ pub struct ResponseRow {
     pub row: Option<Bytes>,
 }
 
-/// A [`ReadError`] as it is sent. Nodes before [`LEVEL_0_6`] lack the variant `Behind`. They send that error as `Unavailable`, and
+/// A [`ReadError`] as it is sent. Nodes without [`Feature::BehindErrors`] lack the variant `Behind`. They send that error as `Unavailable`, and
 /// recognize it by the start of its message.
 #[derive(Serialize, Deserialize)]
 enum WireError {
@@ -164,7 +165,7 @@ impl WireError {
         match error {
             ReadError::NotLeader => WireError::NotLeader,
             ReadError::NoReplica => WireError::NoReplica,
-            ReadError::Behind(reason) if feature_level >= LEVEL_0_6 => WireError::Behind(reason),
+            ReadError::Behind(reason) if feature_level.supports(Feature::BehindErrors) => WireError::Behind(reason),
             ReadError::Unavailable(reason) | ReadError::Behind(reason) => WireError::Unavailable(reason),
             ReadError::Failed(reason) => WireError::Failed(reason),
         }
@@ -350,7 +351,7 @@ mod tests {
         assert_eq!(encode_response(&Err(behind.clone())), bytes);
         assert_eq!(decode_response(&bytes), Ok(Err(behind)));
         let reworded = Err(ReadError::Behind("any words".to_owned()));
-        assert_eq!(decode_response(&encode_response_at(LEVEL_0_6, &reworded)), Ok(reworded));
+        assert_eq!(decode_response(&encode_response_at(Feature::BehindErrors.level(), &reworded)), Ok(reworded));
         // Only the start of the text identifies the error. Released nodes word the rest differently.
         let released = "aggregation is behind: partition 3 has 7 events left, and needs about 40 s for them";
         assert_eq!(decode_response(&encoded(released)), Ok(Err(ReadError::Behind(released.to_owned()))));

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{EventSettings, EventTime, Expiry, Hour, Window};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -33,34 +34,8 @@ pub trait Conditions: Send + Sync + 'static {
     /// The window that events are counted in now.
     fn window(&self) -> Window;
 
-    /// Whether all nodes understand a scan.
-    fn can_scan(&self) -> bool;
-
-    /// Whether all nodes understand routes, outcomes and minutes.
-    fn has_breakdowns(&self) -> bool;
-
-    /// Whether all nodes understand labels.
-    fn has_labels(&self) -> bool;
-
-    /// Whether all nodes can limit a scan to some of its groups.
-    fn selects_groups(&self) -> bool {
-        false
-    }
-
-    /// Whether all nodes can undo a correction of the log's clock, which moves the arrival times of events forward.
-    fn undoes_corrections(&self) -> bool {
-        false
-    }
-
-    /// Whether all nodes can send the statistics of a scan instead of its rollups.
-    fn sends_numbers(&self) -> bool {
-        false
-    }
-
-    /// Whether all nodes understand the operations of calls.
-    fn has_operations(&self) -> bool {
-        false
-    }
+    /// Returns whether all nodes support a feature.
+    fn supports(&self, feature: Feature) -> bool;
 
     /// Whether the apps of new events are named `ENVIRONMENT/APP`.
     fn splits_environments(&self) -> bool {

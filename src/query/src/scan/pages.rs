@@ -14,6 +14,7 @@ use crate::response::AsOf;
 use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{AppId, Hour, Minute, slot_of};
 use hourmark_scan::{AppFilter, Cursor, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -253,7 +254,7 @@ impl Query {
         let routes = self.resolve_routes(&scan, consistency).await?;
         let Scan { apps, labels, groups, outcome, periods, reduction, .. } = scan;
         let is_local = matches!(consistency, Consistency::Local(_));
-        if !is_local && !self.conditions().can_scan() {
+        if !is_local && !self.conditions().supports(Feature::Scans) {
             return Err(old_nodes());
         }
         let parts = apps
@@ -349,13 +350,13 @@ impl Query {
                 .with_left_out(left_out);
             return Ok((PartialPage { page: (kept, Some(AsOf::new(partition, &at))), undivided }, through));
         }
-        let request = if !selection.groups.is_empty() && self.conditions().selects_groups() {
+        let request = if !selection.groups.is_empty() && self.conditions().supports(Feature::GroupSelections) {
             LeaderRequest::Groups(selection.clone(), selection.groups.clone(), reduction.clone())
-        } else if self.conditions().has_labels() {
+        } else if self.conditions().supports(Feature::Labels) {
             LeaderRequest::Page(selection.clone(), reduction.clone())
         } else if selection.labels != LabelFilter::Merged {
             return Err(old_nodes());
-        } else if self.conditions().has_breakdowns() {
+        } else if self.conditions().supports(Feature::Breakdowns) {
             LeaderRequest::Series(selection.series.clone(), reduction.clone())
         } else {
             LeaderRequest::Scan(ScanRequest::of(&selection.series, reduction).ok_or_else(old_nodes)?)

@@ -19,6 +19,7 @@ use crate::response::AsOf;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{AppId, Quantile, Rollup, Route};
 use hourmark_table::Measured;
 use tokio::time::Instant;
@@ -150,7 +151,10 @@ impl Query {
 
     fn can_leaders_measure(&self, scan: &Scan, measures: &Measures, consistency: &Consistency) -> bool {
         let is_local = matches!(consistency, Consistency::Local(_));
-        self.conditions().sends_numbers() && !is_local && measures.are_plain() && scan.groups.is_empty()
+        self.conditions().supports(Feature::LeaderStatistics)
+            && !is_local
+            && measures.are_plain()
+            && scan.groups.is_empty()
     }
 
     /// Returns the next page of a part, with encoded numbers in place of its rollups.

@@ -53,6 +53,8 @@ pub struct Choice {
     pub is_value_end: bool,
     /// Whether the app is only the first segment of the path in its cell.
     pub is_app_section: bool,
+    /// Whether the app is the field `section` of a log, which is the first segment of the path.
+    pub has_section_as_app: bool,
     /// What the cell [`KIND`] has.
     pub kind: Option<KindField>,
     /// What the statuses are; `None` if the format is not known.

@@ -6,9 +6,10 @@ use crate::cells::record::{KindField, VALUE};
 use crate::columns::tools::{
     GRPC_NAMES, LEVEL_NAMES, LOGGER_NAMES, MESSAGE_NAMES, METHOD_NAMES, ROUTE_NAMES, STATUS_NAMES, Tool, WEIGHT_NAMES,
 };
+use crate::named_field::NamedField;
 use crate::optional::OptionalField::{
-    self, ContentType, Error, ErrorMessage, Exception, GrpcStatus, Method, Operation, OtherApp, OtherError, Parent,
-    Request, ResponseFlags, Route, Samples, SpanStatus, Status, Success, TraceId, Upgrade, Weight,
+    self, ContentType, Error, Exception, GrpcStatus, Method, Operation, OtherApp, OtherError, Parent, Request,
+    ResponseFlags, Route, Samples, SpanStatus, Status, Success, Upgrade, Weight,
 };
 use crate::optional::{path_after_host, request_parts};
 use crate::options::Options;
@@ -94,15 +95,11 @@ impl Fields<'_> {
     /// Chooses the fields of the trace ID and the error message. They come last, so that they never take a column on which a statistic
     /// depends.
     fn choose_annotations(&self, choice: &mut Choice, options: &Options) -> Result<(), String> {
-        for (field, given, native, names) in [
-            (TraceId, self.named(&options.trace_id, "trace-id-field")?, TRACE_ID_FIELD, TRACE_ID_NAMES),
-            (
-                ErrorMessage,
-                self.named(&options.error_message, "error-message-field")?,
-                MESSAGE_FIELD,
-                ERROR_MESSAGE_NAMES,
-            ),
+        for (named, native, names) in [
+            (NamedField::TraceId, TRACE_ID_FIELD, TRACE_ID_NAMES),
+            (NamedField::ErrorMessage, MESSAGE_FIELD, ERROR_MESSAGE_NAMES),
         ] {
+            let (field, given) = (named.optional(), self.named(&options[named], named.flag())?);
             match given.or_else(|| self.exactly(native)).or_else(|| self.common(&choice.columns, names, |_| true)) {
                 Some(column) if choice.optional.iter().any(|(_, other)| *other == column) => {}
                 Some(column) => choice.optional.push((field, column)),
@@ -124,20 +121,18 @@ impl Fields<'_> {
     }
 
     fn given(&self, chosen: &Chosen, options: &Options) -> Result<Vec<(OptionalField, Option<usize>)>, String> {
-        let route = self.named(&options.route, "route-field")?;
-        let status = self.named(&options.status, "status-field")?;
-        let status_field = match status {
-            Some(column) if self.keys[column].whole.contains("grpc") => GrpcStatus,
-            Some(_) if status == self.span_status(chosen) => SpanStatus,
-            _ => Status,
+        let counted = NamedField::ALL.into_iter().filter(|named| !named.optional().only_annotates());
+        let given = |named: NamedField| {
+            let column = self.named(&options[named], named.flag())?;
+            let field = match (named.optional(), column) {
+                (Route, Some(column)) if is_request(&self.columns[column].sample) => Request,
+                (Status, Some(column)) if self.keys[column].whole.contains("grpc") => GrpcStatus,
+                (Status, Some(_)) if column == self.span_status(chosen) => SpanStatus,
+                (field, _) => field,
+            };
+            Ok((field, column))
         };
-        Ok(vec![
-            (if route.is_some_and(|route| is_request(&self.columns[route].sample)) { Request } else { Route }, route),
-            (status_field, status),
-            (Method, self.named(&options.method, "method-field")?),
-            (Error, self.named(&options.error, "error-field")?),
-            (Success, self.named(&options.success, "success-field")?),
-        ])
+        counted.map(given).collect()
     }
 
     /// Returns candidates, the likeliest first.

@@ -119,7 +119,8 @@ impl<'a> Head<'a> {
         let mut why = None;
         for count in [SAMPLED, SAMPLED_MAX] {
             let Some((mut columns, tool)) = objects::sample(self.lines().take(count), self.options) else { continue };
-            add_later_fields(&mut columns, self.options.error_message.iter().chain(&self.options.error), self.options);
+            let of_failures = self.options.named_fields().filter(|(field, _)| field.is_of_failures());
+            add_later_fields(&mut columns, of_failures.map(|(_, name)| name), self.options);
             let are_own = columns
                 .iter()
                 .all(|column| ["app_id", "timestamp", "response_time_ms"].contains(&column.name.as_str()));

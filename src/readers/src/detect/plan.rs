@@ -5,6 +5,7 @@ use crate::formats::documents::Document;
 use crate::formats::{gatling, jmeter_xml};
 use crate::joins::Joining;
 use crate::layout::Layout;
+use crate::mapping::NeededOption;
 use crate::stages::encoding::{CarriageReturns, Utf16};
 use crate::stages::indented::IndentedObjects;
 use crate::stages::json_values::JsonValues;
@@ -17,6 +18,8 @@ pub struct Plan {
     pub(super) steps: Vec<Step>,
     /// The fields of labels that the first requests lack.
     pub(crate) later_fields: Vec<String>,
+    /// Set only in the plan of an error.
+    pub(super) failed_trial: Option<Box<FailedTrial>>,
     /// The form of the lines that [`Plan::lines`] gives.
     pub layout: Layout,
     /// The name of the format for users. It is empty for native lines.
@@ -28,6 +31,15 @@ pub struct Plan {
     /// Not part of the stable interface.
     #[doc(hidden)]
     pub archive: Archive,
+}
+
+/// Why a plan has found no event in the head.
+#[derive(Debug, Clone)]
+pub(super) struct FailedTrial {
+    /// The end of the message for the user, with the first rejection.
+    pub why: String,
+    /// The option that the rejections ask for.
+    pub needs: Option<NeededOption>,
 }
 
 /// The whole records at the start of some lines.

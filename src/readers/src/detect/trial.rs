@@ -1,7 +1,7 @@
 //! Builds the plan for a detected format, and tries it on the head of the input to see whether it finds an event.
 
 use super::archive::Archive;
-use super::plan::{Plan, Step};
+use super::plan::{FailedTrial, Plan, Step};
 use super::{DetectError, Head, SAMPLED};
 use crate::cells::record::VALUE;
 use crate::columns::Choice;
@@ -15,9 +15,6 @@ use crate::reader::Reader;
 use crate::reason::Reason;
 use hourmark_model::domain::TimeLimits;
 use std::collections::BTreeMap;
-
-/// Precedes the first rejection in the message about a failed trial.
-pub const NO_EVENT: &str = "its first lines contain no valid event";
 
 impl Head<'_> {
     pub(super) fn native_plan(&self, name: &str) -> Plan {
@@ -47,6 +44,7 @@ impl Head<'_> {
             later_fields: self.options.context.later_fields.clone(),
             name: choice.tool.unwrap_or(name).to_owned(),
             has_event: false,
+            failed_trial: None,
             vague,
             archive: Archive::No,
         })
@@ -78,7 +76,9 @@ impl Head<'_> {
         if plan.has_event {
             return Ok(plan);
         }
-        let counted = plan.layout.encode_counting(&records);
+        let mut needs = None;
+        let (encoded, left_out) = plan.layout.encode_with_sink(&records, &mut |sink| needs = sink.needed_option);
+        let counted = (encoded, left_out.counts);
         plan.has_event = has_event(&counted);
         let (encoded, _) = counted;
         // For the message, prefer a line that matches the layout. Its error says more about what is missing than that of an unrelated line.
@@ -97,7 +97,9 @@ impl Head<'_> {
         };
         let why = encoded.rejections.message(line, reason);
         let line = self.lines_skipped + line;
-        let message = format!("the input looks like {what}, but {NO_EVENT}. Line {line}: {why}");
+        let why = format!("its first lines contain no valid event. Line {line}: {why}");
+        let message = format!("the input looks like {what}, but {why}");
+        plan.failed_trial = Some(Box::new(FailedTrial { why, needs }));
         Err(DetectError { message, plan: Some(Box::new(plan)) })
     }
 }

@@ -24,6 +24,7 @@ use crate::formats::objects::{self, Objects};
 use crate::formats::wrappers::Wrapper;
 use crate::left_out::LeftOut;
 use crate::mapped::{Mapped, Shape, Unread, lines};
+use crate::named_field::NamedField;
 use crate::options::Options;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -189,16 +190,8 @@ impl Kinds {
         (mapping.time, mapping.value) = (kept(TIME), kept(VALUE).filter(|_| outline.family == main.shape.family()));
         mapping.unit = main.rules.unit.filter(|_| mapping.value.is_some());
         mapping.date_order = main.rules.times.order;
-        for field in [
-            &mut options.route,
-            &mut options.status,
-            &mut options.method,
-            &mut options.error,
-            &mut options.success,
-            &mut options.trace_id,
-            &mut options.error_message,
-        ] {
-            field.take_if(|name| !outline.has(name));
+        for field in NamedField::ALL {
+            options[field].take_if(|name| !outline.has(name));
         }
         options.labels.retain(|label| outline.has(&label.field));
         if let Some(filter) = options.filter.as_ref().filter(|filter| !outline.has(&filter.field)) {

@@ -3,12 +3,13 @@
 mod event;
 mod exact;
 mod lookalikes;
+mod rejected;
 #[cfg(test)]
 mod tests;
 
 pub use crate::cells::decimal::AMBIGUOUS_MIN;
 pub use event::{Event, Record, check_time};
-pub(crate) use exact::{app_and_time, explain_app, response_time, time_ms};
+pub(crate) use exact::{response_time, time_ms};
 pub(crate) use lookalikes::{Meanings, warn_of_lookalikes};
 
 use super::syntax::BYTE_ORDER_MARK;

@@ -61,8 +61,9 @@ fn fields_are_found_by_their_usual_names_or_by_options() {
         .map(|row| format!("1800000000000,5,a,{row}"));
     assert_eq!(read(header, &rows, &Options::default()), ["a1|", "|Bad Gateway", "b2|no \"cart\""]);
 
-    let options =
-        Options { trace_id: Some("rid".to_owned()), error_message: Some("why".to_owned()), ..Options::default() };
+    let mut options = Options::default();
+    options[crate::NamedField::TraceId] = Some("rid".to_owned());
+    options[crate::NamedField::ErrorMessage] = Some("why".to_owned());
     for line in [
         r#"time=2027-01-01T00:00:00Z service=a duration=5ms status=500 rid=r-1 why="no stock""#,
         r#"{"time":"2027-01-01T00:00:00Z","service":"a","duration_ms":5,"status":500,"rid":"r-1","why":"no stock"}"#,

@@ -1,5 +1,7 @@
-//! Finds out how each file of a log is read. A table says it in its header. Other logs keep the form that they had first: the first
-//! lines after a rotation are often those of a program's start, with other fields.
+//! Detects how each file of a followed log is read.
+//!
+//! A table has its columns in its header. Any other log keeps the layout that was detected first, because the first lines after a rotation
+//! often come from the start of a program, and have other fields.
 
 use super::log_file::LogFile;
 use super::state::Sample;
@@ -13,24 +15,22 @@ use hourmark_readers::{HEAD_BYTES, Options, Plan, Unfinished};
 /// Bytes of a [`Sample`], unless it takes more to show the form.
 const SAMPLE_BYTES: usize = 8 << 10;
 
-/// How [`Plan::describe`] names the default app of an access log.
-const APP_FROM_PATH: &str = "(app: first path segment;";
-
 const APP_FROM_PATH_WARNING: &str = "warning: the app is the first path segment, so any visitor can create apps by requesting \
     other paths. Pass --fixed-app NAME, or limit the apps with the scope of an API key. To keep this default, pass --app section.";
 
-/// Makes plans, and says what they are.
+/// Makes the plans for the files of a log, and describes them to the user.
 pub struct Forms<'a> {
     arguments: &'a Arguments,
     /// What was last said about the form of the log, so that it is not repeated after each rotation.
     said: Option<String>,
     /// The inodes of the files that were said to be waited for.
     awaited: Vec<u64>,
+    has_warned_of_apps: bool,
 }
 
 impl Forms<'_> {
     pub fn new(arguments: &Arguments) -> Forms<'_> {
-        Forms { arguments, said: None, awaited: Vec::new() }
+        Forms { arguments, said: None, awaited: Vec::new(), has_warned_of_apps: false }
     }
 
     /// The plan for a file, or for its lines from a later header on; `None` while they are too few to tell.
@@ -82,8 +82,8 @@ impl Forms<'_> {
         }
         if let Some(what) = what.filter(|what| self.said.as_ref() != Some(what)) {
             tell(format_args!("reading {} as {what}", self.arguments.files[0].display()));
-            let has_warned = self.said.as_ref().is_some_and(|said| said.contains(APP_FROM_PATH));
-            if options.mapping.app.is_none() && what.contains(APP_FROM_PATH) && !has_warned {
+            if options.mapping.app.is_none() && plan.layout.has_section_as_app() && !self.has_warned_of_apps {
+                self.has_warned_of_apps = true;
                 tell(APP_FROM_PATH_WARNING);
             }
             self.said = Some(what);

@@ -4,11 +4,12 @@ use super::rules::Requirement;
 use crate::http::{Peer, Problem};
 use axum::http::StatusCode;
 use cluster::environment::{Environment, lock};
-use cluster::{Cluster, KeySource, PROTECTION_LEVEL, Secret, SecretHash};
+use cluster::{Cluster, KeySource, Secret, SecretHash};
 use hourmark_auth::account::{Account, InProgress};
 use hourmark_auth::key::Right;
 use hourmark_auth::keyring::{Keyring, Table};
 use hourmark_metrics::{AccessMetrics, Overload, RecentSenders, Resource};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::EventTime;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -129,7 +130,7 @@ impl KeyGate {
         let detail = "some nodes are too old for this operation: run `hourmark status` to find them, and upgrade or \
                       remove them";
         let refusal = || Problem::new(StatusCode::CONFLICT, "feature_level", detail);
-        (cluster.feature_level() >= PROTECTION_LEVEL).then_some(cluster).ok_or_else(refusal)
+        (cluster.feature_level().supports(Feature::Protection)).then_some(cluster).ok_or_else(refusal)
     }
 
     /// The key with this hash, if it meets the need; `None` for anybody in an open cluster.

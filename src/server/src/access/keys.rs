@@ -15,8 +15,8 @@ use hourmark_auth::key::{KEY_PREFIX, KEYS_MAX, Key, Keys, Responders, Right, che
 use hourmark_auth::keyring::Table;
 use hourmark_auth::quota::Quota;
 use hourmark_auth::scope::Scope;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::parse_duration;
-use hourmark_model::format::LEVEL_0_3;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -82,8 +82,8 @@ pub(super) async fn create_key(
     };
     let name = &request.name;
     let key = new_key(&request, hash, gate.environment().clock.now_ms())?;
-    if gate.updated_cluster()?.feature_level() < LEVEL_0_3 && can_respond {
-        return Err(hourmark_incidents::Error::FeatureLevel(LEVEL_0_3).into());
+    if !gate.updated_cluster()?.feature_level().supports(Feature::Acknowledgements) && can_respond {
+        return Err(hourmark_incidents::Error::FeatureLevel(Feature::Acknowledgements.level()).into());
     }
     let respond = if can_respond { "respond," } else { "" };
     audit.begin(&format!("create key {name}: {respond}{}", described(&key)), false).await?;

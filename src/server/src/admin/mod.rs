@@ -8,7 +8,7 @@
 //! `/v1/templates` the templates that name routes. `/v1/otlp` has the settings for spans.
 
 mod commands;
-mod eraser;
+mod compat;
 mod replicas;
 mod routes;
 mod settings;
@@ -17,7 +17,7 @@ mod sources;
 mod warnings;
 
 pub use commands::{CommandSender, Outcome};
-pub use eraser::{Eraser, erase_endpoints};
+pub use compat::{Eraser, erase_endpoints};
 pub use hourmark_api::CommandError;
 pub use replicas::{PositionSource, replica_endpoints};
 pub use routes::corrections::correction_endpoints;

@@ -2,11 +2,9 @@
 
 use async_trait::async_trait;
 use hourmark_api::CommandError;
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{
     Environments, EventRetention, EventSettings, Expiry, LabelSettings, MinuteRetention, Retention, Window,
-};
-use hourmark_model::format::{
-    LEVEL_0_3, LEVEL_0_5, LEVEL_0_6, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_SCANS,
 };
 use std::time::Duration;
 
@@ -59,17 +57,17 @@ pub struct SettingsEdit {
 }
 
 impl SettingsEdit {
-    /// Returns the feature level that all nodes must have.
-    pub fn level(&self) -> u16 {
+    /// Returns the newest feature that the edit needs. The fields are listed, so that a new one does not compile until it has a feature.
+    pub fn feature(&self) -> Feature {
         let SettingsEdit { retention: _, window, minutes, labels, events, severity_by_harm, environments } = self;
         match window {
-            _ if environments.is_some() => LEVEL_0_6,
-            _ if severity_by_harm.is_some() => LEVEL_0_5,
-            _ if !events.is_empty() => LEVEL_0_3,
-            _ if !labels.is_empty() => LEVEL_LABELS,
-            _ if !minutes.is_empty() => LEVEL_BREAKDOWNS,
-            Some(Window::Quarter) => LEVEL_SCANS,
-            Some(Window::Hour) | None => LEVEL_COMMANDS,
+            _ if environments.is_some() => Feature::EnvironmentTiers,
+            _ if severity_by_harm.is_some() => Feature::SeverityByHarm,
+            _ if !events.is_empty() => Feature::SingleEvents,
+            _ if !labels.is_empty() => Feature::Labels,
+            _ if !minutes.is_empty() => Feature::Breakdowns,
+            Some(Window::Quarter) => Feature::Scans,
+            Some(Window::Hour) | None => Feature::Commands,
         }
     }
 

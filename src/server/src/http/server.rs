@@ -81,16 +81,14 @@ impl BoundServer {
         BoundServer { metrics, ..self }
     }
 
-    /// Makes the server report the exports of spans that get an error. Not part of the stable interface.
+    /// Makes the server report the exports of spans and the writes that it rejects. Not part of the stable interface.
     #[doc(hidden)]
-    pub fn reporting_exports_to(self, rejected_exports: RejectedExports) -> BoundServer {
-        BoundServer { rejected_exports, ..self }
-    }
-
-    /// Makes the server report the writes that it rejects. Not part of the stable interface.
-    #[doc(hidden)]
-    pub fn reporting_writes_to(self, rejected_writes: RejectedWrites) -> BoundServer {
-        BoundServer { rejected_writes, ..self }
+    pub fn reporting_rejections_to(
+        self,
+        rejected_exports: RejectedExports,
+        rejected_writes: RejectedWrites,
+    ) -> BoundServer {
+        BoundServer { rejected_exports, rejected_writes, ..self }
     }
 
     /// The address that is being listened on, with the real port.

@@ -3,6 +3,7 @@
 use crate::http::{Problem, flag, read_parameters};
 use axum::http::Uri;
 use hourmark_model::domain::{AppId, Hour};
+use hourmark_readers::NamedField;
 use hourmark_readers::{
     LABEL_FIELDS_MAX, LabelField, Mapping, OptionStyle, Options, REJECTIONS_LISTED_MAX, RoutePattern,
 };
@@ -119,13 +120,18 @@ impl RawParameters {
         for pair in labels {
             options.labels.extend(parse::<LabelField>("label", RawParameters::of(pair)?.label)?);
         }
-        options.route = field("route_field", self.route_field.take())?;
-        options.status = field("status_field", self.status_field.take())?;
-        options.method = field("method_field", self.method_field.take())?;
-        options.error = field("error_field", self.error_field.take())?;
-        options.success = field("success_field", self.success_field.take())?;
-        options.trace_id = field("trace_id_field", self.trace_id_field.take())?;
-        options.error_message = field("error_message_field", self.error_message_field.take())?;
+        for named in NamedField::ALL {
+            let name = match named {
+                NamedField::Route => self.route_field.take(),
+                NamedField::Status => self.status_field.take(),
+                NamedField::Method => self.method_field.take(),
+                NamedField::Error => self.error_field.take(),
+                NamedField::Success => self.success_field.take(),
+                NamedField::TraceId => self.trace_id_field.take(),
+                NamedField::ErrorMessage => self.error_message_field.take(),
+            };
+            options[named] = field(named.parameter(), name)?;
+        }
         options.filter = parse("where", self.filter.take())?;
         options.error_statuses = parse("error_status", self.error_status.take())?.unwrap_or_default();
         options.log_format = self.log_format.take();

@@ -9,6 +9,7 @@ use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::future::try_join_all;
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{Label, LabelName, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
@@ -110,7 +111,7 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
             apps = apps.into_iter().map(AppFilter::calls).collect();
         }
         if let Some(operation) = &given.operation {
-            if given.target.is_none() || !query.conditions().has_operations() {
+            if given.target.is_none() || !query.conditions().supports(Feature::CallOperations) {
                 return Err(Problem::bad_parameter(
                     "operation",
                     "requires `target`, and that all nodes have version 0.4 or later",

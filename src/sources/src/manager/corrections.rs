@@ -9,7 +9,8 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use hourmark_api::{SourcePreview, SourceRecords, SourceRequest, SourceStart};
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Preview, Reader};
-use hourmark_model::format::{LEVEL_FENCES, SourceDefinition, SourceId, SourceMode, source_fields};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
+use hourmark_model::format::{SourceDefinition, SourceId, SourceMode, source_fields};
 use hourmark_server::admin::{SourceCorrector, SourceError};
 use std::fmt::Display;
 use std::sync::Arc;
@@ -109,7 +110,7 @@ impl Manager {
     }
 
     async fn correctable(&self, name: &str) -> Result<SourceDefinition, SourceError> {
-        if self.definitions.cluster.feature_level() < LEVEL_FENCES {
+        if !self.definitions.cluster.feature_level().supports(Feature::Fences) {
             return Err(SourceError::FeatureLevel);
         }
         self.known(name).await

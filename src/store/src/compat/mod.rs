@@ -1,5 +1,6 @@
-//! What only released programs need. New code must not call it.
+//! What only released programs and their data need. New features must not build on it.
 
+pub mod convert;
 pub mod decoded;
 
 use crate::{Error, Exporter, PartitionState, Reader, SeriesLayout, Store};

@@ -16,10 +16,9 @@
 //! - Flushes and compactions change no sum of cells, so results and digests do not depend on when a replica did them.
 //! - An erasure attaches its tombstone to the segments that it affects. Merging leaves out what tombstones hide.
 //!
-//! Reading order: `file`, `list`, `cursor`, `merge`, `runs`, `publish`, `compaction`, `loader`, `convert`.
+//! Reading order: `file`, `list`, `cursor`, `merge`, `runs`, `publish`, `compaction`, `loader`.
 
 pub mod compaction;
-pub mod convert;
 pub mod cursor;
 pub mod file;
 pub mod list;

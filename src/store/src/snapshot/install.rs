@@ -7,6 +7,7 @@
 use super::totals::Totals;
 use super::{Capture, TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
 use crate::blocks::packing::Packing;
+use crate::compat::convert::OldKey;
 use crate::dedup::{Identities, Limits, ProducerSlot, sequence_windows};
 use crate::delete::remains;
 use crate::error::Error;
@@ -15,7 +16,6 @@ use crate::events::transfer::Receiver;
 use crate::rows::keys::RowKind;
 use crate::rows::series::Series;
 use crate::rows::{Row, RowBatch, RowStore, flush_since, keys};
-use crate::segments::convert::OldKey;
 use crate::segments::list::Buckets;
 use crate::segments::loader::{self, Loader};
 use crate::segments::publish;

@@ -39,9 +39,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::environment::lock;
 use cluster_base::{SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks};
+use hourmark_model::compat::Feature;
 use hourmark_model::format::codec::{put_bytes, put_varint};
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_6, LEVEL_0_7, StoredRollup, codec};
-use hourmark_model::segment::{Bucket, Chunk, LEVEL_SEGMENTS, SeriesKey};
+use hourmark_model::format::{StoredRollup, codec};
+use hourmark_model::segment::{Bucket, Chunk, SeriesKey};
 use overlay::Overlay;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -375,10 +376,10 @@ impl SnapshotChunks for Chunks {
 
     fn feature_level(&self) -> u16 {
         match &self.0 {
-            Some(capture) if capture.summary.has_shifts() => LEVEL_0_7,
-            Some(capture) if capture.summary.marked_time.is_some() => LEVEL_0_6,
-            Some(capture) if capture.summary.has_marks() => LEVEL_0_3,
-            Some(capture) if capture.summary.breakdowns.is_some() => LEVEL_SEGMENTS,
+            Some(capture) if capture.summary.has_shifts() => Feature::RevocableCorrections.level(),
+            Some(capture) if capture.summary.marked_time.is_some() => Feature::ClockMarks.level(),
+            Some(capture) if capture.summary.has_marks() => Feature::SingleEvents.level(),
+            Some(capture) if capture.summary.breakdowns.is_some() => Feature::Segments.level(),
             _ => 1,
         }
     }

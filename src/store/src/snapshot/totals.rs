@@ -13,7 +13,7 @@ use hourmark_model::segment::{Bucket, Checksum, Checksummer, Chunk, SeriesKey};
 pub struct Totals {
     /// XOR of the hashes of the apps' hours. The caller adds those of the quarantined entries.
     pub digest: u64,
-    /// The same for routes and minutes in rows of [format version 3](crate::segments::convert).
+    /// The same for routes and minutes in rows of [format version 3](crate::compat::convert).
     pub unconverted: u64,
     hours: u64,
     /// In these hours.

@@ -3,6 +3,7 @@
 use super::recent_row::rollup_hash;
 use super::summary::{StateSummary, row_hash};
 use crate::blocks::Blocks;
+use crate::compat::convert;
 use crate::dedup::sequence_windows::{Chunk, SequenceWindow, SequenceWindows, Slot};
 use crate::dedup::{Identities, Limits};
 use crate::delete::tombstones::{Tombstone, Tombstones};
@@ -12,7 +13,7 @@ use crate::rows::paging::for_each;
 use crate::rows::{RowStore, keys, prefix_end};
 use crate::segments::file::{Content, Files};
 use crate::segments::list::SegmentList;
-use crate::segments::{convert, publish};
+use crate::segments::publish;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, PartitionId};
 use hourmark_model::domain::SketchConfig;

@@ -22,7 +22,7 @@
 //! Version 7 has [`Erasures`], optional [`BreakdownTotals`], [`RestoreProgress`] and [`Retained`], and is written after a retention mark.
 //! Version 8 has the fields of version 7, [`MarkedTime`] and [`Arrivals::limits`], and is written after a clock mark.
 //! Version 9 has the fields of version 8, an optional [`Lead`] and the other fields of [`Arrivals`], and is written while any is set.
-//! Version 4 has [`Erasures`] and [`RowTotals`]. A state with these totals has to be [converted](crate::segments::convert).
+//! Version 4 has [`Erasures`] and [`RowTotals`]. A state with these totals has to be [converted](crate::compat::convert).
 //! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
 
 use super::breakdowns::{BreakdownTotals, RowTotals};

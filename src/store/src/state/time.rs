@@ -2,8 +2,9 @@
 
 use super::{Inner, PartitionState, Shared};
 use crate::dedup::Shift;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, MS_PER_HOUR};
-use hourmark_model::format::{ClockMark, LEVEL_0_7};
+use hourmark_model::format::ClockMark;
 
 /// How far the stamps in a log without clock marks may be beyond the confirmed time. Such a log forgets requests by its stamps.
 const UNMARKED_LEAD_MAX_MS: u64 = 24 * MS_PER_HOUR;
@@ -14,7 +15,7 @@ const UNMARKED_LEAD_MAX_MS: u64 = 24 * MS_PER_HOUR;
 /// `feature_level` is that of the cluster. Until all nodes can undo a correction, no mark makes one.
 pub fn due_clock_mark(state: &PartitionState, feature_level: u16) -> Option<ClockMark> {
     let range = state.shared.environment.clock.range();
-    let is_revocable = feature_level >= LEVEL_0_7;
+    let is_revocable = feature_level.supports(Feature::RevocableCorrections);
     let is_certain = range.is_certain && is_revocable;
     let mark = ClockMark { reached_ms: range.reached_ms, latest_ms: range.latest_ms, is_certain, is_revocable };
 

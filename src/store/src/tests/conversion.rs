@@ -4,11 +4,11 @@ use super::breakdowns::{NO_LIMITS, World, files, hour, minute, name, record, rou
 use super::disk::{Crash, MemoryDisk};
 use super::world::{Given, PARTITION, Replica, SKETCH, environment, journal};
 use crate::PartitionState;
+use crate::compat::convert::OldKey;
 use crate::dedup::Limits;
 use crate::error::Error;
 use crate::rows::keys::{self, RowKind};
 use crate::rows::{Row, RowBatch};
-use crate::segments::convert::OldKey;
 use crate::snapshot::{TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
 use crate::state::open::StoredPartition;
 use crate::state::recent_row::rollup_hash;

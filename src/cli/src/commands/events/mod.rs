@@ -5,7 +5,7 @@ mod sink;
 
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::Parameters;
-use hourmark_client::outage::Outage;
+use hourmark_client::compat::Outage;
 use hourmark_client::{Client, Error};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};

@@ -7,7 +7,8 @@ use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
-use hourmark_model::domain::{AnnotationPolicy, CallDetail, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS};
+use hourmark_model::compat::Feature;
+use hourmark_model::domain::{AnnotationPolicy, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS};
 use hourmark_model::format::{
     Batch, EventsEntry, Part, SourceId, TopicOffsets, TopicPosition, WriteId, topic_positions,
 };
@@ -80,8 +81,8 @@ impl EventLog for Log {
         None
     }
 
-    fn identifies_bodies(&self) -> bool {
-        false
+    fn supports(&self, feature: Feature) -> bool {
+        feature == Feature::Labels && lock(&self.0).stores_labels
     }
 
     fn body_homes(&self) -> BodyHomes {
@@ -89,18 +90,6 @@ impl EventLog for Log {
     }
 
     fn end_handover(&self) {}
-
-    fn stores_details(&self) -> bool {
-        false
-    }
-
-    fn stores_labels(&self) -> bool {
-        lock(&self.0).stores_labels
-    }
-
-    fn call_detail(&self) -> CallDetail {
-        CallDetail::Target
-    }
 
     fn annotation_policy(&self) -> AnnotationPolicy {
         AnnotationPolicy::Nothing

@@ -143,21 +143,10 @@ impl Document {
         let mut columns = objects::columns(lines).unwrap_or_default();
         // Without a request in the first lines, any name may be that of an attribute.
         let is_open = !columns.iter().any(|column| column.name == value);
-        let given = [
-            &options.mapping.app,
-            &options.mapping.time,
-            &options.mapping.value,
-            &options.route,
-            &options.status,
-            &options.method,
-            &options.error,
-            &options.success,
-            &options.trace_id,
-            &options.error_message,
-        ];
-        let given = given
+        let given = [&options.mapping.app, &options.mapping.time, &options.mapping.value]
             .into_iter()
             .filter_map(Option::as_deref)
+            .chain(options.named_fields().map(|(_, name)| name.as_str()))
             .chain(options.filter.as_ref().map(FieldFilter::field))
             .chain(options.labels.iter().map(|label| label.field.as_str()))
             .filter(|_| is_open);
@@ -173,14 +162,9 @@ impl Document {
         }
         let mut choice = choose(&columns, None, &options)?.defined_as(Statuses::Http);
         let is_given = |field: OptionalField| match field {
-            OptionalField::Route | OptionalField::Request => options.route.is_some(),
-            OptionalField::Status | OptionalField::GrpcStatus => options.status.is_some(),
-            OptionalField::Method => options.method.is_some(),
-            OptionalField::Error => options.error.is_some(),
-            OptionalField::Success => options.success.is_some(),
-            OptionalField::TraceId => options.trace_id.is_some(),
-            OptionalField::ErrorMessage => options.error_message.is_some(),
-            _ => false,
+            OptionalField::Request => options.route.is_some(),
+            OptionalField::GrpcStatus => options.status.is_some(),
+            field => options.named_fields().any(|(named, _)| named.optional() == field),
         };
         choice.optional.retain(|(field, _)| is_given(*field));
         choice.optional.extend(defaults.into_iter().filter(|(field, _)| !is_given(*field)));

@@ -77,7 +77,10 @@ fn build(
     let completed = candidates.complete(options, defaults(syntax, &writer, &candidates));
     add_later_fields(
         &mut candidates.columns,
-        options.trace_id.iter().chain(&options.error_message).chain(&options.error),
+        options
+            .named_fields()
+            .filter(|(field, _)| field.is_of_failures() || field.optional().only_annotates())
+            .map(|(_, name)| name),
         options,
     );
     let mut choice = choose(&candidates.columns, tool_of(&candidates.columns), &completed)?;

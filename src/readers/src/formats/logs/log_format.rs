@@ -9,6 +9,7 @@ use crate::cells::record::{VALUE, shown};
 use crate::charset::text;
 use crate::columns::Choice;
 use crate::mapping::Unit;
+use crate::named_field::NamedField;
 use crate::optional::OptionalField;
 
 const NAME: &str = "a log in the given format";
@@ -158,24 +159,12 @@ fn build(format: &Format, fields: &Fields<'_>, is_apache: bool, options: &Option
 /// Users may name a variable of nginx with or without its `$`.
 fn without_dollars(options: &Options) -> Options {
     let mut options = options.clone();
+    let trim = |name: &mut String| *name = name.trim_start_matches('$').to_owned();
     let mapping = &mut options.mapping;
-    let names = [
-        &mut mapping.app,
-        &mut mapping.time,
-        &mut mapping.value,
-        &mut options.route,
-        &mut options.status,
-        &mut options.method,
-        &mut options.error,
-        &mut options.success,
-        &mut options.trace_id,
-        &mut options.error_message,
-    ];
-    let labels = options.labels.iter_mut().map(|label| &mut label.field);
-    for name in names.into_iter().flatten().chain(labels).chain(options.filter.as_mut().map(|filter| &mut filter.field))
-    {
-        *name = name.trim_start_matches('$').to_owned();
-    }
+    [&mut mapping.app, &mut mapping.time, &mut mapping.value].into_iter().flatten().for_each(trim);
+    NamedField::ALL.into_iter().for_each(|field| options[field].iter_mut().for_each(trim));
+    options.labels.iter_mut().for_each(|label| trim(&mut label.field));
+    options.filter.iter_mut().for_each(|filter| trim(&mut filter.field));
     options
 }
 

@@ -73,6 +73,7 @@ impl Candidates {
     pub fn explain_section(&self, choice: &mut Choice) {
         if choice.columns[APP].is_some_and(|column| self.parts.get(column) == Some(&Part::Section)) {
             choice.names[APP] = "first path segment".to_owned();
+            choice.has_section_as_app = true;
         }
     }
 
@@ -87,18 +88,10 @@ impl Candidates {
 
     /// Returns the optional fields of the layout. A field that the user names replaces the layout's default.
     pub fn optional(&self, mut optional: Vec<(OptionalField, Part)>, options: &Options) -> Vec<(OptionalField, Part)> {
-        for (field, name) in [
-            (OptionalField::Route, &options.route),
-            (OptionalField::Status, &options.status),
-            (OptionalField::Method, &options.method),
-            (OptionalField::Error, &options.error),
-            (OptionalField::Success, &options.success),
-            (OptionalField::TraceId, &options.trace_id),
-            (OptionalField::ErrorMessage, &options.error_message),
-        ] {
-            if let Some(column) = name.as_ref().and_then(|name| self.find(name)) {
+        for (field, name) in options.named_fields() {
+            if let Some(column) = self.find(name) {
                 let is_line = !Request::of_line(self.columns[column].sample.as_bytes()).method.is_empty();
-                let field = match field {
+                let field = match field.optional() {
                     OptionalField::Route if is_line => OptionalField::Request,
                     OptionalField::Status if self.columns[column].name.contains("grpc") => OptionalField::GrpcStatus,
                     field => field,

@@ -7,8 +7,9 @@ use crate::http::{Problem, flag, read_parameters};
 use axum::Json;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
-use cluster::{FactorChange, REPLICATION_FACTOR_MAX, ZONES_LEVEL};
+use cluster::{FactorChange, REPLICATION_FACTOR_MAX};
 use hourmark_api::{Replication, ZoneStatus};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
@@ -70,7 +71,7 @@ pub(super) async fn change_replication(
         )
     })?;
     let (status, from) = (admin.source.status(), admin.source.settings().replication_factor);
-    if status.feature_level < ZONES_LEVEL {
+    if !status.feature_level.supports(Feature::Zones) {
         let detail = "some nodes are too old for this change: run `hourmark status` to find them, and upgrade them";
         return Err(Problem::new(StatusCode::CONFLICT, "feature_level", detail));
     }

@@ -2,6 +2,7 @@
 
 use super::ApiRequest;
 use futures::TryStreamExt as _;
+use hourmark_model::compat::Feature;
 use hourmark_model::domain::{LabelName, LabelValue, Minute};
 use hourmark_query::error::Error;
 use hourmark_query::promql::{Apps, LISTED_MAX, PromqlError, Requests};
@@ -17,7 +18,7 @@ impl ApiRequest {
         if !requests.names_labels() {
             return Ok(vec![requests]);
         }
-        if requests.needs_names() || !self.query.conditions().has_labels() {
+        if requests.needs_names() || !self.query.conditions().supports(Feature::Labels) {
             let names = self.groups(LabelFilter::Names, apps, scan).await?;
             requests = requests.among(&names);
         }
@@ -37,7 +38,7 @@ impl ApiRequest {
     ) -> Result<BTreeSet<LabelValue>, Error> {
         let mut groups: BTreeSet<LabelValue> = BTreeSet::new();
         // During a rolling upgrade, no event has a label yet, and old nodes would reject the scan.
-        if !self.query.conditions().has_labels() {
+        if !self.query.conditions().supports(Feature::Labels) {
             return Ok(groups);
         }
         let hours = scan.periods.hours();

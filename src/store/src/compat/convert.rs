@@ -8,16 +8,16 @@
 //! only 0, another zero byte, and its last window (4 bytes, big endian): an hour since the epoch, or a minute of the hour. Its value is a
 //! [`Block`]. Snapshots of that version have a row for each window.
 
-use super::file::Files;
-use super::list::Buckets;
-use super::loader::Loader;
-use super::publish;
 use crate::blocks::packing::Packing;
 use crate::delete::tombstones::Tombstones;
 use crate::error::{Error, damaged};
 use crate::rows::keys::{self, Generation, RowKind};
 use crate::rows::paging::for_each;
 use crate::rows::{RowBatch, RowStore, flush_since};
+use crate::segments::file::Files;
+use crate::segments::list::Buckets;
+use crate::segments::loader::Loader;
+use crate::segments::publish;
 use crate::state::PartitionState;
 use crate::state::recent_row::rollup_hash;
 use crate::state::summary::StateSummary;

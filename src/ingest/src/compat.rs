@@ -9,7 +9,8 @@ use cluster_base::PartitionId;
 use cluster_base::environment::Environment;
 use hourmark_auth::KnownApps;
 use hourmark_metrics::{IngestMetrics, Overload};
-use hourmark_model::domain::{AnnotationPolicy, CallDetail, Expiry, RouteTemplates};
+use hourmark_model::compat::Feature;
+use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -92,8 +93,12 @@ impl EventLog for Adapter {
         self.0.known_apps()
     }
 
-    fn identifies_bodies(&self) -> bool {
-        self.0.identifies_bodies()
+    fn supports(&self, feature: Feature) -> bool {
+        match feature {
+            Feature::BodyIdentities => self.0.identifies_bodies(),
+            Feature::Breakdowns => self.0.stores_details(),
+            _ => false,
+        }
     }
 
     fn body_homes(&self) -> BodyHomes {
@@ -101,18 +106,6 @@ impl EventLog for Adapter {
     }
 
     fn end_handover(&self) {}
-
-    fn stores_details(&self) -> bool {
-        self.0.stores_details()
-    }
-
-    fn stores_labels(&self) -> bool {
-        false
-    }
-
-    fn call_detail(&self) -> CallDetail {
-        CallDetail::Target
-    }
 
     fn annotation_policy(&self) -> AnnotationPolicy {
         AnnotationPolicy::Nothing
