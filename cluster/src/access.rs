@@ -1,4 +1,4 @@
-//! The part of the interface that is about who may do what: keys, join tokens and the audit. All changes need [`ClusterFeature::Protection`].
+//! The interface for access control: keys, join tokens and the audit log. All changes need [`ClusterFeature::Protection`].
 
 use crate::membership::command::{Command, Outcome};
 use crate::membership::machine;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Changes what protects a cluster. Cheap to clone.
+/// Reads and changes a cluster's keys, join tokens and audit log. Cheap to clone.
 #[derive(Clone)]
 pub struct Access {
     pub(crate) node: Arc<Node>,
@@ -25,19 +25,20 @@ impl Access {
         self.node.state().protection.is_encrypted()
     }
 
-    /// Whether this node talks to others that have no certificate.
+    /// Returns whether this node accepts nodes that have no certificate.
     pub fn allows_plain(&self) -> bool {
         self.node.config().tls.is_none() || self.node.trust.allows_plain()
     }
 
-    /// Returns the revision and the bytes of the product's keys, as far as this node knows. At first 0 and empty.
+    /// Returns the revision and the bytes of the product's keys, as far as this node knows. Initially, the revision is 0 and the bytes are
+    /// empty.
     pub fn keys(&self) -> (u64, Bytes) {
         let protection = &self.node.state().protection;
         (protection.keys_revision, protection.keys.clone())
     }
 
-    /// Replaces revision `base` of the product's keys, and returns the revision that has the new ones. `None` if there is another one
-    /// with other keys by now.
+    /// Replaces revision `base` of the product's keys, and returns the revision that has the new keys. Returns `None` if another change has
+    /// set different keys in the meantime.
     pub async fn change_keys(&self, base: u64, keys: Bytes, deadline: Instant) -> Result<Option<u64>, AppendError> {
         let Outcome::Revision(revision) = self.decide(&Command::ChangeKeys { base, keys }, deadline).await? else {
             return Ok(None);
@@ -46,7 +47,7 @@ impl Access {
         Ok(Some(revision))
     }
 
-    /// Waits until all members that are alive have this revision of the keys on their disks, and returns those that do not by then.
+    /// Waits until all live members have this revision of the keys on their disks. Returns the members that still lack the revision.
     pub async fn pending_nodes(&self, revision: u64, deadline: Instant) -> Vec<NodeId> {
         let is_pending = |id| {
             let mut progress = self.node.reports.progress(Duration::MAX);
@@ -56,13 +57,13 @@ impl Access {
         self.node.wait_for_members(is_pending, deadline).await
     }
 
-    /// Stores a join token. `false` if there are too many.
+    /// Stores a join token. Returns `false` if there are too many tokens.
     pub async fn add_token(&self, hash: SecretHash, token: JoinToken, deadline: Instant) -> Result<bool, AppendError> {
         let now_ms = self.node.environment().clock.now_ms();
         Ok(self.decide(&Command::AddToken { hash, token, now_ms }, deadline).await? == Outcome::Done)
     }
 
-    /// Makes the join tokens that this node knows useless, and returns how many were not.
+    /// Revokes the valid join tokens that this node knows, and returns their number.
     pub async fn revoke_tokens(&self, deadline: Instant) -> Result<usize, AppendError> {
         let (state, now_ms) = (self.node.state(), self.node.environment().clock.now_ms());
         let valid = state.protection.tokens.iter().filter(|(_, token)| token.uses > 0 && token.expires_ms > now_ms);
@@ -71,7 +72,8 @@ impl Access {
         self.decide(&Command::RevokeTokens(hashes), deadline).await.map(|_| count)
     }
 
-    /// Adds a record to the audit, or its outcome. On return this node knows all that the cluster had decided before the call.
+    /// Adds a record to the audit log, or adds the outcome to an existing record. On return, this node knows everything that the cluster
+    /// had decided before the call.
     pub async fn record(&self, record: AuditRecord, deadline: Instant) -> Result<(), AppendError> {
         let (id, has_outcome) = (record.id, record.outcome.is_some());
         self.decide(&Command::Audit(record), deadline).await?;
@@ -79,7 +81,7 @@ impl Access {
         self.until(|state| state.protection.audit.iter().rev().any(is_it), deadline).await
     }
 
-    /// The newest records of the audit as far as this node knows them, the oldest first.
+    /// Returns the newest audit records that this node knows, oldest first.
     pub fn audit(&self, records_max: usize) -> Vec<AuditRecord> {
         let audit = &self.node.state().protection.audit;
         audit.iter().skip(audit.len().saturating_sub(records_max)).cloned().collect()

@@ -27,25 +27,26 @@ use std::sync::atomic::Ordering;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-/// This node. Cheap to clone; all clones are the same.
+/// This node. Cheap to clone, and all clones share the same node.
 #[derive(Clone)]
 pub struct Cluster {
     node: Arc<Node>,
 }
 
 impl Cluster {
-    /// Starts a node in the environment's data directory. In an empty one it creates a new cluster, or, with `config.join`, enters
-    /// that of a member, asking until one lets it in. Returns when the node knows its cluster and has opened its replicas. A
-    /// replica whose store is lost is still being rebuilt then, and groups may have no leader yet.
+    /// Starts a node in the environment's data directory. In an empty directory, the node creates a new cluster. With `config.join`, the
+    /// node instead asks the listed members until one of them admits it.
     ///
-    /// Takes the exclusive use of the data directory. The caller has to stop the node when [`cluster_base::environment::Tasks::failed`]
-    /// says so.
+    /// Returns when the node knows its cluster and has opened its replicas. At that point, a replica whose store is lost is still being
+    /// rebuilt, and groups may have no leader yet.
+    ///
+    /// Locks the data directory. The caller has to stop the node when [`cluster_base::environment::Tasks::failed`] completes.
     pub fn start(
         environment: Environment,
         config: Config,
         host: Arc<dyn Host>,
     ) -> BoxFuture<'static, Result<Cluster, Error>> {
-        // An `async fn` is compiled anew in each crate that awaits it, with all that it reaches: here, all of openraft.
+        // An `async fn` is compiled again in each crate that awaits it, with everything that it calls. Here, that would be all of openraft.
         Box::pin(async { startup::start(environment, config, host).await.map(|node| Cluster { node }) })
     }
 
@@ -59,25 +60,25 @@ impl Cluster {
         self.node.cluster
     }
 
-    /// The product's settings, as given to the first node; the same on every node for ever.
+    /// Returns the product's settings, as given to the first node. These settings are the same on every node, and never change.
     pub fn settings(&self) -> Bytes {
         self.node.state().cluster.as_ref().map(|cluster| cluster.settings.clone()).unwrap_or_default()
     }
 
-    /// The feature level that all members understand, as far as this node knows. It never goes down. Nothing of a higher level may
-    /// be appended or sent.
+    /// Returns the feature level that all members support, as far as this node knows. The level never decreases. Nothing that needs a
+    /// higher level may be appended or sent.
     pub fn feature_level(&self) -> u16 {
         self.node.state().features.level
     }
 
-    /// The revision and the bytes of the product's settings that are not fixed, as far as this node knows. At first 0 and empty.
+    /// Returns the revision and the bytes of the product's changeable settings, as far as this node knows. Initially 0 and empty.
     pub fn changeable_settings(&self) -> (u64, Bytes) {
         let features = &self.node.state().features;
         (features.revision, features.settings.clone())
     }
 
-    /// Replaces revision `base` of these settings, and returns the revision that has the new ones. `None` if there is another one
-    /// with other settings by now. The feature level must have been raised (asserted).
+    /// Replaces revision `base` of the changeable settings, and returns the revision that has the new settings. Returns `None` if another
+    /// change has set different settings in the meantime. The feature level must have been raised (asserted).
     pub async fn change_settings(
         &self,
         base: u64,
@@ -93,8 +94,8 @@ impl Cluster {
         if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
     }
 
-    /// Waits until all members that are alive use this revision of the settings, and returns the members that do not by then. Builds that
-    /// do not report their revision are not waited for.
+    /// Waits until all live members use this revision of the settings, and returns the members that are still pending. Does not wait for
+    /// builds that do not report their revision.
     pub async fn pending_for_settings(&self, revision: u64, deadline: Instant) -> Vec<NodeId> {
         let is_pending = |id| match self.node.reports.applied(id) {
             Some(applied) => applied.settings_revision < revision,
@@ -179,8 +180,8 @@ impl Cluster {
         Access { node: self.node.clone() }
     }
 
-    /// Says why this node must not serve clients, although it could: it has created a cluster of its own, and another cluster has called
-    /// it as a member.
+    /// Returns why this node must not serve clients, although it could: the node has created its own cluster, but another cluster has
+    /// called the node as a member.
     pub fn conflict(&self) -> Option<String> {
         self.node.conflict.reason()
     }
@@ -193,13 +194,13 @@ impl Cluster {
         members.chain(placed).collect()
     }
 
-    /// Whether a message of a node has arrived lately.
+    /// Returns whether a message from `node` has arrived recently.
     pub fn is_alive(&self, node: NodeId) -> bool {
         self.node.is_alive(node)
     }
 
-    /// Returns when no file of this node's log has any entry that was written before the call. Meanwhile
-    /// [`Cluster::blocked_purges`] names those that are in the way.
+    /// Waits until no file of this node's log has any entry that was written before the call. In the meantime, [`Cluster::blocked_purges`]
+    /// names the entries that cannot be purged yet.
     pub async fn scrub_log(&self) {
         self.node.context.log.scrub().await;
     }
@@ -219,7 +220,7 @@ impl Cluster {
         self.node.address.name.clone()
     }
 
-    /// The address at which other nodes reach this one.
+    /// The address at which other nodes reach this node.
     pub fn cluster_address(&self) -> String {
         self.node.address.cluster.clone()
     }
@@ -227,8 +228,8 @@ impl Cluster {
     /// Appends at the partition's leader, wherever it is. On return the entry is durable on a majority and applied on the
     /// leader.
     ///
-    /// It is tried again until the deadline, also where the outcome of an attempt is unknown. So the same bytes may stand in the
-    /// log more than once, and the product's state machine has to recognise repeated entries by their content.
+    /// The append is retried until the deadline, even if the outcome of an attempt is unknown. So the same bytes may appear in the log more
+    /// than once, and the product's state machine has to recognise repeated entries by their content.
     pub async fn append(
         &self,
         partition: PartitionId,
@@ -249,8 +250,8 @@ impl Cluster {
         self.node.append_with(partition.into(), Priority::Bulk, payload, deadline).await
     }
 
-    /// Like [`Cluster::append`], for entries that all nodes append at the same moment. The leader waits briefly for them, so that they
-    /// share a round. Not part of the stable interface.
+    /// Like [`Cluster::append`], for entries that all nodes append at the same moment. The leader waits briefly for the other nodes'
+    /// entries, so that all entries share a round. Not part of the stable interface.
     #[doc(hidden)]
     pub async fn append_paced(
         &self,
@@ -261,8 +262,8 @@ impl Cluster {
         self.node.append_with(partition.into(), Priority::Paced, payload, deadline).await
     }
 
-    /// Like [`Cluster::append`], for a rare entry that may free space. A leader with a full disk accepts it as long as the files of its log
-    /// have room. Not part of the stable interface.
+    /// Like [`Cluster::append`], for a rare entry that may free space. A leader with a full disk accepts the entry as long as the log's
+    /// files have room. Not part of the stable interface.
     #[doc(hidden)]
     pub async fn append_maintenance(
         &self,
@@ -273,13 +274,13 @@ impl Cluster {
         self.node.append_with(partition.into(), Priority::Maintenance, payload, deadline).await
     }
 
-    /// How often an entry was appended again since the start, because it was unknown whether it had arrived.
+    /// Returns how often an append was retried since the start, because the outcome of an attempt was unknown.
     pub fn append_retries(&self) -> u64 {
         self.node.append_retries.load(Ordering::Relaxed)
     }
 
-    /// Has a request served by the product ([`Host::serve`]) at a replica. It may be served more than once. A request goes through
-    /// at most one relay. Request and answer are bounded as an append is.
+    /// Sends a request to the product ([`Host::serve`]) at a replica. The request may be served more than once, and goes through at most
+    /// one relay. The request and the response have the same size limit as an append.
     pub async fn call(
         &self,
         partition: PartitionId,
@@ -302,18 +303,19 @@ impl Cluster {
         self.node.replica_of(partition.into())
     }
 
-    /// The partitions that this node leads and may serve, each with its term. A leadership appears only after the
-    /// leader's own first entry is applied, and disappears as soon as this node knows that it has ended.
+    /// Returns a watch of the partitions that this node leads and may serve, with their terms. A leadership appears only after the leader's
+    /// own first entry is applied, and disappears as soon as this node knows that the leadership has ended.
     pub fn leaderships(&self) -> watch::Receiver<BTreeMap<PartitionId, Term>> {
         self.node.leaderships.partitions()
     }
 
-    /// Moves a node's replicas to others (`true`), or lets it take its share again. `false` if there is no such node, or no other
-    /// node to take them. On return this is decided; the status shows how far the replicas are.
+    /// Moves a node's replicas to other nodes if `drains` is true, and otherwise lets the node hold replicas again. Returns `false` if the
+    /// node is unknown, or if no other node can hold its replicas. On return, the change is decided, and the status shows the replicas'
+    /// progress.
     pub async fn drain_node(&self, id: NodeId, drains: bool, deadline: Instant) -> Result<bool, AppendError> {
         let to = if drains { NodeState::Draining } else { NodeState::Active };
         let usual = if drains { NodeState::Active } else { NodeState::Draining };
-        // This node may not know the other's current standing, so both are tried.
+        // This node may not know the other node's current state, so both possible states are tried.
         for from in [usual, NodeState::Away] {
             if self.decide(&Command::SetStanding { id, from, to }, deadline).await? {
                 return Ok(true);
@@ -345,7 +347,7 @@ impl Cluster {
         Ok(machine::decode_outcome(&appended.answer).is_ok_and(|outcome| outcome == Outcome::Done))
     }
 
-    /// Whether this node was removed for good, as far as it knows. It stops once it holds no replica any more, and cannot be
+    /// Returns whether this node was removed permanently, as far as it knows. A removed node stops once it holds no replica, and cannot be
     /// started again.
     pub fn has_left(&self) -> bool {
         self.node.has_left()
@@ -375,14 +377,15 @@ impl Cluster {
         replication::describe(&self.node)
     }
 
-    /// What writing this node's log has cost since it started.
+    /// Returns the number and duration of the log's syncs since this node started.
     pub fn log_activity(&self) -> Activity {
         self.node.context.log.activity()
     }
 
-    /// Partitions whose old entries keep a log above its bound because a replica's state is not durable that far, each with the
-    /// last such entry. It may be this node's log, or any member's log for partitions that this node leads. The product is to make
-    /// the state durable up to there; the log then purges the entries by itself. Empty while there is room.
+    /// Returns the partitions whose old entries keep a log above its bound, because a replica's state is not durable that far. Each
+    /// partition comes with the last such entry. The log may be this node's, or any member's for the partitions that this node leads. The
+    /// product should make the state durable up to that entry, and the log then purges the entries by itself. The result is empty while
+    /// there is room.
     pub fn blocked_purges(&self) -> BTreeMap<PartitionId, Offset> {
         self.node.blocked_purges()
     }
@@ -410,8 +413,8 @@ impl Cluster {
         self.node.context.log.group(partition.into()).state().purged.is_none()
     }
 
-    /// Hands a replica's leadership over, and has the replica closed and opened again in the background. If [`Host::open`] then returns an
-    /// empty state, that state is rebuilt from the log or from another node. Not part of the stable interface.
+    /// Transfers a replica's leadership, and then closes and reopens the replica in the background. If [`Host::open`] then returns an empty
+    /// state, that state is rebuilt from the log or from another node. Not part of the stable interface.
     #[doc(hidden)]
     pub async fn reopen_replica(&self, partition: PartitionId) {
         let Some(replica) = self.replica(partition) else { return };
@@ -420,13 +423,13 @@ impl Cluster {
         self.node.request_reopen(partition);
     }
 
-    /// While `true`, the log leaves the free room on the disk to the product, and accepts only what fits into the files that it
-    /// has.
+    /// While `yields` is true, the log leaves the free disk space to the product, and accepts only what fits into its existing files.
     pub fn yield_room(&self, yields: bool) {
         self.node.context.log.yield_room(yields);
     }
 
-    /// Reserves disk space for the product, and returns whether appends are accepted. While less is free, only maintenance is.
+    /// Reserves disk space for the product, and returns whether appends are accepted. While less than the reserve is free, only maintenance
+    /// entries are accepted.
     pub fn keep_free(&self, reserve_bytes: u64, free_bytes: u64) -> bool {
         self.node.context.log.keep_free(reserve_bytes, free_bytes);
         self.node.context.log.accepts_appends()
@@ -438,13 +441,13 @@ impl Cluster {
         self.node.context.log.allowance()
     }
 
-    /// Says for each partition that this node leads why it cannot drop a replica that it should drop.
+    /// Returns why this node keeps replicas that should be dropped, with one reason for each affected partition that this node leads.
     pub fn kept_replicas(&self) -> Vec<String> {
         cluster_base::environment::lock(&self.node.kept_replicas).values().cloned().collect()
     }
 
-    /// Stops the node: hands its leaderships over to members that have caught up, then stops its groups, closes the log and the
-    /// connections. What was acknowledged stays, and nothing uses the state machines any more.
+    /// Stops the node. Transfers its leaderships to members that have caught up, stops its groups, and then closes the log and the
+    /// connections. Acknowledged entries stay, and nothing uses the state machines afterwards.
     pub async fn shutdown(&self) {
         let replicas = self.node.replicas();
         let deadline = Instant::now() + self.node.config().stall_timeout;
@@ -473,8 +476,7 @@ impl Cluster {
         self.node.transport().shutdown();
     }
 
-    /// Asks the voter with the longest log to take over, of those that are alive and have room on their disk. Distant voters
-    /// come last.
+    /// Transfers the leadership to the voter with the longest log, among the live voters with free disk space. Distant voters come last.
     async fn start_hand_over(&self, replica: &Replica) {
         let view = replica.view();
         let others = view.all_voters().into_iter().filter(|node| *node != self.node.id() && self.node.has_space(*node));
@@ -508,7 +510,7 @@ async fn wait_for_successor(replica: &Replica, deadline: Instant) {
     };
     if timeout_at(deadline, led_elsewhere).await.is_err() {
         let group = GroupLabel(replica.inner.group.id());
-        // This is normal where all nodes stop together, so it is no warning: clients try again.
+        // This is normal when all nodes stop together, and clients retry, so the message is not a warning.
         tracing::info!(%group, "no other node took over leadership in time; the remaining nodes will hold an election");
     }
 }

@@ -8,94 +8,96 @@ use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What a node says of its program.
+/// The version and the feature level that a node reports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Build {
-    /// For people.
+    /// The version that is shown to people.
     pub version: String,
-    /// The highest feature level that it understands.
+    /// The highest feature level that the build supports.
     pub feature_level: u16,
 }
 
-/// The feature level of a build that says nothing of itself, and of a cluster until it is raised.
+/// The feature level of a build that reports no level, and of a cluster until its level is raised.
 pub const FIRST_LEVEL: u16 = 1;
 
 impl Default for Build {
-    /// The only release that says nothing of itself.
+    /// The only release that does not report its build.
     fn default() -> Build {
         Build { version: "0.1.0".to_owned(), feature_level: FIRST_LEVEL }
     }
 }
 
-/// Settings of a node. `Config::default()` is a node that makes a cluster of its own.
+/// The settings of a node. With `Config::default()`, the node creates its own cluster.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// This node's program.
     pub build: Build,
     /// The node's name, for people. Default `node`.
     pub node_name: String,
-    /// Whether a node that has run before keeps the name it had then, rather than take `node_name`.
+    /// Whether a node that has run before keeps its previous name instead of using `node_name`.
     pub keeps_name: bool,
-    /// Where clients reach the node; not used here, only shown in the status.
+    /// The address at which clients reach the node. This crate only shows the address in the status.
     pub http_address: String,
-    /// Where the node listens for other nodes, `host:port`; port 0 takes a free one. Other nodes are given the address as it is
-    /// written here, host names unresolved. Default `127.0.0.1:3601`.
+    /// The `host:port` at which the node listens for other nodes. Port 0 selects a free port. Other nodes get the address as it is written
+    /// here, with host names unresolved. Default `127.0.0.1:3601`.
     pub cluster_address: String,
-    /// What other nodes are given instead, where they reach this one by another address. Default: none.
+    /// The address that other nodes get instead of `cluster_address`, if they reach this node at another address. Default: none.
     pub advertised_address: Option<String>,
-    /// This node's certificate and the cluster's CA. Default: none, so that it speaks plain text only.
+    /// This node's certificate and the cluster's CA. Default: none, so that the node uses only plain text.
     pub tls: Option<Tls>,
     /// Lets a new node into a cluster whose nodes have certificates.
     pub join_token: Option<Secret>,
-    /// How long a node with an empty directory and no `join` listens for calls of another cluster before it creates one. With `None`,
-    /// the default, it does not mind such calls later either.
+    /// How long a node with an empty directory and no `join` waits for calls from another cluster, before the node creates its own cluster.
+    /// With `None`, the default, the node also ignores such calls later.
     pub founding_wait: Option<Duration>,
-    /// Members of the cluster to enter, `host:port` each. Empty in an empty data directory creates a new cluster. A node that
-    /// already belongs to a cluster asks them whether it is the same one.
+    /// The `host:port` of members of the cluster to join. With an empty list and an empty data directory, the node creates a new cluster. A
+    /// node that already belongs to a cluster asks these members whether they belong to the same cluster.
     pub join: Vec<String>,
-    /// Whether a copied data directory is trusted even if not all other nodes can say that the node has not run since. Default: no.
+    /// Whether a copied data directory is trusted even if some other nodes cannot confirm that the node has not run since the copy.
+    /// Default: no.
     pub is_restored: bool,
-    /// How long a restarted node waits until all members have said that its directory is the newest. Default: not at all.
+    /// How long a restarted node waits for all members to confirm that its directory is the newest. Default: no wait.
     pub wait_for_all: Duration,
-    /// Partitions of a new cluster, 1 to 1024; fixed at creation. Default 3: each is a Raft group with a cost of its own, and with
-    /// one for each node of the usual cluster all nodes can lead.
+    /// The number of partitions of a new cluster, 1 to 1024, which is fixed at creation. Each partition is a Raft group with its own cost.
+    /// The default of 3 lets every node of a typical cluster lead one partition.
     pub partitions: u16,
     /// Replicas of each partition of a new cluster, 1 to 7; fewer while there are fewer nodes. Default 3: one node may fail.
     pub replication_factor: u8,
-    /// Product settings of a new cluster; opaque here, the same on every node for ever.
+    /// The product's settings for a new cluster. They are opaque here, the same on every node, and never change.
     pub settings: Bytes,
     /// How often a leader sends heartbeats. Default 200 ms. Must be below half of `election_timeout_min`.
     pub heartbeat_interval: Duration,
-    /// Shortest time that a follower waits after its leader's lease has ended before it asks for votes. Default 500 ms: ten times a
-    /// slow fsync.
+    /// The shortest time that a follower waits after its leader's lease has ended, before the follower asks for votes. Raft uses seven
+    /// eighths of this value. Default 500 ms, which is ten times a slow fsync.
     pub election_timeout_min: Duration,
-    /// Longest such time, and the lease itself: a follower that heard from its leader refuses other candidates for so long. Default
-    /// 800 ms. A failed leader is replaced after `election_timeout_max` + `election_timeout_min..election_timeout_max`, that is 1.3
-    /// to 1.6 s, and within 3 s also where candidates collide once. With less, a stalled disk or a busy machine would count as a
-    /// failure.
+    /// The longest such time, which is also the lease: a follower that has heard from its leader rejects other candidates for this long.
+    /// Raft uses seven eighths of this value too. Default 800 ms.
+    ///
+    /// An election starts after the lease plus a random election timeout, which is 1.14 to 1.4 s with the defaults. A failed leader is
+    /// replaced within 3 s even if candidates collide once. With less time, a stalled disk or a busy machine would count as a failure.
     pub election_timeout_max: Duration,
-    /// How long a request to another node may stay without an answer before the connection counts as dead, and how long a
-    /// node that shuts down waits for its successors. Default 3 s: far above a slow fsync of a full window of appends.
+    /// How long a request to another node may wait for its response before the connection counts as dead. A node that shuts down also waits
+    /// this long for its successors. Default 3 s, which is far above a slow fsync of a full window of appends.
     pub stall_timeout: Duration,
     /// How often nodes report to each other what they lead, and how often the controller checks whether something has to change.
     /// Default 500 ms.
     pub report_interval: Duration,
-    /// After how long without a message a node counts as not alive. Default 2.5 s: five reports.
+    /// After this long without a message, a node no longer counts as alive. Default 2.5 s, which is five reports.
     pub alive_timeout: Duration,
-    /// After how long without a message a node's share of the partitions goes to others, if enough others are there; `None`: never
-    /// by itself. Default 10 min: longer than a restart, and short enough that a second failure meanwhile is unlikely.
+    /// After this long without a message, a node's replicas move to other nodes, if there are enough other nodes. With `None`, replicas
+    /// never move automatically. Default 10 min, which is longer than a restart, and short enough that a second failure in the meantime is
+    /// unlikely.
     pub replace_after: Option<Duration>,
-    /// Largest payload of one append in bytes. Default 13 MiB, which is also the largest: frames and records have
-    /// room for that.
+    /// The largest payload of one append, in bytes. The default of 13 MiB is also the maximum, for which frames and records have room.
     pub payload_bytes_max: usize,
-    /// Bytes of appends under way per partition at its leader; further ones wait. Bulk appends and other appends each have this limit.
-    /// Default 64 MiB.
+    /// The most bytes of appends in flight at the leader of one partition. Further appends wait. Bulk appends and other appends each have
+    /// this limit. Default 64 MiB.
     pub append_bytes_in_flight_max: usize,
     /// Entries that the log keeps although the state machine holds them durably, so that a follower that was away for a moment
     /// needs no snapshot. Default 128.
     pub log_entries_kept: u64,
-    /// Bytes of entries that a leader keeps for members that are alive but behind, although its own state does not need them.
-    /// Beyond that they are kept only while the member makes progress and the disk has room. Otherwise the member gets a snapshot.
+    /// The bytes of entries that a leader keeps for live members that are behind, although the leader's own state does not need the
+    /// entries. Further entries are kept only while the member makes progress and the disk has room. Otherwise the member gets a snapshot.
     /// Default 512 MiB per partition.
     pub log_bytes_held_max: u64,
     /// The write-ahead log.
@@ -155,8 +157,8 @@ impl Config {
         self.election_timeout_max * 7 / 8
     }
 
-    /// How long a starting node waits for one member's response. It is shorter than `stall_timeout`, because every restart waits
-    /// this long for a member that is cut off.
+    /// Returns how long a starting node waits for one member's response. The time is shorter than `stall_timeout`, because every restart
+    /// waits this long for a member that is cut off.
     pub(crate) fn startup_reply_timeout(&self) -> Duration {
         self.stall_timeout / 3
     }

@@ -1,7 +1,7 @@
-//! How small structures are encoded for other nodes and for the log: a version byte, then postcard.
+//! Encodes small structures for other nodes and for the log, as a version byte followed by postcard.
 //!
-//! The transport and the log check lengths and checksums. What fails to decode here comes from another version of this program, and is
-//! refused, never guessed.
+//! The transport and the log check lengths and checksums. So bytes that fail to decode here come from another version of this program. Such
+//! bytes are rejected, and their meaning is never guessed.
 
 use crate::transport::{Reply, Response};
 use bytes::Bytes;
@@ -17,7 +17,7 @@ pub fn encode<T: Serialize>(value: &T) -> Bytes {
     postcard::to_extend(value, vec![VERSION]).expect("plain data encodes into memory").into()
 }
 
-/// Decodes an envelope; `InvalidData` if it is of another version or malformed.
+/// Decodes an envelope. Fails with `InvalidData` if the envelope has another version or is malformed.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     match bytes.split_first() {
         Some((&VERSION, rest)) => postcard::from_bytes(rest).map_err(invalid),
@@ -31,7 +31,7 @@ pub fn invalid(error: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error.to_string())
 }
 
-/// Answers a request with an envelope and no payload.
+/// Responds to a request with an envelope and no payload.
 pub fn answer<A: Serialize>(reply: Reply, answer: &A) {
     reply.send(Response { header: encode(answer), body: Vec::new() });
 }

@@ -6,7 +6,7 @@ use cluster_base::label::GroupLabel;
 use cluster_base::{ClusterId, GroupId, NodeId, PartitionId};
 use std::io;
 
-/// What to do if no node has a whole replica of a partition.
+/// The advice for the case that no node has an intact replica of a partition.
 pub(crate) const LOST_STORE_ADVICE: &str = "if you have a good copy of a damaged file, put it back; otherwise restore \
     the data from a backup, or stop all nodes, save the rest with `hourmark backup --from-data-dir DIR --skip-damaged \
     TARGET`, and restore that into a new cluster";
@@ -25,21 +25,21 @@ pub enum Error {
     Listen {
         /// The address.
         address: String,
-        /// What the system says.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The disk refused, or a small file is damaged.
+    /// A disk operation has failed, or a small file is damaged.
     #[error("{action}")]
     Disk {
         /// What was attempted.
         action: &'static str,
-        /// What the disk says.
+        /// The underlying error.
         source: io::Error,
     },
     /// The log does not open.
     #[error("cannot open the write-ahead log")]
     Log(#[from] log::Error),
-    /// The data directory belongs to one cluster, the member to join to another. Use an empty directory to enter it.
+    /// The data directory and the member in `--join` belong to different clusters. Use an empty directory to join the member's cluster.
     #[error(
         "this data directory belongs to cluster {own}, but {address} is a member of cluster {other}; check --join and \
          --data-dir. To add a node to cluster {other}, keep this directory and give that node an empty directory"
@@ -52,7 +52,7 @@ pub enum Error {
         /// The member.
         address: String,
     },
-    /// The cluster refuses this node.
+    /// The cluster rejects this node.
     #[error("{0}")]
     Refused(String),
     /// This node was removed from the cluster.
@@ -63,7 +63,7 @@ pub enum Error {
         /// This node.
         node: NodeId,
     },
-    /// The data directory holds a node's data, but not the file that says which node that was.
+    /// The data directory holds a node's data, but lacks the `identity` file.
     #[error(
         "this data directory contains a node's data ({held}), but its `identity` file is missing; restore that file, \
          or keep this directory and start a new node with an empty directory and --join"
@@ -72,7 +72,7 @@ pub enum Error {
         /// What was found, relative to the data directory.
         held: String,
     },
-    /// The file that says which node this is cannot be read any more.
+    /// The `identity` file is damaged.
     #[error(
         "{0}; the node cannot start without its identity. Either restore the file from a backup of this same \
          directory, or move the data directory aside and start with --join to add a new node, which copies its \
@@ -95,14 +95,14 @@ pub enum Error {
         /// The node, by the file `metadata`.
         node: NodeId,
     },
-    /// The log is gone, and with it this node's votes. Under its old id it could vote twice in one term.
+    /// The log is gone, including this node's votes. Under its old id, the node could vote twice in one term.
     #[error(
         "this node's write-ahead log is missing, so it cannot safely rejoin the cluster. Check --data-dir and that \
          all disks are mounted. If the log is lost, move the data directory aside and start with --join to add a new \
          node"
     )]
     LogLost,
-    /// The metadata is gone, and the log does not reach back far enough to rebuild it.
+    /// The metadata is gone, and the log does not reach back far enough to rebuild the metadata.
     #[error(
         "this node's `metadata` file is missing or outdated, and cannot be rebuilt from the write-ahead log; move the \
          data directory aside and start with --join to add a new node"
@@ -122,7 +122,7 @@ pub enum Error {
     Open {
         /// The group.
         group: GroupId,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// The node had to stop while it started.
@@ -134,7 +134,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether it failed because the disk is full, so that it may be tried again.
+    /// Returns whether a replica could not be opened because the disk is full or too many files are open, so that a retry may help.
     pub(crate) fn is_exhausted(&self) -> bool {
         matches!(self, Error::Open { source, .. } if is_exhausted(source))
     }

@@ -26,9 +26,9 @@ pub const CALL: u8 = 17;
 pub const REPORT: u8 = 18;
 /// The controller asks a leader to hand over (`controller`).
 pub const HAND_OVER: u8 = 19;
-/// A request for `Host::serve` at the leader of the metadata group, which need not have a replica of any partition (`router`).
+/// A request for `Host::serve` at a given node, which need not have a replica of any partition (`router`).
 pub const CALL_NODE: u8 = 20;
 
-/// A new node asks to enter, or a restarted one tells its address (`membership::join`). The only kind that nodes without an
+/// A new node asks to join, or a restarted node announces its address (`membership::join`). This is the only kind that nodes without an
 /// identity may send.
 pub const JOIN: u8 = 32;

@@ -1,4 +1,4 @@
-//! A node: its open replicas, its settings, and what it knows of itself and of the others. All that a node does is built on this.
+//! A node: its open replicas, its settings, and what it knows of itself and the other nodes. All tasks of a node build on this module.
 
 use crate::config::{Build, Config};
 use crate::membership::command::NodeAddress;
@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub enum Obstacle {
     #[error("the disk is full or too many files are open")]
     DiskFull,
-    /// With the answer of each other node, and what to do.
+    /// The text has the response of each other node, and advice.
     #[error("the local store is lost and cannot be rebuilt: {0}")]
     StoreLost(String),
 }
@@ -39,7 +39,7 @@ pub enum Obstacle {
 /// A node of a cluster.
 pub struct Node {
     pub(crate) cluster: ClusterId,
-    /// Its name and addresses since this start. The metadata may still have older ones.
+    /// The node's name and addresses since this start. The metadata may still have older values.
     pub(crate) address: NodeAddress,
     pub(crate) context: GroupContext,
     pub(crate) machine: Arc<Machine>,
@@ -53,12 +53,12 @@ pub struct Node {
     started: Instant,
     /// Why the next connection to some running nodes would fail, since this node's certificate or CA was replaced.
     pub(crate) certificate_mismatches: Mutex<Vec<String>>,
-    /// When this node started, until it is ready for the first time.
+    /// When this node started. Becomes `None` when the node is ready for the first time.
     pub(crate) forming_since: Mutex<Option<Instant>>,
     host: Arc<dyn Host>,
     pub(crate) donors: Donors,
     replicas: RwLock<BTreeMap<GroupId, Replica>>,
-    /// What keeps replicas that are placed here from being opened, as last seen.
+    /// The last known obstacle of each replica that is placed here and cannot be opened.
     obstacles: Mutex<BTreeMap<PartitionId, Obstacle>>,
     /// Why this node, as a leader, does not drop a replica of these partitions.
     pub(crate) kept_replicas: Mutex<BTreeMap<PartitionId, String>>,
@@ -66,9 +66,9 @@ pub struct Node {
     reopen_requests: Mutex<BTreeSet<PartitionId>>,
     /// Set when the cluster is created, and never changed.
     slots: OnceLock<Arc<[PartitionId]>>,
-    /// Whether other nodes say that this one was removed. A removed node does not always get the metadata that says so.
+    /// Whether other nodes report that this node was removed. A removed node does not always get the metadata that records the removal.
     pub(crate) has_left: watch::Sender<bool>,
-    /// Entries appended again to partitions, because it was unknown whether they had arrived.
+    /// How many appends to partitions were retried, because the outcome of an attempt was unknown.
     pub(crate) append_retries: AtomicU64,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -139,22 +139,23 @@ impl Node {
         self.machine.state()
     }
 
-    /// Whether it was removed for good, by its own metadata or by what others say.
+    /// Returns whether this node was removed permanently, according to its own metadata or to other nodes' reports.
     pub fn has_left(&self) -> bool {
         let state = self.state();
         *self.has_left.borrow() || state.nodes.get(&self.id()).is_some_and(|known| known.standing == NodeState::Left)
     }
 
-    /// Notes that a node of another cluster has taken this one for a member. If this node has created its cluster, it has probably done so
-    /// by mistake, while the nodes of its real one were away.
+    /// Records that a node of another cluster has called this node as a member. If this node has created its own cluster, that was probably
+    /// a mistake, made while the nodes of the real cluster were unreachable.
     pub fn note_call(&self, cluster: ClusterId) {
-        // One node may have joined before the first call. In a larger cluster, the caller is more likely to be the one that has strayed.
+        // One node may have joined before the first call. In a larger cluster, the caller is more likely to be in the wrong cluster.
         if self.config().join.is_empty() && (1..=2).contains(&self.state().nodes.len()) {
             self.note_conflict(cluster);
         }
     }
 
-    /// Stops serving clients for good, because this node should be in another cluster, unless the operator has confirmed this one.
+    /// Stops serving clients permanently, because this node should be in another cluster. Does nothing if the operator has confirmed this
+    /// node's cluster.
     pub fn note_conflict(&self, cluster: ClusterId) {
         if self.config().founding_wait.is_some() && self.conflict.note(cluster) {
             self.spawn("conflict", conflict::store(self.environment().clone(), cluster));
@@ -170,7 +171,7 @@ impl Node {
         self.config().join.iter().map(String::as_str).filter(|address| !is_known(address)).collect()
     }
 
-    /// How far this node is with what protects the cluster.
+    /// Returns this node's progress with keys, known nodes and certificates, for its reports.
     pub fn progress(&self) -> Progress {
         let (keys_revision, nodes) = (self.machine.durable_keys(), self.state().nodes.len() as u64);
         Progress { keys_revision, nodes, has_certificate: self.config().tls.is_some() }
@@ -221,7 +222,7 @@ impl Node {
         read_lock(&self.replicas).values().cloned().collect()
     }
 
-    /// Notes what keeps a replica from being opened; `None` if nothing does any more.
+    /// Records what keeps a replica from being opened. `None` clears the obstacle.
     pub fn note_obstacle(&self, partition: PartitionId, obstacle: Option<Obstacle>) {
         let mut obstacles = self.obstacles();
         match obstacle {
@@ -256,12 +257,12 @@ impl Node {
         write_lock(&self.replicas).remove(&group)
     }
 
-    /// Whether a message of a node has arrived lately.
+    /// Returns whether a message from `node` has arrived recently.
     pub fn is_alive(&self, node: NodeId) -> bool {
         self.context.is_alive(node)
     }
 
-    /// Waits until no member that is alive is pending, and returns the members that are pending by then.
+    /// Waits until no live member is pending, or until the deadline. Returns the members that are still pending, including dead members.
     pub async fn wait_for_members(&self, is_pending: impl Fn(NodeId) -> bool, deadline: Instant) -> Vec<NodeId> {
         loop {
             let pending: Vec<NodeId> = self.expected_members().into_iter().filter(|id| is_pending(*id)).collect();
@@ -272,12 +273,12 @@ impl Node {
         }
     }
 
-    /// A node's program; `None` until it has reported to this process.
+    /// Returns a node's build, or `None` until that node has reported to this process.
     pub fn build_of(&self, node: NodeId) -> Option<Build> {
         if node == self.id() { Some(self.config().build.clone()) } else { self.reports.build(node) }
     }
 
-    /// All nodes, those that have left among them, and where each was last heard of.
+    /// Returns all nodes, including the nodes that have left, with their states and last known addresses.
     pub fn known_nodes(&self) -> Vec<(NodeId, NodeState, String)> {
         let state = self.state();
         state
@@ -287,7 +288,8 @@ impl Node {
             .collect()
     }
 
-    /// Whether a node has answered this one lately. One that is alive may still not be reached.
+    /// Returns whether `node` has recently responded to this node. A node can be alive, because its messages arrive, and still be
+    /// unreachable.
     pub fn is_reached(&self, node: NodeId) -> bool {
         let answered = || self.transport().last_answered(node);
         node == self.id() || answered().is_some_and(|at| at.elapsed() < self.config().alive_timeout)
@@ -306,12 +308,12 @@ impl Node {
         self.superseded().into_iter().filter(|id| state.node_state(*id) != NodeState::Active).collect()
     }
 
-    /// Returns the members that can still respond. Those that were replaced stay members only until they are removed.
+    /// Returns the members that can still respond. A replaced node is excluded, because it stays a member only until it is removed.
     pub fn expected_members(&self) -> BTreeSet<NodeId> {
         &self.state().members() - &self.replaced()
     }
 
-    /// Returns whether a node has recently responded to this one within `limit`; always true for this node.
+    /// Returns whether `node` has recently responded to this node within `limit`. Always true for this node itself.
     pub fn responds_within(&self, node: NodeId, limit: Duration) -> bool {
         node == self.id() || self.round_trips.is_within(node, limit)
     }
@@ -322,8 +324,8 @@ impl Node {
         reports.get(&other).is_some_and(|report| report.accepts_appends)
     }
 
-    /// The purges that this node's log needs and cannot do, because the entries are not in durable state yet: partitions, each with
-    /// the last entry to purge.
+    /// Returns the purges that this node's log needs but cannot do, because the entries are not in the durable state yet. Each partition
+    /// comes with the last entry to purge.
     pub fn own_blocked_purges(&self) -> BTreeMap<PartitionId, Offset> {
         let is_durable = |replica: &Replica, upto| {
             let durable = replica.inner.machine.durable().position;
@@ -348,7 +350,7 @@ impl Node {
         self.reports.leader_of(group.partition()?)
     }
 
-    /// A node that holds a replica: this one if it does, otherwise one that should and is alive.
+    /// Returns a node that holds a replica of a partition: this node if it has a replica, and otherwise a live node from the placement.
     pub fn replica_holder(&self, partition: PartitionId) -> Option<NodeId> {
         if self.replica_of(partition.into()).is_some() {
             return Some(self.id());
@@ -358,7 +360,7 @@ impl Node {
         holders.iter().copied().find(|node| *node != self.id() && self.is_alive(*node))
     }
 
-    /// What this node leads now.
+    /// Returns this node's report, with the partitions that it currently leads.
     pub fn report(&self) -> Report {
         let led = self.replicas().into_iter().filter_map(|replica| self.led_report(&replica)).collect();
         let state = self.state();
@@ -376,8 +378,8 @@ impl Node {
         let partition = replica.inner.group.id().partition()?;
         let term = replica.leading()?;
         let view = replica.view();
-        // Only committed members are reported. A node that left because of a change that is then undone would take away a vote that
-        // is still needed.
+        // Report only committed members. A node that left because of a change that is later undone would take away a vote that is still
+        // needed.
         let voters = view.committed_voters.clone();
         let is_ready = |node: &NodeId| self.is_alive(*node) && replica.is_caught_up(*node);
         Some(LedReport {
@@ -439,16 +441,20 @@ impl Node {
         let view = here.as_ref().map(Replica::view);
         let here_term = view.as_ref().map(|view| view.term);
         let term = here_term.max(newest.map(|(_, led)| led.term)).unwrap_or_default();
-        // A leader of an older term than the newest known one does not lead any more.
+        // A leader whose term is older than the newest known term no longer leads.
         let reported = newest.filter(|(_, led)| led.term == term).map(|(node, _)| node);
         let has_committed = |view: &&View| view.term == term && view.committed.is_some_and(|at| at.term == term);
         let followed = view.as_ref().filter(has_committed).and_then(|view| view.leader);
+
+        // Show a leader only if it can commit, because operators and probes take a leader as a sign of health.
         let is_working = |leader: &NodeId| self.is_alive(*leader) && !self.reports.is_stalled(*leader, id.into());
         let reachable = reported.or(followed).filter(is_working);
         let leader = reachable.filter(|_| match &view {
             Some(view) if view.is_member(self.id()) => view.voters.iter().all(|set| self.is_majority_alive(set)),
             _ => newest.is_none_or(|(_, led)| self.is_majority_alive(&led.voters)),
         });
+
+        // Use the report only if it comes from that leader. Any other report may be outdated.
         let newest = newest.filter(|(node, _)| Some(*node) == leader).map(|(_, led)| led);
         let here_committed = view.as_ref().and_then(|view| view.committed).map(|at| at.offset);
         let here_bytes = here.as_ref().map(|replica| replica.inner.group.log().bytes());
@@ -468,7 +474,7 @@ impl Node {
         }
     }
 
-    /// Whether more than half of a set of voters are alive: a leader with fewer cannot commit anything.
+    /// Returns whether more than half of a set of voters are alive. A leader with fewer live voters cannot commit anything.
     fn is_majority_alive<'a>(&self, voters: impl IntoIterator<Item = &'a NodeId>) -> bool {
         let (mut all, mut alive) = (0, 0);
         for voter in voters {

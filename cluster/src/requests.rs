@@ -1,4 +1,4 @@
-//! Requests of other nodes: which part of this node answers which kind.
+//! Dispatches the requests of other nodes to the parts of this node that serve them.
 
 use crate::control::{admission, controller};
 use crate::log::Log;
@@ -24,46 +24,46 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Gives the transport's requests to the node, and other nodes' addresses to the transport.
+/// Passes the transport's requests to the node, and provides other nodes' addresses to the transport.
 ///
-/// The transport starts before the node is built and belongs to it afterwards: so this holds weak references, which are set once each.
-/// Until then requests are dropped, which their senders notice at once, and no address is known.
+/// The transport starts before the node is built, and the node owns the transport afterwards. So the handler holds weak references, each of
+/// which is set once. Until then, no address is known, and requests are dropped, which their senders notice immediately.
 pub struct RequestHandler {
     node: OnceLock<Weak<Node>>,
     machine: OnceLock<Weak<Machine>>,
-    /// Until it has begun, this node talks to unknown peers only.
+    /// This node's incarnation. Until the incarnation has begun, this node talks only to unknown peers.
     incarnation: OnceLock<Incarnation>,
-    /// The nodes that wanted a connection before that.
+    /// The nodes that tried to connect before the incarnation began.
     callers: Mutex<BTreeSet<NodeId>>,
     log: Log,
     incarnations: Arc<Incarnations>,
-    /// Since when other nodes have said that this one also runs elsewhere, and when last.
+    /// When other nodes first and last rejected this process as a duplicate.
     refused_as_duplicate: Mutex<Option<(Instant, Instant)>>,
 }
 
-/// After other nodes have said for so long that this one also runs elsewhere, it stops. Longer than it takes them to notice that an earlier
-/// process is gone.
+/// This process stops after other nodes have rejected it as a duplicate for this long. The time is longer than the other nodes need to
+/// notice that an earlier process is gone.
 const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(5);
 const _: () = assert!(DUPLICATE_TIMEOUT.as_millis() > 2 * SILENCE_MAX.as_millis());
 
 impl RequestHandler {
-    /// `log`: this node's; `incarnations`: those of the others.
+    /// Creates a handler from this node's log and the known incarnations of the other nodes.
     pub fn new(log: Log, incarnations: Arc<Incarnations>) -> RequestHandler {
         let (node, machine, incarnation, callers, refused_as_duplicate) = Default::default();
         RequestHandler { node, machine, incarnation, callers, log, incarnations, refused_as_duplicate }
     }
 
-    /// From now on the node talks to others as a member.
+    /// Begins the incarnation. From now on, the node talks to other nodes as a member.
     pub fn set_incarnation(&self, incarnation: Incarnation) {
         assert!(self.incarnation.set(incarnation).is_ok(), "a process has one incarnation");
     }
 
-    /// The nodes that wanted a connection before this one's incarnation began.
+    /// Returns the nodes that tried to connect before this node's incarnation began.
     pub fn callers(&self) -> BTreeSet<NodeId> {
         lock(&self.callers).clone()
     }
 
-    /// Records a refusal. The error says why this process must stop: its data is stale, or it was refused as a duplicate for too long.
+    /// Records a rejection. The error says why this process must stop: its data is stale, or it was rejected as a duplicate for too long.
     pub fn note_refusal(&self, own: NodeId, by: NodeId, why: IncarnationRefusal) -> Result<(), String> {
         let now = Instant::now();
         let mut refused_as_duplicate = lock(&self.refused_as_duplicate);
@@ -89,7 +89,7 @@ impl RequestHandler {
         assert!(self.machine.set(Arc::downgrade(machine)).is_ok(), "a request handler has one source of addresses");
     }
 
-    /// From now on the node answers requests.
+    /// From now on, the node serves requests.
     pub fn set_node(&self, node: &Arc<Node>) {
         assert!(self.node.set(Arc::downgrade(node)).is_ok(), "a request handler belongs to one node");
     }
@@ -174,8 +174,7 @@ impl Directory for RequestHandler {
     }
 }
 
-/// Answers a request, or gives it to the part of the node that does. A reply that is dropped tells the sender that there will be no
-/// answer.
+/// Serves a request, or passes it to the responsible part of the node. Dropping `reply` tells the sender that no response will come.
 fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
     let tasks = &node.environment().tasks;
     match (request.kind, from) {
@@ -188,19 +187,20 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
             if let Ok((report, log, address, build, progress)) = controller::decode_report(&request.header) {
                 node.incarnations.note_log(from, log);
                 progress.into_iter().for_each(|progress| node.reports.note_progress(from, progress));
-                // This address can be trusted: the sender's incarnation was checked in the handshake, unlike that of a `JoinRequest::Announce`.
+                // This address can be trusted, because the sender's incarnation was checked in the handshake. A `JoinRequest::Announce` has
+                // no such check.
                 if !address.is_empty() {
                     node.machine.note_address(from, &address);
                 }
                 take_report(node, from, report);
                 node.reports.note_fitness(from, controller::decode_fitness(&request.header));
-                // After the report, so that an older report never passes for one that was made with this metadata.
+                // Record the metadata after the report, so that an older report never seems to have been made with this metadata.
                 if let Some(applied) = controller::decode_applied(&request.header) {
                     node.reports.note_applied(from, applied);
                 }
-                // Last, because a node with a build but without `Applied` counts as too old to report that.
+                // Record the build last, because a node with a build but without `Applied` counts as too old to report its metadata.
                 node.reports.note_build(from, build);
-                // The sender compares its clock with this one.
+                // The sender compares its clock with this node's clock.
                 envelope::answer(reply, &node.environment().clock.own_ms());
             }
         }
@@ -222,7 +222,7 @@ fn take_report(node: &Node, from: NodeId, report: Report) {
     node.reports.insert(from, report);
 }
 
-/// Answers a node that wants to enter, starts again or has moved. `None` if the question cannot be read.
+/// Responds to a node that wants to join, restarts, or has moved. Returns `None` if the request cannot be decoded.
 async fn answer_join(
     node: &Arc<Node>,
     own: Option<Incarnation>,
@@ -230,7 +230,7 @@ async fn answer_join(
     header: &[u8],
 ) -> Option<JoinResponse> {
     let cluster = node.cluster;
-    // Without a certificate it has not come through the gate, unless plain text is allowed.
+    // A peer without a certificate has passed the gate only if plain text is allowed, and then needs no proof.
     let is_proved =
         |id| certificate.as_ref().is_none_or(|it| node.trust.may_speak_as(Identity { cluster, node: id }, it));
     let is_stray = node.conflict.reason().is_some() && !cluster_base::planted::has("stray-node-admits");
@@ -245,13 +245,13 @@ async fn answer_join(
         JoinRequest::Rejoin { cluster: of, id, address, incarnation } if of == cluster && id != node.id() => {
             answer_rejoin(node, own, id, &address, &incarnation)
         }
-        // This node has not moved, nor has one that is connected: it must be another process with a copy of the data.
+        // Neither this node nor a connected node has moved, so the sender must be another process with a copy of the data.
         JoinRequest::Announce { id, .. } if id == node.id() || node.incarnations.is_connected(id) => {
             JoinResponse::NotNow
         }
         JoinRequest::Announce { cluster: of, id, node: moved } if of == cluster => {
             node.machine.note_address(id, &moved.cluster);
-            // It may be this very node that a leader needs: its address is known now, and need not be decided on yet.
+            // The moved node may be needed to elect a leader. Its address is known now, so the metadata can be updated later.
             if node.leader_of(GroupId::METADATA).is_none() || node.state().cluster.is_none() {
                 return Some(JoinResponse::NotNow);
             }
@@ -262,7 +262,7 @@ async fn answer_join(
     })
 }
 
-/// Says whether a node that starts may begin an incarnation. `own`: this node's, if it has begun.
+/// Decides whether a starting node may begin an incarnation. `own` is this node's incarnation, if it has begun.
 fn answer_rejoin(
     node: &Node,
     own: Option<Incarnation>,
@@ -281,11 +281,11 @@ fn answer_rejoin(
     JoinResponse::MayRejoin { nodes: node.known_nodes(), committed: committed.collect(), restored }
 }
 
-/// Gives a chunk of a partition's state to a node that has lost its own.
+/// Sends a chunk of a partition's state to a node that has lost its store.
 fn give_snapshot(node: &Arc<Node>, from: NodeId, request: Request, reply: Reply) {
     let Some(replica) = node.replica_of(request.group) else {
         let obstacle = request.group.partition().and_then(|partition| node.obstacle(partition));
-        // Where the replica is only not open yet, the reply is dropped, and the other node asks again.
+        // If the replica is merely not open yet, `reply` is dropped, and the other node asks again.
         if let Some(Obstacle::StoreLost(_)) = obstacle {
             Donors::refuse(reply);
         }

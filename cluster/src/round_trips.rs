@@ -29,8 +29,8 @@ impl RoundTrips {
         samples.push((Instant::now(), round_trip));
     }
 
-    /// Returns whether a node has recently responded within `limit`. One such response is enough, because a busy machine delays some
-    /// responses, but a slow link delays all.
+    /// Returns whether a node has recently responded within `limit`. One such response is enough, because a busy machine delays only some
+    /// responses, but a slow link delays all responses.
     pub fn is_within(&self, node: NodeId, limit: Duration) -> bool {
         let samples = lock(&self.samples);
         let mut newest_first = samples.get(&node).into_iter().flatten().rev();

@@ -1,10 +1,11 @@
 //! Sends appends and calls to the node that can serve them, from any node.
 //!
-//! A request goes to the leader that this node's replica follows, or to the node that last reported that it leads. If that node does
-//! not lead, its response names the leader. An append is retried with the same bytes until its deadline, even if the last attempt may
-//! have taken effect: each entry has an identity, and the state machine counts it once.
+//! A request goes to the leader that this node's replica follows, or to the node that last reported the leadership. If that node does not
+//! lead, its response names the leader. An append is retried with the same bytes until its deadline, even if the last attempt may have
+//! taken effect. This is safe because each entry has an identity, and the state machine counts each entry once.
 //!
-//! A leader can stop responding without an error. Requests that wait for it are sent again as soon as this node knows of a new leader.
+//! A leader can stop responding without an error. Requests that wait for such a leader are resent as soon as this node knows of a new
+//! leader.
 //!
 //! A leader can have a majority although its link to this node is cut or very slow. Requests then go through a *relay*: another replica,
 //! which forwards them once. Majorities overlap, so a node that reaches a majority of the replicas always reaches a working relay.
@@ -23,7 +24,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// The first and the longest wait before the next attempt.
+/// The first and the longest delay before the next attempt.
 const RETRY_MIN: Duration = Duration::from_millis(5);
 const RETRY_MAX: Duration = Duration::from_millis(50);
 
@@ -47,16 +48,16 @@ pub enum Target {
     Node(NodeId),
 }
 
-/// Why a call has no response. It may still have been served.
+/// Why a call has no response. The call may still have been served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// There is no such partition.
     #[error("the partition does not exist")]
     UnknownPartition,
-    /// The request or its answer exceeds what a frame can hold.
+    /// The request or its response exceeds the size limit of a frame.
     #[error("the request exceeds the size limit for requests between nodes")]
     TooLarge,
-    /// No node served it before the deadline.
+    /// No node served the call before the deadline.
     #[error("timed out waiting for a node to handle the request")]
     Deadline,
 }
@@ -66,18 +67,19 @@ pub enum CallError {
 struct Forward {
     /// How long the receiver may take.
     budget_ms: u32,
-    /// For a call: whether the receiver may serve it only as the leader. For an append: whether it has [`Priority::Live`]. Nodes
-    /// that know no priorities always set the flag for appends, and ignore it when they receive one.
+    /// For a call, whether the receiver may serve the call only as the leader. For an append, whether the append has [`Priority::Live`].
+    /// Nodes that know no priorities always set the flag in the appends that they send, and ignore the flag in the appends that they
+    /// receive.
     flag: bool,
 }
 
-/// What the receiver of a forwarded request does if it does not lead. It follows the [`Forward`]; older builds neither send nor read it.
-/// The same holds for the two flags after it, which say whether an append has [`Priority::Paced`] or [`Priority::Maintenance`].
+/// What the receiver of a forwarded request does if it is not the leader. The role is encoded after the [`Forward`], followed by two flags
+/// that say whether an append has [`Priority::Paced`] or [`Priority::Maintenance`]. Older builds neither send nor read these values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Role {
-    /// It rejects a request for the leader.
+    /// The receiver rejects a request for the leader.
     Destination,
-    /// It forwards the request to the leader.
+    /// The receiver forwards the request to the leader.
     Relay,
 }
 
@@ -102,7 +104,7 @@ enum Forwarded {
     NotLeader(Option<NodeId>),
     DiskFull,
     TooLarge,
-    /// It may or may not have taken effect.
+    /// The request may or may not have taken effect.
     Unknown,
     NotAdmitted,
 }
@@ -112,7 +114,7 @@ enum Attempt<T> {
     Done(T),
     /// Nothing was done; another node may lead.
     Elsewhere(Option<NodeId>),
-    /// It may have taken effect; try again after a moment.
+    /// The attempt may have taken effect. Retry after a moment.
     Again,
 }
 
@@ -234,7 +236,7 @@ impl Node {
         deadline: Instant,
     ) -> Result<Attempt<Appended>, AppendError> {
         let Some(replica) = self.replica_of(group) else { return Ok(Attempt::Elsewhere(None)) };
-        // A leader that is cut off does not know it, and would wait for its majority until the deadline.
+        // Limit the attempt, because a leader that is cut off does not notice, and would wait for its majority until the deadline.
         match replica.append_here(None, priority, payload, deadline.min(Instant::now() + ATTEMPT_MAX)).await {
             Ok(appended) => Ok(Attempt::Done(appended)),
             Err(Rejection::NotLeader(leader)) => Ok(Attempt::Elsewhere(leader)),

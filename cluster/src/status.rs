@@ -1,7 +1,7 @@
 //! The state of the cluster as this node knows it, for operators and the simulator.
 //!
-//! Nodes report to each other what they lead ([`Report`], every `report_interval`), so that each can answer for all. What this node
-//! knows of a partition that another one leads may be that old.
+//! Nodes report to each other which partitions they lead ([`Report`], every `report_interval`), so that each node can show the status of
+//! the whole cluster. The status of a partition that another node leads may be one interval old.
 
 use crate::config::Build;
 use cluster_base::environment::lock;
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 pub struct Status {
     /// The cluster.
     pub cluster_id: ClusterId,
-    /// The node that answers.
+    /// The node that has produced this status.
     pub node: NodeId,
     /// All nodes that have not left, by id.
     pub nodes: Vec<NodeStatus>,
@@ -25,35 +25,35 @@ pub struct Status {
     pub partitions: Vec<PartitionStatus>,
     /// The leader of the metadata group, if it is known, is alive together with a majority of the voters, and can commit.
     pub metadata_leader: Option<NodeId>,
-    /// What all members understand.
+    /// The feature level that all members support.
     pub feature_level: u16,
 }
 
-/// A node as another one knows it.
+/// A node as another node knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct NodeStatus {
-    /// Its number.
+    /// The node's number.
     pub id: NodeId,
-    /// Its name, for people.
+    /// The node's name, for people.
     pub name: String,
-    /// Where clients reach it.
+    /// The address for clients.
     pub http_address: String,
-    /// Where nodes reach it.
+    /// The address for other nodes.
     pub cluster_address: String,
-    /// Whether a message of it has arrived lately.
+    /// Whether a message from the node has arrived recently.
     pub alive: bool,
-    /// Whether it takes its share of partitions.
+    /// Whether the node should hold partitions.
     pub standing: NodeState,
-    /// Its program; `None` until it has reported to this process.
+    /// The node's build; `None` until the node has reported to this process.
     pub build: Option<Build>,
 }
 
 /// A partition as one node knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PartitionStatus {
-    /// Its number.
+    /// The partition's number.
     pub id: PartitionId,
-    /// Its leader, if it is known, is alive together with a majority of the voters, and can commit.
+    /// The partition's leader, if the leader is known, is alive together with a majority of the voters, and can commit.
     pub leader: Option<NodeId>,
     /// Voters whose log has all but the newest entries, by id; empty while there is no leader to say so.
     pub replicas: Vec<NodeId>,
@@ -67,21 +67,21 @@ pub struct PartitionStatus {
     pub commit_offset: Option<Offset>,
     /// The last entry applied: by this node's replica where it has one, by the leader's otherwise.
     pub applied_offset: Option<Offset>,
-    /// Bytes of the entries in the log, of the same replica.
+    /// The bytes of the entries in the log, for the same replica as `applied_offset`.
     pub log_bytes: u64,
 }
 
-/// What a node tells the others about what it leads.
+/// A node's periodic report to the other nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// The partitions that it leads and serves.
+    /// The partitions that the node leads and serves.
     pub led: Vec<LedReport>,
-    /// Whether its disk has room. The controller moves leadership away from a node without.
+    /// Whether the node's disk has room. The controller moves leaderships away from a node with a full disk.
     pub accepts_appends: bool,
-    /// The purges that its log needs and cannot do, because its state is not durable that far: partitions, each with the last entry
-    /// to purge.
+    /// The purges that the node's log needs but cannot do, because the state is not durable that far. Each partition comes with the last
+    /// entry to purge.
     pub blocked_purges: BTreeMap<PartitionId, Offset>,
-    /// Nodes that still send messages although they were removed: they may not know it.
+    /// The nodes that still send messages although they were removed, and so may not know of their removal.
     pub left: Vec<NodeId>,
 }
 
@@ -102,38 +102,40 @@ pub struct LedReport {
 }
 
 impl LedReport {
-    /// Whether a node votes or learns there.
+    /// Returns whether a node is a voter or a learner of the partition.
     pub fn is_member(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
 }
 
-/// How far a node is with what protects the cluster. It follows the node's [`Report`].
+/// A node's progress with keys, known nodes and certificates. Encoded after the node's [`Report`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
-    /// The revision of the keys on its disk.
+    /// The revision of the keys on the node's disk.
     pub keys_revision: u64,
-    /// How many nodes it knows to have entered.
+    /// How many nodes have ever joined, according to the node's metadata.
     pub nodes: u64,
-    /// Whether it can speak TLS to other nodes.
+    /// Whether the node can use TLS with other nodes.
     pub has_certificate: bool,
 }
 
-/// The metadata that a node had applied before it made a [`Report`]. It follows the node's [`Progress`], except from older builds.
+/// The metadata that a node had applied before it made a [`Report`]. Encoded after the node's [`Progress`]. Older builds do not send this
+/// value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Applied {
     pub placement_version: u64,
     pub settings_revision: u64,
 }
 
-/// How fit a node is to lead. It follows the node's [`Applied`], except from older builds.
+/// How fit a node is to lead. Encoded after the node's [`Applied`]. Older builds do not send this value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fitness {
-    /// Whether it needs longer than a heartbeat interval to reach a majority of the nodes.
+    /// Whether the node needs longer than a heartbeat interval to reach a majority of the nodes.
     pub is_distant: bool,
-    /// The groups that it leads, but in which it cannot commit.
+    /// The groups that the node leads, but in which it cannot commit.
     pub stalled: Vec<GroupId>,
-    /// Whether its log has room for the entries that free space, even if it rejects writes. Older builds do not say, and count as full.
+    /// Whether the node's log has room for the entries that free space, even if the log rejects writes. Older builds do not report this
+    /// flag, and count as full.
     #[serde(skip)]
     pub has_reserve: bool,
 }
@@ -154,22 +156,22 @@ impl Reports {
         self.lock().insert(from, (Instant::now(), report));
     }
 
-    /// Remembers what a node says of its program.
+    /// Remembers the build that a node has reported.
     pub fn note_build(&self, from: NodeId, build: Build) {
         lock(&self.builds).insert(from, build);
     }
 
-    /// What a node last said of its program.
+    /// Returns the build that a node has last reported.
     pub fn build(&self, node: NodeId) -> Option<Build> {
         lock(&self.builds).get(&node).cloned()
     }
 
-    /// Remembers how far a node says it is.
+    /// Remembers the progress that a node has reported.
     pub fn note_progress(&self, from: NodeId, progress: Progress) {
         lock(&self.progress).insert(from, (Instant::now(), progress));
     }
 
-    /// How far each node last said it was, not longer ago than `age_max`.
+    /// Returns the last progress of each node that has reported within `age_max`.
     pub fn progress(&self, age_max: Duration) -> BTreeMap<NodeId, Progress> {
         let all = lock(&self.progress);
         all.iter().filter(|(_, (at, _))| at.elapsed() <= age_max).map(|(node, (_, said))| (*node, *said)).collect()
@@ -205,14 +207,14 @@ impl Reports {
         lock(&self.fitness).get(&leader).is_some_and(|fitness| fitness.stalled.contains(&group))
     }
 
-    /// What was last reported by each node, not older than `age_max`.
+    /// Returns the last report of each node that has reported within `age_max`.
     pub fn fresh(&self, age_max: Duration) -> BTreeMap<NodeId, Report> {
         let reports = self.lock();
         let fresh = reports.iter().filter(|(_, (at, _))| at.elapsed() <= age_max);
         fresh.map(|(node, (_, report))| (*node, report.clone())).collect()
     }
 
-    /// The node that reports to lead a partition; of several, that with the newest term.
+    /// Returns the node that reports that it leads a partition. If several nodes do, the newest term wins.
     pub fn leader_of(&self, partition: PartitionId) -> Option<NodeId> {
         let reports = self.lock();
         let led = reports.iter().flat_map(|(node, (_, report))| report.led.iter().map(move |led| (*node, led)));

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-/// The host of `host:port`, if it is an IP address and no name.
+/// Returns the host of `host:port` if the host is an IP address, and `None` if it is a name.
 pub fn ip_of(address: &str) -> Option<IpAddr> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_matches(['[', ']']).parse().ok()

@@ -103,7 +103,7 @@ pub enum Observation<'a> {
     NodeJoined,
     /// The node must stop, because another node knows a newer copy of its data or another process with its id.
     IncarnationRejected,
-    /// The node stops after an error that it must not survive.
+    /// The node stops, after a fatal error or for a planned reason such as its removal.
     NodeFailed { reason: &'a str },
 }
 

@@ -1,6 +1,6 @@
 //! The small numbers that everything else is addressed by.
 //!
-//! They are types of their own, so that an offset is never compared with a term and a node is never used as a partition.
+//! Each identifier has its own type, so that an offset is never compared with a term, and a node is never used as a partition.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -33,7 +33,7 @@ pub struct LogPosition {
     pub term: Term,
     /// The leader that proposed it.
     pub leader: NodeId,
-    /// Its place in the log.
+    /// The entry's offset in the log.
     pub offset: Offset,
 }
 

@@ -3,8 +3,8 @@
 /// The largest payload of one append in bytes, whatever the configuration says.
 pub const PAYLOAD_BYTES_MAX: usize = 13 * 1024 * 1024;
 
-/// A larger entry always counts as a bulk append, which waits for the log's reader on the leader. 128 KiB: half of the size at which
-/// an ingest node closes an entry, so that the imports of nodes that do not mark bulk appends count too.
+/// A larger entry always counts as a bulk append, which waits for the log's reader on the leader. The limit of 128 KiB is half of the size
+/// at which an ingest node closes an entry. So imports count as bulk appends even if their node does not mark them.
 pub const LIVE_BYTES_MAX: usize = 128 << 10;
 
 /// The most replicas of a partition. Not part of the stable interface.

@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
-    /// It holds its share of the partitions.
+    /// The node holds its share of the partitions.
     Active,
-    /// It was unreachable for so long that its share went to others. It gets a share again when it returns.
+    /// The node was unreachable for so long that its replicas moved to other nodes. The node gets replicas again when it returns.
     Away,
-    /// An operator wants its share to go to others.
+    /// An operator wants the node's replicas to move to other nodes.
     Draining,
-    /// It has left for good.
+    /// The node has left the cluster permanently.
     Left,
 }

@@ -6,7 +6,7 @@
 use crate::IS_DEVELOPMENT_BUILD;
 use std::sync::OnceLock;
 
-/// The profiles `release` and `dist` have neither, so the compiler removes the branches that ask [`has`].
+/// Both conditions are false in the profiles `release` and `dist`, so the compiler removes the branches that call [`has`].
 const CAN_PLANT: bool = IS_DEVELOPMENT_BUILD || cfg!(debug_assertions);
 
 static PLANTED: OnceLock<String> = OnceLock::new();

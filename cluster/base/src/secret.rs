@@ -7,7 +7,7 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A text that must not be logged. It has no `Display`, and its `Debug` shows nothing of it.
+/// A text that must not be logged. The type has no `Display`, and its `Debug` hides the text.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 
@@ -17,7 +17,7 @@ impl Secret {
         Secret(text.into())
     }
 
-    /// Draws 256 bits. The prefix tells people and scanners what the text is.
+    /// Generates a secret of 256 random bits. The prefix tells people and scanners what kind of secret the text is.
     pub fn draw(prefix: &str, entropy: &dyn Entropy) -> Secret {
         let bytes = [entropy.next_u128().to_le_bytes(), entropy.next_u128().to_le_bytes()].concat();
         Secret(format!("{prefix}{}", URL_SAFE_NO_PAD.encode(bytes)))
@@ -28,7 +28,7 @@ impl Secret {
         &self.0
     }
 
-    /// What is stored of it.
+    /// Returns the hash, which is stored instead of the secret.
     pub fn hash(&self) -> SecretHash {
         SecretHash::of(self.0.as_bytes())
     }
@@ -42,8 +42,8 @@ impl fmt::Debug for Secret {
 
 /// The SHA-256 of a secret.
 ///
-/// Secrets are random, so a slow hash would add nothing but a way to use up a node's processor. Nor need hashes be compared in constant
-/// time: who learns one is no nearer to its secret.
+/// Secrets are random, so a slow hash would only give attackers a way to use up a node's CPU. Hashes need not be compared in constant time
+/// either, because knowing a hash does not help to find its secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SecretHash([u8; 32]);
 
@@ -66,7 +66,7 @@ impl SecretHash {
         self.to_string()[..8].to_owned()
     }
 
-    /// Its bytes.
+    /// Returns the bytes of the hash.
     pub fn bytes(&self) -> &[u8; 32] {
         &self.0
     }

@@ -6,26 +6,26 @@
 //!                           └── tail: applied in memory, its entries stay in the log ──┘
 //! ```
 //!
-//! Every replica applies the same entries in the same order. The *durable* state of a machine may lag behind what it has applied.
-//! After a restart the machine says how far its durable state reaches ([`StateMachine::durable`]), and all entries after that are
-//! applied again: the log keeps them, so nothing else has to be saved.
+//! Every replica applies the same entries in the same order. The *durable* state of a machine may lag behind the applied entries. After a
+//! restart, the machine reports how far its durable state reaches ([`StateMachine::durable`]), and all later entries are applied again. The
+//! log keeps these entries, so nothing else has to be saved.
 
 use crate::ids::{LogPosition, NodeId, Offset, PartitionId};
 use async_trait::async_trait;
 use bytes::Bytes;
 use std::io;
 
-/// Target of the log lines that follow single entries: applied, aggregated, checkpointed. There are thousands a second, so they are
-/// written only where this target is asked for by name. Their level is `debug`: lines below it are not compiled into a release,
-/// because openraft and tokio open a span for nearly everything they do.
+/// The target of the log messages that trace single entries as they are applied, aggregated and checkpointed. There are thousands of
+/// messages per second, so they are written only if this target is enabled by name. Their level is `debug`, because lower levels are not
+/// compiled into a release: openraft and tokio open a span for nearly everything that they do.
 pub const HISTORY: &str = "history";
 
 /// One committed entry.
 #[derive(Debug, Clone)]
 pub struct Committed {
-    /// Where it stands in the log.
+    /// The entry's position in the log.
     pub position: LogPosition,
-    /// What it carries.
+    /// The entry's content.
     pub payload: Payload,
 }
 
@@ -34,8 +34,8 @@ pub struct Committed {
 pub enum Payload {
     /// Bytes that a client of the log appended.
     Data(Bytes),
-    /// A change of the partition's replicas, opaque to the product. The product stores the newest one at or before its durable
-    /// position next to its state, and returns it in [`Durable::membership`].
+    /// A change of the partition's replicas, opaque to the product. With its state, the product stores the newest membership at or before
+    /// the durable position, and returns that membership in [`Durable::membership`].
     Membership(Bytes),
     /// A new leader's first entry.
     Blank,
@@ -53,85 +53,86 @@ pub struct Durable {
 /// How long it takes to apply an entry, and whether it has to wait until the [`DeferredWork`] of earlier entries is done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// It takes microseconds and does not wait.
+    /// The entry takes microseconds, and does not wait.
     Quick,
-    /// It takes microseconds, and waits for deferred work.
+    /// The entry takes microseconds, and waits for deferred work.
     InTurn,
-    /// It takes a millisecond or more, and waits for deferred work. [`StateMachine::begin`] is called on a thread for blocking work: on an
-    /// async thread it would hold up connections and heartbeats.
+    /// The entry takes a millisecond or more, and waits for deferred work. [`StateMachine::begin`] is called on a thread for blocking work,
+    /// because on an async thread the call would delay connections and heartbeats.
     Long,
 }
 
 /// What [`StateMachine::begin`] has done with an entry.
 pub enum Begun {
-    /// All of it; this is the answer.
+    /// The entry is fully applied, and this is the response.
     Done(Bytes),
-    /// A part. The rest is done in the background and gives the answer. Entries of [`Pace::Quick`] are applied meanwhile, so that
-    /// their callers do not wait for it.
+    /// The entry is partly applied. The remaining work runs in the background, and produces the response. Entries of [`Pace::Quick`] are
+    /// applied in the meantime, so that their callers do not wait for that work.
     Deferred(Box<dyn DeferredWork>),
 }
 
-/// The work that is left of an entry, in steps.
+/// The remaining work of an entry, in steps.
 ///
-/// All replicas get it at the same moment, and would have no time for anything else. So the steps are spread over a third of the time
-/// since an entry last deferred work, a second at most. As soon as another entry waits for them, they follow each other at once.
+/// All replicas get this work at the same moment, and would have no time for anything else. So the steps are spread over a third of the
+/// time since an entry last deferred work, and over one second at most. As soon as another entry waits for the work, the steps run without
+/// pauses.
 pub trait DeferredWork: Send {
-    /// How much is left, in any unit.
+    /// Returns how much work is left, in any unit.
     fn remaining(&self) -> usize;
 
-    /// Whether it may begin. Until then it waits, and so do entries that wait for it: that slows the log down to what the state
-    /// can take. A new leader does not wait for it.
+    /// Returns whether the work may begin. Until then, the work waits, and so do the entries that wait for the work. This slows the log
+    /// down to the rate that the state can accept. A new leader starts the work even if it is not ready.
     fn is_ready(&self) -> bool {
         true
     }
 
-    /// Does about a millisecond of it; the last step may take longer. Returns the answer when nothing is left.
+    /// Does about a millisecond of the work, although the last step may take longer. Returns the response when no work is left.
     fn step(&mut self) -> io::Result<Option<Bytes>>;
 }
 
 /// A partition's state on one replica.
 ///
-/// `apply` must be a pure function of state and entry: no clock, no randomness, no iteration order of a hash map. A local
-/// failure (disk, damaged row) is returned as an error and stops the process; it never becomes an answer.
+/// `apply` must be a pure function of the state and the entry, without a clock, randomness, or the iteration order of a hash map. A local
+/// failure, such as a disk error or a damaged row, is returned as an error and stops the process. Such a failure never becomes a response.
 #[async_trait]
 pub trait StateMachine: Send + Sync + 'static {
-    /// How far the durable state reaches. Entries after it are applied again after a restart; entries up to it may be purged from
-    /// the log. So what this returns must survive a power cut.
+    /// Returns how far the durable state reaches. Later entries are applied again after a restart, and the entries up to this position may
+    /// be purged from the log. So the state at this position must survive a power cut.
     fn durable(&self) -> Durable;
 
-    /// Applies one entry; returns the answer to its append, the same on every replica.
+    /// Applies one entry, and returns the response to its append. The response must be the same on every replica.
     fn apply(&self, entry: Committed) -> io::Result<Bytes>;
 
-    /// How long it takes to apply these bytes, and what has to be done before.
+    /// Returns how long applying this payload takes, and whether the entry must wait for deferred work.
     fn pace(&self, _payload: &Bytes) -> Pace {
         Pace::Quick
     }
 
-    /// Begins to apply an entry of [`Pace::Long`]. What it defers must not matter to entries of [`Pace::Quick`].
+    /// Begins to apply an entry of [`Pace::Long`]. The deferred work must not affect entries of [`Pace::Quick`].
     fn begin(&self, entry: Committed) -> io::Result<Begun> {
         self.apply(entry).map(Begun::Done)
     }
 
-    /// Whether this replica, as the leader, may propose these bytes now. Unlike [`StateMachine::apply`] it may look at the clock:
-    /// it keeps entries out of the log that replicas could not refuse once they are there.
+    /// Returns whether this replica, as the leader, may propose this payload now. Unlike [`StateMachine::apply`], this method may read the
+    /// clock. It keeps entries out of the log that the replicas could no longer reject once the entries are in the log.
     fn admits(&self, _payload: &Bytes) -> bool {
         true
     }
 
-    /// Captures the whole state at one position for another replica. What it returns does not change while the machine
-    /// goes on applying.
+    /// Captures the whole state at one position, for another replica. The snapshot does not change while the machine applies further
+    /// entries.
     async fn snapshot(&self) -> io::Result<Snapshot>;
 
-    /// Replaces the whole state by a snapshot, durably: when this returns, [`StateMachine::durable`] is at the snapshot's
-    /// position, and a crash at any moment leaves either the old state or the new one.
+    /// Replaces the whole state with a snapshot, durably. When this returns, [`StateMachine::durable`] is at the snapshot's position. A
+    /// crash at any moment leaves either the old state or the new state.
     async fn install(&self, durable: Durable, chunks: Box<dyn SnapshotChunks>) -> io::Result<()>;
 }
 
 /// A captured state.
 pub struct Snapshot {
-    /// The position it is at.
+    /// The position of the state.
     pub durable: Durable,
-    /// Its bytes.
+    /// The bytes of the state.
     pub chunks: Box<dyn SnapshotChunks>,
 }
 
@@ -141,7 +142,8 @@ pub trait SnapshotChunks: Send + Sync + 'static {
     /// The next chunk, or `None` after the last.
     async fn next(&mut self) -> io::Result<Option<Bytes>>;
 
-    /// Returns the feature level that a node needs to install it. A leader does not send it to an older node, which would stop.
+    /// Returns the feature level that a node needs to install the snapshot. A leader does not send the snapshot to an older node, which
+    /// would stop.
     fn feature_level(&self) -> u16 {
         1
     }
@@ -154,13 +156,15 @@ pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 256 * 1024;
 /// What the product supplies for a node.
 #[async_trait]
 pub trait Host: Send + Sync + 'static {
-    /// Opens the state machine of a partition that this node holds a replica of, at its durable state. If it was opened before, the
-    /// old one is no longer used, and what that had applied beyond its durable state is forgotten: it is applied again from the
-    /// log. `settings` are the product's, as given to the cluster's first node.
+    /// Opens the state machine of one of this node's replicas, at its durable state. `settings` are the product's settings, as given to the
+    /// cluster's first node.
+    ///
+    /// If the partition was opened before, the old machine is no longer used. The entries that the old machine had applied beyond its
+    /// durable state are forgotten, and applied again from the log.
     async fn open(&self, partition: PartitionId, settings: Bytes) -> io::Result<std::sync::Arc<dyn StateMachine>>;
 
-    /// Like [`Host::open`], for a log that was purged up to `purged`. The cluster calls this method. It does not use a state that ends
-    /// earlier, so the product must not delete anything because of what such a state says.
+    /// Like [`Host::open`], for a log that was purged up to `purged`. The cluster calls this method. The cluster does not use a state that
+    /// ends before `purged`, so the product must not delete anything on the basis of such a state.
     async fn open_before_log(
         &self,
         partition: PartitionId,
@@ -170,12 +174,12 @@ pub trait Host: Send + Sync + 'static {
         self.open(partition, settings).await
     }
 
-    /// Removes the state of a partition whose replica has moved away from this node for good, so that a replica that comes here
-    /// later begins anew. Called after the replica's log was dropped. Because a crash may come between the two, it is also called
-    /// at each start for every partition that this node has no replica of.
+    /// Removes the state of a partition whose replica has moved to another node, so that a later replica on this node starts empty. Called
+    /// after the replica's log was dropped. A crash may occur between the two steps, so this is also called at each start, for every
+    /// partition of which this node has no replica.
     async fn close(&self, partition: PartitionId, settings: Bytes) -> io::Result<()>;
 
-    /// Called with what the start of the node waits for, in words that continue "the node is starting: ".
+    /// Reports what the node's startup is waiting for, in words that continue "the node is starting: ".
     fn starting(&self, _what: &str) {}
 
     /// Returns the zone of this node, if it has one. Not part of the stable interface.
@@ -184,8 +188,8 @@ pub trait Host: Send + Sync + 'static {
         None
     }
 
-    /// Returns whether the state of a partition on a node, which may be this one, has just been read and found whole. A leader asks this
-    /// about each replica that stays, before it drops another replica. It may take long.
+    /// Reads the state of a partition on `node`, which may be this node, and returns whether the state is intact. Before a leader drops a
+    /// replica, it checks each remaining replica in this way. The check may take long.
     async fn is_whole(&self, _partition: PartitionId, _node: NodeId) -> bool {
         true
     }
@@ -193,25 +197,25 @@ pub trait Host: Send + Sync + 'static {
     /// Called once, as soon as the data directory is read.
     fn follow_keys(&self, _keys: std::sync::Arc<dyn KeySource>) {}
 
-    /// Answers a request that another node (or this one) addressed to a partition's replica here, see
-    /// `Cluster::call`. Errors travel inside the answer's bytes.
+    /// Serves a request that any node has addressed to a partition's replica on this node, see `Cluster::call`. Errors are encoded in the
+    /// bytes of the response.
     async fn serve(&self, partition: PartitionId, request: Bytes) -> Bytes;
 }
 
 /// The product's keys in this node's copy of the metadata.
 pub trait KeySource: Send + Sync + 'static {
-    /// How often they have changed. Cheap enough for every request.
+    /// Returns how often the keys have changed. Cheap enough for every request.
     fn revision(&self) -> u64;
 
-    /// The revision and its bytes; at first 0 and empty.
+    /// Returns the revision and the bytes of the keys, which are initially 0 and empty.
     fn keys(&self) -> (u64, Bytes);
 }
 
-/// Where the reader is that follows the log on its leader.
+/// The position of the reader that follows the log on the leader.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReaderPosition {
-    /// It has read everything up to here. With `None`, as at the beginning, appends do not wait.
+    /// The reader has read everything up to this offset. With `None`, the initial value, appends do not wait for the reader.
     pub offset: Option<Offset>,
-    /// Whether queries wait for what it reads.
+    /// Whether queries are waiting for the reader.
     pub is_awaited: bool,
 }

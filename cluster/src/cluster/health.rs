@@ -1,4 +1,5 @@
-//! What probes and `hourmark status` ask a node: whether it can serve, whether the cluster can count on it, and what it waits for.
+//! The health checks for probes and `hourmark status`: whether a node can serve, whether the cluster can rely on the node, and what the
+//! node waits for.
 
 use super::Cluster;
 use crate::control::{clock, controller, removal};
@@ -9,11 +10,12 @@ use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LOST_MAJORITY_ADVICE, NodeId, NodeState, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A smaller lead of a node's stamps over the time that it admits comes from reading the clock twice, or from a step in between.
+/// How far a node's stamps must be ahead of the time that the node admits before the node is unready. A smaller lead comes from reading the
+/// clock twice, or from a step of the clock between the two readings.
 const CLOCK_LEAD_MIN_MS: u64 = 12 * 3_600_000;
 
 impl Cluster {
-    /// Checks that this node can serve some partition, and every partition of which it has a replica. The error says why not.
+    /// Checks that this node can serve at least one partition, and every partition of which it has a replica. The error gives the reason.
     pub fn ready(&self) -> Result<(), String> {
         if let Some(reason) = self.conflict() {
             return Err(reason);
@@ -76,7 +78,8 @@ impl Cluster {
             .collect()
     }
 
-    /// Checks that this node is ready, and does its whole part, so that another node may be stopped. The error says what is missing.
+    /// Checks that this node is ready and that its replicas have caught up, so that another node may be stopped. The error says what is
+    /// missing.
     ///
     /// This needs only a majority of each group, and no other node's probe, so nodes that start together never wait for each other.
     pub fn caught_up(&self) -> Result<(), String> {
@@ -86,7 +89,7 @@ impl Cluster {
 
         let state = self.node.state();
         let own = self.node_id();
-        // A new node has no replica that could be behind, until the controller has noticed it.
+        // Until the controller has noticed a new node, the node has no replica that could be behind, and would pass the checks below.
         if state.node_state(own) == NodeState::Away || state.next_placement().as_ref() != Some(&state.placement) {
             return Err("the cluster has not assigned the partitions to its current nodes yet".to_owned());
         }
@@ -102,7 +105,7 @@ impl Cluster {
                 return Err(format!("partition {} has no second replica yet", partition.id));
             }
         }
-        // Some replicas of a predecessor may go to other nodes than this one.
+        // Some replicas of a predecessor may move to other nodes, so this node's own replicas do not prove that all have moved.
         let is_missed = |old: &NodeId| !self.is_alive(*old) && removal::is_needed(&self.node, &state, *old);
         match state.predecessors(own).into_iter().find(is_missed) {
             Some(old) => Err(format!(
@@ -113,7 +116,7 @@ impl Cluster {
         }
     }
 
-    /// Checks that this node has the current metadata, and votes in its group if it should.
+    /// Checks that this node has the current metadata, and votes in the metadata group if it should.
     fn check_metadata(&self) -> Result<(), String> {
         let own = self.node_id();
         let wanted = controller::wanted(&self.node.state(), GroupId::METADATA);
@@ -137,9 +140,9 @@ impl Cluster {
         let known: BTreeSet<&String> = state.nodes.values().map(|node| &node.address.cluster).collect();
         let listed: BTreeSet<&String> = self.node.config().join.iter().chain([&self.node.address.cluster]).collect();
         let missing: Vec<&str> = listed.difference(&known).map(|address| address.as_str()).collect();
-        // If the list lacks this node, one of its addresses may be the one from which this node has moved.
+        // If the list lacks this node, one address in the list may be this node's address from before a move.
         let is_listed = self.node.config().join.contains(&self.node.address.cluster);
-        // A list that lacks some nodes may have other names for them, so it proves nothing.
+        // A list that lacks some known nodes may have other names for those nodes, and so proves nothing.
         (known.is_subset(&listed) && missing.len() > usize::from(!is_listed)).then(|| {
             format!(
                 "these nodes of --join have never joined: {}; start them and read their logs, or correct --join",
@@ -148,7 +151,7 @@ impl Cluster {
         })
     }
 
-    /// Says which running nodes this one could not connect to again, since its certificate files were replaced.
+    /// Describes the running nodes to which this node could not reconnect with its replaced certificate files.
     pub fn certificate_mismatches(&self) -> Vec<String> {
         lock(&self.node.certificate_mismatches).clone()
     }

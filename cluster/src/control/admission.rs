@@ -1,4 +1,4 @@
-//! Lets a new node in, or says why not.
+//! Admits a new node to the cluster, or responds with the reason for the rejection.
 
 use crate::config::FIRST_LEVEL;
 use crate::envelope;
@@ -14,13 +14,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long this node tries to get the metadata group's decision on a node that asks.
+/// How long this node waits for the metadata group to decide on a request to join.
 pub const DECISION_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// How long the token of a successor is valid. It never leaves this node, which uses it immediately.
+/// How long the token of a successor is valid. The token never leaves this node, and is used immediately.
 const SUCCESSOR_TOKEN_MS: u64 = 60_000;
 
-/// Answers an [`JoinRequest::Enter`]. `header` has the question and what follows it; `certificate` is what the new node has shown.
+/// Responds to a [`JoinRequest::Enter`]. `header` has the request, followed by the new node's feature level and join token. `certificate`
+/// is the certificate that the new node has presented.
 pub async fn answer(
     node: &Arc<Node>,
     header: &[u8],
@@ -40,12 +41,12 @@ pub async fn answer(
             cluster_level = level,
             "rejected a new node whose version is too old for the cluster's feature level; upgrade that node"
         );
-        // A build of the first level understands no other refusal.
+        // A build of the first level understands no other rejection.
         return if own == FIRST_LEVEL { JoinResponse::Refused } else { JoinResponse::TooOld(level) };
     }
     let token = token.map(|token| SecretHash::of(token.as_bytes()));
     let name = certificate.and_then(|certificate| certificate.name);
-    // A node that has lost its directory comes back under its name, but its old self is not alive then.
+    // A node that has lost its directory returns under its old certificate name. So the name counts as taken only by a live member.
     let is_taken = |name: &String| {
         let others = state.nodes.iter().filter(|(id, other)| other.entry != entry && node.is_alive(**id));
         others.filter_map(|(id, _)| state.protection.certified.get(id)).any(|other| other == name)
@@ -56,7 +57,7 @@ pub async fn answer(
         _ if state.cluster.is_none() => return JoinResponse::NotNow,
         Some(_) if !state.protection.is_encrypted() => return JoinResponse::NotEncrypted,
         Some(name) if is_taken(&name) => return JoinResponse::NameTaken,
-        // The holder of this certificate could speak as the old member anyway, so a token would protect nothing.
+        // The holder of this certificate could act as the old member anyway, so requiring a token would protect nothing.
         Some(name) if has_member(&state, &name, &new.cluster) => {
             let hash = SecretHash::of(&node.environment().entropy.next_u128().to_le_bytes());
             let token = JoinToken { expires_ms: now_ms + SUCCESSOR_TOKEN_MS, uses: 1 };
@@ -76,6 +77,8 @@ pub async fn answer(
         JoinResponse::Refused if name.is_some() => return JoinResponse::NeedsToken,
         answer => return answer,
     };
+
+    // Audit which credentials have admitted the node, before the node learns its id.
     let who = match (name, token) {
         (Some(name), Some(token)) => format!("certificate {name}, join token {}", token.short()),
         (Some(name), None) => format!("certificate {name}"),
@@ -85,7 +88,7 @@ pub async fn answer(
     let (from, outcome) = (bounded(&new.cluster), Some("done".to_owned()));
     tracing::info!(who, from, what, outcome, "audit");
     let record = AuditRecord { id: entry, at_ms: now_ms, who, from, node: node.id(), what, outcome };
-    // Without its record the node has to ask again, which does no harm.
+    // If the audit record is not committed, the new node has to ask again. The retry is harmless.
     match decide(node, &Command::Audit(record), deadline).await {
         JoinResponse::Noted => JoinResponse::Entered(id),
         _ => JoinResponse::NotNow,
@@ -100,7 +103,7 @@ fn has_member(state: &State, name: &String, address: &str) -> bool {
         .any(|id| state.protection.certified.get(id) == Some(name) && state.nodes[id].address.cluster == address)
 }
 
-/// Has the metadata group decide.
+/// Proposes a command to the metadata group, and converts the outcome into a response.
 pub async fn decide(node: &Arc<Node>, command: &Command, deadline: Instant) -> JoinResponse {
     match node.append(GroupId::METADATA, machine::encode_command(command), deadline).await {
         Ok(appended) => machine::decode_outcome(&appended.answer).map_or(JoinResponse::NotNow, JoinResponse::of),
@@ -108,7 +111,7 @@ pub async fn decide(node: &Arc<Node>, command: &Command, deadline: Instant) -> J
     }
 }
 
-/// As much of what an unknown peer says as an audit should keep.
+/// Makes the text of an unknown peer safe for the audit log, by dropping control characters and limiting the length.
 fn bounded(text: &str) -> String {
     text.chars().filter(|letter| !letter.is_control()).take(100).collect()
 }

@@ -1,4 +1,4 @@
-//! Tells the other nodes where this one is now, and learns where they are.
+//! Announces this node's current address to the other nodes, and learns their addresses.
 
 use crate::control::controller;
 use crate::membership::command::{Command, Outcome};
@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Time between two rounds, and how long each node may take to answer.
+/// The interval between two rounds, and how long each node may take to respond.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
-/// While the metadata group has no leader, tells this node's address to those that it was told to join, and notes which nodes are there.
-/// So nodes that have all moved find each other, which they must to elect a leader.
+/// While the metadata group has no leader, sends this node's address to the addresses in `--join`, and records which nodes respond there.
+/// This lets nodes that have all moved find each other, so that they can elect a leader.
 pub async fn find_others(node: Arc<Node>) {
     loop {
         sleep(ROUND_INTERVAL).await;
@@ -35,8 +35,8 @@ pub async fn find_others(node: Arc<Node>) {
     }
 }
 
-/// Updates this node's name and addresses in the metadata whenever they are wrong there: the node has moved, or a copy of it has announced
-/// itself elsewhere.
+/// Updates this node's name and addresses in the metadata whenever the metadata is wrong. This happens when the node has moved, or when a
+/// copy of the node has announced another address.
 pub async fn announce(node: Arc<Node>) {
     let mut states = node.machine.watch();
     let is_known = |state: &Arc<State>| state.nodes.get(&node.id()).is_none_or(|known| known.address == node.address);
@@ -57,7 +57,7 @@ pub async fn announce(node: Arc<Node>) {
     }
 }
 
-/// Updates this node's zone in the metadata whenever it is wrong there, once all nodes understand zones.
+/// Updates this node's zone in the metadata whenever the metadata is wrong, once all nodes support zones.
 pub async fn announce_zone(node: Arc<Node>) {
     let mut states = node.machine.watch();
     let zone = node.host().zone().map(str::to_owned);
@@ -74,8 +74,8 @@ pub async fn announce_zone(node: Arc<Node>) {
     }
 }
 
-/// Asks the nodes that this one reaches where the others are. If the metadata's leader has moved as well, neither of the two knows where
-/// the other is, and only a third node can tell.
+/// Asks the reachable nodes for the addresses of the unreachable nodes. If the metadata leader has moved too, the leader and this node do
+/// not know each other's address, and only a third node can help.
 async fn learn_addresses(node: &Node) -> Infallible {
     let question = JoinRequest::Nodes { cluster: node.cluster };
     loop {

@@ -1,9 +1,9 @@
-//! Confirms the time on a single node, which has no other clock to compare its own with. So does the only voter of a cluster while it reaches
+//! Confirms the time on a single node, which has no other clock for comparison. The only voter of a cluster does the same while it reaches
 //! no other member.
 //!
-//! The node compares its clock with the time that has passed since it last trusted it. After a large jump, it keeps expiring by the old
-//! time for [`WAIT`], so that an operator can correct the clock. The file `clock` carries this across restarts, where a long downtime
-//! looks the same as a jump. In a larger cluster, the file tells which of two clocks that disagree has jumped.
+//! The node compares its clock with the time that has elapsed since the clock was last trusted. After a large jump, the node keeps expiring
+//! data by the old time for [`WAIT`], so that an operator can correct the clock. The file `clock` keeps this state across restarts, where a
+//! long downtime looks the same as a jump. In a larger cluster, the file shows which of two disagreeing clocks has jumped.
 
 use crate::membership::file::{self, Kind};
 use crate::node::Node;
@@ -18,7 +18,7 @@ const FILE: Kind = Kind { path: "clock", magic: *b"HMCK", version: 1 };
 /// A smaller jump is trusted immediately. This covers a night without power, and a wrong time zone.
 const JUMP_MAX: Duration = Duration::from_hours(24);
 
-/// How long a node must run with a clock that has jumped before it trusts that clock.
+/// How long a node must run after a jump of its clock before the clock is trusted again.
 const WAIT: Duration = Duration::from_hours(24);
 
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ const SAVE_INTERVAL: Duration = Duration::from_mins(10);
 struct Trust {
     /// A time since the epoch that has certainly been reached.
     reached: Duration,
-    /// For how long the clock has been far ahead of that.
+    /// How long the clock has been far ahead of `reached`.
     waited: Duration,
 }
 
@@ -39,15 +39,15 @@ impl Trust {
         Trust { reached: now, waited: Duration::ZERO }
     }
 
-    /// Returns what holds when the clock shows `now`, after the node has run for `elapsed`.
+    /// Returns the new state when the clock shows `now`, after the node has run for another `elapsed`.
     fn after(self, elapsed: Duration, now: Duration) -> Trust {
         let next = Trust { reached: self.reached + elapsed, waited: self.waited + elapsed };
-        // The trusted time also follows a clock that goes back, because it may have been the earlier reading that was wrong.
+        // The trusted time also follows a clock that goes back, because the earlier reading may have been the wrong one.
         if now > next.reached + JUMP_MAX && next.waited < WAIT { next } else { Trust::of(now) }
     }
 }
 
-/// From now on, nothing expires by a time that is not confirmed.
+/// Starts to confirm the time. From now on, nothing expires by an unconfirmed time.
 pub async fn start(node: &Arc<Node>) {
     let clock = &node.environment().clock;
     let stored = file::read::<Trust>(node.environment(), FILE).await.unwrap_or_else(|error| {
@@ -70,7 +70,7 @@ pub async fn start(node: &Arc<Node>) {
     node.spawn("clock", run(node.clone(), trust));
 }
 
-/// Returns whether this node decides the time alone. The only voter does not need the other members, so it may never hear their clocks.
+/// Returns whether this node decides the time alone. The only voter does not need the other members, and so may never learn their clocks.
 pub fn is_single(node: &Node) -> bool {
     let members = node.state().members();
     let is_only_voter = || {
@@ -84,7 +84,7 @@ async fn run(node: Arc<Node>, mut trust: Trust) {
     let clock = &node.environment().clock;
     let mut saved = Trust::of(Duration::ZERO);
     let mut looked = Instant::now();
-    // Members that are running must have the time to respond before this node trusts its clock without them.
+    // Running members need time to respond, before this node trusts its own clock alone.
     let alone_from = looked + node.config().alive_timeout;
     loop {
         let elapsed = std::mem::replace(&mut looked, Instant::now()).elapsed();

@@ -1,9 +1,15 @@
-//! Changes the cluster, step by step, to what it should be.
+//! Moves the cluster to its wanted state, step by step.
 //!
-//! Every node changes the members of the groups that it leads, one step at a time, to those that the metadata group has decided. The leader
-//! of the metadata group also takes these decisions: who votes in it, which nodes hold which partitions, whose share goes to others after a
-//! long silence, and, slowly, which node should lead what. Between rounds, the controller keeps only timers, such as how long each node has
-//! been silent or ready to lead. A new leader therefore continues where the previous leader stopped, but restarts these timers from zero.
+//! Every node changes the members of the groups that it leads, one step at a time, until the members match the metadata. The leader of the
+//! metadata group also makes these decisions:
+//!
+//! - which nodes vote in the metadata group;
+//! - which nodes hold which partitions;
+//! - which nodes have been silent for so long that their replicas move to other nodes;
+//! - at a slower pace, which node should lead each partition.
+//!
+//! Between rounds, the controller keeps only timers, such as how long each node has been silent or ready to lead. A new leader therefore
+//! continues where the previous leader stopped, but restarts these timers from zero.
 
 mod clearance;
 mod fitness;
@@ -27,16 +33,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-/// A step that takes longer is given up, and decided anew.
+/// A step that takes longer is abandoned, and the next step is decided again.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Wait before a command is proposed again.
+/// The delay before a command is proposed again.
 const PROPOSAL_RETRY: Duration = Duration::from_millis(500);
 
-/// Rounds between handovers, so that the last ones are in the reports.
+/// The number of rounds between leadership transfers, so that the reports show the previous transfers.
 const ROUNDS_PER_HANDOVER: u32 = 4;
 
-/// Takes the decisions for the cluster while this node leads the metadata group.
+/// Makes the decisions for the cluster while this node leads the metadata group.
 pub async fn decide(node: Arc<Node>) {
     let mut ticks = ticks(node.config().report_interval);
     let (mut rounds, mut silence, mut readiness) = (0, Silence::default(), Readiness::default());
@@ -62,7 +68,7 @@ pub async fn decide(node: Arc<Node>) {
     }
 }
 
-/// Proposes a command to the metadata group. The next round shows whether it was decided.
+/// Proposes a command to the metadata group. The next round shows whether the command was committed.
 pub async fn propose(node: &Arc<Node>, command: &Command) {
     let deadline = Instant::now() + STEP_TIMEOUT;
     if let Err(error) = node.append(GroupId::METADATA, machine::encode_command(command), deadline).await {

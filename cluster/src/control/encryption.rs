@@ -1,7 +1,8 @@
-//! Ends plain text between nodes once all members have certificates, as the feature level rises once all understand it.
+//! Requires TLS between nodes once all members have certificates, in the same way as the feature level rises once all members support it.
 //!
-//! Until then a node with a certificate speaks TLS where it can, and an operator can go back. The metadata's leader tries each member's
-//! certificate itself, so that a wrong file cannot shut its node out, and writes down the names that it has seen.
+//! Until then, a node with a certificate uses TLS where possible, and an operator can return to plain text. The metadata leader tests each
+//! member's certificate itself, so that a wrong file cannot lock out its node. The leader then records the certificates' names in the
+//! metadata.
 
 use crate::config::Config;
 use crate::control::controller;
@@ -19,13 +20,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long nodes that create a cluster together have to enter it, in ms. They all ran a moment ago.
+/// How long the nodes that create a cluster together have to join it, in ms. All of these nodes were running a moment ago.
 const INVITED_FOR_MS: u64 = 3_600_000;
 
-/// How often new certificates are tried while any node rejects them.
+/// How often new certificates are tested while any node rejects them.
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Runs on a node that has a certificate.
+/// Proposes to require TLS once all members have certificates. Runs only on a node that has a certificate.
 pub async fn run(node: Arc<Node>) {
     let mut last_reason = String::new();
     loop {
@@ -54,8 +55,8 @@ pub async fn run(node: Arc<Node>) {
     }
 }
 
-/// Tries new files with each running member. Open connections keep the old ones, so a mismatch would otherwise split the cluster only at
-/// some later restart.
+/// Tests new certificate files against each running member. Open connections keep the old certificates, so a mismatch would otherwise go
+/// unnoticed, and split the cluster at some later restart.
 pub async fn check_renewals(node: Arc<Node>, tls: Tls) {
     loop {
         node.next_tick(RENEWAL_CHECK_INTERVAL).await;
@@ -78,7 +79,7 @@ async fn mismatch(node: &Node, id: NodeId) -> Option<String> {
     ))
 }
 
-/// An error if the other nodes would refuse this one for its certificate, or for having none.
+/// Fails if the other nodes would reject this node because its certificate is wrong or missing.
 pub fn check_own(config: &Config, state: &State, id: NodeId) -> Result<(), String> {
     match (state.protection.certified.get(&id), config.tls.as_ref().map(|tls| tls.certificate())) {
         (Some(name), None) => Err(format!(
@@ -92,7 +93,8 @@ pub fn check_own(config: &Config, state: &State, id: NodeId) -> Result<(), Strin
     }
 }
 
-/// A node can only have entered with a majority of the voters, so one of any majority knows of it.
+/// Returns whether nodes may have joined that `state` lacks. A node can only join with the consent of a majority of the voters, so every
+/// majority has a voter that knows the node.
 fn may_be_behind(node: &Node, state: &State) -> bool {
     let voters = node.replica_of(GroupId::METADATA).map(|replica| replica.view().all_voters()).unwrap_or_default();
     let progress = node.reports.progress(node.config().alive_timeout);
@@ -100,7 +102,7 @@ fn may_be_behind(node: &Node, state: &State) -> bool {
     2 * heard <= voters.len() || progress.values().any(|other| other.nodes > state.nodes.len() as u64)
 }
 
-/// The name in each node's certificate; the error says which node is in the way.
+/// Returns the name in each node's certificate. The error names the node that keeps the cluster from requiring TLS.
 async fn certified(node: &Node, state: &State) -> Result<BTreeMap<NodeId, String>, String> {
     let progress = node.reports.progress(node.config().alive_timeout);
     // A node that was removed may still hold replicas.
@@ -131,7 +133,8 @@ async fn certified(node: &Node, state: &State) -> Result<BTreeMap<NodeId, String
     Ok(certified)
 }
 
-/// Nodes that create a cluster together can have no token, because nobody could have made one.
+/// Returns join tokens for the nodes that create the cluster together with this node. Nobody could have created their tokens before the
+/// cluster existed.
 fn invitations(node: &Node, state: &State) -> Vec<(SecretHash, JoinToken)> {
     let token = JoinToken { expires_ms: node.environment().clock.now_ms() + INVITED_FOR_MS, uses: 1 };
     let others =

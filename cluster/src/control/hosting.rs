@@ -1,5 +1,5 @@
-//! Opens and closes this node's replicas: open are those that the metadata group places here, and those that are still members of
-//! their group.
+//! Opens and closes this node's replicas. A replica is open if the metadata places it on this node, or if it is still a member of its
+//! group.
 
 use crate::control::controller;
 use crate::error::{Error, LOST_STORE_ADVICE};
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-/// The first and the longest wait before a lost store is fetched again.
+/// The first and the longest delay before a lost store is fetched again.
 const RETRY_MIN: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
@@ -27,12 +27,14 @@ pub struct Opening {
     finished: mpsc::UnboundedReceiver<PartitionId>,
 }
 
-/// Opens every replica that is placed on this node, and every other that its log still holds: one that was moving away when the
-/// node stopped may still be a member. If it is not, [`run`] closes it. A replica whose store is lost is rebuilt in the
-/// background, or waits there for its files to be put back. One that cannot be opened because the disk is full waits for room. State of replicas that have moved away,
-/// which a crash may have left, is removed.
+/// Opens every replica that is placed on this node, and every other replica that has entries in the log. A replica that was moving away
+/// when the node stopped may still be a member. If not, [`run`] closes the replica.
 ///
-/// `is_founding`: the partitions' groups are new, and this node is their first member.
+/// A replica whose store is lost is rebuilt in the background, or waits for its files to be restored. A replica that cannot be opened
+/// because the disk is full waits for free space. The state of replicas that have moved away is removed, because a crash may have left it
+/// behind.
+///
+/// `is_founding` says that the partitions' groups are new, and that this node is their first member.
 pub async fn open_all(node: &Arc<Node>, is_founding: bool) -> Result<Opening, Error> {
     let (done, finished) = mpsc::unbounded_channel();
     let mut opening = Opening { partitions: BTreeSet::new(), done, finished };
@@ -80,8 +82,8 @@ pub async fn open(node: &Arc<Node>, group: GroupId, machine: Arc<dyn StateMachin
     Ok(replica)
 }
 
-/// Opens and closes replicas whenever the placement changes, and at each report interval. Ends the node if it was removed from the
-/// cluster and holds nothing any more.
+/// Opens and closes replicas whenever the placement changes, and at each report interval. Stops the node once it has been removed from the
+/// cluster and holds no replicas.
 pub async fn run(node: Arc<Node>, mut opening: Opening) {
     let (mut states, mut removal_notice) = (node.machine.watch(), node.has_left.subscribe());
     let mut came_back = BTreeSet::new();
@@ -91,7 +93,7 @@ pub async fn run(node: Arc<Node>, mut opening: Opening) {
         let has_left = node.has_left();
         let placed = if has_left { Vec::new() } else { state.placed_on(node.id()) };
         let placed: BTreeSet<PartitionId> = placed.into_iter().collect();
-        // Close replicas that are placed elsewhere, if they are no members any more.
+        // Close the replicas that are placed elsewhere and are no longer members of their groups.
         let open = node.replicas().into_iter().filter_map(|replica| replica.inner.group.id().partition());
         let leaving: Vec<PartitionId> = open.filter(|partition| !placed.contains(partition)).collect();
         for partition in &leaving {
@@ -105,10 +107,10 @@ pub async fn run(node: Arc<Node>, mut opening: Opening) {
                 came_back.insert(partition);
             }
         }
-        // Open those that are placed here, those whose leaders list this node as a member, and those that were closed as members.
+        // Open the replicas that are placed here, that their leaders list as members, or that were closed while they were members.
         let listed = if has_left { BTreeSet::new() } else { partitions_of_member(&fresh_reports(&node), node.id()) };
         let wanted: BTreeSet<PartitionId> = placed.iter().chain(&listed).chain(&came_back).copied().collect();
-        // Not those that are still being opened: a replica is never opened twice at a time.
+        // Skip the replicas that are still being opened, because a replica must never be opened twice at the same time.
         for partition in wanted.difference(&opening.partitions.clone()) {
             came_back.remove(partition);
             if node.replica_of((*partition).into()).is_none() {
@@ -140,7 +142,7 @@ impl Opening {
             if let Err(error) = open_with_retries(&owned, partition).await {
                 owned.environment().tasks.fail(error.to_string());
             }
-            // Fails only if the node stops.
+            // Sending fails only if the node is stopping.
             let _ = done.send(partition);
         });
     }
@@ -155,7 +157,7 @@ async fn open_unless_store_lost(node: &Arc<Node>, partition: PartitionId) -> Res
     open(node, partition.into(), machine).await.map(Some)
 }
 
-/// Opens a replica, and tries again as long as the disk is full, or no other node gives the state that is lost here.
+/// Opens a replica. Retries while the disk is full, or while no other node provides the state that this node has lost.
 async fn open_with_retries(node: &Arc<Node>, partition: PartitionId) -> Result<(), Error> {
     let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
     loop {
@@ -171,7 +173,8 @@ async fn open_with_retries(node: &Arc<Node>, partition: PartitionId) -> Result<(
     }
 }
 
-/// Opens a replica; if its state is lost, fetches it from another node first. Returns what prevents that now, if anything.
+/// Opens a replica, and first fetches its state from another node if the state is lost. Returns the obstacle if the replica cannot be
+/// opened yet.
 async fn open_rebuilt(node: &Arc<Node>, partition: PartitionId) -> Result<Option<Obstacle>, Error> {
     let machine = open_machine(node, partition).await?;
     let group = GroupId::from(partition);
@@ -186,7 +189,7 @@ async fn open_rebuilt(node: &Arc<Node>, partition: PartitionId) -> Result<Option
     Ok(None)
 }
 
-/// Fetches a lost state from the first node that gives it. Returns what prevents that now, if anything.
+/// Fetches a lost state from the first node that provides it. Returns the obstacle if the state cannot be fetched yet.
 async fn fetch(
     node: &Arc<Node>,
     partition: PartitionId,
@@ -200,7 +203,7 @@ async fn fetch(
     for donor in &donors {
         match partition::fetch(&node.context, partition.into(), machine, *donor).await {
             Ok(()) => return Ok(None),
-            // It is this node's disk that is full.
+            // The full disk is this node's own, so another donor would not help.
             Err(FetchError::Io(error)) if is_exhausted(&error) => return Ok(Some(Obstacle::DiskFull)),
             Err(error) => {
                 gone += usize::from(matches!(error, FetchError::Gone));
@@ -215,8 +218,8 @@ async fn fetch(
     Ok(Some(Obstacle::StoreLost(answers.join("; "))))
 }
 
-/// Other nodes that may hold a partition: those of the placement. If it names only this node, any other one, because the partition
-/// may just have moved here, or the replication factor may just have been lowered.
+/// Returns the other nodes that may hold a partition, which are normally the nodes of the placement. If the placement names only this node,
+/// returns all other members: the partition may just have moved here, or the replication factor may just have been lowered.
 fn donors(node: &Node, partition: PartitionId) -> Vec<NodeId> {
     let state = node.state();
     let is_other = |other: &NodeId| *other != node.id();
@@ -245,23 +248,23 @@ fn settings(node: &Node) -> Bytes {
     node.state().cluster.as_ref().map(|cluster| cluster.settings.clone()).unwrap_or_default()
 }
 
-/// What became of a replica that is placed elsewhere.
+/// The result of trying to close a replica that is placed elsewhere.
 #[derive(Debug, PartialEq, Eq)]
 enum Leaving {
-    /// It stays open: it may still be a member.
+    /// The replica stays open, because it may still be a member.
     Stays,
-    /// It is closed.
+    /// The replica is closed.
     Left,
-    /// It became a member again while it was being closed, and has to be opened.
+    /// The replica became a member again while it was being closed, and has to be reopened.
     CameBack,
 }
 
-/// Closes a replica that is placed elsewhere, once its leader reports that this node is no member any more; before that, its vote
-/// may still be needed. Its data is removed, so that it begins anew if it comes back.
+/// Closes a replica that is placed elsewhere, once the leader reports that this node is no longer a member. Until then, the replica's vote
+/// may still be needed. The replica's data is removed, so that the replica starts empty if it returns.
 ///
-/// A report may be old. If the replica has become a member again since, it has acked entries as such, and must not lose them. So a
-/// report counts only if its membership is not older than the one in the replica's own log. That is checked again when the replica
-/// is closed and can ack nothing any more.
+/// A report may be outdated. If the replica has become a member again since the report, the replica has acknowledged entries, and must not
+/// lose them. So a report counts only if its membership is at least as new as the membership in the replica's own log. This check is
+/// repeated once the replica is closed and can no longer acknowledge entries.
 async fn close_if_left(node: &Arc<Node>, partition: PartitionId) -> Leaving {
     let group = GroupId::from(partition);
     let Some(replica) = node.replica_of(group) else { return Leaving::Left };
@@ -277,7 +280,7 @@ async fn close_if_left(node: &Arc<Node>, partition: PartitionId) -> Leaving {
         return Leaving::CameBack;
     }
     tracing::info!(%partition, "the replica has moved to another node");
-    // The log is dropped first: a crash in between must not leave a log without the state that it continues.
+    // Drop the log first. A crash between the two steps must not leave a log without the state on which the log builds.
     if let Err(error) = node.context.log.group(group).reset().await {
         tracing::warn!(%partition, %error, "cannot delete the log of a replica that moved to another node");
         return Leaving::Left;
@@ -286,7 +289,7 @@ async fn close_if_left(node: &Arc<Node>, partition: PartitionId) -> Leaving {
     Leaving::Left
 }
 
-/// Removes the state of a partition that has no log here. What cannot be removed now is removed at the next start.
+/// Removes the state of a partition that has no log on this node. If the removal fails, the next start retries it.
 async fn remove_state(node: &Node, partition: PartitionId) {
     if let Err(error) = node.host().close(partition, settings(node)).await {
         tracing::warn!(
@@ -300,8 +303,8 @@ fn fresh_reports(node: &Node) -> BTreeMap<NodeId, Report> {
     node.reports.fresh(node.config().alive_timeout)
 }
 
-/// Whether a partition's newest leader reports that a node is no member. This counts only if that membership is not older than the
-/// one that the node itself knows, at `known`. Leaders report committed memberships only.
+/// Returns whether a partition's newest leader reports that `node` is not a member. The report counts only if its membership is at least as
+/// new as `known`, the position of the node's own membership entry. Leaders report only committed memberships.
 fn has_left(
     reports: &BTreeMap<NodeId, Report>,
     partition: PartitionId,
@@ -313,9 +316,10 @@ fn has_left(
     newest.is_some_and(|led| !led.is_member(node) && led.members_at >= known)
 }
 
-/// The partitions whose newest leader reports a node as a member. The node has to open a replica of each, whatever the placement
-/// says: the partition may have been placed here and then elsewhere before the replica ever heard from its leader, and the leader
-/// can neither use nor remove a member that does not answer.
+/// Returns the partitions whose newest leader reports `node` as a member.
+///
+/// The node has to open these replicas, regardless of the placement. A partition may have been placed here and then elsewhere before the
+/// replica ever heard from its leader, and the leader can neither use nor remove a member that does not respond.
 fn partitions_of_member(reports: &BTreeMap<NodeId, Report>, node: NodeId) -> BTreeSet<PartitionId> {
     let mut newest: BTreeMap<PartitionId, &LedReport> = BTreeMap::new();
     for led in reports.values().flat_map(|report| &report.led) {

@@ -1,7 +1,7 @@
-//! The feature level: the entries, fields and requests that all members understand.
+//! Raises the feature level, which selects the entries, fields and requests that all members understand.
 //!
-//! Each node reports the level of its build. When all members have reported a higher one than the cluster has, the metadata's leader
-//! raises it. It never goes down, and a node below it is not let in, or stops.
+//! Each node reports the level of its build. When all members have reported a higher level than the cluster has, the metadata leader raises
+//! the cluster's level. The level never decreases. A node with a lower level is not admitted, or stops.
 
 use crate::control::{controller, encryption};
 use crate::membership::command::Command;
@@ -9,7 +9,7 @@ use crate::node::Node;
 use cluster_base::{GroupId, NodeState};
 use std::sync::Arc;
 
-/// Raises the level whenever this node leads the metadata group and all members are ready for it.
+/// Raises the level whenever this node leads the metadata group and all members support a higher level.
 pub async fn run(node: Arc<Node>) {
     loop {
         tokio::time::sleep(node.config().report_interval).await;
@@ -22,7 +22,7 @@ pub async fn run(node: Arc<Node>) {
     }
 }
 
-/// Raises the level to the lowest of all members, if that is higher.
+/// Raises the cluster's level to the highest level that all members support.
 pub async fn raise(node: &Arc<Node>) {
     let state = node.state();
     // A node that was removed may still hold replicas.
@@ -34,7 +34,7 @@ pub async fn raise(node: &Arc<Node>) {
     }
 }
 
-/// An error if this build is too old for the cluster, or this node lacks the certificate that it demands.
+/// Fails if this build is too old for the cluster, or if this node lacks the certificate that the cluster requires.
 pub fn check_own(node: &Node) -> Result<(), String> {
     let (own, level) = (node.config().build.feature_level, node.state().features.level);
     if own >= level {

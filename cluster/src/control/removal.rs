@@ -1,7 +1,7 @@
 //! Removes a node once the cluster can continue without it.
 //!
-//! A removal cannot be undone, and a removed node cannot start again. So the node is drained first, and stays a member for as long as any
-//! group counts its vote. A removal that is interrupted leaves only a draining node.
+//! A removal cannot be undone, and a removed node cannot start again. So the node is drained first, and stays a member while any group
+//! counts its vote. An interrupted removal leaves only a draining node.
 
 use crate::membership::command::{Command, Outcome};
 use crate::membership::machine;
@@ -20,7 +20,8 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The most groups that a message lists.
 const GROUPS_LISTED_MAX: usize = 8;
 
-/// Drains a node, and removes it when no group needs it. Returns false if it is unknown, or no other node can hold its replicas.
+/// Drains a node, and removes the node once no group needs it. Returns false if the node is unknown, or if no other node can hold its
+/// replicas.
 pub async fn remove(node: &Node, id: NodeId, deadline: Instant) -> Result<bool, AppendError> {
     if planted::has("removes-needed-node") {
         return decide(node, &Command::RemoveNode { id }, deadline).await;
@@ -61,7 +62,7 @@ pub fn is_needed(node: &Node, state: &State, id: NodeId) -> bool {
     !groups_that_need(node, state, id, Duration::MAX).is_empty()
 }
 
-/// Says what the removal of a node is waiting for; `None` if the node is not draining, or no group needs it.
+/// Describes what the removal of a node is waiting for. Returns `None` if the node is not draining, or if no group needs the node.
 pub fn pending(node: &Node, id: NodeId) -> Option<String> {
     let state = node.state();
     let groups = groups_that_need(node, &state, id, Duration::MAX);
@@ -80,7 +81,8 @@ pub fn pending(node: &Node, id: NodeId) -> Option<String> {
     Some(text)
 }
 
-/// Returns whether the command had an effect. This node has applied it by then, unless the command has removed this node.
+/// Proposes a command, and returns whether the command was accepted. Waits until this node has applied the command, unless this node has
+/// been removed.
 pub async fn decide(node: &Node, command: &Command, deadline: Instant) -> Result<bool, AppendError> {
     let appended = node.append(GroupId::METADATA, machine::encode_command(command), deadline).await?;
     let applied = || node.replica_of(GroupId::METADATA)?.view().applied.map(|applied| applied.offset);
@@ -93,9 +95,9 @@ pub async fn decide(node: &Node, command: &Command, deadline: Instant) -> Result
     Ok(machine::decode_outcome(&appended.answer).is_ok_and(|outcome| outcome == Outcome::Done))
 }
 
-/// Returns the groups in which a node votes or may get a vote, and those without a report of at most `age_max`.
+/// Returns the groups in which node `id` votes or may get a vote, and the groups that have no report within `age_max`.
 fn groups_that_need(node: &Node, state: &State, id: NodeId, age_max: Duration) -> Vec<GroupId> {
-    // As a leader, a node with an older placement could add the node again.
+    // A node with an older placement could become the leader, and add the drained node again.
     let is_behind = |other: &NodeId| {
         node.is_alive(*other)
             && node.reports.applied(*other).is_some_and(|applied| applied.placement_version < state.placement_version)
@@ -123,8 +125,8 @@ fn groups_that_need(node: &Node, state: &State, id: NodeId, age_max: Duration) -
 
 /// Returns the nodes that must be running before `removed` can be removed; empty if the removal is safe.
 ///
-/// Only nodes that respond after the call count as running, because a node that died a moment ago still counts as alive. That takes
-/// one report interval if the removal is safe, and `alive_timeout` if it is not.
+/// Only nodes that respond after the call count as running, because a node that died a moment ago still counts as alive. So the call takes
+/// one report interval if the removal is safe, and `alive_timeout` otherwise.
 pub async fn missing_nodes(node: &Node, removed: NodeId) -> BTreeSet<NodeId> {
     let called = Instant::now();
     loop {
@@ -145,7 +147,8 @@ pub async fn missing_nodes(node: &Node, removed: NodeId) -> BTreeSet<NodeId> {
     }
 }
 
-/// The voters of a group: two sets during a membership change. Without a replica or a leader to ask, the placement stands in.
+/// Returns the voters of a group, which are two sets during a membership change. Falls back to the placement if this node has neither a
+/// replica nor a leader's report.
 fn voter_sets(node: &Node, group: GroupId) -> Vec<BTreeSet<NodeId>> {
     if let Some(view) = node.replica_of(group).map(|replica| replica.view()).filter(|view| view.is_member(node.id())) {
         return view.voters;
@@ -158,8 +161,8 @@ fn voter_sets(node: &Node, group: GroupId) -> Vec<BTreeSet<NodeId>> {
     vec![voters.into_iter().flatten().collect()]
 }
 
-/// Whether the current voters can commit the change, and those that stay can continue afterwards. If none stays, the replica moves
-/// to another node before the removed node stops.
+/// Returns whether the current voters can commit the change, and the remaining voters can continue afterwards. If no voter remains, the
+/// replica moves to another node before the removed node stops.
 fn keeps_majority(
     voters: &BTreeSet<NodeId>,
     stays: impl Fn(NodeId) -> bool,

@@ -1,4 +1,4 @@
-//! Changes the replication factor, and says how far the replicas are and which zones the cluster could lose.
+//! Changes the replication factor, and reports the progress of the replicas and which zones the cluster could lose.
 
 use crate::control::removal::{POLL_INTERVAL, decide};
 use crate::membership::command::Command;
@@ -21,7 +21,7 @@ pub struct Replication {
 /// A zone.
 #[derive(Debug, Clone, Default)]
 pub struct Zone {
-    /// Its members.
+    /// The members in the zone.
     pub nodes: Vec<NodeId>,
     /// Whether every partition and the metadata have a majority of live voters in other zones.
     pub survives_loss: bool,
@@ -30,9 +30,9 @@ pub struct Zone {
 /// The result of a request for another replication factor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FactorChange {
-    /// The replicas will follow.
+    /// The factor has changed, and the replicas will follow.
     Decided,
-    /// It was not lowered, because these holders of replicas do not respond.
+    /// The factor was not lowered, because these nodes hold replicas and do not respond.
     Missing(Vec<NodeId>),
     /// Another change came first.
     Outdated,
@@ -59,7 +59,8 @@ pub fn describe(node: &Node) -> Replication {
     Replication { settled: partitions.iter().filter(is_settled).count(), zones }
 }
 
-/// Placement does not know which nodes are alive. With a lower factor, it could keep the replicas of dead nodes and drop the others.
+/// Changes the replication factor. Lowering the factor requires a response from all nodes with replicas. The placement does not know which
+/// nodes are alive, and could otherwise keep the replicas of dead nodes and drop the live replicas.
 pub async fn change_factor(node: &Node, from: u8, to: u8, deadline: Instant) -> Result<FactorChange, AppendError> {
     let missing = if to < from { silent_holders(node).await } else { Vec::new() };
     if !missing.is_empty() {
@@ -69,7 +70,8 @@ pub async fn change_factor(node: &Node, from: u8, to: u8, deadline: Instant) -> 
     Ok(if is_decided { FactorChange::Decided } else { FactorChange::Outdated })
 }
 
-/// Only responses after the call count, because a node that died a moment ago still counts as alive.
+/// Returns the nodes that hold replicas and do not respond. Only responses after the call count, because a node that died a moment ago
+/// still counts as alive.
 async fn silent_holders(node: &Node) -> Vec<NodeId> {
     let called = Instant::now();
     let mut silent: BTreeSet<NodeId> = node.state().placement.values().flatten().copied().collect();

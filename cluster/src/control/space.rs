@@ -1,9 +1,11 @@
 //! Keeps the log within its bound, by purging old entries of idle groups.
 //!
-//! One old entry of an idle group keeps every newer segment, so it is not enough that busy groups purge. About once a second, while
-//! the log is too large or the disk is full, a node asks its log which groups are in the way. What their state machines hold
-//! durably is purged at once. What they do not is reported to the product ([`crate::Cluster::blocked_purges`]), and to the other nodes:
-//! only a partition's leader can make its state durable further, by a checkpoint.
+//! One old entry of an idle group keeps every newer segment on the disk, so purging only the busy groups is not enough. While the log is
+//! too large or the disk is full, a node checks about once a second which groups keep old segments.
+//!
+//! The entries that the state machines of these groups hold durably are purged immediately. The remaining entries are reported to the
+//! product ([`crate::Cluster::blocked_purges`]) and to the other nodes, because only a partition's leader can advance the durable state,
+//! with a checkpoint.
 
 use crate::log::Space;
 use crate::node::Node;
@@ -19,8 +21,8 @@ use std::time::Duration;
 /// Time between checks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Once every [`LOOK_INTERVAL`]: decides which groups this node may lead and accept writes for, purges the groups that are in the log's
-/// way, and drops transfers that other nodes have given up.
+/// Does three things once per [`LOOK_INTERVAL`]: decides which groups this node may lead and accept writes for, purges the groups that keep
+/// old segments, and drops the transfers that other nodes have abandoned.
 pub async fn run(node: Arc<Node>) {
     loop {
         tokio::time::sleep(LOOK_INTERVAL).await;
@@ -29,7 +31,7 @@ pub async fn run(node: Arc<Node>) {
         let mut transfers = Vec::new();
         for replica in node.replicas() {
             let voters = replica.view().all_voters();
-            // A leader whose log is full cannot even append the erasure that would free space, but one with its reserve can.
+            // A leader with a full log cannot even append the erasure that would free space. A voter that still has its reserve can.
             let can_append = |voter: &NodeId| {
                 reports.get(voter).is_some_and(|report| report.accepts_appends || node.reports.has_reserve(*voter))
             };
@@ -41,7 +43,7 @@ pub async fn run(node: Arc<Node>) {
                 transfers.extend(successor.map(|to| hand_over(&node, replica.clone(), to)));
             }
 
-            // A peer that has not reported lately can help with no commit either.
+            // A peer without a recent report cannot help with a commit either.
             let peers = voters.iter().filter(|voter| **voter != node.id()).filter_map(|voter| reports.get(voter));
             let (with_room, full): (Vec<_>, Vec<_>) = peers.partition(|report| report.accepts_appends);
             let lacks_quorum = !full.is_empty() && 2 * (1 + with_room.len()) <= voters.len();
@@ -67,7 +69,8 @@ async fn hand_over(node: &Node, replica: Replica, to: NodeId) {
 }
 
 impl Node {
-    /// [`Node::own_blocked_purges`], and those that other nodes report of the partitions that this one leads.
+    /// Returns [`Node::own_blocked_purges`], merged with the blocked purges that other nodes report for the partitions that this node
+    /// leads.
     pub fn blocked_purges(&self) -> BTreeMap<PartitionId, Offset> {
         let mut blocked = self.own_blocked_purges();
         let reports = self.reports.fresh(self.config().alive_timeout);

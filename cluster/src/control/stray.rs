@@ -1,6 +1,7 @@
 //! Finds out whether this node has joined a first node that had started without its disk.
 //!
-//! The real nodes call only that first node, so this node has to ask them. It knows their addresses if its `--join` lists them.
+//! The nodes of the real cluster call only that first node, so this node has to ask them. This node knows their addresses only from
+//! `--join`.
 
 use crate::membership::join;
 use crate::node::Node;
@@ -10,8 +11,8 @@ use tokio::time::sleep;
 
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Runs while the cluster has only this node and the one that it has joined. Many lists keep the addresses of nodes that were replaced
-/// long ago, so a larger cluster does not ask.
+/// Runs while the cluster has only this node and the first node. A larger cluster does not ask, because many `--join` lists keep the
+/// addresses of nodes that were replaced long ago.
 pub async fn watch_other_addresses(node: Arc<Node>) {
     let timeout = node.config().startup_reply_timeout();
     while node.config().founding_wait.is_some() && node.state().nodes.len() <= 2 {

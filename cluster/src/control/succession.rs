@@ -1,7 +1,7 @@
 //! Removes the members that were replaced at their own address, such as a pod that has lost its volume.
 //!
-//! The controller moves their replicas immediately, which can be undone. The removal cannot, so it waits for `replace_after`. Until then,
-//! an operator can still mount a forgotten disk, and `hourmark remove NAME` still means the old node.
+//! The controller moves the replicas of such a member immediately, because a move can be undone. A removal cannot be undone, and so waits
+//! for `replace_after`. Until then, an operator can still mount a forgotten disk, and `hourmark remove NAME` still means the old node.
 
 use super::{controller, removal};
 use crate::membership::command::Command;
@@ -12,7 +12,7 @@ use cluster_base::GroupId;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Runs until the node stops. Every node keeps the time, so that a new leader need not start it again.
+/// Runs until the node stops. Every node runs the timers, so that a new leader does not have to restart the wait.
 pub async fn run(node: Arc<Node>) {
     let Some(after) = node.config().replace_after else { return };
     let mut silence = Silence::default();

@@ -1,7 +1,7 @@
-//! Accepts connections for every protocol of a node: within a limit of their number, through TLS where the port has a certificate,
-//! until the node stops. A peer that stalls in the handshake, or reads nothing of what is written to it, is cut off.
+//! Accepts connections for every protocol of a node, until the node stops. The number of connections is limited, and a port with a
+//! certificate offers TLS. A peer that stalls in the handshake, or stops reading, is disconnected.
 //!
-//! A handshake runs in its connection's own task, so a slow one holds nobody else up.
+//! A handshake runs in its connection's own task, so a slow handshake does not delay other connections.
 
 mod port;
 mod stream;

@@ -1,4 +1,4 @@
-//! From an accepted stream to a connection that a protocol serves.
+//! Turns accepted streams into connections that a protocol serves.
 
 use super::stream::WatchedStream;
 use crate::tls::{Certificate, Tls};
@@ -9,16 +9,16 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
-/// Wait after a failed accept. Usually there is no file descriptor left, until something else is closed.
+/// The pause after a failed accept. Usually the process has no file descriptor left until another descriptor is closed.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long a handshake may keep its place while the port is full. Connections that never send anything would otherwise lock
 /// everybody out for the whole handshake timeout.
 const HANDSHAKE_TIMEOUT_WHEN_FULL: Duration = Duration::from_secs(1);
 
-/// What is spoken on a port.
+/// The protocol that a port serves.
 pub trait Protocol: Send + Sync + 'static {
-    /// Serves a connection to its end. It has to decide what a peer may do without encryption, and how to end when the node stops.
+    /// Serves a connection until it ends. The protocol decides what a peer may do without encryption, and how to end when the node stops.
     fn serve(self: Arc<Self>, connection: Connection) -> impl Future<Output = ()> + Send;
 
     /// Called for a connection that is not served. Anybody can cause this, as often as they like.
@@ -29,15 +29,16 @@ pub trait Protocol: Send + Sync + 'static {
 pub struct Port {
     /// Where connections come from.
     pub listener: Arc<dyn Listener>,
-    /// With it, a peer that begins a handshake gets one.
+    /// The port's certificate. Without a certificate, the port offers no TLS.
     pub tls: Option<Tls>,
     /// One permit for each connection.
     pub places: Arc<Semaphore>,
-    /// Connections without a place that the protocol gets at a time, to tell them so. Further ones are closed at once.
+    /// How many connections over the limit the protocol gets at a time, in order to send them a rejection. Further connections are closed
+    /// immediately.
     pub refusals_max: usize,
     /// With TLS, how long the first byte and the handshake may take together.
     pub handshake_timeout: Duration,
-    /// How long a peer may take nothing of what is written to it.
+    /// How long a write may make no progress because the peer does not read.
     pub write_stall_timeout: Duration,
     /// Becomes true when no more connections are to be accepted.
     pub stopped: watch::Receiver<bool>,
@@ -45,43 +46,43 @@ pub struct Port {
 
 /// A connection that was accepted.
 pub struct Connection {
-    /// Its bytes, decrypted.
+    /// The decrypted stream.
     pub stream: WatchedStream<Box<dyn Stream>>,
     /// The peer's address.
     pub address: String,
-    /// What protects it.
+    /// How the connection is encrypted.
     pub encryption: Encryption,
-    /// Whether all places were taken, so that it is only to be refused.
+    /// Whether the port was full, so that the protocol should only reject the connection.
     pub is_over_limit: bool,
     /// The connection counts against the port's limits until this is dropped.
     pub place: OwnedSemaphorePermit,
 }
 
-/// What protects a connection.
+/// How a connection is encrypted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Encryption {
-    /// Nothing.
+    /// No encryption.
     Plain,
-    /// TLS, with the peer's certificate where it has to show one.
+    /// TLS, with the peer's certificate if the port requires one.
     Tls(Option<Certificate>),
 }
 
 /// Why a connection is not served.
 #[derive(Debug, thiserror::Error)]
 pub enum Dropped {
-    /// The system did not hand it over.
+    /// The operating system failed to accept the connection.
     #[error("cannot accept the connection: {0}")]
     Accept(io::Error),
-    /// There is no room for it.
+    /// The port is full.
     #[error("too many connections")]
     TooMany,
-    /// Its handshake failed, or took too long.
+    /// The TLS handshake failed or timed out.
     #[error("the TLS handshake failed: {0}")]
     Handshake(io::Error),
 }
 
 impl Port {
-    /// Accepts connections until the port is stopped, and gives each a task with this name.
+    /// Accepts connections until the port is stopped, and serves each connection in a task called `name`.
     pub async fn run(self, tasks: Tasks, name: &'static str, protocol: Arc<impl Protocol>) {
         let (mut stopped, refusals) = (self.stopped.clone(), Arc::new(Semaphore::new(self.refusals_max)));
         let Port { listener, places, tls, handshake_timeout, write_stall_timeout, .. } = self;
@@ -121,7 +122,7 @@ impl Port {
     }
 }
 
-/// What a connection's task needs of its port.
+/// The settings of a port that each connection's task needs.
 struct Opening {
     tls: Option<Tls>,
     handshake_timeout: Duration,
@@ -135,7 +136,7 @@ impl Opening {
         let watched = |stream| WatchedStream::new(stream, self.write_stall_timeout);
         let Some(tls) = &self.tls else { return Ok((watched(stream), Encryption::Plain)) };
         let mut stopped = self.stopped.clone();
-        // Boxed, or every connection's task would keep the room of a handshake.
+        // The handshake is boxed, because every connection's task would otherwise keep the memory of a handshake.
         let accepted = tokio::select! {
             biased;
             accepted = timeout(self.handshake_timeout, Box::pin(tls.accept(stream))) => accepted??,

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-/// Fails a write with `TimedOut` when the peer has taken nothing for `timeout`. Without it, a peer that never reads its answer, or
-/// that a network split has cut off, would hold its connection for ever.
+/// A stream that fails a write with `TimedOut` when the peer has read nothing for `timeout`. Without the timeout, a peer that never reads
+/// its response, or that a network split has cut off, would hold its connection forever.
 pub struct WatchedStream<S> {
     stream: S,
     timeout: Duration,
@@ -16,7 +16,7 @@ pub struct WatchedStream<S> {
 }
 
 impl<S> WatchedStream<S> {
-    /// Lets the peer at the other end of `stream` be silent for so long while it is written to.
+    /// Wraps `stream`, so that a write fails after `timeout` without progress.
     pub fn new(stream: S, timeout: Duration) -> WatchedStream<S> {
         WatchedStream { stream, timeout, waiting: None }
     }
@@ -78,11 +78,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WatchedStream<S> {
     }
 }
 
-/// A header and a body of this size together are copied into one piece: the kernel takes that in less time than two pieces, by some 4 %
-/// of the whole answer for an hour.
+/// A header and a body of up to this total size are copied into one piece. The kernel handles one piece faster than two, which saves some 4
+/// % of the time of a whole response to a query for one hour.
 const JOINED_BYTES_MAX: usize = 1024;
 
-/// The slices in one piece, if they fit into `buffer`.
+/// Copies the slices into `buffer` as one piece, if they fit.
 fn join<'a>(slices: &[io::IoSlice<'_>], buffer: &'a mut [u8]) -> Option<&'a [u8]> {
     let mut end = 0;
     for slice in slices {

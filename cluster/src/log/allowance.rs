@@ -1,8 +1,8 @@
 //! How many bytes clients may append before the product has measured the disk again.
 //!
-//! An entry takes its place in the log immediately, but the product needs space for it later, and measures only now and then. So each
-//! measurement grants a number of bytes. The entries of all groups use them up, also those that other nodes lead. Only the leader holds
-//! back appends, and only those of clients. Without a grant there is no limit.
+//! An entry takes its space in the log immediately. The product needs space for the entry later, and measures the disk only periodically.
+//! So each measurement grants a number of bytes. The entries of all groups use up the grant, including groups that other nodes lead. Only
+//! the leader holds back appends, and only the appends of clients. Without a grant there is no limit.
 
 use cluster_base::environment::lock;
 use std::sync::{Arc, Mutex};
@@ -15,11 +15,11 @@ pub struct Allowance {
     exceeded: Arc<Notify>,
 }
 
-/// The point from which a grant counts, because a measurement may have missed what came after it.
+/// The point from which a grant counts. A measurement may have missed the entries after this point.
 #[derive(Clone, Copy)]
 pub struct Unmeasured(u64);
 
-/// Keeps an append counted until Raft is done with it.
+/// A guard that counts an append until Raft is done with the append.
 pub(crate) struct Allowed {
     allowance: Allowance,
     bytes: u64,
@@ -27,9 +27,9 @@ pub(crate) struct Allowed {
 
 #[derive(Default)]
 struct Counts {
-    /// The payloads of all entries that the log has taken since it was opened.
+    /// The payload bytes of all entries that the log has accepted since it was opened.
     logged_bytes: u64,
-    /// The payloads that are allowed and not applied yet. Those that are already logged count twice for that moment.
+    /// The payload bytes that are allowed and not applied yet. Payloads that are already logged briefly count twice.
     in_flight_bytes: u64,
     grant: Option<(Unmeasured, u64)>,
     /// The largest payload that was held back since the product last asked.
@@ -45,7 +45,7 @@ impl Allowance {
         Unmeasured(counts.logged_bytes.saturating_sub(counts.in_flight_bytes))
     }
 
-    /// Allows `bytes` of payload from that point on, in place of the previous grant.
+    /// Replaces the previous grant, and allows `bytes` of payload from the point `from` on.
     pub fn grant(&self, from: Unmeasured, bytes: u64) {
         lock(&self.counts).grant = Some((from, bytes));
     }
@@ -61,7 +61,7 @@ impl Allowance {
         std::mem::take(&mut lock(&self.counts).wanted_bytes)
     }
 
-    /// Returns whether no append was allowed since one was last held back.
+    /// Returns whether the last append of a client was held back.
     pub fn is_stalled(&self) -> bool {
         lock(&self.counts).is_stalled
     }

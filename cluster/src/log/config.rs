@@ -12,22 +12,25 @@ use std::time::Duration;
 pub struct LogConfig {
     /// Directory of the segments, relative to the data directory.
     pub directory: PathBuf,
-    /// Size of a segment file, a multiple of 8 from 4096 on; rounded down to a multiple of 4096. A quarter of it bounds a record,
-    /// and the states of all groups together (some 200 bytes each). Default 64 MiB: large enough that at most a few are begun a
-    /// second, small enough that it costs little to create one ahead of need.
+    /// The size of a segment file, in bytes. It must be a multiple of 8 and at least 4096, and is rounded down to a multiple of 4096. A
+    /// record must fit into a quarter of a segment, and so must the states of all groups together (some 200 bytes each).
+    ///
+    /// The default of 64 MiB is large enough that at most a few segments are begun per second, and small enough that creating a segment in
+    /// advance is cheap.
     pub segment_bytes: u64,
-    /// Bytes of segments in use above which old entries should be purged, at least four segments. Default 1 GiB: half of that is
-    /// purged at a time, at full load every few minutes.
+    /// Old entries should be purged when the segments in use exceed this many bytes. The value must be at least four segments. With the
+    /// default of 1 GiB, half of the log is purged at a time, which happens every few minutes at full load.
     pub bytes_max: u64,
-    /// Segments that are no longer needed are kept for reuse up to this many, at least 1. Default 4: what is purged at once need
-    /// not be created again, and an idle node holds at most 256 MiB more than it needs.
+    /// The most unneeded segments that are kept for reuse, at least 1. With the default of 4, the segments of one purge need not be created
+    /// again, and an idle node holds at most 256 MiB more than it needs.
     pub spares_max: usize,
-    /// Bytes of payloads kept in memory for reading, all groups together. Default 16 MiB, more than the largest entry: replication
-    /// and the aggregator almost always read what was just written, and the transport cannot reuse the buffers that are kept here.
+    /// The payload bytes that are cached for reading, for all groups together. The default of 16 MiB exceeds the largest entry. More is not
+    /// needed, because replication and the aggregator almost always read what was just written, and the transport cannot reuse cached
+    /// buffers.
     pub cache_bytes_max: usize,
-    /// Bytes that may wait to be written; further appends wait. Default 32 MiB: about 40 ms of a fast disk.
+    /// The most bytes that may wait to be written. Further appends wait. The default of 32 MiB takes a fast disk about 40 ms.
     pub queue_bytes_max: usize,
-    /// After this time without a write, a mark is written that says that the last write was synced. Default 20 ms.
+    /// After this time without a write, the log writes a mark, which records that the last write was synced. Default 20 ms.
     pub mark_after: Duration,
     /// Time between attempts to create a segment on a full disk. Default 500 ms.
     pub retry_after: Duration,
@@ -48,11 +51,11 @@ impl Default for LogConfig {
     }
 }
 
-/// The smallest segment: it has room for the states of a few groups and the reserve.
+/// The smallest segment, which has room for the states of a few groups and the reserve.
 const SEGMENT_BYTES_MIN: u64 = 4096;
-/// The largest segment: each is read into memory as a whole when the log opens.
+/// The largest segment. Each segment is read into memory as a whole when the log opens.
 const SEGMENT_BYTES_MAX: u64 = 1 << 30;
-/// The least number of segments that `bytes_max` may allow: half of them can be purged while the other half fills.
+/// The fewest segments that `bytes_max` may allow, so that half of the segments can be purged while the other half fills.
 const SEGMENTS_MIN: u64 = 4;
 
 impl LogConfig {

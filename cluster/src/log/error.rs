@@ -6,12 +6,12 @@ use std::path::PathBuf;
 /// Why a log does not open.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The disk refused; trying again may help.
+    /// A disk operation has failed. A retry may help.
     #[error("cannot {action} {}", path.display())]
     Io {
         /// What was attempted.
         action: &'static str,
-        /// On which file.
+        /// The file or directory.
         path: PathBuf,
         /// Why it failed.
         source: io::Error,
@@ -34,9 +34,9 @@ pub enum Error {
     /// A setting is out of its bounds.
     #[error("log setting {name} must be {bounds}")]
     Setting {
-        /// Which one.
+        /// The name of the setting.
         name: &'static str,
-        /// What is allowed.
+        /// The allowed values.
         bounds: &'static str,
     },
 }

@@ -8,24 +8,24 @@ use cluster_base::{LogPosition, Offset};
 pub struct GroupState {
     /// The vote last saved, as the caller encoded it.
     pub vote: Option<Bytes>,
-    /// The last entry that was purged, and all before it with it.
+    /// The last entry that was purged. All earlier entries were purged too.
     pub purged: Option<LogPosition>,
-    /// The last entry, or `purged` where there is none.
+    /// The last entry, or `purged` if the log has no entries.
     pub last: Option<LogPosition>,
-    /// The last entry that was saved as committed; later ones may be committed too.
+    /// The last entry that was saved as committed. Later entries may be committed too.
     pub committed: Option<LogPosition>,
-    /// The last entry that this replica had when it left the node, see [`super::GroupLog::reset`]. It may have acked that entry. So
-    /// until the entry is back, this replica may neither lead nor vote for a candidate that lacks it.
+    /// The last entry that this replica had when it left the node, see [`super::GroupLog::reset`]. The replica may have acknowledged that
+    /// entry. So until the replica has the entry again, it may neither lead nor vote for a candidate that lacks the entry.
     pub dropped: Option<LogPosition>,
 }
 
 impl GroupState {
-    /// Whether a log that ends with `last` has all that this replica has acked before a reset.
+    /// Returns whether a log that ends with `last` has all entries that this replica acknowledged before a reset.
     pub fn is_covered_by(&self, last: Option<LogPosition>) -> bool {
         last >= self.dropped
     }
 
-    /// Whether this replica's own log has all that again.
+    /// Returns whether this replica's own log has regained all entries that the replica acknowledged before a reset.
     pub fn is_whole(&self) -> bool {
         self.is_covered_by(self.last)
     }
@@ -34,7 +34,7 @@ impl GroupState {
 /// What a state record holds: a group's state without its entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct LogState {
-    /// Offset of the first entry, or of the one after the last where there is none.
+    /// The offset of the first entry. If the log has no entries, this is the offset that follows the last entry.
     pub first: Offset,
     /// The group's vote, and how far its log goes.
     pub state: GroupState,

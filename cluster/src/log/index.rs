@@ -1,12 +1,12 @@
-//! One group's log in memory: its first and last entry, its vote, and where on the disk each entry is.
+//! The in-memory index of one group's log: the first and last entry, the vote, and the location of each entry on the disk.
 //!
 //! ```text
 //!      purged   first                    last
 //!   ─────┤       ├──── entries ───────────┤
 //! ```
 //!
-//! Writing and recovery use the same [`Group::refusal`] and [`Group::apply`]. So a log that was accepted when it was written is
-//! accepted when it is read again, and one with a gap is accepted in neither case.
+//! Writing and recovery use the same [`Group::refusal`] and [`Group::apply`]. So recovery accepts every log that was accepted during
+//! writing, and neither accepts a log with a gap.
 
 use super::group_state::{GroupState, LogState};
 use bytes::Bytes;
@@ -38,7 +38,7 @@ pub(super) struct Located {
 /// What a record changes in its group.
 #[derive(Debug, Clone)]
 pub(super) enum Change {
-    /// An entry. The payload is there when it is written; recovery leaves it on the disk.
+    /// An entry. The payload is present when the entry is written, but recovery leaves the payload on the disk.
     Entry {
         position: LogPosition,
         entry_kind: u8,
@@ -62,7 +62,7 @@ pub(super) struct Group {
 }
 
 impl Group {
-    /// A group as a state record describes it. Its entries are in older segments, and are known only if those were read.
+    /// Creates a group from a state record. The group's entries are in older segments, and are known only if those segments were read.
     pub fn restored(log: LogState) -> Group {
         Group { first: log.first, state: log.state, ..Group::default() }
     }
@@ -72,7 +72,7 @@ impl Group {
         &self.state
     }
 
-    /// What a state record has to hold.
+    /// Returns the state that a state record has to hold.
     pub fn log_state(&self) -> LogState {
         LogState { first: self.first, state: self.state.clone() }
     }
@@ -82,7 +82,7 @@ impl Group {
         self.payload_bytes
     }
 
-    /// Why a change contradicts what is in the log, or `None` if it does not.
+    /// Returns why a change contradicts the log, or `None` if the change is valid.
     pub fn refusal(&self, change: &Change) -> Option<String> {
         let (purged, last) = (self.state.purged, self.state.last);
         match change {
@@ -93,8 +93,8 @@ impl Group {
                 let is_known = match to {
                     None => purged.is_none(),
                     Some(_) if *to == purged => true,
-                    // During recovery an entry may be missing, because its segment is gone. That is checked at the end
-                    // ([`Group::missing`]), because the entry may be purged by a later record.
+                    // During recovery, an entry may be missing because its segment is gone. A later record may still purge the entry, so
+                    // missing entries are checked only at the end ([`Group::missing`]).
                     Some(to) => match self.get(to.offset) {
                         Some(entry) => entry.position == *to,
                         None => to.offset >= self.first && Some(to.offset) < self.located_from(),
@@ -116,8 +116,8 @@ impl Group {
         }
     }
 
-    /// Applies a change that [`Group::refusal`] has accepted and whose record is at `place`. Returns the bytes of cached payloads
-    /// that it dropped.
+    /// Applies a change that [`Group::refusal`] has accepted and whose record is at `place`. Returns the size of the cached payloads that
+    /// were dropped.
     pub fn apply(&mut self, change: Change, place: Location) -> usize {
         match change {
             Change::Entry { position, entry_kind, length, payload } => {
@@ -144,7 +144,7 @@ impl Group {
         self.entries.get(usize::try_from(offset.0.checked_sub(from.0)?).ok()?)
     }
 
-    /// Drops an entry's cached payload if the entry's record still is `lsn`; returns its bytes.
+    /// Drops an entry's cached payload, if the entry's record still has this `lsn`. Returns the number of bytes that were dropped.
     pub fn evict(&mut self, offset: Offset, lsn: u64) -> usize {
         let Some(from) = self.entries.front().map(|entry| entry.position.offset) else { return 0 };
         let entry = offset.0.checked_sub(from.0).and_then(|at| self.entries.get_mut(at as usize));
@@ -166,19 +166,19 @@ impl Group {
         self.entries.front().map(|entry| entry.place.generation)
     }
 
-    /// The last entry in a segment or in older ones.
+    /// Returns the last entry that is in the segment `generation` or in an older segment.
     pub fn last_in(&self, generation: u64) -> Option<&Located> {
         let behind = self.entries.partition_point(|entry| entry.place.generation <= generation);
         self.entries.get(behind.checked_sub(1)?)
     }
 
-    /// The first and the last offset that should be there but whose records were not found; `None` if the log is complete.
+    /// Returns the first and the last offset whose records should exist but were not found, or `None` if the log is complete.
     pub fn missing(&self) -> Option<(Offset, Offset)> {
         let located_from = self.located_from()?;
         (self.first < located_from).then(|| (self.first, Offset(located_from.0 - 1)))
     }
 
-    /// The first offset whose record was found, or the one after the last.
+    /// Returns the first offset whose record was found. If no record was found, returns the offset that follows the last entry.
     fn located_from(&self) -> Option<Offset> {
         let front = self.entries.front().map(|entry| entry.position.offset);
         front.or(self.state.last.map(|last| last.offset.next()))

@@ -1,4 +1,4 @@
-//! This node's write-ahead log: one for all Raft groups, so that one fsync commits whatever all of them have waiting.
+//! This node's write-ahead log. All Raft groups share one log, so that one fsync commits the waiting records of all groups.
 //!
 //! ```text
 //!   group 0 ─┐  append, vote,    ┌── segment 7 ──┐┌── segment 8 ──┐┌─ segment 9 ─┐
@@ -8,28 +8,28 @@
 //! ```
 //!
 //! **Promises.**
-//! - The order of the log is the order of the calls; a vote is never reordered with an append of any group.
-//! - What was reported as done survives a power cut. What was not may or may not be there, but never without all that was written
-//!   before it, and never altered.
-//! - A group's entries have no gap. An append that would leave one is refused; a gap that is found when the log opens is damage.
-//! - A failed write or fsync is never tried again: every call fails from then on and the node stops.
-//! - When the log opens, the remains of an unfinished write at its end are cut off; damage to what had been synced is refused
-//!   (recovery.rs says how the two are told apart).
+//! - The order of the log is the order of the calls. A vote is never reordered with an append of any group.
+//! - A write that was reported as done survives a power cut. Any other write may or may not survive, but it is never altered, and never
+//!   survives without all earlier writes.
+//! - A group's entries have no gap. An append that would leave a gap is rejected. A gap that is found when the log opens counts as damage.
+//! - A failed write or fsync is never retried. Every later call fails, and the node stops.
+//! - When the log opens, the remains of an unfinished write at the end are cut off. If synced data is damaged, the log does not open.
+//!   `recovery.rs` explains how the two cases are distinguished.
 //!
-//! **Full disk.** The next segment is created before it is needed. When that fails, at most half of the current segment is in use:
-//! the other half is room for what was already proposed, and for what other leaders replicate to this node. From then on
-//! [`Log::accepts_appends`] is false, and leaders propose only checkpoints, maintenance entries and metadata.
-//! In addition, leaders and followers reserve room with [`GroupLog::admit`] before they hand entries to Raft. The end of the last
-//! segment is kept for small entries, such as a command that frees space.
-//! An append that finds no room all the same, because the segment was
-//! full before the failure was known, waits until there is space, and its group with it. Votes, truncations and purges have a
-//! reserve of their own, and wait only when that is used up as well. Purging ends the shortage: it frees segments, which are used
-//! again as they are, or removed.
+//! **Full disk.** The next segment is created before it is needed. If the creation fails, at most half of the current segment is in use.
+//! The other half is room for the entries that were already proposed, and for the entries that other leaders replicate to this node.
+//! - From then on, [`Log::accepts_appends`] is false, and leaders propose only checkpoints, maintenance entries and metadata.
+//! - Leaders and followers reserve room with [`GroupLog::admit`] before they hand entries to Raft.
+//! - The end of the last segment is kept for small entries, such as a command that frees space.
+//! - An append may still find no room, if the segment was full before the failure was known. The append and its group then wait for space.
+//! - Votes, truncations and purges have their own reserve, and wait only when that reserve is used up too.
+//! - Purging ends the shortage, because it frees segments, which are then reused or removed.
 //!
 //! **Bound.** Above `bytes_max`, or when the disk is full, [`Log::needed_purges`] names the groups whose old entries have to be purged.
-//! Segments are removed oldest first, so one old entry of an idle group blocks all newer ones.
+//! Segments are removed oldest first, so one old entry of an idle group keeps all newer segments on the disk.
 //!
-//! **Left to others.** When to purge (the product knows what it has stored durably), and what entries mean.
+//! **Left to others.** The log does not decide when to purge, because only the product knows what it has stored durably. The log does not
+//! interpret entries either.
 
 mod allowance;
 mod config;
@@ -71,10 +71,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
 
-/// Bytes of a record besides its payload, with the most padding.
+/// The size of a record without its payload, in bytes, assuming the largest padding.
 pub const RECORD_OVERHEAD_BYTES: u64 = (record::HEADER_BYTES + record::ALIGNMENT) as u64;
 
-/// How often [`Log::scrub`] looks how far it is.
+/// How often [`Log::scrub`] checks its progress.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A vote takes at most this many bytes.
@@ -86,7 +86,7 @@ pub struct Log {
     shared: Arc<Shared>,
 }
 
-/// Room that is reserved for entries on their way into the log, until this is dropped.
+/// A guard that reserves room for entries on their way into the log, until the guard is dropped.
 pub struct Admitted {
     log: GroupLog,
     bytes: u64,
@@ -98,7 +98,7 @@ impl Drop for Admitted {
     }
 }
 
-/// One group's share of the log. Cheap to clone. Only one caller may write, one call after the other.
+/// One group's share of the log. Cheap to clone. Only one caller may write, and only one call at a time.
 #[derive(Clone)]
 pub struct GroupLog {
     shared: Arc<Shared>,
@@ -106,9 +106,9 @@ pub struct GroupLog {
 }
 
 impl Log {
-    /// Opens the log in `config.directory`; an empty or missing directory is a fresh log. Only one may be open at a time.
+    /// Opens the log in `config.directory`. An empty or missing directory gives a new log. A directory must not be opened twice at a time.
     ///
-    /// [`Error::Damaged`] means that this node's history cannot be trusted, [`Error::Io`] that trying again may help.
+    /// [`Error::Damaged`] means that this node's history cannot be trusted. [`Error::Io`] means that a retry may help.
     pub async fn open(environment: &Environment, config: LogConfig) -> Result<Log, Error> {
         let bounds = config.check()?;
         let salt = environment.entropy.next_u64();
@@ -166,8 +166,8 @@ impl Log {
         self.shared.lock().space()
     }
 
-    /// While `true`, the log creates no segments and removes its spares, so that others get the room on the disk. Where it needs a
-    /// segment, it behaves as on a full disk.
+    /// While `yields` is true, the log creates no segments and removes its spares, so that other users of the disk get the space. When the
+    /// log needs a segment, it behaves as on a full disk.
     pub fn yield_room(&self, yields: bool) {
         let mut state = self.shared.lock();
         state.yields_room = yields;
@@ -176,14 +176,14 @@ impl Log {
         }
     }
 
-    /// Leaves `reserve_bytes` of the disk to others. The log takes a segment from them only if it cannot continue without, and reports
-    /// [`Space::Low`] if `free_bytes` is less.
+    /// Leaves `reserve_bytes` free for other users of the disk. The log takes a segment from this reserve only if it cannot continue
+    /// otherwise, and reports [`Space::Low`] if `free_bytes` is below the reserve.
     pub fn keep_free(&self, reserve_bytes: u64, free_bytes: u64) {
         let mut state = self.shared.lock();
         state.kept_free_bytes = reserve_bytes;
         state.is_disk_short = free_bytes < reserve_bytes;
         state.is_disk_tight = free_bytes < reserve_bytes.saturating_add(self.shared.bounds.segment_bytes);
-        // The other half is for the store, which grows meanwhile, and for snapshots that this node receives.
+        // The other half is for the store, which keeps growing, and for the snapshots that this node receives.
         state.held_bytes_max = free_bytes.saturating_sub(reserve_bytes).saturating_add(state.bytes()) / 2;
         if state.is_disk_tight && state.spares.len() > 1 {
             self.shared.chores.notify_one();
@@ -206,12 +206,13 @@ impl Log {
         !state.is_disk_full && !state.is_disk_tight && state.bytes() < state.held_bytes_max
     }
 
-    /// Whether this node should propose new entries: leaders ask *before* they propose, see the module.
+    /// Returns whether this node should propose new entries. Leaders check this *before* they propose, see the module documentation.
     pub fn accepts_appends(&self) -> bool {
         self.space() == Space::Ok
     }
 
-    /// How far this node's log is durable: a number that only grows, with what is appended. Starting the node does not change it.
+    /// Returns how far this node's log is durable. The number grows with each synced change, and never decreases. Starting the node does
+    /// not change the number.
     pub fn synced(&self) -> u64 {
         self.shared.lock().changed_lsn
     }
@@ -221,25 +222,25 @@ impl Log {
         self.shared.bounds.payload_bytes_max()
     }
 
-    /// Bytes of all segment files, the spare included.
+    /// Returns the size of all segment files in bytes, including the spares.
     pub fn bytes(&self) -> u64 {
         self.shared.lock().bytes()
     }
 
-    /// Which groups have to be purged, and how far. Once more than `bytes_max` is in use, half of that may stay; while the disk is
-    /// full, only the newest segment. Empty otherwise, unless the log is [scrubbed](Log::scrub).
+    /// Returns which groups have to be purged, and how far. Once more than `bytes_max` is in use, half of `bytes_max` may stay. While the
+    /// disk is full, only the newest segment may stay. Otherwise the result is empty, unless the log is being [scrubbed](Log::scrub).
     pub fn needed_purges(&self) -> Vec<NeededPurge> {
         self.shared.lock().needed_purges()
     }
 
-    /// Whether old entries have to be purged even if followers still need them, unless those are catching up: more than twice
-    /// `bytes_max` is in use, or the disk has no room for another segment.
+    /// Returns whether old entries have to be purged even if followers still need them, except for followers that are catching up. This is
+    /// the case if more than twice `bytes_max` is in use, or if the disk has no room for another segment.
     pub fn must_shrink(&self) -> bool {
         self.shared.lock().must_shrink()
     }
 
-    /// Returns when all files that the log has now are removed, the spares too, which still hold what they had before they were
-    /// recycled. The log goes on in a new file, and [`Log::needed_purges`] names the entries in the old ones.
+    /// Removes all current files of the log, and returns when they are gone. This includes the spares, which still hold their contents from
+    /// before they were recycled. The log continues in a new file, and [`Log::needed_purges`] names the entries in the old files.
     pub async fn scrub(&self) {
         self.shared.lock().begin_scrub();
         loop {
@@ -258,31 +259,31 @@ impl Log {
         }
     }
 
-    /// What writing has cost since the log was opened.
+    /// Returns the number and duration of the syncs since the log was opened.
     pub fn activity(&self) -> Activity {
         *lock(&self.shared.activity)
     }
 
-    /// Writes and syncs all that waits, and marks it as synced. Every later call but reads fails.
+    /// Writes and syncs all waiting records, and marks them as synced. Afterwards, every call except a read fails.
     pub async fn close(&self) {
         self.shared.lock().is_closing = true;
         self.shared.work.notify_one();
         self.shared.chores.notify_one();
         self.shared.room.notify_waiters();
-        // Fails only without a sender, and this handle keeps that alive.
+        // The wait fails only without a sender, and this handle keeps the sender alive.
         let _ = self.shared.running.subscribe().wait_for(|running| *running == 0).await;
     }
 }
 
 impl GroupLog {
-    /// Vote, first and last entry of this group's log, including all calls so far.
+    /// Returns the vote and the bounds of this group's log, including the effects of all calls so far.
     pub fn state(&self) -> GroupState {
         let state = self.shared.lock();
         state.groups.get(&self.group).map(|group| group.state().clone()).unwrap_or_default()
     }
 
-    /// Reserves room for entries of so many bytes, record headers included, before they are handed to Raft. `None` when the disk is
-    /// full and they may not fit: then they have to be refused.
+    /// Reserves room for entries before they are handed to Raft. `bytes` includes the record headers. Returns `None` if the disk is full
+    /// and the entries may not fit. The caller must then reject the entries.
     pub fn admit(&self, bytes: u64) -> Option<Admitted> {
         let mut state = self.shared.lock();
         state.admits(bytes).then(|| {
@@ -291,12 +292,14 @@ impl GroupLog {
         })
     }
 
-    /// Appends entries, each at the offset after the last one; an empty log begins at any offset. When this returns they can be
-    /// read; `done` is called when they are durable.
+    /// Appends entries at consecutive offsets. An empty log may begin at any offset. The entries can be read when this method returns, and
+    /// `done` is called when they are durable.
     ///
-    /// Waits while more than `queue_bytes_max` waits for the disk, and for the next segment, which on a full disk takes until there
-    /// is room (see the module). Errors: `InvalidInput` for an entry that would leave a gap or is too large, any other when the log
-    /// has failed or is closed. After an error, the entries before the refused one are in the log, and `done` is not called.
+    /// Waits while more than `queue_bytes_max` is queued for the disk. Also waits for the next segment, which on a full disk takes until
+    /// there is room (see the module documentation).
+    ///
+    /// Fails with `InvalidInput` if an entry would leave a gap or is too large, and with another error if the log has failed or is closed.
+    /// After an error, the entries before the rejected entry are in the log, and `done` is not called.
     pub async fn append(&self, entries: Vec<Record>, done: Done) -> io::Result<()> {
         let mut done = Some(done);
         let count = entries.len();
@@ -326,31 +329,31 @@ impl GroupLog {
         self.change_durably(Change::Vote(vote)).await
     }
 
-    /// Saves what is committed. Durable with the next sync, which comes a moment later at the latest.
+    /// Saves the commit position. The position becomes durable with the next sync, which follows shortly.
     pub async fn save_committed(&self, committed: Option<LogPosition>) -> io::Result<()> {
         self.change(Change::Committed(committed), None).await
     }
 
-    /// Drops every entry after `last`, which must be in the log or be the last purged one. Durable before any later append or vote
-    /// is.
+    /// Drops every entry after `last`, which must be in the log or be the last purged entry. The truncation is durable before any later
+    /// append or vote.
     pub async fn truncate_after(&self, last: Option<LogPosition>) -> io::Result<()> {
         self.change(Change::Truncate(last), None).await
     }
 
-    /// Drops every entry up to and including `upto`. If that is after the last entry, the next append continues after `upto`.
-    /// Durable before any later append or vote is. A lower `upto` than before does nothing.
+    /// Drops every entry up to and including `upto`. If `upto` is after the last entry, the next append continues after `upto`. The purge
+    /// is durable before any later append or vote. A lower `upto` than before has no effect.
     pub async fn purge(&self, upto: LogPosition) -> io::Result<()> {
         self.change(Change::Purge(upto), None).await
     }
 
-    /// Drops all entries, and what was purged and committed, for a replica that leaves the node. Two things stay: the vote, by
-    /// which leaders are confirmed, and how far the entries went ([`GroupState::dropped`]). Durable when it returns.
+    /// Drops all entries and the purged and committed positions, for a replica that leaves the node. The reset is durable on return. Two
+    /// things stay: the vote, which is needed to confirm leaders, and the position of the last entry ([`GroupState::dropped`]).
     pub async fn reset(&self) -> io::Result<()> {
         self.change_durably(Change::Reset).await
     }
 
-    /// The entries of a range that exist, in order, until their payloads exceed `bytes_max`, but at least one. A damaged entry
-    /// stops the node.
+    /// Returns the existing entries of a range, in order, with up to `bytes_max` bytes of payload. The first entry is returned even if it
+    /// is larger. A damaged entry stops the node.
     pub async fn read(&self, offsets: Range<Offset>, bytes_max: usize) -> io::Result<Vec<Record>> {
         reader::read(&self.shared, self.group, offsets, bytes_max).await
     }
@@ -363,7 +366,7 @@ impl GroupLog {
         entries.map(|entry| (entry.position, entry.entry_kind)).collect()
     }
 
-    /// The whole position of the entry at an offset (also of the last purged one), without reading it.
+    /// Returns the full position of the entry at an offset, without reading the entry. This also works for the last purged entry.
     pub fn position(&self, offset: Offset) -> Option<LogPosition> {
         let state = self.shared.lock();
         let group = state.groups.get(&self.group)?;
@@ -376,12 +379,12 @@ impl GroupLog {
         self.shared.lock().groups.get(&self.group).map_or(0, index::Group::payload_bytes)
     }
 
-    /// Whether the entries after `offset` are at most so many, with at most so many bytes of payload.
+    /// Returns whether the log has at most `entries` entries after `offset`, with at most `bytes` bytes of payload in total.
     pub fn has_at_most_after(&self, offset: Option<Offset>, entries: usize, bytes: u64) -> bool {
         let state = self.shared.lock();
         let Some(group) = state.groups.get(&self.group) else { return true };
         let from = offset.map_or(Offset(0), Offset::next);
-        // Those that were purged are missing as well.
+        // A member at `offset` would also lack the purged entries, whose size is unknown.
         let are_there = group.state().purged.is_none_or(|purged| purged.offset < from);
         let mut after = group.from(from);
         let lengths = after.by_ref().take(entries).map(|entry| u64::from(entry.length));
@@ -428,7 +431,7 @@ impl GroupLog {
                     }
                     return Ok(());
                 }
-                // There may be room once what waits is written.
+                // Writing the queued records may make room.
                 self.shared.press(&mut state);
             }
             room.await;

@@ -1,17 +1,17 @@
-//! Creates segment files before they are needed, and recycles or removes old ones. A task of its own does this, so that appends do
+//! Creates segment files before they are needed, and recycles or removes old segments. A separate task does this work, so that appends do
 //! not wait for it.
 //!
-//! A segment is removed when it is the oldest, no group has an entry in it, and the record that dropped its last entry is synced.
-//! It becomes a spare unless there are enough of them, so a log whose size stays the same writes no zeros and changes no file's
-//! size. When the disk runs short, all spares but one are removed.
+//! The oldest segment is released once no group has an entry in it, and the record that dropped its last entry is synced. The segment
+//! becomes a spare unless there are enough spares. So a log of constant size writes no zeros and changes no file's size. When the disk runs
+//! short, all spares but one are removed.
 //!
-//! The next segment is filled with zeros slowly, until half of the current one is in use. Then it is taken as it is: a log that
-//! fills so quickly keeps the disk busy, and zeros would slow it down (docs/internals/decisions/0014). Where the file system cannot reserve
-//! room, the next segment has to be filled completely, and is filled at twice the pace of the current one.
+//! The next segment is filled with zeros slowly, until half of the current segment is in use. The next segment is then used as it is: a log
+//! that fills so quickly keeps the disk busy, and writing zeros would slow the log down (docs/internals/decisions/0014). If the file system
+//! cannot reserve room, the next segment has to be filled completely, at twice the pace of the current segment.
 //!
-//! A full disk is no failure: [`super::Log::space`] reports it, and the work is tried again until there is space. On file systems
-//! that never overwrite (copy-on-write), recycling and removing need space, too. No newer segment is removed before the oldest is
-//! gone, so that those that are left have no gap.
+//! A full disk is not a failure. [`super::Log::space`] reports the shortage, and the work is retried until there is space. On copy-on-write
+//! file systems, recycling and removing need space too. No newer segment is removed before the oldest segment is gone, so that the
+//! remaining segments have no gap.
 
 use super::segment::{Draft, PIECE_BYTES, Segment, remove_temporary};
 use super::shared::Shared;
@@ -23,9 +23,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Bytes of zeros that are written at a time while the next segment is not needed yet: syncs of the log wait for them.
+/// The bytes of zeros in one write while the next segment is not needed yet. The size is small, because syncs of the log wait for the
+/// write.
 const FILL_BYTES: u64 = 256 << 10;
-/// The pause after each such write, by which 64 MiB take at least 13 seconds.
+/// The pause after each such write. With this pause, filling 64 MiB takes at least 13 seconds.
 const FILL_PAUSE: Duration = Duration::from_millis(50);
 
 /// Runs until the log is closed or fails.
@@ -66,7 +67,7 @@ pub(super) async fn run(shared: &Arc<Shared>) {
     }
 }
 
-/// Does a chore; returns the spare segment, if it made one.
+/// Runs a job. Returns the new spare segment, if the job has produced one.
 async fn work(shared: &Arc<Shared>, chore: SegmentJob) -> io::Result<Option<Arc<Segment>>> {
     let salt = shared.environment.entropy.next_u64();
     match chore {
@@ -87,7 +88,7 @@ async fn work(shared: &Arc<Shared>, chore: SegmentJob) -> io::Result<Option<Arc<
             let release =
                 move |disk: &dyn Disk, directory: &Path| Ok(release(disk, directory, segment, generation, salt));
             blocking(shared, release).await?.map_err(|(segment, error)| {
-                // Back in its place, it is the next chore again.
+                // Put the segment back, so that releasing it is the next job again.
                 shared.lock().segments.insert(segment.generation, segment);
                 error
             })
@@ -95,14 +96,14 @@ async fn work(shared: &Arc<Shared>, chore: SegmentJob) -> io::Result<Option<Arc<
     }
 }
 
-/// Creates the next segment. `None` if the log is closed meanwhile, or if a segment can be released, which may then be recycled
-/// instead.
+/// Creates the next segment. Returns `None` if the log is closed in the meantime, or if an old segment can be released and possibly
+/// recycled instead.
 async fn prepare(shared: &Arc<Shared>, generation: u64, salt: u64) -> io::Result<Option<Segment>> {
     shared.lock().check_room()?;
     let bytes = shared.bounds.segment_bytes;
     let kept = shared.lock().bytes_to_leave();
     let begin = move |disk: &dyn Disk, directory: &Path| {
-        // Below the size of a segment, the attempt decides, because the log may be on a disk of its own.
+        // With less than a segment free, try anyway, because the log may be on a separate disk.
         if (bytes..bytes.saturating_add(kept)).contains(&disk.free_bytes()?) {
             return Err(io::Error::new(
                 io::ErrorKind::StorageFull,
@@ -121,7 +122,7 @@ async fn prepare(shared: &Arc<Shared>, generation: u64, salt: u64) -> io::Result
             }
             state.check_room()?;
         }
-        // One more piece of zeros, then decide whether it is needed as it is.
+        // Write one more piece of zeros, and then check whether the segment is needed as it is.
         let piece = if may_wait { FILL_BYTES } else { PIECE_BYTES };
         draft = blocking(shared, move |_, _| draft.fill_some(piece).map(|()| draft)).await?;
         may_wait = shared.lock().may_wait(&draft);
@@ -130,7 +131,7 @@ async fn prepare(shared: &Arc<Shared>, generation: u64, salt: u64) -> io::Result
             return blocking(shared, finish).await.map(Some);
         }
         if may_wait {
-            // A new chore, or the need for this segment, ends the pause.
+            // A new job, or the need for this segment, ends the pause.
             let _ = tokio::time::timeout(FILL_PAUSE, shared.chores.notified()).await;
         }
     }
@@ -146,7 +147,7 @@ async fn blocking<T: Send + 'static>(
     tasks.blocking(move || work(&*shared.environment.disk, &shared.config.directory)).await
 }
 
-/// Recycles a segment as this generation, or removes it. An error returns it, so that this can be tried again.
+/// Recycles a segment as `generation`, or removes the segment. An error includes the segment, so that the caller can retry.
 fn release(
     disk: &dyn Disk,
     directory: &Path,
@@ -158,8 +159,8 @@ fn release(
     if let (Some(generation), Some(unshared)) = (generation, Arc::get_mut(&mut segment)) {
         match unshared.recycle(disk, directory, generation, salt) {
             Ok(()) => return Ok(Some(segment)),
-            // If there is no space to recycle it, removing it makes some. `NotFound`: an earlier attempt has already renamed the
-            // file.
+            // If there is no space for recycling, removing the segment frees space. `NotFound` means that an earlier attempt has already
+            // renamed the file.
             Err(error) if is_exhausted(&error) || error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err((segment, error)),
         }

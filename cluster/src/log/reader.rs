@@ -1,4 +1,4 @@
-//! Reading entries: from memory if they are cached, otherwise from their segment, where each checksum is checked.
+//! Reads entries from the cache, or otherwise from their segments. Each read from a segment verifies the checksum.
 
 use super::index::Located;
 use super::record::{Header, Kind, Record, RecordError};
@@ -16,7 +16,8 @@ struct Wanted {
     segment: Option<Arc<Segment>>,
 }
 
-/// The entries of a range that exist, in order, until their payloads exceed `bytes_max`, but at least one.
+/// Returns the existing entries of a range, in order, with up to `bytes_max` bytes of payload. The first entry is returned even if it is
+/// larger.
 pub(super) async fn read(
     shared: &Shared,
     group: GroupId,

@@ -1,4 +1,5 @@
-//! The bytes of a record. Integers are little-endian; a record begins at a multiple of 8 and is padded with zeros to one.
+//! The byte layout of a record. Integers are little-endian. A record begins at a multiple of 8, and is padded with zeros to a multiple of
+//! 8.
 //!
 //! ```text
 //!   at  size  field
@@ -29,8 +30,8 @@
 //! | 7 mark | none | none: an empty record, written to say in `synced` how far the log was synced |
 //! | 8 reset | none | none: drops all entries; only the vote and the position of the last entry are remembered |
 //!
-//! A recycled file still holds old records, and a payload may contain the bytes of a record. Neither is taken for a record of this
-//! segment: the first have another generation, the second lack the right salt, which is drawn at random for every segment.
+//! A recycled file still holds old records, and a payload may contain the bytes of a record. Neither is mistaken for a record of this
+//! segment. The old records have another generation, and the bytes in a payload lack the segment's random salt.
 
 use super::group_state::{GroupState, LogState};
 use bytes::Bytes;
@@ -41,9 +42,9 @@ pub(super) const HEADER_BYTES: usize = 64;
 /// Records begin at multiples of this.
 pub(super) const ALIGNMENT: usize = 8;
 const _: () = assert!(HEADER_BYTES.is_multiple_of(ALIGNMENT));
-/// The subkind of a state record that is followed by another one. A segment counts as begun only with the last of them.
+/// The subkind of a state record that is followed by another state record. A segment counts as begun only after its last state record.
 pub(super) const MORE_STATES: u8 = 1;
-/// Bytes of the part of a state record's payload that every state has.
+/// The size of the fixed part of a state record's payload, in bytes.
 const STATE_BYTES: usize = 16 + 3 * POSITION_BYTES;
 /// Bytes of a position.
 const POSITION_BYTES: usize = 24;
@@ -51,15 +52,15 @@ const POSITION_BYTES: usize = 24;
 /// One entry of a group's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Where it stands.
+    /// The entry's position in the log.
     pub position: LogPosition,
     /// The caller's own kind of entry; the log does not interpret it.
     pub entry_kind: u8,
-    /// Its bytes, at most [`super::Log::payload_bytes_max`]; never copied on the way to the disk.
+    /// The entry's bytes, at most [`super::Log::payload_bytes_max`]. The payload is never copied on the way to the disk.
     pub payload: Bytes,
 }
 
-/// What a record says; see the table above.
+/// The kind of a record; see the table above.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Entry = 1,
@@ -91,13 +92,13 @@ pub(super) enum RecordError {
     /// The record would end after the end of the segment.
     #[error("the record extends beyond the end of the segment")]
     Length,
-    /// It has another generation: it was not written for this segment.
+    /// The record has another generation, so it was not written for this segment.
     #[error("the record belongs to another segment")]
     Generation,
     /// The checksum is wrong.
     #[error("the record's checksum does not match")]
     Checksum,
-    /// The checksum is right, but a newer version of this program has written it.
+    /// The checksum is right, but a newer version of this program has written the record.
     #[error("the record was written by a newer version")]
     NewerVersion,
 }
@@ -166,7 +167,8 @@ pub(super) fn decode(bytes: &[u8], salt: u64, generation: u64) -> Result<(Header
     Ok((header, payload))
 }
 
-/// The LSN of what looks like a record of this generation, be it complete or not: for finding the remains of an unsynced write.
+/// Returns the LSN of anything that looks like a record of this generation, even an incomplete record. Recovery uses this to find the
+/// remains of an unsynced write.
 pub(super) fn trace_of_record(bytes: &[u8], generation: u64) -> Option<u64> {
     let head = bytes.get(..24)?;
     (u64_at(head, 8) == generation).then(|| u64_at(head, 16))

@@ -1,24 +1,23 @@
-//! Opening a log after a crash: what was synced is restored, the remains of an unfinished write are cut off, damage is refused.
+//! Opens a log after a crash. Recovery restores the synced records, cuts off the remains of an unfinished write, and rejects a damaged log.
 //!
-//! All records of all segments are numbered one after the other (LSN). Recovery follows the numbers from the oldest segment on,
-//! until neither the current segment nor the beginning of the next one has the next LSN. What comes after that point is one of two
-//! things:
+//! The records of all segments have consecutive numbers (LSNs). Recovery follows the LSNs from the oldest segment on, until neither the
+//! current segment nor the beginning of the next segment has the next LSN. The bytes after that point are one of two things:
 //!
-//! - a **torn tail**: the remains of a write that was never synced. It was never reported as done, so it is overwritten with zeros,
-//!   because it could be taken for records later.
-//! - **damage**: bytes that had been synced are missing or altered. Then nothing is changed, and the log does not open.
+//! - a **torn tail**: the remains of a write that was never synced, and so never reported as done. The remains are overwritten with zeros,
+//!   because they could later be mistaken for records.
+//! - **damage**: synced bytes are missing or altered. Recovery then changes nothing, and the log does not open.
 //!
-//! The records tell the two apart: each one says up to which LSN everything had been synced when it was written. If a valid record
-//! after that point says so of the missing LSN, the log is damaged. After a short idle time and when the log is closed, a mark says
-//! so of the last write. Only for what was synced in the last moment before a crash there is no such record.
+//! The records distinguish the two cases. Each record stores the LSN up to which the log was synced when the record was written. If a valid
+//! record after that point shows that the missing LSN was synced, the log is damaged. For the last write, a mark stores this proof, after a
+//! short idle time and when the log is closed. Only records that were synced in the last moment before a crash have no such proof.
 //!
-//! Each segment begins with the state of every group, so older segments are needed only for their entries. If these states are
-//! incomplete, the segment does not count as begun: otherwise a group could be forgotten when the segment before is removed. The
-//! states of every segment but the oldest are compared with what was replayed up to there, and in the end every entry that should
-//! exist must have been found.
+//! Each segment begins with the state of every group, so older segments are needed only for their entries. If these states are incomplete,
+//! the segment does not count as begun. Otherwise a group could be forgotten when the previous segment is removed. The states of every
+//! segment except the oldest are compared with the replayed state, and at the end, every entry that should exist must have been found.
 //!
-//! So if a file is missing, the log consists of the segments after it, provided that they are complete. Older ones are leftovers:
-//! early versions of this program forgot a segment that could not be removed on a full disk, and went on removing the next ones.
+//! So if a file is missing, the log consists of the segments after the gap, provided that they are complete. The older segments are
+//! leftovers: early versions of this program forgot a segment that could not be removed on a full disk, and continued to remove later
+//! segments.
 
 use super::error::Error;
 use super::index::{Change, Group, Location};
@@ -45,11 +44,11 @@ pub(super) struct Recovered {
     pub position: u64,
     /// The next record's LSN.
     pub next_lsn: u64,
-    /// The LSN of the last record that is no mark.
+    /// The LSN of the last record that is not a mark.
     pub changed_lsn: u64,
 }
 
-/// Reads the log in a directory; `None` if there is none. What it returns is durable.
+/// Reads the log in a directory, or returns `None` if the directory has no log. The returned state is durable.
 pub(super) fn recover(disk: &dyn Disk, directory: &Path, segment_bytes: u64) -> Result<Option<Recovered>, Error> {
     let failed = |action| move |source| Error::Io { action, path: directory.to_owned(), source };
     create_directory(disk, directory).map_err(failed("create log directory"))?;
@@ -61,7 +60,7 @@ pub(super) fn recover(disk: &dyn Disk, directory: &Path, segment_bytes: u64) -> 
     if left_over.is_empty() {
         return Ok(None);
     }
-    // The log is what follows the last gap; see the module.
+    // The log consists of the segments after the last gap; see the module documentation.
     let gap = left_over.windows(2).rposition(|pair| pair[0].generation + 1 != pair[1].generation);
     let segments = left_over.split_off(gap.map_or(0, |last| last + 1));
     let replay = Replay::run(&segments)?;
@@ -92,7 +91,7 @@ fn settle(
     };
     let is_reusable = |spare: &Segment| spare.bytes == segment_bytes && !replay.dirty.contains_key(&spare.generation);
     let kept = spares.iter().take_while(|spare| is_reusable(spare)).count();
-    // Newest first, each durably, so that a crash in between leaves no gap in the generations.
+    // Remove the newest spare first, and each spare durably, so that a crash in between leaves no gap in the generations.
     for spare in spares.drain(kept..).rev() {
         spare.remove(disk, directory).map_err(failed("remove log segment", &spare.path))?;
     }
@@ -127,18 +126,18 @@ struct End {
     position: u64,
     /// The LSN that would come next.
     lsn: u64,
-    /// The LSN of the last record that is no mark.
+    /// The LSN of the last record that is not a mark.
     changed_lsn: u64,
 }
 
-/// Whether all of the states at the beginning of a segment are there.
+/// Whether the state records at the beginning of a segment are complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Beginning {
     Whole,
     Torn,
 }
 
-/// What the records say, as far as they were followed.
+/// The state that results from the records that were replayed so far.
 struct Replay {
     groups: BTreeMap<GroupId, Group>,
     end: End,
@@ -151,7 +150,7 @@ impl Replay {
         let end = End { segment: 0, position: FIRST_RECORD, lsn: 0, changed_lsn: 0 };
         let mut replay = Replay { groups: BTreeMap::new(), end, dirty: BTreeMap::new() };
         let mut buffer = Vec::new();
-        // Applies the records, segment by segment, as long as each segment continues the one before.
+        // Apply the records, segment by segment, while each segment continues the previous segment.
         for (number, segment) in segments.iter().enumerate() {
             read(segment, &mut buffer)?;
             if number == 0 {
@@ -162,7 +161,7 @@ impl Replay {
             let before = replay.end;
             replay.end = End { segment: number, position: FIRST_RECORD, ..before };
             if replay.follow(segment, &buffer)? == Beginning::Torn {
-                // The segments before the oldest one were removed only after its beginning had been synced, so this is damage.
+                // The segments before the oldest segment were removed only after its beginning had been synced, so this is damage.
                 if number == 0 {
                     return Err(damaged(
                         segment,
@@ -174,7 +173,7 @@ impl Replay {
                 break;
             }
         }
-        // Searches the rest for records: they are remains of unsynced writes, or prove that something synced is missing.
+        // Search the remaining bytes for records. Such records are remains of unsynced writes, or prove that a synced record is missing.
         for (number, segment) in segments.iter().enumerate().skip(replay.end.segment) {
             read(segment, &mut buffer)?;
             let from = if number == replay.end.segment { replay.end.position } else { FIRST_RECORD };
@@ -185,7 +184,7 @@ impl Replay {
         Ok(replay)
     }
 
-    /// Applies the records of one segment, until one is missing.
+    /// Applies the records of one segment, until the next record is missing.
     fn follow(&mut self, segment: &Segment, buffer: &[u8]) -> Result<Beginning, Error> {
         let mut has_only_states = true;
         let mut beginning = Beginning::Whole;
@@ -196,7 +195,7 @@ impl Replay {
                 Err(RecordError::NewerVersion) => return Err(newer(segment, at)),
                 _ => return Ok(beginning),
             };
-            // The states come first in a segment. With the last of them, which has another subkind, it has begun.
+            // The state records come first in a segment. The last state record has another subkind, and marks the segment as begun.
             has_only_states &= header.kind == Kind::State;
             if header.kind == Kind::State && !has_only_states {
                 return Err(damaged(segment, at, "a state record follows other records".into()));
@@ -265,7 +264,7 @@ fn first_lsn(segment: &Segment, buffer: &[u8]) -> Result<u64, Error> {
         Ok((header, _)) if segment.generation > 1 || header.lsn == 1 => Ok(header.lsn),
         Err(RecordError::NewerVersion) => Err(newer(segment, FIRST_RECORD)),
         _ if segment.generation == 1 => Ok(1),
-        // The segment before it was removed only after this one's beginning had been synced.
+        // The previous segment was removed only after the beginning of this segment had been synced.
         _ => Err(damaged(segment, FIRST_RECORD, "the first record was synced, but cannot be read".into())),
     }
 }
@@ -277,13 +276,13 @@ fn begins_with(segment: &Segment, buffer: &[u8], lsn: u64) -> bool {
     }
 }
 
-/// The range after the end of the log that holds remains of unsynced writes; an error if a record there proves that the log is
+/// Returns the range after the end of the log that holds remains of unsynced writes. Fails if a record there proves that the log is
 /// damaged.
 fn remains(segment: &Segment, buffer: &[u8], from: u64, end: End, last: &Segment) -> Result<Option<Range<u64>>, Error> {
     let mut found: Option<Range<u64>> = None;
     for at in (from..segment.bytes).step_by(record::ALIGNMENT) {
         let bytes = &buffer[at as usize..];
-        // Older LSNs are those of a recycled file's former content, or lie inside a payload.
+        // A lower LSN belongs to the former content of a recycled file, or lies inside a payload.
         if record::trace_of_record(bytes, segment.generation).is_none_or(|lsn| lsn < end.lsn) {
             continue;
         }

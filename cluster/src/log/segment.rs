@@ -1,9 +1,9 @@
-//! One segment file: created before it is needed, filled from front to back, then used again as another segment.
+//! One segment file. The file is created before it is needed, filled from front to back, and then reused as another segment.
 //!
-//! The file has its full size before its first record. Its room is reserved where the file system can do that, and then filled with
-//! zeros as far as there is time: appending then changes no metadata, and an fsync is one write to the disk (docs/internals/decisions/0014).
-//! Writes go past the page cache (docs/internals/decisions/0007). The header is synced before the file gets its name, so every named segment
-//! has one:
+//! The file has its full size before its first record. The file's space is reserved if the file system supports that, and then filled with
+//! zeros as far as time allows. Appending then changes no metadata, and an fsync is one write to the disk (docs/internals/decisions/0014).
+//! Writes bypass the page cache (docs/internals/decisions/0007). The header is synced before the file gets its name, so every named segment
+//! has a header:
 //!
 //! ```text
 //!   at  size  field
@@ -33,8 +33,7 @@ const _: () = assert!(FIRST_RECORD.is_multiple_of(record::ALIGNMENT as u64));
 const MAGIC: &[u8; 8] = b"HMLOGSEG";
 const VERSION: u32 = 1;
 const TEMPORARY: &str = "next.tmp";
-/// The largest number of zeros that are written at a time, and synced before the next: syncs of the log wait for one piece and not
-/// for a whole segment.
+/// The most zeros that are written and synced at a time, so that syncs of the log wait for one piece and not for a whole segment.
 pub(super) const PIECE_BYTES: u64 = 1 << 20;
 const _: () = assert!(PIECE_BYTES.is_multiple_of(BLOCK_BYTES as u64), "pieces are whole blocks, which need no copy");
 static ZEROS: Zeros = Zeros([0; PIECE_BYTES as usize]);
@@ -53,7 +52,8 @@ pub(super) struct Segment {
     file: Box<dyn File>,
 }
 
-/// Called once, from any task, in the order of the appends: when entries are durable, or with an error when they never will be.
+/// The callback of an append. It is called once, when the entries are durable, or with an error when they never will be. Callbacks may run
+/// on any task, and run in the order of the appends.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// A record on its way to the disk.
@@ -65,7 +65,7 @@ pub(super) struct Queued {
     pub done: Option<Done>,
 }
 
-/// A segment that has no name yet. The next start would remove it.
+/// A segment that has no name yet. The next start would remove the file.
 pub(super) struct Draft {
     file: Box<dyn File>,
     /// Bytes that are filled with zeros.
@@ -104,12 +104,12 @@ impl Segment {
         created
     }
 
-    /// Turns a segment that is no longer needed into one of another generation; durable on return. Its old records stay in the
-    /// file, and are not valid there. After an error the file can only be removed.
+    /// Turns a segment that is no longer needed into a segment of another generation; durable on return. The old records stay in the file,
+    /// but are no longer valid. After an error, the file can only be removed.
     pub fn recycle(&mut self, disk: &dyn Disk, directory: &Path, generation: u64, salt: u64) -> io::Result<()> {
         remove_temporary(disk, directory)?;
         disk.rename(&self.path, &directory.join(TEMPORARY))?;
-        // The rename must be durable before the header changes: after a crash the old name could be back, with the new header.
+        // The rename must be durable before the header changes. Otherwise a crash could leave the old name with the new header.
         disk.sync_directory(directory)?;
         let path = finish(disk, directory, &*self.file, generation, self.bytes, salt)?;
         (self.generation, self.salt, self.path) = (generation, salt, path);
@@ -141,7 +141,7 @@ impl Segment {
         }
     }
 
-    /// Removes the file; durable on return. No error if an earlier attempt has removed it.
+    /// Removes the file; durable on return. Also succeeds if an earlier attempt has removed the file.
     pub fn remove(&self, disk: &dyn Disk, directory: &Path) -> io::Result<()> {
         match disk.remove(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -149,8 +149,8 @@ impl Segment {
         }
     }
 
-    /// Writes consecutive records of this segment in one write, and syncs them. `synced`: the LSN up to which every record is
-    /// synced already.
+    /// Writes consecutive records of this segment in one write, and syncs them. `synced` is the LSN up to which all records are already
+    /// synced.
     pub fn write(&self, records: &[Queued], synced: u64) -> io::Result<()> {
         let Some(first) = records.first() else { return Ok(()) };
         let mut end = first.at;
@@ -184,13 +184,13 @@ impl Segment {
         self.file.sync()
     }
 
-    /// The whole file.
+    /// Reads the whole file into `buffer`.
     pub fn read_all(&self, buffer: &mut Vec<u8>) -> io::Result<()> {
         buffer.resize(usize::try_from(self.bytes).map_err(io::Error::other)?, 0);
         self.file.read_at(buffer, 0)
     }
 
-    /// The record at `at`, whose payload has `length` bytes; checked.
+    /// Reads and verifies the record at `at`, whose payload has `length` bytes.
     pub fn read(&self, at: u64, length: u32) -> io::Result<Result<(Header, Bytes), RecordError>> {
         let mut buffer = vec![0; HEADER_BYTES + length as usize];
         self.file.read_at(&mut buffer, at)?;
@@ -204,7 +204,7 @@ impl Segment {
 }
 
 impl Draft {
-    /// Begins a segment; removes one that was begun before.
+    /// Begins a new segment, and removes any earlier draft.
     pub fn begin(disk: &dyn Disk, directory: &Path, bytes: u64) -> io::Result<Draft> {
         remove_temporary(disk, directory)?;
         let file = disk.create(&directory.join(TEMPORARY), Access::Direct)?;
@@ -220,17 +220,17 @@ impl Draft {
         self.filled
     }
 
-    /// Whether it can be used before all of it is filled.
+    /// Returns whether the draft can be used before it is completely filled.
     pub fn is_reserved(&self) -> bool {
         self.is_reserved
     }
 
-    /// Whether all of it is filled.
+    /// Returns whether the draft is completely filled.
     pub fn is_filled(&self) -> bool {
         self.filled == self.bytes
     }
 
-    /// Fills the next piece, of so many bytes at most.
+    /// Fills the next piece with at most `bytes` zeros.
     pub fn fill_some(&mut self, bytes: u64) -> io::Result<()> {
         let end = self.bytes.min(self.filled + bytes);
         fill(&*self.file, self.filled..end)?;
@@ -238,14 +238,14 @@ impl Draft {
         Ok(())
     }
 
-    /// Turns it into a segment; it must be filled or reserved. Durable on return.
+    /// Turns the draft, which must be filled or reserved, into a segment. Durable on return.
     pub fn finish(self, disk: &dyn Disk, directory: &Path, generation: u64, salt: u64) -> io::Result<Segment> {
         let path = finish(disk, directory, &*self.file, generation, self.bytes, salt)?;
         Ok(Segment { generation, salt, bytes: self.bytes, path, file: self.file })
     }
 }
 
-/// Gives the temporary file a header and then its name, which it returns; durable on return.
+/// Writes the header of the temporary file, and then renames the file. Returns the new path; durable on return.
 fn finish(
     disk: &dyn Disk,
     directory: &Path,

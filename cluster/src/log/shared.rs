@@ -1,4 +1,4 @@
-//! What the log's handles and its two tasks share: the state, and how they wake each other.
+//! The state that the log's handles and its two tasks share, and the signals with which they wake each other.
 
 use super::allowance::Allowance;
 use super::config::LogConfig;
@@ -10,26 +10,26 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
-/// What the log has cost so far.
+/// The cost of the log's writes so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Activity {
     /// Batches that were written and synced.
     pub syncs: u64,
-    /// Time that took.
+    /// The total time that these batches took.
     pub sync_time: Duration,
 }
 
-/// What the log's handles and tasks share; `work`, `chores` and `room` wake those who wait for it.
+/// The state that the log's handles and tasks share.
 pub(super) struct Shared {
     pub state: Mutex<State>,
     pub environment: Environment,
     pub config: LogConfig,
     pub bounds: Bounds,
-    /// There is work for the writer.
+    /// Notified when there is work for the writer.
     pub work: Notify,
-    /// There may be something to do for the segment files.
+    /// Notified when there may be a job for the segment files.
     pub chores: Notify,
-    /// There may be room for those who wait for it.
+    /// Notified when there may be room for the callers that wait.
     pub room: Notify,
     /// How many of the log's tasks run.
     pub running: watch::Sender<usize>,
@@ -37,7 +37,7 @@ pub(super) struct Shared {
     pub allowance: Allowance,
 }
 
-/// Counts a task as running until it is dropped.
+/// A guard that counts a task as running until the guard is dropped.
 pub(super) struct Running(pub Arc<Shared>);
 
 impl Drop for Running {
@@ -57,7 +57,7 @@ impl Shared {
         lock(&self.state)
     }
 
-    /// [`State::has_room_for`]. If that takes the spare segment into use, the next one is created.
+    /// Calls [`State::has_room_for`]. If that call starts to use a spare segment, wakes the task that creates the next spare.
     pub fn has_room_for(&self, state: &mut State, kind: Kind, payload_bytes: usize) -> bool {
         let spares = state.spares.len();
         let has_room = state.has_room_for(kind, payload_bytes);
@@ -67,14 +67,14 @@ impl Shared {
         has_room
     }
 
-    /// Makes the writer write all that waits, now.
+    /// Makes the writer write all queued records immediately.
     pub fn press(&self, state: &mut State) {
         state.is_urgent = true;
         self.work.notify_one();
     }
 
-    /// Adds a mark that says that the last write was synced, if there is none yet, and makes the writer write it. Returns whether
-    /// anything waits to be written.
+    /// Queues a mark, which records that the last write was synced, unless the log already ends with a mark. Then makes the writer write
+    /// the queue. Returns whether any record is queued.
     pub fn mark(&self) -> bool {
         let mut state = self.lock();
         if state.is_unmarked && self.has_room_for(&mut state, Kind::Mark, 0) {
@@ -84,7 +84,7 @@ impl Shared {
         !state.queue.is_empty()
     }
 
-    /// Fails the log for good and stops the node.
+    /// Fails the log permanently and stops the node.
     pub fn fail(&self, reason: String) {
         self.lock().failure.get_or_insert_with(|| reason.clone());
         self.environment.tasks.fail(reason);

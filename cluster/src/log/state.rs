@@ -1,16 +1,16 @@
 //! What the log holds in memory, and where the next record goes.
 //!
-//! A record gets its LSN and its place in a segment the moment it is accepted, under one lock; the writer only copies what was
-//! decided. So the order of the log is the order of the calls, an entry can be read (from memory) at once, and it is known whether
-//! there is room before anything is promised.
+//! A record gets its LSN and its place in a segment as soon as it is accepted, under one lock. The writer only copies the record to that
+//! place. So the order of the log is the order of the calls, an entry can be read from memory immediately, and the log knows whether there
+//! is room before it promises anything.
 //!
 //! ```text
 //!    oldest segment   …   current segment                      spare (ready, empty)
 //!   [ records       ] … [ state · records ▸ position  reserve ] [                  ]
 //! ```
 //!
-//! While there is no spare, the last bytes of the current segment are reserved for records that are not entries: votes must be
-//! saved on a full disk, too.
+//! While there is no spare, the last bytes of the current segment are reserved for records that are not entries, because votes must be
+//! saved on a full disk too.
 
 use super::index::{Change, Group, Located, Location};
 use super::record::{self, Header, Kind};
@@ -25,16 +25,16 @@ use std::sync::Arc;
 const RECORD_SHARE: u64 = 4;
 /// Bytes reserved for records that are not entries while there is no spare segment: some 700 votes.
 const RESERVE_BYTES: u64 = 64 << 10;
-/// Records of more than a 1,024th of a segment leave its last 64th to smaller ones: some thousand commands and changes of settings.
+/// Records larger than 1/1,024 of a segment leave the last 1/64 to smaller records. That fits some thousand commands and setting changes.
 const SMALL_SHARE: u64 = 1024;
 const KEPT_FOR_SMALL_SHARE: u64 = 64;
-/// The list of cached records is cleaned of dropped entries when it has more than this: 100 KB.
+/// The list of cached records is cleaned of dropped entries when the list exceeds this length, which takes 100 KB.
 const CACHED_UNTIDIED: usize = 4096;
 
 /// Whether the disk has room for more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Space {
-    /// There is a next segment, or it can be created as far as is known.
+    /// The next segment exists, or is expected to fit on the disk.
     Ok,
     /// The disk is full: the next segment cannot be created, or only the product's reserve is left. Propose nothing; there is still
     /// room for what leaders replicate to this node.
@@ -46,15 +46,15 @@ pub enum Space {
 /// A purge that the log needs: a group's old entries keep segments from being removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NeededPurge {
-    /// Which group.
+    /// The group to purge.
     pub group: GroupId,
-    /// Its last entry in these segments: once it is purged up to here, it does not need them.
+    /// The group's last entry in these segments. After a purge up to this entry, the group no longer needs the segments.
     pub upto: LogPosition,
 }
 
-/// Something to do for the segment files, see purge.rs.
+/// A job for the segment files, see purge.rs.
 pub(super) enum SegmentJob {
-    /// No record in this segment is needed any more. Recycle it as this generation, or remove it.
+    /// No record in this segment is needed any more. Recycle the segment with this generation, or remove the segment if there is none.
     Release(Arc<Segment>, Option<u64>),
     /// Remove a spare for which the disk has no room.
     Discard(Arc<Segment>),
@@ -62,12 +62,12 @@ pub(super) enum SegmentJob {
     Prepare(u64),
 }
 
-/// Room that is promised to entries of a group: Raft has them, and will append them.
+/// Room that is promised to entries of a group, which Raft has accepted and will append.
 #[derive(Default)]
 pub(super) struct Promise {
     /// Bytes that were promised and not given up.
     pub bytes: u64,
-    /// Bytes of them that were placed in the log since.
+    /// The part of `bytes` that has since been placed in the log.
     pub placed_bytes: u64,
 }
 
@@ -80,7 +80,7 @@ impl Promise {
 /// The state of the log, see the module.
 pub(super) struct State {
     pub groups: BTreeMap<GroupId, Group>,
-    /// Segments that have begun, by generation; the last one is the current one.
+    /// Segments that have begun, by generation. The last segment is the current segment.
     pub segments: BTreeMap<u64, Arc<Segment>>,
     /// Segments that have not begun, in order of generation.
     pub spares: VecDeque<Arc<Segment>>,
@@ -88,23 +88,23 @@ pub(super) struct State {
     pub position: u64,
     pub next_lsn: u64,
     pub synced_lsn: u64,
-    /// The last synced LSN of a record that is no mark.
+    /// The last synced LSN of a record that is not a mark.
     pub changed_lsn: u64,
     pub queue: VecDeque<Queued>,
     pub queued_bytes: usize,
     /// Room that groups' entries were promised on their way into the log.
     pub promises: BTreeMap<GroupId, Promise>,
-    /// A caller waits for something in the queue.
+    /// Whether a caller is waiting for a queued record.
     pub is_urgent: bool,
-    /// The last record is not a mark.
+    /// Whether the last record is not a mark.
     pub is_unmarked: bool,
-    /// The last attempt to make a segment found the disk full.
+    /// Whether the last attempt to create a segment found the disk full.
     pub is_disk_full: bool,
     /// See [`super::Log::yield_room`].
     pub yields_room: bool,
     /// See [`super::Log::keep_free`].
     pub kept_free_bytes: u64,
-    /// Whether less than that is free.
+    /// Whether the disk has less than `kept_free_bytes` free.
     pub is_disk_short: bool,
     /// A former spare that has to be removed before any other file changes, so that the generations have no gap.
     pub discarded: Option<Arc<Segment>>,
@@ -119,15 +119,15 @@ pub(super) struct State {
     released_below: u64,
     /// Segments below this generation are to be removed soon, and not recycled.
     scrub_below: u64,
-    /// Records whose payload is cached, oldest first. Some may have been dropped from the log meanwhile.
+    /// Records whose payload is cached, oldest first. Some of the records may have been dropped from the log since.
     cached: VecDeque<(GroupId, Offset, u64)>,
     cached_bytes: usize,
-    /// The length at which the dropped ones are removed from that list.
+    /// The length of `cached` at which the dropped records are removed from the list.
     tidy_at: usize,
     bounds: Bounds,
 }
 
-/// The bounds of what is held.
+/// The size limits of the log.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bounds {
     pub segment_bytes: u64,
@@ -189,7 +189,7 @@ impl State {
         state
     }
 
-    /// An error if the log takes no more calls.
+    /// Fails if the log is closed or has failed.
     pub fn check_open(&self) -> io::Result<()> {
         match &self.failure {
             Some(reason) => Err(io::Error::other(reason.clone())),
@@ -198,7 +198,7 @@ impl State {
         }
     }
 
-    /// An error while the log has to leave the free room to others, see [`super::Log::yield_room`].
+    /// Fails while the log has to leave the free space to other users of the disk, see [`super::Log::yield_room`].
     pub fn check_room(&self) -> io::Result<()> {
         match self.yields_room {
             true => {
@@ -208,13 +208,13 @@ impl State {
         }
     }
 
-    /// Returns how much free space the next segment must leave to others. That is nothing if the log could not continue otherwise: without
-    /// room for checkpoints and erasures, nobody could use the reserve to free space.
+    /// Returns how much free space the next segment must leave for the product. The result is 0 if the log could not continue otherwise,
+    /// because without room for checkpoints and erasures, nobody could use the reserve to free space.
     pub fn bytes_to_leave(&self) -> u64 {
         if self.admits(self.bounds.segment_bytes / RECORD_SHARE) { self.kept_free_bytes } else { 0 }
     }
 
-    /// Why a change does not fit a group, or `None` if it does.
+    /// Returns why a change contradicts a group's log, or `None` if the change is valid.
     pub fn refusal(&self, group: GroupId, change: &Change) -> Option<String> {
         self.groups.get(&group).map_or_else(|| Group::default().refusal(change), |group| group.refusal(change))
     }
@@ -253,15 +253,15 @@ impl State {
         }
     }
 
-    /// Whether there is room for so many bytes of records, besides what is promised.
+    /// Returns whether there is room for `bytes` bytes of records, in addition to the promised room.
     pub fn admits(&self, bytes: u64) -> bool {
-        // A record that does not fit into the rest of a segment leaves that empty, and a spare begins with the groups' states: each
-        // may take as much as a record of the largest size.
+        // A spare can lose space in two ways: a record that does not fit leaves the rest of a segment empty, and the groups' states take
+        // the beginning. Each loss can be as large as the largest record.
         let spare_bytes = self.spares.iter().map(|spare| spare.bytes - 2 * self.bounds.segment_bytes / RECORD_SHARE);
         !self.is_disk_full || self.end_after(bytes) <= self.current().bytes + spare_bytes.sum::<u64>()
     }
 
-    /// Returns the size that the current segment would need for what [`State::admits`] asks.
+    /// Returns the size that the current segment would need for [`State::admits`] to accept `bytes`.
     fn end_after(&self, bytes: u64) -> u64 {
         let promised: u64 = self.promises.values().map(Promise::open_bytes).sum();
         let segment_bytes = self.bounds.segment_bytes;
@@ -275,7 +275,7 @@ impl State {
     pub fn spares_max(&self) -> usize {
         let largest_bytes = self.bounds.segment_bytes / RECORD_SHARE;
         match () {
-            // A flush that has found no space needs the room more, because no segment can be released without it.
+            // A flush that has found no space needs the room more urgently, because no segment can be released without the flush.
             () if self.yields_room && self.end_after(largest_bytes) <= self.current().bytes => 0,
             () if self.is_disk_tight => 1,
             () => self.bounds.spares_max,
@@ -287,8 +287,8 @@ impl State {
         self.promises.entry(group).or_default().bytes += bytes;
     }
 
-    /// Ends a promise: its entries have been placed, or never will be. In the second case the bytes placed so far are counted for
-    /// the wrong promise until the group's other promises end, too. Then less is held back than could be, never more.
+    /// Ends a promise, whose entries have been placed or never will be. In the second case, the bytes placed so far count toward the wrong
+    /// promise until the group's other promises end too. This error can only hold back too little room, never too much.
     pub fn give_up(&mut self, group: GroupId, bytes: u64) {
         if let Some(promise) = self.promises.get_mut(&group) {
             promise.bytes -= bytes;
@@ -340,12 +340,12 @@ impl State {
         self.settle_releases()
     }
 
-    /// Whether the oldest segment can go.
+    /// Returns whether the oldest segment can be released.
     pub fn has_release(&self) -> bool {
         self.segments.keys().next().is_some_and(|oldest| *oldest < self.released_below)
     }
 
-    /// What is to be done for the segment files, if anything.
+    /// Returns the next job for the segment files, if there is any.
     pub fn next_chore(&mut self) -> Option<SegmentJob> {
         let spares_max = self.spares_max();
         if self.discarded.is_none() && (self.is_disk_tight || self.yields_room) && self.spares.len() > spares_max {
@@ -366,14 +366,14 @@ impl State {
         self.spares.is_empty().then_some(SegmentJob::Prepare(next))
     }
 
-    /// Whether half of the current segment is in use. By then the next one should be there: records take at most a quarter of a
-    /// segment, so any fits until three quarters are in use.
+    /// Returns whether half of the current segment is in use. The next segment should exist by then: a record takes at most a quarter of a
+    /// segment, so any record fits until three quarters are in use.
     pub fn is_half_used(&self) -> bool {
         self.position >= self.current().bytes / 2
     }
 
-    /// Whether there is time to fill the next segment with more zeros. One without reserved room has to be filled completely, and
-    /// is filled at twice the pace of the current one.
+    /// Returns whether there is time to fill the next segment with more zeros. A segment without reserved room has to be filled completely,
+    /// at twice the pace of the current segment.
     pub fn may_wait(&self, next: &Draft) -> bool {
         let is_in_time = if next.is_reserved() {
             !self.is_half_used()
@@ -396,7 +396,7 @@ impl State {
             bytes if bytes > self.bounds.bytes_max => self.bounds.bytes_max / 2,
             _ => u64::MAX,
         };
-        // The segments that have to go, oldest first, until no more than `kept` is in use; never the current one.
+        // Choose the segments to release, oldest first, until at most `kept` bytes are in use. The current segment always stays.
         let mut rest = self.bytes_in_use();
         let older = self.segments.values().take(self.segments.len() - 1);
         let last = older.take_while(|segment| {
@@ -412,12 +412,12 @@ impl State {
         purges.collect()
     }
 
-    /// Marks all segments for removal, and the next one, which may be in the middle of being recycled.
+    /// Marks all segments for removal, including the next segment, which may be in the middle of being recycled.
     pub fn begin_scrub(&mut self) {
         self.scrub_below = self.spares.back().unwrap_or(self.current()).generation + 2;
     }
 
-    /// Goes on in the next segment, if there is one and the current one is marked for removal.
+    /// Moves on to the next segment, if a spare exists and the current segment is marked for removal.
     pub fn leave_scrubbed_segment(&mut self) {
         let may_leave = self.check_open().is_ok() && !self.is_disk_full && !self.groups.is_empty();
         if may_leave
@@ -489,7 +489,7 @@ impl State {
 
     /// Notes that segments older than the oldest entry are not needed once `lsn` is synced.
     fn note_release(&mut self, lsn: u64) {
-        // Nothing older than the current segment is needed for the groups' states, because that begins with them.
+        // The current segment begins with the groups' states, so older segments are needed only for their entries.
         let oldest_entry = self.groups.values().filter_map(Group::oldest_generation).min();
         let below = oldest_entry.unwrap_or(u64::MAX).min(self.current().generation);
         if self.releases.back().map_or(self.released_below, |(_, below)| *below) < below {
@@ -508,7 +508,7 @@ impl State {
         self.released_below > before
     }
 
-    /// Drops the oldest cached payloads, but never one that is not on the disk yet.
+    /// Drops the oldest cached payloads, but never a payload that is not on the disk yet.
     fn evict(&mut self) {
         while let Some((group, offset, lsn)) = self.cached.front().copied()
             && lsn <= self.synced_lsn
@@ -520,7 +520,7 @@ impl State {
             self.cached.pop_front();
             self.cached_bytes -= self.groups.get_mut(&group).map_or(0, |group| group.evict(offset, lsn));
         }
-        // The loop above stops at the first entry that stays, although later ones may have been purged.
+        // The loop above stops at the first entry that stays, although later entries may have been purged.
         if self.cached.len() >= self.tidy_at {
             let groups = &self.groups;
             let is_entry = |(group, offset, lsn): &(GroupId, Offset, u64)| {

@@ -1,8 +1,9 @@
-//! The writer takes all records that wait, writes them with one write and one fsync, then answers in order.
+//! The writer takes all queued records, writes them with one write and one fsync, and then calls their callbacks in order.
 //!
-//! While one batch is being synced the next one gathers, so the more groups write, the more records share an fsync. A failed write
-//! or fsync is never tried again: the kernel may have dropped the pages, and a second fsync would return `Ok` although data is
-//! lost. The log fails for good, and the node stops.
+//! The next batch gathers while one batch is being synced. So the more groups write, the more records share an fsync.
+//!
+//! A failed write or fsync is never retried: the kernel may have dropped the pages, and a second fsync would return `Ok` although data is
+//! lost. The log fails permanently, and the node stops.
 
 use super::record::Kind;
 use super::segment::Queued;
@@ -33,7 +34,7 @@ pub(super) async fn run(shared: &Shared) {
     }
 }
 
-/// Waits for work. After a short time without any, marks the last write as synced.
+/// Waits for work. After a short idle time, marks the last write as synced.
 async fn rest(shared: &Shared) {
     let has_something_to_write = {
         let state = shared.lock();
@@ -62,7 +63,7 @@ async fn write(shared: &Shared, batch: Vec<Queued>, synced: u64) {
     let changes = batch.iter().filter(|queued| queued.header.kind != Kind::Mark);
     let changed = changes.map(|queued| queued.header.lsn).last();
     let payload_bytes = batch.iter().map(|queued| queued.payload.len()).sum();
-    // Drops the references to the segments: a segment is recycled only if nobody else holds it.
+    // This drops the references to the segments, because a segment is recycled only if nothing else holds it.
     let waiting: Vec<_> = batch.into_iter().filter_map(|queued| queued.done).collect();
     if let Err(error) = &written {
         shared.fail(format!("cannot write to the write-ahead log: {error}"));
@@ -76,7 +77,7 @@ async fn write(shared: &Shared, batch: Vec<Queued>, synced: u64) {
     waiting.into_iter().for_each(|done| done(Ok(())));
 }
 
-/// Writes records, segment by segment: a segment is synced before the next one begins.
+/// Writes records, segment by segment. Each segment is synced before the next segment is written.
 fn write_batch(batch: &[Queued], mut synced: u64) -> io::Result<()> {
     for records in batch.chunk_by(|one, next| one.header.generation == next.header.generation) {
         records[0].segment.write(records, synced)?;

@@ -1,12 +1,14 @@
-//! Where nodes say that they are. The metadata has their addresses too, but cannot be changed before its group has a leader, and after a
-//! move the nodes first have to find each other to elect one.
+//! The addresses that nodes have announced for themselves.
+//!
+//! The metadata has the addresses too, but the metadata cannot change while its group has no leader. After a move, the nodes must first
+//! find each other to elect that leader.
 
 use cluster_base::NodeId;
 use cluster_base::environment::lock;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-/// The addresses that were heard.
+/// The address that each node has last announced.
 #[derive(Debug, Default)]
 pub struct Addresses {
     heard: Mutex<BTreeMap<NodeId, Heard>>,
@@ -15,13 +17,13 @@ pub struct Addresses {
 #[derive(Debug)]
 struct Heard {
     address: String,
-    /// The node was not reached there since, so the address that the metadata has is tried next; and so on in turn. An address that was
-    /// heard may be that of a copy, or of a place that the node has left again.
+    /// Whether the last attempt at this address has failed. The address in the metadata is then tried next, and the two addresses
+    /// alternate. An announced address may belong to a copy of the node, or the node may have moved again.
     is_doubted: bool,
 }
 
 impl Addresses {
-    /// Notes where a node says that it is.
+    /// Records the address that a node has announced.
     pub fn note(&self, node: NodeId, address: &str) {
         let mut heard = lock(&self.heard);
         if heard.get(&node).is_none_or(|heard| heard.address != address) {
@@ -29,7 +31,7 @@ impl Addresses {
         }
     }
 
-    /// Where to look for a node; `known` is what the metadata says.
+    /// Returns the address at which to try a node next. `known` is the node's address in the metadata.
     pub fn of(&self, node: NodeId, known: Option<String>) -> Option<String> {
         match lock(&self.heard).get(&node) {
             Some(heard) if !heard.is_doubted || known.is_none() => Some(heard.address.clone()),
@@ -37,7 +39,7 @@ impl Addresses {
         }
     }
 
-    /// A node was not reached at an address.
+    /// Records that a node was unreachable at `address`.
     pub fn note_unreachable(&self, node: NodeId, address: &str) {
         if let Some(heard) = lock(&self.heard).get_mut(&node) {
             heard.is_doubted = heard.address == address;

@@ -1,4 +1,4 @@
-//! What can be proposed to the metadata group.
+//! The commands that can be proposed to the metadata group.
 
 use super::protection::{AuditRecord, JoinToken};
 use bytes::Bytes;
@@ -10,121 +10,121 @@ use std::fmt;
 /// An entry of the metadata group's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// The first entry: creates the cluster with its first node. Without effect if there is one already.
+    /// The first entry, which creates the cluster with its first node. Has no effect if the cluster already exists.
     Create {
         /// The new cluster.
         cluster: ClusterId,
         /// Product settings, opaque.
         settings: Bytes,
-        /// How many partitions there are; never changes.
+        /// The number of partitions, which never changes.
         partitions: u16,
         /// How many replicas a partition should have.
         replication_factor: u8,
         /// The first node.
         node: NodeAddress,
     },
-    /// A node enters. The same entry number always gives the same node, so this may be repeated.
+    /// Adds a node. The same entry number always gives the same node id, so this command may be retried.
     AddNode {
-        /// Drawn at random by the node before it asked, and kept.
+        /// A random number that the node has chosen and stored before its first request.
         entry: u128,
-        /// Where it is.
+        /// The node's name and addresses.
         node: NodeAddress,
     },
-    /// A node has moved, or has another name.
+    /// Changes the name or the addresses of a node.
     UpdateNode {
-        /// Which one.
+        /// The node.
         id: NodeId,
-        /// Where it is now.
+        /// The node's new name and addresses.
         node: NodeAddress,
     },
-    /// A node leaves for good; its id is never given again.
+    /// Removes a node permanently. The node's id is never reused.
     RemoveNode {
-        /// Which one.
+        /// The node.
         id: NodeId,
     },
-    /// Which nodes should hold which partitions. Without effect if the placement has changed since this one was computed.
+    /// Sets which nodes should hold which partitions. Has no effect if the placement has changed since version `base`.
     Place {
-        /// The version of the placement from which it was computed.
+        /// The version of the placement from which the new placement was computed.
         base: u64,
-        /// All partitions.
+        /// The nodes of every partition.
         placement: BTreeMap<PartitionId, Vec<NodeId>>,
     },
-    /// Changes whether a node should hold partitions. Without effect if its standing is no longer `from`.
+    /// Changes whether a node should hold partitions. Has no effect if the node's state is no longer `from`.
     SetStanding {
-        /// Which one.
+        /// The node.
         id: NodeId,
-        /// Its standing now.
+        /// The node's current state.
         from: NodeState,
-        /// Its new standing; not [`NodeState::Left`].
+        /// The node's new state, which must not be [`NodeState::Left`].
         to: NodeState,
     },
     /// Raises the feature level. Needs level 2 of all members.
     RaiseLevel {
         /// The new level.
         level: u16,
-        /// Those who have said that they understand it. Without effect if there are others by now.
+        /// The members that have reported support for the level. The command has no effect if the cluster has other members by now.
         members: BTreeSet<NodeId>,
     },
     /// Changes the product's settings that are not fixed. Needs level 2.
     ChangeSettings {
-        /// The revision that they replace. Without effect if there is another one by now.
+        /// The revision to replace. The command has no effect if the revision has changed.
         base: u64,
-        /// Opaque.
+        /// The new settings, which are opaque to the cluster.
         settings: Bytes,
     },
-    /// Changes the product's keys. This and all that follow need level 3.
+    /// Changes the product's keys. This command and all later commands need at least level 3.
     ChangeKeys {
-        /// The revision that they replace. Without effect if there is another one by now.
+        /// The revision to replace. The command has no effect if the revision has changed.
         base: u64,
-        /// Opaque.
+        /// The new keys, which are opaque to the cluster.
         keys: Bytes,
     },
-    /// Ends plain text between nodes. Without effect if it has ended, or if a member is missing.
+    /// Requires TLS between nodes from now on. Has no effect if TLS is already required, or if `certified` lacks a member.
     Encrypt {
         /// The name in each node's certificate.
         certified: BTreeMap<NodeId, String>,
-        /// For nodes that create the cluster together with this one.
+        /// The join tokens of the nodes that create the cluster together with the proposer.
         invitations: Vec<(SecretHash, JoinToken)>,
     },
-    /// Stores a join token, and drops those that have expired.
+    /// Stores a join token, and drops the expired tokens.
     AddToken {
-        /// Of its secret.
+        /// The hash of the token's secret.
         hash: SecretHash,
-        /// Its limits.
+        /// The token's expiry time and number of uses.
         token: JoinToken,
         /// The proposer's time, in ms since 1970.
         now_ms: u64,
     },
-    /// Takes all uses from these join tokens.
+    /// Revokes these join tokens, by setting their remaining uses to zero.
     RevokeTokens(Vec<SecretHash>),
-    /// Like [`Command::AddNode`], once plain text has ended. A repeat uses no token.
+    /// Replaces [`Command::AddNode`] once TLS is required. A retry does not use a token again.
     AddCertifiedNode {
-        /// Drawn at random by the node before it asked, and kept.
+        /// A random number that the node has chosen and stored before its first request.
         entry: u128,
-        /// Where it is.
+        /// The node's name and addresses.
         node: NodeAddress,
-        /// The name in its certificate.
+        /// The name in the node's certificate.
         name: String,
-        /// One of these must be valid.
+        /// The hashes of join tokens, of which at least one must be valid.
         tokens: Vec<SecretHash>,
         /// The proposer's time, in ms since 1970.
         now_ms: u64,
     },
-    /// Adds a record to the audit, or its outcome.
+    /// Adds a record to the audit log, or adds the outcome to an existing record.
     Audit(AuditRecord),
     /// Changes the product's sources. Needs level 6.
     ChangeSources {
-        /// The revision that they replace. Without effect if there is another one by now.
+        /// The revision to replace. The command has no effect if the revision has changed.
         base: u64,
-        /// Opaque.
+        /// The new sources, which are opaque to the cluster.
         sources: Confidential,
     },
-    /// Notes that a backup is complete. Without effect if a later one is known. Needs level 7.
+    /// Records that a backup is complete. Has no effect if a later backup is known. Needs level 7.
     RecordBackup {
-        /// When it began, in ms since 1970.
+        /// When the backup began, in ms since 1970.
         began_ms: u64,
     },
-    /// Like [`Command::RemoveNode`], unless the node may have been given replicas again. Needs level 8.
+    /// Like [`Command::RemoveNode`], but has no effect if the node may have been given replicas again. Needs level 8.
     RemoveDrained {
         /// The node.
         id: NodeId,
@@ -135,7 +135,7 @@ pub enum Command {
     ChangeRecords {
         /// A random number, by which a retry is recognized.
         id: u64,
-        /// The revision that is changed. Without effect if there is another one by now.
+        /// The revision to change. The command has no effect if the revision has changed.
         base: u64,
         /// Keys and their new values. `None` deletes the record.
         changes: Vec<(String, Option<Confidential>)>,
@@ -144,12 +144,12 @@ pub enum Command {
     SetZone {
         /// The node.
         id: NodeId,
-        /// `None` removes it.
+        /// The new zone. `None` removes the node's zone.
         zone: Option<String>,
     },
     /// Changes how many replicas a partition should have. Needs level 19.
     SetReplicationFactor {
-        /// The factor that it replaces. Without effect if there is another one by now.
+        /// The factor to replace. The command has no effect if the factor has changed.
         from: u8,
         /// The new factor.
         to: u8,
@@ -169,23 +169,23 @@ impl fmt::Debug for Confidential {
 /// A node's name and addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeAddress {
-    /// For people.
+    /// The name that is shown to people.
     pub name: String,
-    /// For clients.
+    /// The address for clients.
     pub http: String,
-    /// For other nodes.
+    /// The address for other nodes.
     pub cluster: String,
 }
 
-/// What became of a command.
+/// The result of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// Done, or nothing had to be changed.
+    /// The command was applied, or nothing had to be changed.
     Done,
     /// The node belongs to the cluster, with this id.
     Node(NodeId),
-    /// The command did not fit the state; nothing changed.
+    /// The command's conditions did not hold, so nothing has changed.
     Refused,
-    /// The settings, keys or sources are those of the command, in this revision.
+    /// The settings, keys or sources now match the command, and have this revision.
     Revision(u64),
 }

@@ -1,8 +1,8 @@
 //! Remembers that a node has probably created its cluster by mistake: the file `conflict`.
 //!
 //! A first node that starts without its disk creates a new cluster, unless the other nodes call it in time. Their later calls are the only
-//! evidence of the mistake, and they end when the real cluster replaces or removes the node. So the evidence is stored until an operator
-//! decides: by moving the directory aside, or by starting the node once with `--founding-wait off`.
+//! evidence of the mistake, and these calls end when the real cluster replaces or removes the node. So the evidence is stored until an
+//! operator either moves the directory aside, or starts the node once with `--founding-wait off`.
 
 use super::file::{self, Kind};
 use crate::config::Config;
@@ -33,7 +33,7 @@ impl Conflict {
         Ok(())
     }
 
-    /// Notes a conflict in memory, and returns whether it is the first one. The caller must then [`store`] it.
+    /// Records a conflict in memory, and returns whether it is the first conflict. If so, the caller must [`store`] the conflict.
     pub fn note(&self, cluster: ClusterId) -> bool {
         let is_first = self.0.set(cluster).is_ok();
         if let Some(reason) = self.reason().filter(|_| is_first) {
@@ -42,7 +42,7 @@ impl Conflict {
         is_first
     }
 
-    /// Says what to do, if there is a conflict.
+    /// Returns the advice for the operator, if there is a conflict.
     pub fn reason(&self) -> Option<String> {
         let cluster = self.0.get()?;
         // This node may also be a healthy single-node cluster whose address the callers once knew, so that case comes first.

@@ -1,4 +1,4 @@
-//! What a node finds in its data directory when it starts. If its files do not belong together, the node does not start.
+//! Inspects the data directory when a node starts. The node does not start if the files in the directory do not belong together.
 
 use super::command::NodeAddress;
 use super::identity::{self, Enrollment};
@@ -10,10 +10,10 @@ use cluster_base::{ClusterId, NodeId};
 use std::io;
 use std::path::Path;
 
-/// What was found.
+/// The contents of a data directory.
 #[derive(Debug)]
 pub struct Found {
-    /// The node that the directory belongs to; `None` if it is empty.
+    /// The node that the directory belongs to; `None` if the directory is empty.
     pub identity: Option<Enrollment>,
     /// The copy of the metadata.
     pub metadata: Option<Stored>,
@@ -27,8 +27,7 @@ impl Found {
     }
 }
 
-/// Reads the directory. An error if its files contradict each other, or if the one that says which node this is is missing or
-/// damaged.
+/// Reads the directory. Fails if the files contradict each other, or if the `identity` file is damaged, or missing beside other data.
 pub async fn inspect(environment: &Environment, config: &Config) -> Result<Found, Error> {
     let identity = identity::read(environment).await.map_err(|source| match source.kind() {
         io::ErrorKind::InvalidData => Error::IdentityDamaged(source.to_string()),
@@ -52,13 +51,14 @@ pub async fn inspect(environment: &Environment, config: &Config) -> Result<Found
     Ok(Found { identity, metadata })
 }
 
-/// A file or directory that exists only if a node has run here.
+/// Returns a file or directory that proves that a node has run here, if there is any.
 fn data_of_a_node(disk: &dyn Disk, config: &Config) -> io::Result<Option<String>> {
     let log = &config.log.directory;
     if disk.list(log)?.iter().any(|name| crate::log::generation_of(name).is_some()) {
         return Ok(Some(format!("{}/", log.display())));
     }
-    // Only the product knows the names of its files, but hidden ones, such as `.keep` and `.DS_Store`, come from other programs.
+    // Only the product knows the names of its files, so any file counts. But hidden files, such as `.keep` and `.DS_Store`, come from other
+    // programs.
     if let Some(store) = &config.store_directory
         && disk.list(store)?.iter().any(|name| !name.starts_with('.'))
     {

@@ -1,4 +1,4 @@
-//! How a new node gets its cluster: a member of one lets it in, or it creates one together with other new nodes.
+//! Gets a new node into a cluster. Either a member admits the node, or the node creates a cluster together with other new nodes.
 
 use super::command::NodeAddress;
 use super::founding::NewNode;
@@ -14,19 +14,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How long one member may take to answer: an election may be under way there.
+/// How long one member may take to respond. The member's cluster may be in the middle of an election.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The first and the longest wait before the members are asked again. Every founder asks at least once within [`NEW_FOR`].
+/// The first and the longest delay before the members are asked again. Every founder asks at least once within [`NEW_FOR`].
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
-/// How long all nodes must have answered that they are new before one of them creates the cluster. If there is a cluster that knows
-/// them, its members call them several times meanwhile.
+/// How long all nodes must have responded that they are new before the cluster is created. If an existing cluster knows these nodes, its
+/// members call the nodes several times within this period.
 const NEW_FOR: Duration = Duration::from_secs(2);
 const _: () = assert!(RETRY_MAX.as_millis() < NEW_FOR.as_millis(), "every founder asks within NEW_FOR");
 
-/// The last answers of all nodes must come within this time: older ones may no longer be true.
+/// The last responses of all nodes must arrive within this time, because older responses may be outdated.
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
 /// How long a founder lets its predecessor go first, before it asks all nodes again.
@@ -38,14 +38,14 @@ pub(crate) const FORMING_MAX: Duration = Duration::from_secs(30);
 /// How a new node gets its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entrance {
-    /// It belongs to this cluster now, with this id.
+    /// The node has joined this cluster, and has this id.
     Entered(ClusterId, NodeId),
-    /// It has to create the cluster.
+    /// The node has to create the cluster.
     Creates,
 }
 
-/// Asks the nodes at `config.join` in turn until a member of a cluster lets this node in, or until all are as new as this one and it
-/// is this one that has to create their cluster. An error means that the cluster refuses this node.
+/// Asks the nodes at `config.join` in turn, until a member of a cluster admits this node, or until all nodes are new and this node has to
+/// create their cluster. An error means that the cluster has rejected this node.
 pub async fn enter(
     environment: &Environment,
     config: &Config,
@@ -70,7 +70,7 @@ pub async fn enter(
         }
         let begun = Instant::now();
 
-        // Ask every other node. One member that lets this node in is enough.
+        // Ask every other node. Admission by one member is enough.
         let mut round = Round { is_overdue: started.elapsed() >= FORMING_MAX, ..Round::default() };
         for address in config.join.iter().filter(|address| **address != node.cluster) {
             let response = ask(environment, answering.gate(), address, &question, ANSWER_TIMEOUT).await;
@@ -79,8 +79,8 @@ pub async fn enter(
             }
         }
 
-        // Create the cluster once all nodes have been new for long enough. Any other round starts that time again, because a node
-        // that did not respond may belong to a cluster.
+        // Create the cluster once all nodes have been new for long enough. Any other result restarts that wait, because a node that did not
+        // respond may belong to a cluster.
         let founder = answering.node();
         let is_founding =
             round.obstacle.is_none() && round.new_nodes.values().all(|other| other.nodes == founder.nodes);
@@ -123,8 +123,8 @@ pub async fn enter(
     }
 }
 
-/// Checks that the nodes of `--join` do not belong to different clusters. One of those would be a node that has started without its disk
-/// and has not been called by its real cluster yet, and this node cannot tell which one.
+/// Checks that the nodes of `--join` do not belong to different clusters. One of the clusters would come from a node that has started
+/// without its disk, and that its real cluster has not called yet. This node cannot tell which cluster is the real one.
 async fn check_one_cluster(environment: &Environment, config: &Config, gate: &Gate, own: &str) -> Result<(), String> {
     let others: Vec<&String> = config.join.iter().filter(|address| *address != own).collect();
     if others.len() < 2 || cluster_base::planted::has("stray-node-admits") {
@@ -142,7 +142,8 @@ async fn check_one_cluster(environment: &Environment, config: &Config, gate: &Ga
     }
 }
 
-/// Checks that no two founders have the same certificate name. The cluster would admit only one of them, and accept writes without the other.
+/// Checks that no two founders have the same certificate name. The cluster would admit only one of the two founders, and would accept
+/// writes without the other.
 async fn check_certificates_differ(
     environment: &Environment,
     config: &Config,
@@ -169,15 +170,15 @@ async fn check_certificates_differ(
 struct Round<'a> {
     /// The nodes that have no cluster either, by the address that was asked.
     new_nodes: BTreeMap<&'a str, NewNode>,
-    /// Why the last node that is not known to be new did not let this node in.
+    /// Why this node was not admitted, according to the last node that is not known to be new.
     obstacle: Option<String>,
     /// Whether this node has waited for [`FORMING_MAX`].
     is_overdue: bool,
 }
 
 impl<'a> Round<'a> {
-    /// Records the response of the node at `address`, and returns the entrance if that node has let this one in. An error is a rejection
-    /// that waiting cannot change.
+    /// Records the response of the node at `address`, and returns the entrance if this node was admitted. An error is a rejection that
+    /// waiting cannot change.
     fn record(
         &mut self,
         config: &Config,
@@ -232,8 +233,8 @@ impl<'a> Round<'a> {
     }
 }
 
-/// Logs why this node waits, unless the last message had the same reason and level. `last_logged` has that reason, and whether it was a
-/// warning.
+/// Logs why this node waits, unless the last message had the same reason and level. `last_logged` has the last reason, and whether that
+/// message was a warning.
 fn log_if_changed(reason: String, waited: Duration, last_logged: &mut Option<(String, bool)>) {
     let is_overdue = waited >= FORMING_MAX;
     let current = Some((reason.clone(), is_overdue));
@@ -254,8 +255,8 @@ fn needs_token(config: &Config, address: &str) -> String {
     format!("the cluster at {address} {why}; create a token with `hourmark join-token` and pass it with --join-token")
 }
 
-/// Listens whether nodes of a cluster call this one, before it creates a cluster of its own. They do if it was one of them and has lost
-/// its directory: it would then take events that they never see.
+/// Waits for calls from the nodes of an existing cluster, before this node creates its own cluster. Such calls mean that this node was a
+/// member and has lost its directory. In a new cluster, this node would accept events that the real cluster never sees.
 pub async fn check_nobody_calls(answering: &FoundingResponder, wait: Duration, host: &dyn Host) -> Result<(), String> {
     host.starting("checking that this node is not a member of an existing cluster before creating a new one");
     let until = Instant::now() + wait;
@@ -272,7 +273,7 @@ pub async fn check_nobody_calls(answering: &FoundingResponder, wait: Duration, h
     Ok(())
 }
 
-/// What to do about a new node without `--join` that another cluster takes for a member. `start`: how to start it.
+/// Returns the advice for a new node without `--join` that another cluster calls as its member. `start` says how to restart the node.
 fn still_called(callers: &str, start: &str) -> String {
     format!(
         "{callers} are connecting to this node, but its data directory does not belong to their cluster. Check \

@@ -1,8 +1,8 @@
-//! A small file that is replaced as a whole: after a power cut it holds the old content or the new one.
+//! A small file that is replaced atomically. After a power cut, the file holds either the old content or the new content.
 //!
 //! | offset | size | field |
 //! |---|---|---|
-//! | 0 | 4 | magic, which says what file it is |
+//! | 0 | 4 | magic, which identifies the kind of file |
 //! | 4 | 4 | version, little-endian |
 //! | 8 | 8 | length of the content in bytes, little-endian |
 //! | 16 | 4 | CRC-32C of version, length and content, little-endian |
@@ -18,25 +18,25 @@ use std::sync::Mutex;
 /// Name and format of a file.
 #[derive(Debug, Clone, Copy)]
 pub struct Kind {
-    /// Relative to the data directory; its directory is created.
+    /// The path, relative to the data directory. A missing parent directory is created.
     pub path: &'static str,
-    /// Its first bytes.
+    /// The first bytes of the file.
     pub magic: [u8; 4],
-    /// The version that is written; no other one can be read.
+    /// The version that is written. No other version can be read.
     pub version: u32,
 }
 
 const HEADER_BYTES: usize = 20;
 
-/// Largest content in bytes: far above what any of these files needs, so that a damaged length is refused.
+/// The largest content, in bytes. The limit is far above what these files need, and only rejects a damaged length.
 const CONTENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// Whether these bytes say that they are of this kind's version.
+/// Returns whether the header in `bytes` has the version of `kind`.
 pub fn has_version(kind: Kind, bytes: &[u8]) -> bool {
     bytes.get(4..8) == Some(&kind.version.to_le_bytes())
 }
 
-/// The file's bytes.
+/// Encodes a value as the bytes of a file.
 pub fn encode<T: Serialize>(kind: Kind, value: &T) -> Vec<u8> {
     let content = postcard::to_allocvec(value).expect("plain data encodes into memory");
     let mut bytes = Vec::with_capacity(HEADER_BYTES + content.len());
@@ -49,7 +49,7 @@ pub fn encode<T: Serialize>(kind: Kind, value: &T) -> Vec<u8> {
     bytes
 }
 
-/// Reads what [`encode`] wrote; `InvalidData` for anything else.
+/// Decodes the output of [`encode`]. Fails with `InvalidData` for any other bytes.
 pub fn decode<T: DeserializeOwned>(kind: Kind, bytes: &[u8]) -> io::Result<T> {
     let invalid = |what: &str| {
         let reason = format!("file {}: {what}", kind.path);
@@ -84,7 +84,7 @@ fn read_blocking<T: DeserializeOwned>(disk: &dyn Disk, kind: Kind) -> io::Result
     read_bytes(disk, kind)?.map(|bytes| decode(kind, &bytes)).transpose()
 }
 
-/// The file's bytes, unchecked; `None` if there is none. Blocks.
+/// Returns the file's bytes without validating them, or `None` if the file does not exist. Blocks.
 pub fn read_bytes(disk: &dyn Disk, kind: Kind) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(Path::new(kind.path), Access::Cached) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -104,13 +104,14 @@ pub async fn write<T: Serialize>(environment: &Environment, kind: Kind, value: &
     write_bytes(environment, kind, encode(kind, value)).await
 }
 
-/// Like [`write()`], with bytes of [`encode`].
+/// Like [`write()`], but takes bytes that [`encode`] has produced.
 pub async fn write_bytes(environment: &Environment, kind: Kind, bytes: Vec<u8>) -> io::Result<()> {
     let disk = environment.disk.clone();
     environment.tasks.blocking(move || write_blocking(&*disk, kind, |_| Ok(bytes))).await
 }
 
-/// Replaces the file durably. It then holds its own [`Disk::birth`] before the value, by which [`read_original`] knows it from a copy.
+/// Replaces the file durably, and stores the file's own [`Disk::birth`] before the value. [`read_original`] uses that birth to detect a
+/// copy.
 pub async fn write_original<T>(environment: &Environment, kind: Kind, value: T) -> io::Result<()>
 where
     T: Serialize + Send + 'static,
@@ -125,8 +126,8 @@ where
     environment.tasks.blocking(write).await
 }
 
-/// Reads a file of [`write_original`], and whether it is a copy or was written over with one; `None` if there is none. Where the file
-/// system does not say, it is taken for the original.
+/// Reads a file that [`write_original`] has written; `None` if the file does not exist. Also returns whether the file is a copy, or was
+/// overwritten with a copy. If the file system reports no birth, the file counts as the original.
 pub async fn read_original<T>(environment: &Environment, kind: Kind) -> io::Result<Option<(T, bool)>>
 where
     T: DeserializeOwned + Send + 'static,
@@ -140,7 +141,7 @@ where
     environment.tasks.blocking(read).await
 }
 
-/// `content` gets the path of the new file, which is empty then.
+/// Replaces the file durably. `content` is called with the path of the new file, while that file is still empty.
 fn write_blocking(disk: &dyn Disk, kind: Kind, content: impl FnOnce(&Path) -> io::Result<Vec<u8>>) -> io::Result<()> {
     let path = PathBuf::from(kind.path);
     let directory = path.parent().expect("a file has a directory");
@@ -148,7 +149,7 @@ fn write_blocking(disk: &dyn Disk, kind: Kind, content: impl FnOnce(&Path) -> io
         disk.create_directory(directory)?;
         disk.sync_directory(Path::new(""))?;
     }
-    // One write at a time: the blocking write of an aborted task goes on, and the next one uses the same temporary file.
+    // Only one write may run at a time. The blocking write of an aborted task continues, and the next write uses the same temporary file.
     static WRITING: Mutex<()> = Mutex::new(());
     let _writing = lock(&WRITING);
     let temporary = path.with_extension("new");

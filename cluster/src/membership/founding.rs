@@ -1,48 +1,49 @@
 //! How nodes that are all new create one cluster together. Pure.
 //!
-//! Each of them was started with the same list of nodes, `--join` and its own address. The node with the first address creates the
-//! cluster, once every other one has answered that it is new as well and has the same list. The others enter it. This prevents a
-//! second cluster:
-//! - Nodes with the same list agree on which one is first.
-//! - A node that belongs to a cluster never answers that it is new. A node that does not answer may belong to one, so nothing is
-//!   created without its answer.
-//! - All nodes of the list may have lost their disks while other nodes of their cluster are alive. Those go on calling the
-//!   addresses that they know, and a new node that is called so says it in its answer. Nothing is created before there was time for
-//!   such calls.
+//! Each node was started with the same list of nodes, which consists of `--join` and the node's own address. The node with the first
+//! address creates the cluster, once every other node has responded that it is also new and has the same list. The other nodes then join.
+//! These rules prevent a second cluster:
+//! - Nodes with the same list agree on which node is first.
+//! - A member of a cluster never responds that it is new. A node that does not respond may be a member, so no cluster is created without
+//!   that node's response.
+//! - All nodes of the list may have lost their disks while other nodes of their cluster are alive. The live nodes keep calling the known
+//!   addresses, and a new node reports such calls in its response. No cluster is created before there was time for such calls.
 //!
-//! Two cases are not covered: a node that is started again with another list within the second in which the last answers are
-//! collected, and nodes that were cut off from the rest of their cluster when they lost their disks.
+//! Two cases are not covered:
+//!
+//! - A node is restarted with another list within the second in which the last responses are collected.
+//! - The nodes were cut off from the rest of their cluster when they lost their disks.
 
 use crate::config::Config;
 use cluster_base::ClusterId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a new node knows from its configuration, and from calls of others.
+/// What a new node knows from its configuration, and from the calls of other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewNode {
-    /// Its own address.
+    /// The node's own address.
     pub address: String,
-    /// The addresses of all nodes of its cluster, its own among them.
+    /// The addresses of all nodes of the future cluster, including the node's own address.
     pub nodes: BTreeSet<String>,
-    /// A cluster whose nodes have called this one as if it were a member.
+    /// A cluster whose nodes have called this node as if it were a member.
     pub called_by: Option<ClusterId>,
 }
 
 impl NewNode {
-    /// From the configuration of the node at `address`.
+    /// Describes the node at `address`, from its configuration.
     pub fn new(config: &Config, address: &str) -> NewNode {
         let nodes = config.join.iter().map(String::as_str).chain([address]).map(str::to_owned).collect();
         NewNode { address: address.to_owned(), nodes, called_by: None }
     }
 
-    /// The node that should get its number directly before this one, unless that is the node that creates the cluster.
+    /// Returns the node that should get its number directly before this node, unless that predecessor creates the cluster.
     pub fn predecessor(&self) -> Option<&str> {
         self.nodes.iter().take_while(|address| **address != self.address).skip(1).last().map(String::as_str)
     }
 
-    /// Checks that this node has to create the cluster; if not, the error says what it waits for. `others`: the answers of other new
-    /// nodes, by the address that was asked.
+    /// Checks that this node has to create the cluster. Otherwise the error says what this node is waiting for. `others` has the responses
+    /// of the other new nodes, by the address that was asked.
     pub fn check_may_create(&self, others: &BTreeMap<&str, NewNode>) -> Result<(), String> {
         for node in others.values().chain([self]) {
             if let Some(cluster) = node.called_by {

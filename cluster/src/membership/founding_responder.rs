@@ -1,4 +1,4 @@
-//! What a node answers while it is in no cluster yet.
+//! Responds to other nodes while this node has no cluster yet.
 
 use super::founding::NewNode;
 use super::join::JoinResponse;
@@ -9,14 +9,14 @@ use cluster_base::{ClusterId, NodeId};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// Answers every request with [`JoinResponse::New`], until it is dropped.
+/// Responds to every request with [`JoinResponse::New`], until the responder is dropped.
 pub struct FoundingResponder {
     transport: Transport,
     says: Arc<NewNodeHandler>,
 }
 
 impl FoundingResponder {
-    /// Accepts connections from a listener that others use later.
+    /// Starts to accept connections. The listener is shared, because the node keeps using it after joining.
     pub fn start(
         environment: &Environment,
         listener: &Arc<dyn Listener>,
@@ -39,17 +39,17 @@ impl FoundingResponder {
         FoundingResponder { transport, says }
     }
 
-    /// Who may speak to this node.
+    /// Returns the gate, which decides which peers may connect.
     pub fn gate(&self) -> &Gate {
         self.transport.gate()
     }
 
-    /// Whether what seems to be a node has called, and TLS has kept it from saying or proving of which cluster.
+    /// Returns whether a peer that seems to be a node has called, but a TLS mismatch has kept the peer from naming or proving its cluster.
     pub fn has_turned_a_node_away(&self) -> bool {
         self.says.has_turned_away.load(Ordering::Relaxed)
     }
 
-    /// What it answers now.
+    /// Returns the description of this node that responses currently carry.
     pub fn node(&self) -> NewNode {
         self.says.now()
     }

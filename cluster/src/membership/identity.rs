@@ -1,4 +1,4 @@
-//! Which node of which cluster a data directory belongs to: the file `identity`, written before the node serves.
+//! The file `identity`, which says to which node and cluster a data directory belongs. The file is written before the node serves.
 
 use super::file::{self, Kind};
 use cluster_base::environment::Environment;
@@ -8,27 +8,27 @@ use std::io;
 
 const KIND: Kind = Kind { path: "identity", magic: *b"HMID", version: 1 };
 
-/// How far the node of a data directory has come.
+/// How far the node of a data directory has come in joining or creating a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Enrollment {
-    /// It is about to enter a cluster with this entry number. If it asks again after a crash, it gets the same id.
+    /// The node is about to join a cluster with this entry number. If the node asks again after a crash, it gets the same id.
     Entering {
-        /// Drawn at random.
+        /// A random number.
         entry: u128,
     },
-    /// It is creating a cluster. Some groups may not have their first entry yet.
+    /// The node is creating a cluster. Some groups may not have their first entry yet.
     Founding {
         /// The new cluster.
         cluster: ClusterId,
     },
-    /// It is this node of this cluster, and has taken part in it: its log must hold its votes and entries.
+    /// The node is a member that has taken part in its cluster, so the log must hold the node's votes and entries.
     Member {
         /// The cluster.
         cluster: ClusterId,
         /// The node.
         node: NodeId,
     },
-    /// It has entered this cluster as this node. Its log may still be empty.
+    /// The node has joined the cluster, but the node's log may still be empty.
     Entered {
         /// The cluster.
         cluster: ClusterId,

@@ -1,7 +1,7 @@
-//! Which start of the node this is: the file `incarnation`, written before the node talks to others as a member.
+//! The file `incarnation`, which identifies the current start of the node. The file is written before the node connects as a member.
 //!
-//! Each start makes the next incarnation, with a key of its own. So the others notice if two processes run as one node, or if a node comes
-//! back with an older directory ([`super::incarnations`]). The file also tells a directory from its copy.
+//! Each start begins a new incarnation with its own key. This lets other nodes notice if two processes run as the same node, or if a node
+//! returns with an older directory ([`super::incarnations`]). The file also distinguishes a directory from its copy.
 
 use super::file::{self, Kind};
 use crate::transport::{EARLIER_INCARNATIONS_MAX, Incarnation};
@@ -10,19 +10,19 @@ use std::io;
 
 const KIND: Kind = Kind { path: "incarnation", magic: *b"HMLF", version: 1 };
 
-/// The incarnation that a starting node is about to begin. Nothing of it is on the disk yet.
+/// The incarnation that a starting node is about to begin. The incarnation is not on the disk yet.
 #[derive(Debug)]
 pub struct NextIncarnation {
-    /// The last one of this directory: incarnation 0 if it has no such file.
+    /// The last incarnation of this directory, or incarnation 0 if the file does not exist.
     last: Incarnation,
-    /// The next one.
+    /// The new incarnation.
     pub incarnation: Incarnation,
-    /// Whether the file is a copy, and may be older than the node was.
+    /// Whether the file is a copy, and so may be older than the node's last state.
     pub is_copy: bool,
 }
 
 impl NextIncarnation {
-    /// Draws the incarnation that follows the one in the file. `log`: how far the node's log goes.
+    /// Creates the incarnation that follows the incarnation in the file. `log` is how far the node's log goes.
     pub async fn draw(environment: &Environment, log: u64) -> io::Result<NextIncarnation> {
         let (last, is_copy) = read(environment).await?;
         let earlier =
@@ -31,7 +31,8 @@ impl NextIncarnation {
         Ok(NextIncarnation { last, incarnation, is_copy })
     }
 
-    /// Begins it, durably. On a full disk the last incarnation goes on instead: without its start the node could not make any room.
+    /// Stores the new incarnation durably, and returns it. On a full disk, the last incarnation continues instead, because a node that
+    /// cannot start could never free any space.
     pub async fn begin(self, environment: &Environment) -> io::Result<Incarnation> {
         match file::write_original(environment, KIND, self.incarnation.clone()).await {
             Err(error) if is_exhausted(&error) && read(environment).await?.0 == self.last => {
@@ -46,7 +47,7 @@ impl NextIncarnation {
     }
 }
 
-/// The incarnation in the file, and whether that is a copy.
+/// Returns the incarnation in the file, and whether the file is a copy.
 async fn read(environment: &Environment) -> io::Result<(Incarnation, bool)> {
     let read = file::read_original(environment, KIND).await.map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData => {

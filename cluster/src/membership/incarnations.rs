@@ -1,14 +1,14 @@
 //! Fences stale and duplicate nodes: keeps the newest incarnation seen of each other node, in memory and in the file `incarnations`.
 //!
-//! Raft relies on nodes that remember their votes and acked entries, so a node must not run twice, nor come back with an older directory.
-//! In every handshake a node sends its incarnation, and how far its log is durable now. An incarnation other than the known one is accepted
-//! only if
+//! Raft relies on nodes that remember their votes and acknowledged entries. So a node must not run twice, or return with an older
+//! directory. In every handshake, a node sends its incarnation, and how far its log is durable. A new incarnation is accepted only if both
+//! conditions hold:
 //!
-//! - it descends from the known one, and that had all of the log at its end that it was ever seen to have: otherwise the directory is an
-//!   older one, however much it has written since;
-//! - the known incarnation is over: its connections are closed, or silent.
+//! - The new incarnation descends from the known incarnation, and the known incarnation ended with at least as much log as was ever seen.
+//!   Otherwise the directory is outdated, no matter how much the node has written since.
+//! - The known incarnation is over, which means that its connections are closed or silent.
 //!
-//! The known incarnation, too, is refused if it comes back with a shorter log, as after restoring a snapshot of a machine with its memory.
+//! The known incarnation is rejected too if it returns with a shorter log, as after a machine was restored from a snapshot with its memory.
 
 use super::file::{self, Kind};
 use crate::transport::{Incarnation, IncarnationRefusal, IncarnationWatch};
@@ -20,19 +20,19 @@ use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// An incarnation whose connections are open but have been silent for so long is over: five heartbeats.
+/// An incarnation with open connections counts as over after this much silence, which is five heartbeats.
 pub const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 const KIND: Kind = Kind { path: "incarnations", magic: *b"HMLV", version: 1 };
 
-/// The content of the file: of each node the number and key of its incarnation, and how far its log went when last heard.
+/// The content of the file. For each node, it has the incarnation's number and key, and the log length that the node has last reported.
 type Stored = Vec<(NodeId, (u64, u64), u64)>;
 
 /// The newest incarnation of each other node.
 #[derive(Debug, Default)]
 pub struct Incarnations {
     known: Mutex<BTreeMap<NodeId, Known>>,
-    /// What was last read or written.
+    /// The content that was last read from the file, or written to it.
     stored: Mutex<Stored>,
     /// Whether the file was a copy.
     is_copy: bool,
@@ -40,11 +40,11 @@ pub struct Incarnations {
 
 #[derive(Debug)]
 struct Known {
-    /// Its number and key.
+    /// The incarnation's number and key.
     incarnation: (u64, u64),
-    /// How far its log went when last heard.
+    /// How far the node's log went in its last report.
     log: u64,
-    /// Connections of this incarnation end when this is dropped.
+    /// Dropping this sender ends the connections of the incarnation.
     links: watch::Sender<()>,
 }
 
@@ -53,13 +53,13 @@ impl Known {
         Known { incarnation, log, links: watch::Sender::new(()) }
     }
 
-    /// Whether another incarnation may take the place of this one.
+    /// Checks whether `next` may replace this incarnation.
     fn check(&self, next: &Incarnation, silent_for: Option<Duration>) -> Result<(), IncarnationRefusal> {
         let (number, key) = self.incarnation;
         let descends = next.number > number
             && match next.earlier.get((next.number - number - 1) as usize) {
                 Some((earlier, log)) => *earlier == key && *log >= self.log,
-                // This node was away for more incarnations than are told.
+                // The peer has restarted more often than its list of earlier incarnations shows, so only the log can be compared.
                 None => next.earlier.last().is_some_and(|(_, log)| *log >= self.log),
             };
         let is_over = self.links.receiver_count() == 0 || silent_for.is_none_or(|silent| silent > SILENCE_MAX);
@@ -73,7 +73,7 @@ impl Known {
 }
 
 impl Incarnations {
-    /// What the file holds; nothing if it is damaged.
+    /// Reads the file. A damaged file counts as empty.
     pub async fn read(environment: &Environment) -> io::Result<Incarnations> {
         let read = file::read_original::<Stored>(environment, KIND).await;
         let (stored, is_copy) = match read {
@@ -90,14 +90,14 @@ impl Incarnations {
         Ok(Incarnations { known: Mutex::new(known.collect()), stored: Mutex::new(stored), is_copy })
     }
 
-    /// Whether the file was a copy when it was read. It is replaced every second while entries are acked, so this shows also a backup that
-    /// was made since the last start and copied over the newer files.
+    /// Returns whether the file was a copy when it was read. The file is replaced every second while entries are acknowledged. So this also
+    /// detects a backup that was made after the last start, and then copied over the newer files.
     pub fn is_copy(&self) -> bool {
         self.is_copy
     }
 
-    /// Forgets all incarnations. Backups that are restored together may be of slightly different times, and the newer would refuse the
-    /// older.
+    /// Forgets all incarnations. Backups that are restored together may be from slightly different times, and the newer nodes would
+    /// otherwise reject the older nodes.
     pub fn forget(&self) {
         lock(&self.known).clear();
     }
@@ -113,8 +113,9 @@ impl Incarnations {
         Ok(())
     }
 
-    /// Accepts or refuses the incarnation in a node's handshake. `silent_for`: how long nothing has come from that node. `is_in_order`:
-    /// whether the handshake came on the same lane as the node's reports, so that no report can have overtaken it.
+    /// Accepts or rejects the incarnation in a node's handshake. `silent_for` is the time since the last frame from that node.
+    /// `is_in_order` says whether the handshake came on the same lane as the node's reports, so that no report can have overtaken the
+    /// handshake.
     pub fn admit(
         &self,
         node: NodeId,
@@ -135,14 +136,14 @@ impl Incarnations {
         Ok(known.links.subscribe())
     }
 
-    /// A node reports how far its log goes.
+    /// Records a node's report of how far its log goes.
     pub fn note_log(&self, node: NodeId, log: u64) {
         if let Some(known) = lock(&self.known).get_mut(&node) {
             known.log = known.log.max(log);
         }
     }
 
-    /// Whether [`Incarnations::admit`] would accept an incarnation that has not begun yet. Notes nothing.
+    /// Checks whether [`Incarnations::admit`] would accept an incarnation that has not begun yet. Records nothing.
     pub fn check(
         &self,
         node: NodeId,
@@ -152,7 +153,7 @@ impl Incarnations {
         lock(&self.known).get(&node).map_or(Ok(()), |known| known.check(next, silent_for))
     }
 
-    /// Whether an incarnation that has begun is of an older directory than was seen of its node.
+    /// Returns whether a running incarnation comes from an older directory than the newest directory seen of that node.
     pub fn is_older(&self, node: NodeId, begun: &Incarnation) -> bool {
         lock(&self.known).get(&node).is_some_and(|known| {
             known.incarnation != (begun.number, begun.key) && known.check(begun, None) == Err(IncarnationRefusal::Older)
@@ -164,7 +165,7 @@ impl Incarnations {
         lock(&self.known).contains_key(&node)
     }
 
-    /// Whether a node has open connections to this one.
+    /// Returns whether `node` has open connections to this node.
     pub fn is_connected(&self, node: NodeId) -> bool {
         lock(&self.known).get(&node).is_some_and(|known| known.links.receiver_count() > 0)
     }

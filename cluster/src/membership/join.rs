@@ -1,8 +1,8 @@
-//! What a node that wants to enter a cluster, or that has moved, asks a member.
+//! The requests that a node sends to a member, in order to join a cluster or after a move.
 //!
-//! A node that wants to enter draws a random entry number, writes it to its disk, and asks any member. The member proposes it to
-//! the metadata group, which answers with the node's id: always the same one for this entry number. So asking again, after a lost
-//! answer or a crash of either side, does not add a second node.
+//! A joining node chooses a random entry number, writes the number to its disk, and sends it to any member. The member proposes the number
+//! to the metadata group, which responds with the node's id. The same entry number always gives the same id. So a retry after a lost
+//! response, or after a crash of either side, does not add a second node.
 
 use super::command::{NodeAddress, Outcome};
 use super::founding::NewNode;
@@ -16,57 +16,58 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What is asked.
+/// A request to a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinRequest {
-    /// A node wants to enter. Its feature level and its join token follow the question, where builds of the first level do not look.
+    /// A node asks to join. The node's feature level and join token are encoded after the request, where builds of the first level ignore
+    /// them.
     Enter { entry: u128, node: NodeAddress },
-    /// A member says where it is now.
+    /// A member announces its current addresses.
     Announce { cluster: ClusterId, id: NodeId, node: NodeAddress },
-    /// A member that starts, and listens at `address`, asks whether it may begin this incarnation.
+    /// A starting member, which listens at `address`, asks whether it may begin this incarnation.
     Rejoin { cluster: ClusterId, id: NodeId, address: String, incarnation: Incarnation },
-    /// A member that has moved asks where the others are.
+    /// A member that has moved asks for the addresses of the other nodes.
     Nodes { cluster: ClusterId },
 }
 
-/// What a member answers.
+/// The response of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinResponse {
     /// The node belongs to the cluster now, with this id.
     Entered(NodeId),
-    /// The address is noted.
+    /// The member has recorded the address.
     Noted,
-    /// The cluster cannot decide now: ask again.
+    /// The cluster cannot decide now. Retry later.
     NotNow,
-    /// The cluster has decided against it.
+    /// The cluster has rejected the request.
     Refused,
-    /// The node that answers belongs to no cluster either.
+    /// The responding node has no cluster either.
     New(NewNode),
-    /// Nothing is known against that incarnation. With all nodes and where they were last heard of, what the member has committed, and its
-    /// own incarnation if it was started with `--restored`.
+    /// The member has no objection to the incarnation. The response has all nodes with their last known addresses, and the member's commit
+    /// positions. If the member was started with `--restored`, the response also has the member's own incarnation.
     MayRejoin {
         nodes: Vec<(NodeId, NodeState, String)>,
         committed: Vec<(GroupId, LogPosition)>,
         restored: Option<Incarnation>,
     },
-    /// That incarnation would be refused.
+    /// The incarnation would be rejected.
     MayNotRejoin(IncarnationRefusal),
-    /// The nodes that the member reaches, and where.
+    /// The nodes that the member can reach, with their addresses.
     Nodes(Vec<(NodeId, NodeState, String)>),
-    /// The cluster has this feature level, which is above that of the node.
+    /// The cluster has this feature level, which is higher than the joining node supports.
     TooOld(u16),
-    /// The node has a certificate, and some members have none yet: ask again.
+    /// The joining node has a certificate, but some members have no certificate yet. Retry later.
     NotEncrypted,
-    /// The node has shown no valid join token.
+    /// The joining node has presented no valid join token.
     NeedsToken,
-    /// A member that is alive has a certificate with the same name: ask again.
+    /// A live member has a certificate with the same name. Retry later.
     NameTaken,
-    /// The node that answers has probably created its cluster by mistake, and admits nobody: ask another node.
+    /// The responding node has probably created its cluster by mistake, and admits no node. Ask another node.
     Stray,
 }
 
 impl JoinResponse {
-    /// The answer for an outcome of the metadata group.
+    /// Converts an outcome of the metadata group into a response.
     pub fn of(outcome: Outcome) -> JoinResponse {
         match outcome {
             Outcome::Node(id) => JoinResponse::Entered(id),
@@ -76,7 +77,8 @@ impl JoinResponse {
     }
 }
 
-/// Returns the cluster of the node at an address. Returns `None` if that node does not respond, has no cluster, or knows that it has strayed.
+/// Returns the cluster of the node at an address. Returns `None` if that node does not respond, has no cluster, or knows that it has
+/// probably created its cluster by mistake.
 pub async fn cluster_at(environment: &Environment, gate: &Gate, address: &str, timeout: Duration) -> Option<ClusterId> {
     // No cluster has this id, so a member responds with nothing but its identity.
     let question = JoinRequest::Nodes { cluster: ClusterId(0) };
@@ -84,7 +86,7 @@ pub async fn cluster_at(environment: &Environment, gate: &Gate, address: &str, t
     (response == JoinResponse::Refused).then_some(member.cluster)
 }
 
-/// Sends one member an [`JoinRequest`]. Returns who it is, and its answer.
+/// Sends a [`JoinRequest`] to one member. Returns the member's identity and response.
 pub async fn ask(
     environment: &Environment,
     gate: &Gate,
@@ -92,7 +94,7 @@ pub async fn ask(
     ask: &impl Serialize,
     timeout: Duration,
 ) -> Result<(Identity, JoinResponse), String> {
-    // The call finds the result of a slow lookup in the cache, and so has the whole timeout for the member.
+    // Resolve the name first. The call then finds the result of a slow lookup in the cache, and the member gets the whole timeout.
     look_up(&*environment.network, address).await.map_err(|error| error.to_string())?;
     let header = envelope::encode(ask);
     let request = Request { kind: message::JOIN, group: GroupId::METADATA, header, body: Vec::new() };

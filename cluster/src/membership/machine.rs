@@ -26,18 +26,18 @@ use tokio::sync::{Notify, watch};
 pub const PATH: &str = "metadata";
 
 const KIND: Kind = Kind { path: PATH, magic: *b"HMMD", version: 1 };
-/// Once the feature level was raised: the same, followed by the [`Features`]. Older builds refuse it.
+/// Used once the feature level has been raised. The [`Features`] follow the content of version 1. Older builds reject this version.
 const KIND_WITH_FEATURES: Kind = Kind { version: 2, ..KIND };
-/// Once there is any [`Protection`]: that follows the features.
+/// Used once there is any [`Protection`], which follows the features.
 const KIND_WITH_PROTECTION: Kind = Kind { version: 3, ..KIND };
-/// Once the product has had [`Sources`]: they follow the protection.
+/// Used once the product has had [`Sources`], which follow the protection.
 const KIND_WITH_SOURCES: Kind = Kind { version: 4, ..KIND };
-/// Once there has been a backup: its time follows the sources.
+/// Used once there has been a backup. The time of the backup follows the sources.
 const KIND_WITH_BACKUP: Kind = Kind { version: 5, ..KIND };
-/// Once the product has had records: they follow the time of the backup.
+/// Used once the product has had records, which follow the time of the backup.
 const KIND_WITH_RECORDS: Kind = Kind { version: 6, ..KIND };
 
-/// While any node has a zone: the zones follow the records.
+/// Used while any node has a zone. The zones follow the records.
 const KIND_WITH_ZONES: Kind = Kind { version: 7, ..KIND };
 
 /// The content of the file and of a snapshot.
@@ -47,7 +47,7 @@ pub struct Stored {
     membership: Bytes,
     /// The state at that position.
     pub state: State,
-    /// The node that wrote it.
+    /// The node that wrote the file or the snapshot.
     pub node: NodeId,
 }
 
@@ -107,7 +107,7 @@ impl Stored {
     }
 }
 
-/// The machine, shared by its group and all who read the state.
+/// The state machine, which the metadata group shares with all readers of the state.
 pub struct Machine {
     environment: Environment,
     node: NodeId,
@@ -141,12 +141,12 @@ impl KeySource for LatestKeys {
     }
 }
 
-/// A command as the log's bytes.
+/// Encodes a command as the payload of a log entry.
 pub fn encode_command(command: &Command) -> Bytes {
     envelope::encode(command)
 }
 
-/// The outcome out of an append's answer.
+/// Decodes the outcome from the response to an append.
 pub fn decode_outcome(answer: &[u8]) -> io::Result<Outcome> {
     envelope::decode(answer)
 }
@@ -159,7 +159,7 @@ pub async fn read(environment: &Environment) -> io::Result<Option<Stored>> {
 }
 
 impl Machine {
-    /// The machine in the state that its file holds.
+    /// Creates the machine with the state from its file.
     pub fn new(environment: &Environment, node: NodeId, stored: Option<Stored>) -> Machine {
         let (durable, state) = match stored {
             Some(stored) => (durable_of(&stored), stored.state),
@@ -176,7 +176,8 @@ impl Machine {
         }
     }
 
-    /// Publishes its states where others have begun to watch before it was there. They have seen the state of the same file so far.
+    /// Publishes the states to an existing channel, whose receivers were created before the machine. So far, these receivers have seen the
+    /// state from the same file.
     pub fn publishing_to(self, state: watch::Sender<Arc<State>>) -> Machine {
         Machine { state, ..self }
     }
@@ -191,7 +192,7 @@ impl Machine {
         self.state.borrow().clone()
     }
 
-    /// The state, whenever it changes.
+    /// Returns a watch that receives each change of the state.
     pub fn watch(&self) -> watch::Receiver<Arc<State>> {
         self.state.subscribe()
     }
@@ -202,7 +203,7 @@ impl Machine {
         self.addresses.of(node, self.decided_address(node))
     }
 
-    /// Notes where a node listens, as it says itself.
+    /// Records the address that a node has announced for itself.
     pub fn note_address(&self, node: NodeId, address: &str) {
         if cluster_base::planted::has("forgets-addresses") {
             return;
@@ -220,8 +221,8 @@ impl Machine {
         state.nodes.get(&node).map(|node| node.address.cluster.clone()).filter(|address| !address.is_empty())
     }
 
-    /// Waits until there is a state newer than the file, and writes it; then the log may be purged up to there. May be called again
-    /// after an error: nothing is forgotten.
+    /// Waits until the state is newer than the file, and then writes the state. The log may then be purged up to that position. After an
+    /// error, this method may be called again without losing a change.
     pub async fn persist_next(&self) -> io::Result<()> {
         loop {
             if let Some(stored) = self.unsaved() {
@@ -244,7 +245,7 @@ impl Machine {
         self.stored().filter(|stored| self.held().durable != durable_of(stored))
     }
 
-    /// What is applied now; `None` before the first entry.
+    /// Returns the applied state, or `None` before the first entry.
     fn stored(&self) -> Option<Stored> {
         let held = self.held();
         let state = State::clone(&self.state.borrow());
@@ -325,7 +326,7 @@ impl StateMachine for Machine {
     }
 }
 
-/// Bytes in memory, chunk by chunk.
+/// Serves a snapshot from memory, chunk by chunk.
 struct Chunks(Bytes);
 
 #[async_trait]

@@ -1,20 +1,20 @@
-//! Which nodes belong to the cluster, and which partitions each of them holds. The metadata group decides that: a Raft group of its
-//! own, of which every node is a member.
+//! Tracks which nodes belong to the cluster, and which partitions each node holds. The metadata group decides both. The metadata group is a
+//! separate Raft group, of which every node is a member.
 //!
-//! - [`command`]: what can be proposed; [`state`]: what follows from it, pure.
+//! - [`command`]: the commands that can be proposed; [`state`]: the state that results from the commands, pure.
 //! - [`records`]: the product's key-value map in that state.
 //! - [`machine`]: the state on this node, in memory and in a small file.
-//! - [`identity`]: which node of which cluster this directory belongs to; [`directory`]: whether all of it does.
-//! - [`incarnation`]: which start of the node this is; [`incarnations`]: the newest one of each other node.
-//! - [`founding`]: how nodes that are all new agree which one creates the cluster, pure; [`conflict`]: whether a node has created one
-//!   by mistake.
-//! - [`addresses`]: where nodes say that they are.
-//! - [`join`]: what a node asks a member to enter; [`answering`]: what a new node answers; [`enter`]: how it gets its cluster.
+//! - [`identity`]: the node and cluster that this directory belongs to; [`directory`]: whether all files belong to that node.
+//! - [`incarnation`]: the current start of this node; [`incarnations`]: the newest start of each other node.
+//! - [`founding`]: how new nodes agree on the node that creates the cluster, pure; [`conflict`]: whether a node has created a cluster by
+//!   mistake.
+//! - [`addresses`]: the addresses that nodes have announced.
+//! - [`join`]: the requests of a joining node; [`founding_responder`]: the responses of a new node; [`enter`]: how a new node gets its cluster.
 //! - [`placement`]: which nodes should hold which partitions, and who should lead, pure.
-//! - [`reconcile`]: the next step of a group's members towards what is wanted, pure.
+//! - [`reconcile`]: the next step from a group's current members to the wanted members, pure.
 //! - [`silence`]: how long nodes have been silent; [`readiness`]: how long they have been ready to lead, pure.
 //!
-//! [`crate::control::controller`] brings all this about.
+//! [`crate::control::controller`] makes these decisions and carries them out.
 
 pub mod addresses;
 pub mod command;

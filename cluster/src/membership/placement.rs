@@ -1,7 +1,7 @@
-//! Which nodes should hold which partitions, and who should lead them. Pure.
+//! Decides which nodes should hold and lead each partition. Pure.
 //!
-//! No zone holds more replicas of a partition than it must. Within that limit, the numbers of replicas on two nodes differ by at most
-//! one. As few replicas as possible are moved: a node keeps a partition unless that would leave another node with too few.
+//! No zone holds more replicas of a partition than necessary. Within that limit, the numbers of replicas on two nodes differ by at most
+//! one. As few replicas as possible are moved: a node keeps a partition unless another node would have too few replicas.
 
 use super::zones::Zones;
 use cluster_base::{NodeId, PartitionId};
@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Which nodes hold each partition.
 pub type Placement = BTreeMap<PartitionId, Vec<NodeId>>;
 
-/// The placement that follows from `current` for these nodes.
+/// Computes the placement for `nodes`, starting from `current`.
 ///
-/// `replicas`: how many a partition should have; fewer where there are fewer nodes. At least one node.
+/// Each partition gets `replicas` replicas, or one per node if there are fewer nodes. `nodes` must not be empty.
 pub fn plan(current: &Placement, nodes: &BTreeSet<NodeId>, zones: &Zones, replicas: usize) -> Placement {
     assert!(!nodes.is_empty(), "a cluster has at least one node");
     let replicas = replicas.clamp(1, nodes.len());
@@ -26,6 +26,7 @@ pub fn plan(current: &Placement, nodes: &BTreeSet<NodeId>, zones: &Zones, replic
         *load.entry(*holder).or_default() += 1;
     }
 
+    // Drop surplus replicas, first from zones that are over the limit, and then from the busiest nodes.
     for holders in next.values_mut() {
         while let Some((is_crowded, _, node)) =
             holders.iter().map(|node| (zones.count_with(*node, holders) > limit, load[node], *node)).max()
@@ -36,6 +37,7 @@ pub fn plan(current: &Placement, nodes: &BTreeSet<NodeId>, zones: &Zones, replic
         }
     }
 
+    // Add the missing replicas. Choosing the least busy node keeps the number of later moves low.
     for holders in next.values_mut() {
         while holders.len() < replicas {
             let free = nodes.iter().copied().filter(|node| may_join(*node, holders));
@@ -45,6 +47,7 @@ pub fn plan(current: &Placement, nodes: &BTreeSet<NodeId>, zones: &Zones, replic
         }
     }
 
+    // Even out the rest, for example after a node has joined a cluster whose partitions have all their replicas.
     while let Some((partition, from, to)) = next_move(&next, &load, may_join) {
         let holders = next.entry(partition).or_default();
         holders.retain(|holder| *holder != from);
@@ -55,7 +58,7 @@ pub fn plan(current: &Placement, nodes: &BTreeSet<NodeId>, zones: &Zones, replic
     next
 }
 
-/// Returns a replica to move from a node that holds at least two more than another.
+/// Returns a replica to move, from a node that holds at least two replicas more than the target node.
 fn next_move(
     placement: &Placement,
     load: &BTreeMap<NodeId, usize>,
@@ -77,11 +80,11 @@ fn next_move(
 pub struct Led {
     /// The leader.
     pub leader: NodeId,
-    /// The nodes that could lead at once: voters that are caught up and alive, the leader among them.
+    /// The nodes that could lead immediately: the voters that are caught up and alive, including the leader.
     pub ready: BTreeSet<NodeId>,
 }
 
-/// The handovers that make the number of led partitions more even: at most `most`, and one for each partition.
+/// Returns up to `most` leadership transfers that spread the leaders more evenly, with at most one transfer per partition.
 pub fn handovers(mut led: BTreeMap<PartitionId, Led>, most: usize) -> Vec<(PartitionId, NodeId, NodeId)> {
     let mut handovers: Vec<(PartitionId, NodeId, NodeId)> = Vec::new();
     while handovers.len() < most
@@ -94,7 +97,7 @@ pub fn handovers(mut led: BTreeMap<PartitionId, Led>, most: usize) -> Vec<(Parti
     handovers
 }
 
-/// A handover to a node that leads at least two partitions less, if there is one; that with the largest difference first.
+/// Returns a transfer to a node that leads at least two partitions fewer than the current leader. The largest difference wins.
 fn next_handover(led: &BTreeMap<PartitionId, Led>) -> Option<(PartitionId, NodeId, NodeId)> {
     let mut load: BTreeMap<NodeId, usize> = BTreeMap::new();
     for partition in led.values() {

@@ -1,56 +1,56 @@
-//! The part of the metadata that says who may do what, and who did: keys, certificates, join tokens, the audit.
+//! The part of the metadata for access control and auditing: keys, certificates, join tokens and the audit log.
 
 use bytes::Bytes;
 use cluster_base::{NodeId, SecretHash};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Records of the audit that are kept. The metadata is written as a whole at each change: this is half a megabyte of it.
+/// The most audit records that are kept. The whole metadata is written at each change, and this many records add half a megabyte.
 pub const AUDIT_RECORDS_MAX: usize = 4096;
 
-/// Join tokens that have not expired.
+/// The most unexpired join tokens that are stored.
 const TOKENS_MAX: usize = 1024;
 
-/// What came with the third feature level.
+/// The metadata that feature level 3 has added.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Protection {
     /// How often `keys` have changed.
     pub keys_revision: u64,
     /// The product's keys, opaque.
     pub keys: Bytes,
-    /// The name that each node's certificate must have. Empty while nodes may talk in plain text; never empty again.
+    /// The name that each node's certificate must have. The map is empty while plain text is allowed, and never becomes empty again.
     pub certified: BTreeMap<NodeId, String>,
-    /// Those that are used up stay until they expire, so that a repeated command does not bring them back.
+    /// The join tokens. A token that is used up stays until it expires, so that a retried command does not restore the token.
     pub tokens: BTreeMap<SecretHash, JoinToken>,
-    /// The oldest first.
+    /// The audit log, oldest record first.
     pub audit: VecDeque<AuditRecord>,
 }
 
-/// What lets nodes into a cluster whose nodes have certificates.
+/// Admits nodes to a cluster whose nodes have certificates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinToken {
-    /// Its end, in ms since 1970.
+    /// When the token expires, in ms since 1970.
     pub expires_ms: u64,
-    /// How many more nodes it lets in.
+    /// How many more nodes the token admits.
     pub uses: u32,
 }
 
-/// Something that somebody has asked for.
+/// A request that is recorded in the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
-    /// Drawn at random. A second record with it only adds the outcome.
+    /// A random number. A second record with the same id only adds the outcome.
     pub id: u128,
-    /// When, in ms since 1970.
+    /// When the request was made, in ms since 1970.
     pub at_ms: u64,
-    /// Who has asked.
+    /// Who made the request.
     pub who: String,
-    /// From which address.
+    /// The address that the request came from.
     pub from: String,
-    /// At which node.
+    /// The node that received the request.
     pub node: NodeId,
-    /// For what.
+    /// What was requested.
     pub what: String,
-    /// What became of it; `None` as long as that is not known.
+    /// The result of the request; `None` while the result is unknown.
     pub outcome: Option<String>,
 }
 
@@ -60,7 +60,7 @@ impl Protection {
         !self.certified.is_empty()
     }
 
-    /// Returns the revision that has these keys; `None` if `base` is not the current one.
+    /// Replaces the keys, and returns their revision. Returns `None` if the keys differ and `base` is not the current revision.
     pub(super) fn change_keys(&mut self, base: u64, keys: Bytes) -> Option<u64> {
         if self.keys != keys {
             if base != self.keys_revision {
@@ -71,7 +71,7 @@ impl Protection {
         Some(self.keys_revision)
     }
 
-    /// Returns whether the token is there now.
+    /// Drops the expired tokens, and adds a token unless the table is full. Returns whether the token is now stored.
     pub(super) fn add_token(&mut self, hash: SecretHash, token: JoinToken, now_ms: u64) -> bool {
         self.tokens.retain(|_, token| token.expires_ms > now_ms);
         if self.tokens.len() < TOKENS_MAX {
@@ -80,7 +80,7 @@ impl Protection {
         self.tokens.contains_key(&hash)
     }
 
-    /// Uses the first of these tokens that is valid. Returns whether there was one.
+    /// Uses the first valid token of `hashes`. Returns whether any token was valid.
     pub(super) fn use_token(&mut self, hashes: &[SecretHash], now_ms: u64) -> bool {
         hashes.iter().any(|hash| {
             let valid = self.tokens.get_mut(hash).filter(|token| token.uses > 0 && token.expires_ms > now_ms);
@@ -100,7 +100,8 @@ impl Protection {
     }
 }
 
-/// What stands in for the token of a node that creates a cluster together with others: the cluster expects it at this address.
+/// Returns the substitute for the join token of a node that creates a cluster together with other nodes. The substitute is derived from the
+/// address at which the cluster expects the node.
 pub fn invitation(address: &str) -> SecretHash {
     SecretHash::of(format!("invited at {address}").as_bytes())
 }

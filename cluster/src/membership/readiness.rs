@@ -26,7 +26,7 @@ impl Readiness {
         }
     }
 
-    /// Whether a node has been ready to lead a partition for at least so long.
+    /// Returns whether a node has been ready to lead a partition for at least `time`.
     pub fn has_lasted(&self, partition: PartitionId, node: NodeId, time: Duration, now: Instant) -> bool {
         self.since.get(&(partition, node)).is_some_and(|(_, since)| now.duration_since(*since) >= time)
     }

@@ -1,4 +1,4 @@
-//! The next step from a group's members to those that it should have. Each step is safe by itself. Pure.
+//! Computes the next step from a group's current members to the wanted members. Each step is safe by itself. Pure.
 
 use crate::raft::View;
 use cluster_base::NodeId;
@@ -28,15 +28,18 @@ pub enum Step {
     HandOver(NodeId),
 }
 
-/// The next step for the leader of a group, or `None` if there is nothing (more) to do now.
+/// Returns the next step for the leader of a group, or `None` if there is nothing to do now.
 ///
-/// `is_alive`: whether messages of a node have arrived lately. `is_caught_up`: whether its log has all but the newest entries. Rules:
+/// `is_alive` says whether a node's messages have arrived recently. `is_caught_up` says whether a node's log has all but the newest
+/// entries. The rules are:
 /// - Voters are added once they are caught up and alive.
-/// - A new voter takes the place of a dead one, and never joins it. The new node may die too, and the two must not outvote the others.
-/// - Other voters are removed only in a step after which all wanted voters vote, so a group never has fewer than it had or should have.
-/// - A group does not get voters of which most are unreachable: it would need them at once, even to undo the change.
-/// - A leader that is to be removed hands over first, so that the group is not without a leader until an election. A leader that
-///   has no vote any more changes nothing.
+/// - A new voter replaces a dead voter, and is never added beside it. The new node may die too, and two dead voters must not cost the group
+///   its majority.
+/// - Other voters are removed only in a step after which all wanted voters vote. So a group never has fewer voters than both its old and
+///   its wanted number.
+/// - A majority of the new set of voters must be reachable. The group would need that majority immediately, even to undo the change.
+/// - A leader that is to be removed transfers its leadership first, so that the group does not have to wait for an election. A leader that
+///   has lost its vote changes nothing.
 pub fn next_step(
     own: NodeId,
     view: &View,
@@ -44,7 +47,7 @@ pub fn next_step(
     is_alive: impl Fn(NodeId) -> bool,
     is_caught_up: impl Fn(NodeId) -> bool,
 ) -> Option<Step> {
-    // This node was removed, and leads until a voter has taken over. That one decides.
+    // This node was removed, and leads only until a voter has taken over. The next leader decides on further steps.
     if !view.voters.iter().any(|set| set.contains(&own)) {
         return None;
     }
@@ -68,12 +71,12 @@ pub fn next_step(
         let successor = voters.intersection(&next).copied().find(may_lead);
         return successor.map(Step::HandOver).or(change);
     }
-    // The voters are right, or have to wait: remove learners that are not wanted.
+    // The voters are as wanted, or cannot change yet. Remove the learners that are not wanted.
     let is_wanted = |node: &&NodeId| wanted.voters.contains(node) || wanted.learners.contains(node);
     view.learners.iter().find(|node| !is_wanted(node)).map(|node| Step::RemoveLearner(*node))
 }
 
-/// Returns the next voters on the way to the wanted ones, which are the present ones if the group has to wait.
+/// Returns the next set of voters on the way to `wanted`. Returns the current voters if the group has to wait.
 fn next_voters(
     voters: &BTreeSet<NodeId>,
     wanted: &BTreeSet<NodeId>,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// The limit for all keys and values together: half of the largest `metadata` file that a node can read.
 const BYTES_MAX: usize = 32 << 20;
 
-/// The changes whose retries are recognized. The router retries within seconds, and there are a few changes a minute.
+/// How many recent changes are remembered, to recognize retries. The router retries within seconds, and there are a few changes a minute.
 const REMEMBERED_MAX: usize = 256;
 
 /// The records at one revision. Cheap to clone.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Since when each unreachable node has been so.
+/// The time at which each unreachable node became unreachable.
 #[derive(Debug, Default)]
 pub struct Silence {
     since: BTreeMap<NodeId, Instant>,
@@ -18,7 +18,7 @@ impl Silence {
         self.since = silent.map(|node| (node, before.get(&node).copied().unwrap_or(now))).collect();
     }
 
-    /// The nodes that have been unreachable for at least so long.
+    /// Returns the nodes that have been unreachable for at least `time`.
     pub fn longer_than(&self, time: Duration, now: Instant) -> BTreeSet<NodeId> {
         let long = self.since.iter().filter(|(_, since)| now.duration_since(**since) >= time);
         long.map(|(node, _)| *node).collect()

@@ -20,52 +20,53 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const SLOTS: usize = 1024;
 const _: () = assert!(PARTITIONS_MAX as usize <= SLOTS, "every partition has a slot");
 
-/// All that the metadata group knows.
+/// The state of the metadata group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// The cluster, once its first entry is applied.
     pub cluster: Option<ClusterInfo>,
-    /// All nodes that ever entered.
+    /// All nodes that have ever joined.
     pub nodes: BTreeMap<NodeId, Node>,
     /// Which partition owns each slot.
     pub slots: Vec<PartitionId>,
-    /// Which nodes should hold each partition, in order of joining it.
+    /// The nodes that should hold each partition, in the order in which the nodes were assigned.
     pub placement: BTreeMap<PartitionId, Vec<NodeId>>,
     /// How often the placement has changed.
     pub placement_version: u64,
-    /// Not in the first layout of the state, which old nodes read. [`super::machine`] stores it beside that.
+    /// The feature level and the settings. Old nodes read the first layout of the state, which lacks this field. So [`super::machine`]
+    /// stores the field after that layout.
     #[serde(skip)]
     pub features: Features,
-    /// Nor is this.
+    /// The keys, certificates, join tokens and audit log. Stored after the first layout, like `features`.
     #[serde(skip)]
     pub protection: Protection,
-    /// Nor is this.
+    /// The product's sources. Stored after the first layout, like `features`.
     #[serde(skip)]
     pub sources: Sources,
-    /// When the newest complete backup began, in ms since 1970; 0 if there is none. Not in the first layout either.
+    /// When the newest complete backup began, in ms since 1970; 0 if there is no backup. Stored after the first layout, like `features`.
     #[serde(skip)]
     pub last_backup_ms: u64,
-    /// The product's records. Not in the first layout either.
+    /// The product's records. Stored after the first layout, like `features`.
     #[serde(skip)]
     pub records: Records,
-    /// Not in the first layout either.
+    /// The zones of the nodes. Stored after the first layout, like `features`.
     #[serde(skip)]
     pub zones: Zones,
 }
 
-/// The definitions of what the product reads by itself. They came with the sixth feature level.
+/// The definitions of the sources that the product reads by itself. Feature level 6 has added sources.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sources {
     /// How often `definitions` have changed.
     pub revision: u64,
-    /// Opaque.
+    /// The definitions, which are opaque to the cluster.
     pub definitions: Confidential,
 }
 
-/// The feature level, and what came with the second one.
+/// The feature level, and the metadata that level 2 has added.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Features {
-    /// What all members understand. Never goes down.
+    /// The level that all members support. The level never decreases.
     pub level: u16,
     /// How often `settings` have changed.
     pub revision: u64,
@@ -79,32 +80,33 @@ impl Default for Features {
     }
 }
 
-/// What is set when a cluster is created. Only the replication factor can change.
+/// The values that are set when a cluster is created. Only the replication factor can change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterInfo {
-    /// Its identity.
+    /// The cluster's id.
     pub id: ClusterId,
     /// Product settings, opaque.
     pub settings: Bytes,
-    /// How many replicas a partition should have, as far as there are nodes.
+    /// How many replicas a partition should have, if there are enough nodes.
     pub replication_factor: u8,
 }
 
 /// A node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Where it is.
+    /// The node's name and addresses.
     pub address: NodeAddress,
-    /// The entry number that it asked with; 0 for the first node.
+    /// The entry number with which the node asked to join; 0 for the first node.
     pub entry: u128,
-    /// Whether it belongs to the cluster, and should hold partitions.
+    /// Whether the node belongs to the cluster, and whether it should hold partitions.
     pub standing: NodeState,
 }
 
 impl State {
     /// Applies one command.
     ///
-    /// The state may have changed since the command was proposed, so its conditions are checked here, where all replicas agree on them.
+    /// The state may have changed since the command was proposed. So the command's conditions are checked here, where all replicas get the
+    /// same result.
     pub fn apply(&mut self, command: Command) -> Outcome {
         match command {
             // These commands change the members. An encrypted cluster admits nodes only with `AddCertifiedNode`.
@@ -188,7 +190,8 @@ impl State {
         self.nodes.iter().filter(|(_, node)| node.standing != NodeState::Left).map(|(id, _)| *id).collect()
     }
 
-    /// Returns the other members that have the cluster address of this node. They can be newer, if this node's disk was away for a while.
+    /// Returns the other members that have the same cluster address as node `id`. These members can be newer than `id`, if the disk of `id`
+    /// was missing for a while.
     pub fn predecessors(&self, id: NodeId) -> Vec<NodeId> {
         let Some(own) = self.nodes.get(&id) else { return Vec::new() };
         let others = self.nodes.iter().filter(|(other, old)| **other != id && old.standing != NodeState::Left);
@@ -209,12 +212,12 @@ impl State {
         Some(placement::plan(&self.placement, &takers, &self.zones, cluster.replication_factor.into()))
     }
 
-    /// A node's standing; unknown nodes count as having left.
+    /// Returns a node's state. An unknown node counts as having left.
     pub fn node_state(&self, node: NodeId) -> NodeState {
         self.nodes.get(&node).map_or(NodeState::Left, |node| node.standing)
     }
 
-    /// The partitions that a node should hold: none once it has left, whatever the placement still says.
+    /// Returns the partitions that a node should hold. A node that has left should hold no partition, even if the placement still lists it.
     pub fn placed_on(&self, node: NodeId) -> Vec<PartitionId> {
         let is_member = self.node_state(node) != NodeState::Left;
         let placed = self.placement.iter().filter(|(_, nodes)| is_member && nodes.contains(&node));
@@ -277,7 +280,8 @@ impl State {
         let Some(known) = self.nodes.get(&id).filter(|known| known.standing != NodeState::Left) else {
             return Outcome::Refused;
         };
-        // A member that moves does not replace the member whose address it takes, as a new node would. That one has moved too.
+        // A new node replaces the member whose address it takes, but a member that moves does not. The member that had the address has
+        // moved too, so its address is now unknown.
         if ClusterFeature::AddressSwaps.is_supported_at(self.features.level) && known.address.cluster != address.cluster
         {
             for other in self.nodes.values_mut().filter(|other| other.address.cluster == address.cluster) {

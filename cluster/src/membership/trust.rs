@@ -1,4 +1,4 @@
-//! Whom a node with a certificate believes, by its copy of the metadata.
+//! Decides which peers a node with a certificate trusts, based on the node's copy of the metadata.
 
 use super::state::State;
 use crate::tls::Certificate;
@@ -11,24 +11,25 @@ use tokio::sync::watch;
 #[derive(Debug)]
 pub struct Trust {
     states: watch::Receiver<Arc<State>>,
-    /// Whether nodes may have entered that this one has not heard of. One of them may be the leader that has to tell it.
+    /// Whether nodes may have joined that this node does not know yet. Such a node may be the leader from which this node must get the
+    /// metadata.
     may_be_behind: AtomicBool,
 }
 
 impl Trust {
-    /// Follows these states of the metadata.
+    /// Creates a `Trust` that follows the metadata in `states`.
     pub fn new(states: watch::Receiver<Arc<State>>) -> Trust {
         Trust { states, may_be_behind: AtomicBool::new(true) }
     }
 
-    /// While this is true, a certificate of the CA is believed for a node id that the metadata does not have.
+    /// While `may_be_behind` is true, any certificate of the CA is accepted for a node id that the metadata does not have.
     pub fn set_may_be_behind(&self, may_be_behind: bool) {
         self.may_be_behind.store(may_be_behind, Ordering::Relaxed);
     }
 }
 
 impl Roster for Trust {
-    /// A node that is new or alone has nobody who could need plain text.
+    /// A node that is new or alone allows no plain text, because it has no peer that could need plain text.
     fn allows_plain(&self) -> bool {
         let state = self.states.borrow();
         (!state.protection.is_encrypted() || cluster_base::planted::has("falls-back-for-ever")) && state.nodes.len() > 1
@@ -36,7 +37,7 @@ impl Roster for Trust {
 
     fn may_speak_as(&self, identity: Identity, certificate: &Certificate) -> bool {
         let state = self.states.borrow();
-        // A node of another cluster is refused for being that, with a message that says so.
+        // A node of another cluster passes here, so that the handshake can reject the node with a message about the wrong cluster.
         let is_ours = state.cluster.as_ref().is_some_and(|cluster| cluster.id == identity.cluster);
         if !is_ours || !state.protection.is_encrypted() {
             return true;

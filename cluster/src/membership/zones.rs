@@ -1,6 +1,7 @@
 //! Zones are groups of nodes that can fail together. Pure.
 //!
-//! A node without a zone fails alone. So a cluster without zones needs no rules of its own, and nodes can get theirs one at a time.
+//! A node without a zone is assumed to fail alone. So a cluster without zones needs no special rules, and the nodes can get their zones one
+//! at a time.
 
 use cluster_base::NodeId;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Appending at the leader: payloads and bytes in flight are bounded, and appends are rejected early when the disk is full.
+//! Appends entries at the leader. Payloads and bytes in flight are bounded, and appends are rejected early when the disk is full.
 
 use super::replica::{CREDIT_BYTES, Replica};
 use super::rounds::{Priority, Proposal};
@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-/// Wait before the next attempt at a leader that may not write at the moment.
+/// The delay before the next attempt at a leader that may not write at the moment.
 const RETRY: Duration = Duration::from_millis(20);
 
 /// An entry that is durable on a majority and applied on the leader.
@@ -50,17 +50,18 @@ pub enum AppendError {
 /// Why this node did not append an entry as the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Rejection {
-    /// It does not lead; another node may, if it is known. Nothing was appended.
+    /// This node is not the leader. The value is the leader, if known. Nothing was appended.
     NotLeader(Option<NodeId>),
     /// As in [`AppendError`].
     Failed(AppendError),
 }
 
 impl Replica {
-    /// Appends as the leader of `term`, and not otherwise: for entries that only this leadership may write, such as checkpoints.
+    /// Appends an entry, but only if this node is the leader of `term`. This is for entries that only this leadership may write, such as
+    /// checkpoints.
     ///
-    /// On a full disk this is accepted for longer than clients' appends, as long as the entry is sure to fit: checkpoints
-    /// are what lets the log shrink again.
+    /// On a full disk, such entries are accepted for longer than clients' appends, because checkpoints let the log shrink again. The entry
+    /// must still be certain to fit.
     pub async fn propose(&self, term: Term, payload: Bytes, deadline: Instant) -> Result<Appended, AppendError> {
         self.append_here(Some(term), Priority::Live, payload, deadline).await.map_err(|refusal| match refusal {
             Rejection::NotLeader(_) => AppendError::NotLeading,
@@ -90,7 +91,7 @@ impl Replica {
         let may_use_reserve =
             term.is_some() || priority == Priority::Maintenance || self.inner.group.id().partition().is_none();
         let priority = if payload.len() > LIVE_BYTES_MAX { Priority::Bulk } else { priority };
-        // The rejection must reach the caller before its deadline, which it would take for a sign of a lost majority.
+        // The rejection must reach the caller before the deadline, because the caller would take a timeout as a sign of a lost majority.
         let now = Instant::now();
         let held_until = now + deadline.saturating_duration_since(now) * 3 / 4;
         loop {
@@ -103,6 +104,9 @@ impl Replica {
             if !has_room {
                 return Err(Rejection::Failed(AppendError::DiskFull));
             }
+
+            // A client's entry also needs an allowance. The product renews the allowance after each measurement of the disk, so a short
+            // wait may help.
             let allowed = if may_use_reserve { None } else { context.log.allowance().take(payload.len() as u64) };
             if allowed.is_none() && !may_use_reserve {
                 if Instant::now() + RETRY >= held_until {
@@ -128,8 +132,8 @@ impl Replica {
         }
     }
 
-    /// Hands the entry to Raft. The credit for its bytes is held until Raft is done with it, even if the caller has stopped
-    /// waiting. So the bytes that a leader without a majority accepts are bounded.
+    /// Hands the entry to Raft. The credit for the entry's bytes is held until Raft is done with the entry, even if the caller has stopped
+    /// waiting. This bounds the bytes that a leader without a majority accepts.
     async fn submit(
         &self,
         term: Option<Term>,
@@ -139,7 +143,7 @@ impl Replica {
         deadline: Instant,
     ) -> Result<Result<Written, WriteError>, Rejection> {
         let units = u32::try_from(payload.len() / CREDIT_BYTES + 1).expect("a payload has at most 13 MiB");
-        // The leader's own entries need no credit. They come one at a time, and the clients' entries that hold the credit may be
+        // The leader's own entries need no credit. These entries come one at a time, and the clients' entries that hold the credit may be
         // waiting for them.
         let units = if term.is_some() { 0 } else { units };
         let credit = match priority {
@@ -152,7 +156,7 @@ impl Replica {
         let (done, receiver) = oneshot::channel();
         match term {
             None => {
-                // Fails only if the replica is closed; then `done` is dropped and the caller notices.
+                // Sending fails only if the replica is closed. `done` is then dropped, which the caller notices.
                 let _ = self.inner.proposals.send(Proposal { payload, priority, credit, allowed, done });
             }
             // These entries bypass the rounds, which may be held until a checkpoint lets the log's reader continue.

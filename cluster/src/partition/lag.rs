@@ -1,11 +1,12 @@
-//! How far the log's reader on the leader is behind, and which appends have to wait for it. Pure.
+//! Tracks how far the log's reader on the leader is behind, and which appends have to wait for the reader. Pure.
 //!
-//! Queries wait until the reader has read everything that was acknowledged before them, so this backlog must be short. Its limit is
-//! what the reader has read in the last [`WINDOW`]: the cost of a byte varies too much for a fixed size.
+//! A query waits until the reader has read everything that was acknowledged before the query, so this backlog must be short. The backlog's
+//! limit is the number of bytes that the reader has read in the last [`WINDOW`], because the cost of a byte varies too much for a fixed
+//! limit.
 //!
 //! - Bulk appends wait while the backlog exceeds the limit, however long that takes. While queries arrive, their limit is much lower.
-//! - Live appends count only their own bytes against the limit, so bulk appends never make them wait. Above the limit they slow down,
-//!   but never stop.
+//! - Live appends count only their own bytes against the limit, so they never wait because of bulk appends. Above the limit, live appends
+//!   slow down, but never stop.
 //! - The limit is at most a quarter of a log segment. On a full disk, the last segment is reserved for what the reader writes about the
 //!   backlog, and only after that can older segments be purged.
 
@@ -14,26 +15,28 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The backlog may be as large as what the reader has read in this time. Half of the second that a query should wait at most, because
-/// live appends can add as much again.
+/// The backlog may be as large as what the reader has read in this time. A query should wait at most one second, and this is half of that
+/// time, because live appends can add as much again.
 const WINDOW: Duration = Duration::from_millis(500);
-/// The reader's progress is remembered in steps of this length, which bounds their number.
+/// The reader's progress is remembered in steps of this length, which bounds the number of steps.
 const STEP: Duration = Duration::from_millis(20);
-/// The limit while the reader has read less than this, as after a quiet time: some 150,000 events, or two rounds of the largest size.
+/// The lowest limit, which applies when the reader has read little, as after a quiet time. This is some 150,000 events, or two rounds of
+/// the largest size.
 const LIMIT_BYTES_MIN: usize = 2 << 20;
 /// While queries arrive, bulk appends wait if the log has more unread bytes than this: some 20,000 events.
 const AWAITED_BYTES_MAX: usize = 256 << 10;
-/// The same, including rounds in flight. Larger than [`AWAITED_BYTES_MAX`], because rounds have to follow each other closely.
+/// Like [`AWAITED_BYTES_MAX`], but includes the rounds in flight. This limit is larger, because rounds have to follow each other closely.
 const AWAITED_WITH_IN_FLIGHT_BYTES_MAX: usize = 1 << 20;
 const _: () = assert!(AWAITED_BYTES_MAX < AWAITED_WITH_IN_FLIGHT_BYTES_MAX);
 const _: () = assert!(AWAITED_WITH_IN_FLIGHT_BYTES_MAX < LIMIT_BYTES_MIN);
-/// Live appends continue at this many bytes a second however far the reader is behind, so a reader that hangs does not stop them. A
-/// reader with a tenth of a core is faster.
+/// Live appends continue at this many bytes per second, no matter how far the reader is behind, so a reader that hangs does not stop them.
+/// Even a reader with a tenth of a core is faster.
 const TRICKLE_BYTES: f64 = (128 << 10) as f64;
-/// The time between two rounds then, at least and at most. The longest is below the time after which entries are sent again.
+/// The shortest and the longest pause between two rounds at that rate. The longest pause is shorter than the time after which entries are
+/// resent.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_millis(1500);
-/// Most rounds that are remembered one by one; further ones are added to the last.
+/// The most rounds that are remembered individually. Further rounds are merged into the last round.
 const ROUNDS_MAX: usize = 1024;
 
 /// The bytes of some entries.
@@ -56,7 +59,7 @@ impl Size {
     }
 }
 
-/// What the reader has not read yet, and how fast it reads.
+/// The reader's backlog and speed.
 #[derive(Default)]
 pub(super) struct Lag {
     reader: ReaderPosition,
@@ -68,7 +71,7 @@ pub(super) struct Lag {
     unread: Size,
     /// The start of each recent [`STEP`], and the bytes that the reader has read in it. Oldest first.
     steps: VecDeque<(Instant, usize)>,
-    /// When the pause after the last round with live appends ends. It applies only above the limit.
+    /// When the pause after the last round with live appends ends. The pause applies only above the limit.
     trickle_at: Option<Instant>,
     limit_bytes_max: Option<usize>,
 }
@@ -101,7 +104,7 @@ impl Lag {
         }
     }
 
-    /// Records the reader's position. The bytes that it has passed count as read at `now`.
+    /// Records the reader's position. The bytes that the reader has passed count as read at `now`.
     pub fn reader_at(&mut self, reader: ReaderPosition, now: Instant) {
         self.reader = reader;
         while self.steps.pop_front_if(|(start, _)| now - *start >= WINDOW).is_some() {}
@@ -125,8 +128,8 @@ impl Lag {
         );
     }
 
-    /// Whether [`Lag::reader_at`] must be called as soon as the reader moves. A smaller backlog neither holds appends, nor distorts the
-    /// reader's speed if its end is noticed late.
+    /// Returns whether [`Lag::reader_at`] must be called as soon as the reader moves. A small backlog needs no prompt calls: it holds no
+    /// appends, and noticing its end late does not distort the reader's speed.
     pub fn needs_reader_updates(&self) -> bool {
         self.unread.total + self.in_flight.total > AWAITED_BYTES_MAX
     }

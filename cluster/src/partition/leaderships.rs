@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The leaderships of a node. Cheap to clone; all clones are the same.
+/// The leaderships of a node. Cheap to clone, and all clones share the same state.
 #[derive(Clone)]
 pub struct Leaderships {
     metadata: Arc<watch::Sender<Option<Term>>>,
@@ -20,7 +20,7 @@ impl Default for Leaderships {
 }
 
 impl Leaderships {
-    /// The term this node leads the group in, if it does.
+    /// Returns the term in which this node leads the group, or `None` if this node does not lead.
     pub fn of(&self, group: GroupId) -> Option<Term> {
         match group.partition() {
             Some(partition) => self.partitions.borrow().get(&partition).copied(),
@@ -28,7 +28,7 @@ impl Leaderships {
         }
     }
 
-    /// The partitions, whenever that changes.
+    /// Returns a watch of the partitions that this node leads, with their terms.
     pub fn partitions(&self) -> watch::Receiver<BTreeMap<PartitionId, Term>> {
         self.partitions.subscribe()
     }

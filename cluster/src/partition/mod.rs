@@ -1,7 +1,7 @@
 //! One replica of one partition: what this node does with it as leader and as follower.
 //!
 //! - [`replica`]: the replica and its tasks.
-//! - [`append`]: appending as the leader; [`rounds`]: entries go into Raft together; [`lag`]: when they wait for the log's reader.
+//! - [`append`]: appending as the leader; [`rounds`]: batching entries for Raft; [`lag`]: when entries wait for the log's reader.
 //! - [`read_barrier`]: linearizable reads; [`tail`]: reading the log.
 //! - [`leaderships`]: which groups this node leads; [`rebuild`]: fetching a lost state from another replica.
 

@@ -1,7 +1,7 @@
 //! Linearizable reads: a leader confirms with a majority that it still leads, once for all callers that wait.
 //!
-//! A round is one [`Group::read_index`]. A call needs a round that begins after it: an earlier round could miss a write that was
-//! acknowledged in between. So calls that arrive during a round wait for the next round.
+//! A round is one [`Group::read_index`]. A call needs a round that begins after the call, because an earlier round could miss a write that
+//! was acknowledged in between. So calls that arrive during a round wait for the next round.
 
 use crate::raft::{Group, WriteError};
 use cluster_base::Offset;
@@ -17,7 +17,7 @@ pub(super) const WAITING_MAX: usize = 1024;
 /// How often the task yields before a round at most, to collect more callers. A round costs as much as several calls.
 const TURNS_MAX: usize = 4;
 
-/// Wait before the next attempt at a leader that could not be confirmed.
+/// The delay before the next attempt at a leader that could not be confirmed.
 const RETRY: Duration = Duration::from_millis(20);
 
 /// Sends the outcome of a round to one caller.
@@ -60,7 +60,7 @@ pub(super) async fn wait(callers: &mpsc::Sender<Caller>, deadline: Instant) -> R
     }
 }
 
-/// Runs one round after the other, each for all callers that came before it began.
+/// Runs one round after another. Each round serves all callers that arrived before the round began.
 pub(super) async fn run(group: Arc<Group>, mut requests: mpsc::Receiver<Caller>) {
     let mut waiting = Vec::new();
     while requests.recv_many(&mut waiting, WAITING_MAX).await > 0 {

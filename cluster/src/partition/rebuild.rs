@@ -1,7 +1,8 @@
-//! Rebuilding a replica whose store is lost or damaged. Its log no longer holds the entries that the store has lost, so the state
+//! Rebuilds a replica whose store is lost or damaged. The replica's log no longer holds the entries that the store has lost, so the state
 //! of another replica is fetched before the group is opened.
 //!
-//! The log itself is intact, including the vote. Only entries that are in the fetched state, or that contradict it, are dropped.
+//! The log itself is intact, including the vote. The only entries that are dropped are those that the fetched state contains or
+//! contradicts.
 
 use crate::log::GroupLog;
 use crate::raft::GroupContext;
@@ -25,7 +26,7 @@ const CAPTURE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A transfer is dropped if no chunk was asked for in this time.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
-/// Asks for the next chunk of a transfer; the first opens it.
+/// A request for the next chunk of a transfer. The first request opens the transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Fetch {
     transfer: u64,
@@ -41,7 +42,7 @@ enum Fetched {
     Chunk,
     /// There are no more chunks.
     End,
-    /// There is no such transfer, or the state cannot be read. The other node may begin again, or ask another replica.
+    /// The transfer is unknown, or the state cannot be read. The fetching node may start again, or ask another replica.
     Lost,
     /// This node has lost the state, too.
     Gone,
@@ -50,7 +51,7 @@ enum Fetched {
 /// Why another replica's state was not fetched.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    /// The other node has lost it, too.
+    /// The other node has lost the state too.
     #[error("its store is also lost")]
     Gone,
     /// Any other reason; trying again may help.
@@ -58,7 +59,7 @@ pub enum FetchError {
     Io(#[from] io::Error),
 }
 
-/// Whether entries were purged from the log that `machine`'s durable state does not have.
+/// Returns whether the log has purged entries that the durable state of `machine` lacks.
 pub fn has_lost_store(log: &GroupLog, machine: &dyn StateMachine) -> bool {
     let durable = machine.durable().position;
     log.state().purged.is_some_and(|purged| durable.is_none_or(|durable| durable.offset < purged.offset))
@@ -106,9 +107,10 @@ pub async fn fetch(
     Ok(log.purge(position).await?)
 }
 
-/// Drops all entries if the log has another entry than the state at the state's position: later entries were then never committed,
-/// and earlier ones are in the state. This is also called whenever a group opens, because a crash may have come right after the
-/// state was installed.
+/// Drops all entries if the log and the state have different entries at the state's position. The later entries were then never committed,
+/// and the earlier entries are in the state.
+///
+/// This function also runs whenever a group opens, because a crash may have occurred right after the state was installed.
 pub async fn drop_contradictions(log: &GroupLog, position: LogPosition) -> io::Result<()> {
     let held = log.position(position.offset);
     if held.is_some_and(|held| held != position) {
@@ -154,13 +156,13 @@ struct Donor {
 }
 
 impl Donors {
-    /// Drops abandoned transfers, because each keeps a captured state in memory.
+    /// Drops abandoned transfers, because each transfer keeps a captured state in memory.
     pub async fn sweep(&self) {
         let now = Instant::now();
         self.open.lock().await.retain(|_, donor| now - donor.used < IDLE_MAX);
     }
 
-    /// Answers one request for a chunk of the state that `machine` holds.
+    /// Responds to one request for a chunk of the state that `machine` holds.
     pub async fn serve(&self, from: NodeLabel, request: Request, machine: Arc<dyn StateMachine>, reply: Reply) {
         let served = match envelope::decode(&request.header) {
             Ok(fetch) => self.next((from.id, request.group), fetch, &machine).await,
@@ -176,7 +178,7 @@ impl Donors {
         reply.send(Response { header: envelope::encode(&fetched), body: chunk.into_iter().collect() });
     }
 
-    /// Answers that this node has lost the state, too.
+    /// Responds that this node has lost the state too.
     pub fn refuse(reply: Reply) {
         reply.send(Response { header: envelope::encode(&Fetched::Gone), body: Vec::new() });
     }

@@ -25,14 +25,14 @@ use tokio::time::{Instant, timeout};
 /// Appends in flight are counted in units of this many bytes.
 pub(super) const CREDIT_BYTES: usize = 1024;
 
-/// A member counts as caught up if its log lacks no more entries than this: at full load, this many are in flight to it.
+/// A member counts as caught up if its log lacks at most this many entries. At full load, this many entries are in flight to a member.
 const BEHIND_ENTRIES_MAX: usize = 256;
 
-/// Bytes of these entries at most. 8 MiB: a slow disk (20 MB/s) writes that within half a second, which is how long a partition takes no
-/// writes if the member becomes its leader.
+/// The most bytes that a caught-up member may lack. A slow disk (20 MB/s) writes 8 MiB within half a second. If the member becomes the
+/// leader, the partition accepts no writes for that long.
 const BEHIND_BYTES_MAX: u64 = 8 << 20;
 
-/// The most entries that are kept for a member that is catching up. The log's index has each of them in memory.
+/// The most entries that are kept for a member that is catching up. The log's index keeps each entry in memory.
 const HELD_ENTRIES_MAX: u64 = 1 << 22;
 
 /// The pause before a purge is retried, if members still needed some of its entries.
@@ -49,9 +49,9 @@ pub(crate) struct Inner {
     pub(crate) group: Arc<Group>,
     pub(crate) machine: Arc<dyn StateMachine>,
     leaderships: Leaderships,
-    /// For live entries that wait for Raft, in units of [`CREDIT_BYTES`].
+    /// The credit for live entries that wait for Raft, in units of [`CREDIT_BYTES`].
     pub(super) live_credit: Arc<Semaphore>,
-    /// The same for bulk entries. It is separate, because they keep their credit while they wait for the log's reader.
+    /// The credit for bulk entries. This credit is separate, because bulk entries hold their credit while they wait for the log's reader.
     pub(super) bulk_credit: Arc<Semaphore>,
     pub(super) proposals: mpsc::UnboundedSender<Proposal>,
     read_callers: mpsc::Sender<Caller>,
@@ -80,7 +80,7 @@ impl Replica {
         }
         let group = Arc::new(Group::open(context, group, machine.clone()).await?);
         let (read_callers, requests) = mpsc::channel(read_barrier::WAITING_MAX);
-        // Not bounded itself: each entry in it holds credit.
+        // The channel needs no bound of its own, because each entry in the channel holds credit.
         let (proposals, arrivals) = mpsc::unbounded_channel();
         let credit = context.config.append_bytes_in_flight_max / CREDIT_BYTES + 1;
         let inner = Arc::new(Inner {
@@ -119,7 +119,7 @@ impl Replica {
         self.inner.group.id().partition().expect("only partitions' replicas leave this crate")
     }
 
-    /// How far this replica has applied; `None` before the first entry. Moves with each entry.
+    /// Returns a watch of the last applied offset, which is `None` before the first entry and changes with each entry.
     pub fn applied(&self) -> watch::Receiver<Option<Offset>> {
         self.inner.group.applied()
     }
@@ -129,24 +129,24 @@ impl Replica {
         self.inner.context.payload_bytes_max()
     }
 
-    /// The term this node leads in and may serve, if it does.
+    /// Returns the term in which this node leads and may serve, or `None` if it may not serve.
     pub fn leading(&self) -> Option<Term> {
         self.inner.leaderships.of(self.inner.group.id())
     }
 
-    /// Returns the latest time for which this replica knows the commit offset, and that offset. On a leader, this is when a majority
-    /// last followed it. Other replicas rely on their leader.
+    /// Returns the latest time for which this replica knows the commit offset, and that offset. On a leader, this is the last time at which
+    /// a majority followed the leader. Other replicas rely on their leader.
     pub fn last_committed(&self) -> Option<(Instant, Offset)> {
         self.inner.group.last_committed()
     }
 
-    /// To be called when [`StateMachine::durable`] has moved: the log up to there may be purged.
+    /// Call this when [`StateMachine::durable`] has advanced, so that the log can be purged up to the new position.
     pub fn durable_moved(&self) {
         self.inner.durable_moved.notify_one();
     }
 
-    /// Confirms that this node leads (ReadIndex) and waits until everything acknowledged before the call is applied here;
-    /// returns the offset up to which that is. A read of the state after it is linearizable.
+    /// Confirms that this node leads (ReadIndex), and waits until all entries that were acknowledged before the call are applied here.
+    /// Returns an offset that covers these entries. A read of the state after this call is linearizable.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<Offset, ReadError> {
         read_barrier::wait(&self.inner.read_callers, deadline).await
     }
@@ -163,7 +163,7 @@ impl Replica {
         self.inner.group.view()
     }
 
-    /// As a leader: whether a member's log has all but the newest entries.
+    /// On a leader, returns whether a member's log has all but the newest entries.
     pub(crate) fn is_caught_up(&self, member: NodeId) -> bool {
         let matched = self.view().matched.get(&member).copied().flatten();
         let bytes_max =
@@ -176,8 +176,8 @@ impl Replica {
         self.inner.is_closing.load(Ordering::Acquire)
     }
 
-    /// Stops taking part; what was acknowledged stays in the log. On return nothing uses the state machine any more, so that it may be
-    /// removed or opened again.
+    /// Stops taking part in the group. Acknowledged entries stay in the log. After this returns, nothing uses the state machine, so the
+    /// machine may be removed or opened again.
     pub(crate) async fn close(&self) {
         self.inner.is_closing.store(true, Ordering::Release);
         for task in lock(&self.inner.tasks).drain(..) {
@@ -192,13 +192,13 @@ impl Inner {
     fn publish(&self, term: Option<Term>) {
         self.leaderships.publish(self.group.id(), term);
         if term.is_none() {
-            // The reader ends with the leadership. Appends that wait for it must fail, so that they are sent to the new leader.
+            // The reader ends with the leadership. Appends that wait for the reader must fail, so that they are sent to the new leader.
             self.reader.send_if_modified(|reader| std::mem::take(reader).offset.is_some());
         }
     }
 
-    /// Returns how many durable entries the log keeps. During an upgrade it keeps all, because an older member may be unable to read
-    /// this node's snapshots. Followers do so too, since they may become the leader.
+    /// Returns how many durable entries the log keeps. During an upgrade, the log keeps all entries, because an older member may be unable
+    /// to read this node's snapshots. Followers keep the entries too, since they may become the leader.
     fn entries_kept(&self) -> u64 {
         let (config, view) = (&self.context.config, self.group.view());
         let is_older =
@@ -224,8 +224,8 @@ impl Inner {
         purgeable(&view, wanted, |member| self.context.is_alive(member), too_much)
     }
 
-    /// Keeps what the members that make progress still need. Otherwise a member would get one snapshot after another for as long as too
-    /// much arrives during each of them.
+    /// Returns how far the log may be purged without dropping entries that advancing members still need. Otherwise a member would get one
+    /// snapshot after another, as long as too many entries arrive during each snapshot.
     fn purgeable_beside_catch_ups(&self, view: &View, wanted: Offset) -> Option<Offset> {
         let alive = view.matched.iter().filter(|(member, _)| self.context.is_alive(**member));
         let needed = alive.filter_map(|(member, matched)| self.group.catch_ups().first_needed(*member, *matched));
@@ -238,7 +238,7 @@ impl Inner {
     }
 }
 
-/// The term in which `node` may serve requests: it leads, and has applied an entry of this leadership.
+/// Returns the term in which `node` may serve requests. The node must lead, and must have applied an entry of this leadership.
 fn may_serve(view: &View, node: NodeId) -> Option<Term> {
     let own = view.applied.filter(|applied| applied.term == view.term && applied.leader == node);
     own.filter(|_| view.is_leader).map(|applied| applied.term)
@@ -250,7 +250,7 @@ async fn watch_leadership(inner: Arc<Inner>) {
         let view = changes.view();
         let term = may_serve(&view, inner.context.node);
         inner.publish(term);
-        // Once this node may serve, only a change of role or vote can end that, and those are rarer than other changes.
+        // Once this node may serve, only a change of role or vote can end the leadership, and such changes are rarer than other changes.
         let is_settled = view.is_leader == term.is_some();
         let has_ended =
             view.failure.is_some() || !if is_settled { changes.next_role().await } else { changes.next().await };
@@ -287,25 +287,26 @@ async fn purge(inner: Arc<Inner>) {
                     Err(error) => tracing::debug!(group = %inner.group.id(), %error, "the log was not purged"),
                 }
             }
-            // Done if all that is wanted could be purged; otherwise members still need some of it.
+            // Stop once all wanted entries could be purged. Otherwise members still need some of the entries.
             if wanted.is_none_or(|wanted| may_purge == Some(Some(wanted))) {
                 break;
             }
-            // Whichever comes first: the members may have caught up, or there may be too much to keep by now.
+            // Retry after a pause or after the state advances. By then, the members may have caught up, or the log may be too large to
+            // keep.
             let _ = timeout(PURGE_RETRY, inner.durable_moved.notified()).await;
         }
     }
 }
 
-/// How far the log should be purged: up to what is durable. The last `kept` entries stay, except for those up to
-/// `needed`, which the log needs purged.
+/// Returns how far the log should be purged, which is never beyond `durable`. The last `kept` durable entries stay, except for the entries
+/// up to `needed`, which the log must drop to free space.
 fn wanted(durable: Offset, kept: u64, needed: Option<Offset>) -> Option<Offset> {
     let usual = durable.0.checked_sub(kept).map(Offset);
     usual.max(needed.map(|needed| needed.min(durable)))
 }
 
-/// How much of `wanted` may be purged now. A leader keeps what members that are alive still have to be sent, unless that is
-/// `too_much` to keep.
+/// Returns how much of `wanted` may be purged now. A leader keeps the entries that live members still lack, unless that is `too_much` to
+/// keep.
 fn purgeable(view: &View, wanted: Offset, is_alive: impl Fn(NodeId) -> bool, too_much: bool) -> Option<Offset> {
     let members = view.all_voters().into_iter().chain(view.learners.iter().copied());
     let held = members.filter(|member| is_alive(*member)).map(|member| view.matched.get(&member).copied().flatten());

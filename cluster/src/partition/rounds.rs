@@ -1,14 +1,14 @@
-//! Entries on their way into Raft: those that arrive while others are in flight go together, in a round.
+//! Batches entries on their way into Raft. Entries that arrive while other entries are in flight are sent together, in a round.
 //!
 //! ```text
 //!  appends ──▶ waiting ── a round begins when none is in flight and a pause is over, or with its bytes ──▶ Raft: one
 //!  answers ◀──────────────────────────────────────────────────────────── write, one fsync, one message a member
 //! ```
 //!
-//! A round costs all members the same work, whether it carries one small entry or a hundred. So small entries wait until the round
-//! before is done. If that round had entries of several clients, these clients are about to write again: the next round then waits
-//! until most of them have, or for as long as the last round took. After a single event there is no such pause. Large entries are
-//! worth a round of their own, and need not wait for others.
+//! A round costs all members the same work, whether it carries one small entry or a hundred. So small entries wait until the previous round
+//! is done. If that round had entries of several clients, these clients are about to write again. The next round then waits until most of
+//! the clients have written, or for as long as the previous round took. There is no such pause after a single event. Large entries are
+//! worth their own round, and do not wait for other entries.
 //!
 //! Live and bulk entries wait in separate queues, because bulk entries are held while the log's reader on this node is too far behind
 //! ([`super::lag`]). A round takes the live entries first.
@@ -29,31 +29,32 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
-/// A round with this many bytes begins although others are in flight, and without a pause: its bytes cost more than the round itself.
+/// A round with this many bytes begins without a pause, even while other rounds are in flight, because its bytes cost more than the round
+/// itself.
 const ROUND_BYTES: usize = 8 << 10;
-/// A single entry with more bytes than this usually has events of several clients: one event takes some 120.
+/// A single entry with more bytes than this usually has events of several clients, because one event takes some 120 bytes.
 const LONE_BYTES_MAX: usize = 256;
-/// Most bytes of a round, apart from the first entry of each queue. Replication reads as much from the log at a time.
+/// The most bytes in a round, apart from the first entry of each queue. Replication reads as much from the log at a time.
 const ROUND_BYTES_MAX: usize = READ_BYTES_MAX;
-/// The longest pause, so that after a round that stalled the next one does not wait as long again.
+/// The longest pause, so that the round after a stalled round does not wait as long again.
 const PAUSE_MAX: Duration = Duration::from_millis(10);
-/// How long a paced entry waits for those of other nodes: the usual difference of their clocks, and a trip between zones.
+/// How long a paced entry waits for the entries of other nodes. This covers the usual clock skew, and a trip between zones.
 const GATHERING: Duration = Duration::from_millis(10);
 /// Most rounds in flight.
 const ROUNDS_MAX: usize = 8;
 /// Most entries that are taken from the channel at a time.
 const TAKEN_MAX: usize = 1024;
 
-/// Whether an append gives way to others.
+/// Whether an append gives way to other appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Priority {
-    /// It overtakes bulk appends that wait, and is never stopped by the log's reader.
+    /// The append overtakes waiting bulk appends, and is never stopped by the log's reader.
     Live,
-    /// Like `Live`, but other nodes append at the same moment, so it waits briefly for their entries.
+    /// Like `Live`, but other nodes append at the same moment, so the append waits briefly for their entries.
     Paced,
-    /// It waits for as long as the log's reader is too far behind.
+    /// The append waits while the log's reader is too far behind.
     Bulk,
-    /// Like `Live`, for an entry that may free space. It is accepted on a full disk, as long as the log's files have room for it.
+    /// Like `Live`, for an entry that may free space. The entry is accepted on a full disk, as long as the log's files have room for it.
     Maintenance,
 }
 
@@ -63,7 +64,7 @@ pub(super) struct Proposal {
     pub priority: Priority,
     /// Held until Raft is done with the entry, also when the caller has stopped waiting.
     pub credit: OwnedSemaphorePermit,
-    /// Held as long, for the entry of a client.
+    /// The allowance of a client's entry, which is held as long as `credit`.
     pub allowed: Option<Allowed>,
     pub done: oneshot::Sender<Result<Written, WriteError>>,
 }
@@ -88,7 +89,7 @@ struct Queue {
     bytes: usize,
 }
 
-/// A pause ends when `bytes` of entries wait, and at `until` at the latest.
+/// A pause ends when `bytes` bytes of entries are waiting, or at `until` at the latest.
 struct Pause {
     bytes: usize,
     until: Instant,
@@ -97,10 +98,10 @@ struct Pause {
 /// What is remembered of a round until Raft is done with it.
 struct Round {
     began: Instant,
-    /// Whether it has small entries of several clients.
+    /// Whether the round has small entries of several clients.
     is_shared: bool,
     size: Size,
-    /// Its last entry, if it was appended.
+    /// The round's last entry that was appended, if any.
     last: Option<Offset>,
 }
 
@@ -164,7 +165,7 @@ impl Waiting {
                 self.live.push(proposal);
             }
             Priority::Bulk => {
-                // The sender of a held entry gives up and sends it again. These copies must not pile up.
+                // The sender of a held entry times out and resends the entry. The abandoned copies must not pile up.
                 if self.bulk.proposals.front().is_some_and(|oldest| oldest.done.is_closed()) {
                     self.bulk.drop_abandoned();
                 }
@@ -192,8 +193,8 @@ impl Waiting {
     fn finished(&mut self, round: &Round, now: Instant) {
         self.lag.finished(round.last, round.size);
         let until = now + (now - round.began).min(PAUSE_MAX);
-        // Entries that wait already are counted as well. Otherwise two groups of clients that write in turn would never come
-        // together. Three quarters, because the last clients may take long; half, seven eighths and all were no faster.
+        // Entries that are already waiting count too. Otherwise two groups of clients that write in turn would never merge into one round.
+        // The pause ends at three quarters, because the last clients may take long. Half, seven eighths and all were no faster.
         let bytes = (round.size.total + self.ready_bytes(now).unwrap_or(0)) / 4 * 3;
         self.pause = round.is_shared.then_some(Pause { bytes, until });
     }

@@ -8,8 +8,8 @@ use cluster_base::{Committed, Offset, Payload, ReaderPosition};
 use std::io;
 
 impl Replica {
-    /// Applied entries from `from` on, of all kinds, in order and without gaps, until their payloads exceed `bytes_max`, but at
-    /// least one. Empty if `from` is not applied yet.
+    /// Returns the applied entries from `from` on, of all kinds, in order and without gaps, with up to `bytes_max` bytes of payload. The
+    /// first entry is returned even if it is larger. The result is empty if `from` is not applied yet.
     ///
     /// # Errors
     /// `NotFound` if `from` was purged already; otherwise an error of the disk.
@@ -25,7 +25,7 @@ impl Replica {
         records.into_iter().map(committed).collect()
     }
 
-    /// Slows clients' appends down while they are far ahead of the reader that follows the log by [`Replica::tail`] on the leader.
+    /// Slows clients' appends down while the appends are far ahead of the reader that follows the log with [`Replica::tail`] on the leader.
     /// Bulk appends stop until the reader catches up, or until this node no longer leads.
     pub fn bound_lag(&self, reader: ReaderPosition) {
         self.inner.reader.send_if_modified(|last| std::mem::replace(last, reader) != reader);

@@ -1,8 +1,10 @@
-//! openraft's state machine over the product's.
+//! Adapts the product's state machine to openraft.
 //!
-//! What openraft calls applied is what the product's machine has applied. After a restart that is what the machine holds durably,
-//! and the entries after it are applied again from the log. A "snapshot" that openraft builds only says how far the durable state
-//! reaches, so that the log may be purged; the bytes of a state are captured when another replica needs them.
+//! An entry counts as applied for openraft once the product's machine has applied it. After a restart, the machine starts from its durable
+//! state, and the later entries are applied again from the log.
+//!
+//! A "snapshot" that openraft builds only says how far the durable state reaches, so that the log may be purged. The bytes of the state are
+//! captured only when another replica needs them.
 
 use super::deferred::{Deferred, DeferredRun};
 use super::payloads::Payloads;
@@ -28,10 +30,10 @@ use tokio::sync::watch;
 /// openraft's handle of a group.
 pub type Raft = openraft::Raft<TypeConfig, Applier>;
 
-/// Sends the answer to an entry's append.
+/// Sends the response to the append of an entry.
 type Responder = ApplyResponder<TypeConfig>;
 
-/// A group's state machine as openraft wants it. Cheap to clone.
+/// A group's state machine, with the interface that openraft needs. Cheap to clone.
 #[derive(Clone)]
 pub struct Applier {
     shared: Arc<Shared>,
@@ -44,29 +46,30 @@ struct Shared {
     tasks: Tasks,
     applied: watch::Sender<Option<Offset>>,
     state: Mutex<State>,
-    /// While openraft recovers, it asks for the current snapshot several times; then none is captured.
+    /// Whether openraft is recovering. During recovery, openraft asks for the current snapshot several times, and no state is captured.
     is_opening: AtomicBool,
     /// Locked while the machine is changed.
     access: tokio::sync::Mutex<MachineAccess>,
 }
 
-/// Whether the machine is closed, and what earlier entries still have to do.
+/// Whether the machine is closed, and the unfinished work of earlier entries.
 #[derive(Default)]
 struct MachineAccess {
-    /// No change may begin any more. openraft's worker goes on for a while after the group was shut down.
+    /// Whether further changes are forbidden. This is needed because openraft's worker keeps running for a while after the group's
+    /// shutdown.
     is_closed: bool,
     /// The work that applied entries have deferred.
     deferred: Deferred,
 }
 
-/// What openraft asks for: the last entry applied, and the newest members.
+/// The state that openraft asks for: the last applied entry, and the newest members.
 struct State {
     applied: Option<LogPosition>,
     members: Members,
 }
 
 impl Applier {
-    /// `machine` at its durable state.
+    /// Creates an applier that starts from the durable state of `machine`.
     pub fn new(group: GroupId, log: GroupLog, machine: Arc<dyn StateMachine>, tasks: Tasks) -> io::Result<Applier> {
         let durable = machine.durable();
         let state = Mutex::new(State { applied: durable.position, members: members_of(group, &durable)? });
@@ -75,14 +78,15 @@ impl Applier {
         Ok(Applier { shared: Arc::new(Shared { group, log, machine, tasks, applied, state, is_opening, access }) })
     }
 
-    /// Waits for what is being applied or installed, deferred work included. On return nothing uses the machine, and nothing will.
+    /// Waits for running applications and installations, including deferred work. After this returns, the applier never uses the machine
+    /// again.
     pub async fn close(&self) {
         let mut access = self.shared.access.lock().await;
         access.is_closed = true;
         access.deferred.finish_now().await;
     }
 
-    /// Waits until the machine may be changed; an error once it is closed.
+    /// Waits until the machine may be changed. Fails if the machine is closed.
     async fn begin_change(&self) -> io::Result<tokio::sync::MutexGuard<'_, MachineAccess>> {
         let access = self.shared.access.lock().await;
         if access.is_closed {
@@ -91,12 +95,12 @@ impl Applier {
         Ok(access)
     }
 
-    /// Says whether openraft is still recovering from this machine.
+    /// Sets whether openraft is still recovering from this machine.
     pub fn set_opening(&self, is_opening: bool) {
         self.shared.is_opening.store(is_opening, Ordering::Relaxed);
     }
 
-    /// How far the machine has applied; moves with each entry.
+    /// Returns a watch of the last applied offset, which changes with each entry.
     pub fn applied(&self) -> watch::Receiver<Option<Offset>> {
         self.shared.applied.subscribe()
     }
@@ -106,7 +110,7 @@ impl Applier {
         Ok(SnapshotMeta { last_log_id: durable.position.map(log_id), last_membership })
     }
 
-    /// Applies an entry and answers it, at once or when its deferred work is done.
+    /// Applies an entry, and responds to its append either immediately or after the entry's deferred work.
     async fn apply_one(
         &self,
         access: &mut MachineAccess,
@@ -129,10 +133,12 @@ impl Applier {
         };
         let payload = super::planted::lose_one_entry(self.shared.group, at, payload);
         let hash = fingerprint(&payload);
+
+        // Only a quick entry may overtake the deferred work of earlier entries.
         let pace = match &payload {
             Payload::Data(payload) => self.shared.machine.pace(payload),
             Payload::Membership(_) => Pace::Quick,
-            // A new leader serves once this entry is applied, so a checkpoint that is half merged has to be finished first.
+            // A new leader serves once this entry is applied, so a half-merged checkpoint has to be finished first.
             Payload::Blank => Pace::InTurn,
         };
         if matches!(payload, Payload::Blank) {
@@ -140,6 +146,8 @@ impl Applier {
         } else if pace != Pace::Quick {
             access.deferred.finish().await;
         }
+
+        // A long entry runs on a blocking thread, so that the entry does not stall the node's other tasks.
         let committed = Committed { position: at, payload };
         let begun = if pace == Pace::Long {
             let machine = self.shared.machine.clone();
@@ -168,7 +176,7 @@ impl Applier {
         Ok(())
     }
 
-    /// Does an entry's deferred work in a task of its own, and answers the entry then.
+    /// Runs an entry's deferred work in a separate task, and then responds to the entry's append.
     fn answer_when_done(
         &self,
         at: LogPosition,
@@ -186,7 +194,7 @@ impl Applier {
         });
     }
 
-    /// Stops the node: a replica that could not apply an entry would differ from the others.
+    /// Stops the node, because a replica that could not apply an entry would differ from the other replicas.
     fn fail(&self, at: LogPosition, error: &io::Error) {
         self.shared.tasks.fail(format!("cannot apply entry {at} of {}: {error}", GroupLabel(self.shared.group)));
     }
@@ -287,8 +295,8 @@ impl RaftStateMachine<TypeConfig> for Applier {
         }
         let captured = match self.shared.machine.snapshot().await {
             Ok(captured) => captured,
-            // An error would stop the node, although the replica may only be waiting to be closed and rebuilt. Without data, the transfer
-            // fails and is tried again.
+            // Returning an error would stop the node, although the replica may only be waiting to be closed and rebuilt. A snapshot without
+            // data only fails the transfer, which is then retried.
             Err(error) => {
                 tracing::debug!(group = %GroupLabel(self.shared.group), %error, "cannot capture a snapshot at the moment");
                 return Ok(Some(Snapshot {

@@ -1,4 +1,4 @@
-//! How far the other members of a group are with catching up, as their leader sees it. No I/O.
+//! The leader's view of how far the other members of a group have caught up. No I/O.
 
 use cluster_base::environment::lock;
 use cluster_base::{NodeId, Offset};
@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A member that has accepted nothing for this long is stuck. It is far longer than a reconnect or a slow flush.
+/// A member that has accepted nothing for this long is stuck. This is far longer than a reconnect or a slow flush takes.
 const STUCK_AFTER: Duration = Duration::from_mins(1);
 
-/// The members of one group. Clones are the same.
+/// The progress of the members of one group. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct CatchUps(Arc<Mutex<BTreeMap<NodeId, CatchUp>>>);
 
@@ -18,12 +18,12 @@ struct CatchUp {
     /// The last entry that the member has, or that its newest snapshot includes.
     reached: Option<Offset>,
     advanced_at: Instant,
-    /// A cancelled transfer can overlap with the next one.
+    /// The number of snapshots in flight. A cancelled transfer can overlap with the next transfer.
     transfers: usize,
     sent_bytes: u64,
 }
 
-/// Counts a snapshot as in flight until it is dropped.
+/// A guard that counts a snapshot as in flight until the guard is dropped.
 pub struct Transfer {
     all: CatchUps,
     to: NodeId,
@@ -49,14 +49,14 @@ impl CatchUps {
             .collect()
     }
 
-    /// Records how far a member's log matches, and returns the first entry that it still needs; `None` if it is stuck.
+    /// Records how far a member's log matches. Returns the first entry that the member still needs, or `None` if the member is stuck.
     pub fn first_needed(&self, id: NodeId, matched: Option<Offset>) -> Option<Offset> {
         self.update(id, |member| {
             if matched > member.reached {
                 member.reached = matched;
                 member.advanced_at = Instant::now();
             }
-            // Each step of a transfer has a timeout, so one that is still in flight is alive.
+            // Each step of a transfer has a timeout, so a transfer that is still in flight is making progress.
             let is_advancing = member.transfers > 0 || member.advanced_at.elapsed() < STUCK_AFTER;
             is_advancing.then(|| member.reached.map_or(Offset(0), Offset::next))
         })

@@ -1,5 +1,5 @@
-//! A leader asks its voters whether they still follow it. That is what ReadIndex needs to know, and costs less than a round of openraft's
-//! heartbeats, which each follower handles in several tasks.
+//! Lets a leader ask its voters whether they still follow it. ReadIndex needs only this confirmation, which is cheaper than a round of
+//! openraft's heartbeats, because each follower handles a heartbeat in several tasks.
 //!
 //! ```text
 //!   leader:            leads in term T and has committed an entry of T
@@ -8,18 +8,18 @@
 //!   leader:            is it still the newest vote in its own log, too?
 //! ```
 //!
-//! If a majority says yes, every entry that was acknowledged before the question is committed in the leader's own log (ReadIndex: Ongaro,
+//! If a majority says yes, every entry that was acknowledged before the request is committed in the leader's own log (ReadIndex: Ongaro,
 //! "Consensus: Bridging Theory and Practice", 6.4):
 //!
-//! - Entries of leaders before T come before the entry of T that is committed.
-//! - The first leader after T was elected by a majority. One of its voters is among those who said yes, because the two majorities
-//!   overlap: the later leader goes by the newest members in its log, which are those that the leader of T knows as the newest, or the
-//!   ones just before or after them. openraft begins no second change of members before the first is committed, and majorities of
-//!   neighbouring memberships overlap.
-//! - That voter elected the later leader only after it had said yes: a vote is in the log, and known as the newest one ([`follows`]),
-//!   before it is given. So whatever the later leader commits is committed after the question was asked.
-//! - A voter that leaves the group keeps its vote in the log, even through [`crate::log::GroupLog::reset`]. So if it voted for a later
-//!   leader and was then removed by that one, it still says no.
+//! - The entries of leaders before T precede the committed entry of T.
+//! - The first leader after T was elected by a majority, which overlaps the majority that said yes. The reason is that the later leader
+//!   uses the newest membership in its log. That membership is the newest one that the leader of T knows, or the one directly before or
+//!   after it, because openraft begins no second membership change before the first is committed. Majorities of neighbouring memberships
+//!   overlap.
+//! - A voter in both majorities elected the later leader only after saying yes, because a vote is stored in the log and visible as the
+//!   newest vote ([`follows`]) before it is granted. So the later leader commits entries only after the request was sent.
+//! - A voter that leaves the group keeps its vote in the log, even through [`crate::log::GroupLog::reset`]. So a voter that has elected a
+//!   later leader still says no after that leader has removed the voter.
 
 use super::types::{Ballot, TypeConfig, position};
 use crate::envelope;
@@ -34,11 +34,11 @@ use std::collections::BTreeSet;
 /// A leadership, as openraft's core on the leader sees it at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leadership {
-    /// The vote that made it, encoded as every member's log holds it.
+    /// The vote that elected the leader, encoded as in every member's log.
     pub vote: Bytes,
-    /// The last committed entry, which is one of this leadership's own.
+    /// The last committed entry, which was appended during this leadership.
     pub committed: Offset,
-    /// The sets of voters: one, or two while a change is under way.
+    /// The sets of voters: one set, or two sets during a membership change.
     voters: Vec<BTreeSet<NodeId>>,
 }
 
@@ -50,7 +50,7 @@ impl Leadership {
         leadership.filter(|_| state.server_state == ServerState::Leader && state.vote_ref().leader_id.node_id == node.0)
     }
 
-    /// The leadership by this vote, if a majority gave it and an entry of its term is committed.
+    /// Returns the leadership of this vote, if a majority has granted the vote and an entry of its term is committed.
     fn new(ballot: Ballot, committed: Option<LogPosition>, voters: Vec<BTreeSet<NodeId>>) -> Option<Leadership> {
         let committed = committed.filter(|at| (at.term, at.leader) == (ballot.term, ballot.node))?.offset;
         ballot.committed.then(|| Leadership { vote: envelope::encode(&ballot), committed, voters })
@@ -61,7 +61,8 @@ impl Leadership {
         !self.voters.is_empty() && self.voters.iter().all(|set| set.intersection(nodes).count() > set.len() / 2)
     }
 
-    /// Whether a majority still follows this leadership. `node`, the leader, counts as one of them; `ask` asks another voter.
+    /// Returns whether a majority still follows this leadership. The leader `node` counts toward the majority, and `ask` asks one other
+    /// voter.
     pub async fn is_confirmed<F: Future<Output = bool>>(&self, node: NodeId, ask: impl Fn(NodeId) -> F) -> bool {
         let others: BTreeSet<NodeId> = self.voters.iter().flatten().copied().filter(|voter| *voter != node).collect();
         let answer = async |voter| (voter, ask(voter).await);
@@ -78,7 +79,8 @@ impl Leadership {
     }
 }
 
-/// Whether this vote is the newest in a member's log. Voters answer a leader with this, and a leader checks its own log with it.
+/// Returns whether `vote` is the newest vote in a member's log. Voters respond to a leader with this result, and the leader checks its own
+/// log in the same way.
 pub fn follows(log: &GroupLog, vote: &Bytes) -> bool {
     log.state().vote.as_ref() == Some(vote)
 }

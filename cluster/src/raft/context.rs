@@ -1,4 +1,4 @@
-//! What the groups of a node have in common.
+//! The resources that all groups of a node share.
 
 use super::narrow_links::NarrowLinks;
 use super::restored::CommittedElsewhere;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 const _: () = assert!(PAYLOAD_BYTES_MAX <= BODY_BYTES_MAX, "a frame holds the largest entry");
 const _: () = assert!(SNAPSHOT_CHUNK_BYTES_MAX <= BODY_BYTES_MAX, "a frame holds a chunk of a snapshot");
 
-/// What every group of a node shares.
+/// The resources that all groups of a node share.
 #[derive(Clone)]
 pub struct GroupContext {
     pub environment: Environment,
@@ -31,12 +31,12 @@ pub struct GroupContext {
 pub type FeatureLevels = Arc<dyn Fn(NodeId) -> u16 + Send + Sync>;
 
 impl GroupContext {
-    /// The largest payload of one append, by the configuration and by what a record of the log can hold.
+    /// Returns the largest payload of one append. Both the configuration and the size of a log record limit the payload.
     pub fn payload_bytes_max(&self) -> usize {
         self.config.payload_bytes_max.min(self.log.payload_bytes_max())
     }
 
-    /// Whether a message of a node has arrived lately; always true of this node.
+    /// Returns whether a message from `node` has arrived recently. This node itself always counts as alive.
     pub fn is_alive(&self, node: NodeId) -> bool {
         let heard = || self.transport.last_heard(node);
         node == self.node || heard().is_some_and(|at| at.elapsed() < self.config.alive_timeout)

@@ -1,4 +1,4 @@
-//! One Raft group on this node: what the rest of the crate may do with it, in the crate's own types.
+//! One Raft group on this node. The rest of the crate uses the group through this interface, which has only the crate's own types.
 
 use super::applier::{Applier, Raft};
 use super::catch_ups::CatchUps;
@@ -33,21 +33,21 @@ use tokio::sync::watch;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout};
 
-/// Wait before openraft is asked again to look how far the state is durable.
+/// The delay before openraft is asked again to check how far the state is durable.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(1);
 
-/// Wait before streams that may still read purged entries are cut again: one may have begun meanwhile.
+/// The delay before the streams that may still read purged entries are cut again, because a new stream may have begun in the meantime.
 const CUT_RETRY: Duration = Duration::from_millis(100);
 
-/// How often they are cut at most.
+/// The most attempts to cut the streams for one purge.
 const CUTS_MAX: usize = 10;
 
-/// For how many leases a leader without a majority stays silent, so that the followers that it still reaches can vote for another node.
-/// They need up to two leases to start an election, and the third is for the election itself.
+/// For how many leases a leader without a majority stays silent, so that its remaining followers can vote for another node. The followers
+/// need up to two leases to start an election, and the third lease is for the election itself.
 const SILENT_LEASES: u32 = 3;
 
-/// If a leader has not applied what it has committed by then, openraft is asked, which knows whether the group has stopped. It may take as
-/// long.
+/// How long a read waits for the leader to apply its committed entries. After that, the read falls back to openraft, which knows whether
+/// the group has stopped. The fallback has the same timeout.
 const APPLIED_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A group that this node is a member of, or is about to join.
@@ -71,14 +71,14 @@ pub struct Written {
 /// Why an entry was not appended, or may not have been.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
-    /// This node does not lead; nothing was appended.
+    /// This node is not the leader. Nothing was appended.
     #[error("this node is not the group's leader")]
     NotLeader(Option<NodeId>),
-    /// This node leads, but may not write at the moment (its majority has not confirmed it, it is handing over, or its disk
-    /// has filled up); nothing was appended. Try again in a moment.
+    /// This node leads, but may not write at the moment: its majority has not confirmed it, it is transferring the leadership, or its disk
+    /// is full. Nothing was appended. Try again in a moment.
     #[error("the leader cannot accept writes at the moment")]
     NotNow,
-    /// The leadership was lost while the entry was under way; it may or may not be committed.
+    /// The leadership was lost while the entry was in flight. The entry may or may not be committed.
     #[error("leadership was lost while the entry was in flight")]
     Unknown,
     /// The group has stopped; the entry may or may not be committed.
@@ -127,7 +127,7 @@ impl Group {
         &self.log
     }
 
-    /// How far this node has applied; moves with each entry.
+    /// Returns a watch of the last offset that this node has applied, which changes with each entry.
     pub fn applied(&self) -> watch::Receiver<Option<Offset>> {
         self.applier.applied()
     }
@@ -141,7 +141,7 @@ impl Group {
         followed.zip(own.map(|own| own.offset)).max(self.server.last_committed())
     }
 
-    /// Returns how long ago this leader sent the last request that a majority has acknowledged; `None` if there is none.
+    /// Returns how long ago this leader sent the last request that a majority has acknowledged, or `None` if there is no such request.
     pub fn unacknowledged_for(&self) -> Option<Duration> {
         self.raft.metrics().borrow_watched().last_quorum_acked.map(|acked| acked.elapsed())
     }
@@ -151,7 +151,7 @@ impl Group {
         View::of(&self.raft.metrics().borrow_watched())
     }
 
-    /// Waits until the view may have changed.
+    /// Returns a handle that waits for changes of the view.
     pub fn changes(&self) -> Changes {
         Changes { metrics: self.raft.metrics(), roles: self.raft.server_metrics(), is_current: false }
     }
@@ -166,7 +166,7 @@ impl Group {
         self.server.accept(from, request, reply);
     }
 
-    /// Makes this node the only member of a group without members; has no effect on other groups.
+    /// Makes this node the only member of the group. Has no effect if the group already has members.
     pub async fn initialize(&self) -> io::Result<()> {
         if self.raft.is_initialized().await.map_err(other)? {
             return Ok(());
@@ -175,8 +175,8 @@ impl Group {
         self.raft.initialize(members).await.map_err(other)
     }
 
-    /// Appends an entry as the leader of `term`, and not otherwise. On return it is committed and applied here. Dropping
-    /// the future does not take the entry back.
+    /// Appends an entry, but only if this node is the leader of `term`. On success, the entry is committed and applied here. Dropping the
+    /// future does not undo the append.
     pub async fn write_as(&self, term: Term, payload: Bytes) -> Result<Written, WriteError> {
         let Some(_room) = self.room_for([&payload]) else { return Err(WriteError::NotNow) };
         let (responder, done) = ProgressResponder::complete_only();
@@ -186,8 +186,8 @@ impl Group {
         self.written(done.await.map_err(|_| WriteError::Stopped)?)
     }
 
-    /// Appends entries as the leader, in one write. The outcomes come in the same order, each as [`Group::write_as`] returns it;
-    /// there are fewer if the group stops.
+    /// Appends entries as the leader, in one write. Returns the outcomes in the same order, each as from [`Group::write_as`]. If the group
+    /// stops, there are fewer outcomes than entries.
     pub async fn write_many(&self, payloads: Vec<Bytes>) -> BoxStream<'_, Result<Written, WriteError>> {
         let Some(room) = self.room_for(&payloads) else {
             return stream::iter(payloads).map(|_| Err(WriteError::NotNow)).boxed();
@@ -210,8 +210,7 @@ impl Group {
         }
     }
 
-    /// Reserves room in the log for entries before they are handed to Raft: an entry that cannot be appended would hold up the
-    /// whole group.
+    /// Reserves room in the log before entries are handed to Raft, because an entry that cannot be appended would block the whole group.
     fn room_for<'a>(&self, payloads: impl IntoIterator<Item = &'a Bytes>) -> Option<Admitted> {
         let records = payloads.into_iter().map(|payload| payload.len() as u64 + RECORD_OVERHEAD_BYTES);
         self.log.admit(records.sum())
@@ -228,12 +227,13 @@ impl Group {
         }
     }
 
-    /// Confirms with a majority that this node leads; returns the offset up to which it had to apply, and has.
+    /// Confirms with a majority that this node leads, and waits until the committed entries are applied. Returns the offset that a read
+    /// must include.
     pub async fn read_index(&self) -> Result<Offset, WriteError> {
         if let Some(offset) = self.read_index_from_voters().await {
             return Ok(offset);
         }
-        // openraft's round is slower, but says why this node cannot be confirmed.
+        // openraft's round is slower, but reports why this node cannot be confirmed.
         match timeout(APPLIED_TIMEOUT, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
             Ok(Ok(read)) => Ok(Offset(read.index())),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
@@ -244,8 +244,8 @@ impl Group {
         }
     }
 
-    /// The quick way of [`Group::read_index`]; `None` unless this node leads, a majority confirms it, and it has applied what it
-    /// has committed.
+    /// The fast path of [`Group::read_index`]. Returns `None` unless this node leads, a majority confirms the leadership, and the committed
+    /// entries are applied in time.
     async fn read_index_from_voters(&self) -> Option<Offset> {
         let leadership = self.leadership().await?;
         let is_confirmed = leadership.is_confirmed(self.node, |voter| self.network.confirm(voter, &leadership.vote));
@@ -263,7 +263,7 @@ impl Group {
         Some(leadership.committed)
     }
 
-    /// The leadership of this node, if it has committed an entry of its own.
+    /// Returns this node's leadership, if this node leads and has committed an entry of its term.
     async fn leadership(&self) -> Option<Leadership> {
         let node = self.node;
         self.raft.with_raft_state(move |state| Leadership::of(node, state)).await.ok()?
@@ -281,9 +281,10 @@ impl Group {
         }
     }
 
-    /// Adds a member without a vote; returns once that is committed, not once the member has caught up. `seen`, here and in the
-    /// other changes: the entry that named the members when the change was decided ([`View::members_at`]). If there is a newer one,
-    /// nothing is changed.
+    /// Adds a member without a vote. Returns once the change is committed, without waiting for the member to catch up.
+    ///
+    /// In this and the other membership changes, `seen` is the membership entry on which the change was decided ([`View::members_at`]).
+    /// Nothing is changed if there is a newer membership entry.
     pub async fn add_learner(&self, seen: Option<LogPosition>, node: NodeId) -> io::Result<()> {
         self.change(seen, ChangeMembers::AddNodes(BTreeMap::from([(node.0, EmptyNode::new())])), true).await
     }
@@ -327,8 +328,10 @@ impl Group {
         futures::future::join_all(responses).await.into_iter().all(|has_responded| has_responded)
     }
 
-    /// As the leader, asks `to` to take over at once. The view shows whether it has. Fails without a transfer if `to` does not answer,
-    /// because after a transfer has begun this leader takes no writes until the next election.
+    /// As the leader, asks `to` to take over immediately. The view shows whether the transfer has succeeded.
+    ///
+    /// Fails without starting a transfer if `to` does not respond, because a started transfer blocks this leader's writes until the next
+    /// election.
     pub async fn transfer(&self, to: NodeId) -> io::Result<()> {
         let leadership = self.leadership().await.ok_or_else(|| io::Error::other("this node is not the leader yet"))?;
         assert_ne!(to, self.node, "group {} is handed over to its own leader", self.id());
@@ -342,12 +345,12 @@ impl Group {
         self.raft.trigger().transfer_leader(to.0).await.map_err(other)
     }
 
-    /// Purges the log up to and including `upto`, which the state machine holds durably. A follower that still needs some of that gets a
-    /// snapshot.
+    /// Purges the log up to and including `upto`, which the state machine must hold durably. A follower that still needs purged entries
+    /// gets a snapshot.
     pub async fn purge(&self, upto: Offset) -> io::Result<()> {
         let mut metrics = self.raft.metrics();
-        // openraft purges only what it knows to be in a snapshot. It learns of a snapshot a moment after one is triggered, and not
-        // at all if it was still looking at an earlier one; then it is triggered again.
+        // openraft purges only entries that it knows to be in a snapshot. It learns of a snapshot shortly after the trigger, but misses the
+        // trigger while it is still handling an earlier snapshot. So the trigger is repeated.
         while metrics.borrow_watched().snapshot.as_ref().is_none_or(|snapshot| snapshot.index < upto.0) {
             self.raft.trigger().snapshot().await.map_err(other)?;
             let is_known = async {
@@ -361,6 +364,8 @@ impl Group {
             }
         }
         self.raft.trigger().purge_log(upto.0).await.map_err(other)?;
+
+        // openraft postpones the purge while a replication stream may still read the entries, so cut such streams.
         for _ in 0..CUTS_MAX {
             if !cluster_base::planted::has("purge-waits") {
                 self.network.purging.send_replace(upto);
@@ -375,8 +380,8 @@ impl Group {
                 return outcome;
             }
         }
-        // openraft forgets a postponed purge when the leadership ends, and still ignores further requests for these entries. It never
-        // ignores a request beyond its snapshot, and then purges up to that snapshot.
+        // openraft forgets a postponed purge when the leadership ends, but still ignores further requests for the same entries. A request
+        // beyond openraft's snapshot is never ignored, and purges up to that snapshot.
         if !self.view().is_leader {
             self.raft.trigger().purge_log(u64::MAX).await.map_err(other)?;
         }
@@ -388,21 +393,22 @@ impl Group {
         &self.network.catch_ups
     }
 
-    /// Sends a heartbeat to each member if this node leads. Never waits, so that a blocked group cannot delay the others.
+    /// Sends a heartbeat to each member if this node leads. Never waits, so that a blocked group cannot delay the other groups.
     pub fn send_heartbeats(&self) {
         if self.leader() == Some(self.node) {
-            // This fails only if the group has stopped, or is so overloaded that another node should lead it.
+            // The trigger fails only if the group has stopped, or is so overloaded that another node should lead.
             let _ = unconstrained(self.raft.trigger().heartbeat()).now_or_never();
         }
     }
 
-    /// Says whether this node may stand for election when the leader is silent. A replica that has come back may do so only once it
-    /// has all entries that it once had; it gets the permission at the first call after that.
+    /// Sets whether this node may stand for election when the leader is silent. A replica that has left and returned must first regain all
+    /// entries that it once had. The first call after that enables its elections.
     pub fn set_may_lead(&self, may: bool) {
         self.raft.runtime_config().elect(may && self.log.state().is_whole());
     }
 
-    /// Stops taking part; what was acknowledged stays in the log. On return the state machine is left alone.
+    /// Stops taking part in the group. Acknowledged entries stay in the log. After this returns, the group no longer uses the state
+    /// machine.
     pub async fn shutdown(&self) {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(group = %GroupLabel(self.id), %error, "a Raft task did not stop cleanly");
@@ -423,7 +429,8 @@ pub struct Changes {
 impl Changes {
     /// The group as this node sees it now.
     pub fn view(&mut self) -> View {
-        // openraft publishes a role before the metrics that have it. If one comes between these two reads, the view is not current.
+        // openraft publishes a new role before the metrics that contain the role. If the role changes between these two reads, the view is
+        // not current.
         let (role, vote) = {
             let roles = self.roles.borrow_and_update();
             (roles.state, roles.vote)
@@ -433,13 +440,13 @@ impl Changes {
         View::of(&metrics)
     }
 
-    /// Waits until the view may differ from the one last returned; `false` when the group has stopped.
+    /// Waits until the view may differ from the last returned view. Returns `false` if the group has stopped.
     pub async fn next(&mut self) -> bool {
         self.metrics.changed().await.is_ok()
     }
 
-    /// Waits until role, vote or members may differ from those of the view last returned, which is much rarer on a leader. `false`
-    /// when the group has stopped.
+    /// Waits until the role, the vote or the members may differ from the last returned view. On a leader, such changes are much rarer than
+    /// other changes. Returns `false` if the group has stopped.
     pub async fn next_role(&mut self) -> bool {
         if self.is_current { self.roles.changed().await.is_ok() } else { self.next().await }
     }
@@ -449,7 +456,7 @@ fn other(error: impl std::fmt::Display) -> io::Error {
     io::Error::other(error.to_string())
 }
 
-/// openraft's settings. `is_whole`: see [`crate::log::GroupState::is_whole`].
+/// Returns openraft's settings. For `is_whole`, see [`crate::log::GroupState::is_whole`].
 fn raft_config(config: &Config, group: GroupId, is_whole: bool) -> io::Result<Arc<openraft::Config>> {
     let millis = |duration: Duration| duration.as_millis() as u64;
     let raft_config = openraft::Config {
@@ -457,7 +464,7 @@ fn raft_config(config: &Config, group: GroupId, is_whole: bool) -> io::Result<Ar
         heartbeat_interval: millis(config.heartbeat_interval),
         // One timer of the node calls `Group::send_heartbeats` for all groups. Each group still has its own election timer.
         enable_tick: false,
-        // Both timeouts are shortened alike, and openraft uses the longer one as the lease.
+        // Both timeouts are shortened by the same factor, and openraft uses the longer timeout as the lease.
         election_timeout_min: millis(config.election_timeout_min) * 7 / 8,
         election_timeout_max: millis(config.lease()),
         quorum_loss_probe_interval: (!cluster_base::planted::has("leads-without-majority"))
@@ -465,11 +472,11 @@ fn raft_config(config: &Config, group: GroupId, is_whole: bool) -> io::Result<Ar
         // A restarted leader would campaign without a pre-vote, and disturb its successor.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
-        // The first entries of a replica that begins anew may name it as the only voter, as it was long ago. It would elect itself,
-        // and commit alone. [`Group::set_may_lead`] allows elections later.
+        // The first entries of a recreated replica may name that replica as the only voter, as it was long ago. The replica would then
+        // elect itself, and commit alone. [`Group::set_may_lead`] allows elections later.
         enable_elect: is_whole,
-        // A replica that moved away and comes back begins anew, and its old self may have answered the leader just before. The
-        // leader then has to forget how far the old log matched. That affects only entries from before the replica became a member
+        // A replica that moves away and returns starts with an empty log, and the old replica may have responded to the leader just before.
+        // The leader then has to forget how far the old log matched. This affects only entries from before the replica became a member
         // again.
         allow_log_reversion: Some(true),
         // Snapshots are triggered by [`Group::purge`].

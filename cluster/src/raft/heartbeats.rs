@@ -1,35 +1,35 @@
-//! What a follower learns from heartbeats: how far the log was committed, and when. Pure.
+//! Tracks what a follower learns from heartbeats: how far the log was committed, and when. Pure.
 //!
-//! A heartbeat does not say when it was sent, and may have waited in a socket while this process was paused. So it is dated by the arrival
-//! of the one before it, and counts only if it has not come right behind that one.
+//! A heartbeat has no timestamp, and may have waited in a socket while this process was paused. So a heartbeat is dated by the arrival of
+//! the previous heartbeat, and counts only if it did not arrive directly after that previous heartbeat.
 
 use cluster_base::Offset;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The heartbeats that have come.
+/// The heartbeats that have arrived.
 #[derive(Debug)]
 pub struct Heartbeats {
-    /// Those that come closer together have waited somewhere.
+    /// Heartbeats that arrive closer together than this were delayed on the way.
     gap_min: Duration,
     last_came: Option<Instant>,
     committed: Option<(Instant, Offset)>,
 }
 
 impl Heartbeats {
-    /// For leaders that send one every `interval`.
+    /// Creates the state for leaders that send a heartbeat every `interval`.
     pub fn new(interval: Duration) -> Heartbeats {
         Heartbeats { gap_min: interval / 4, last_came: None, committed: None }
     }
 
-    /// Notes one of the current leader.
+    /// Records a heartbeat of the current leader.
     pub fn note(&mut self, came: Instant, committed: Offset) {
         if let Some(before) = self.last_came.replace(came).filter(|before| *before + self.gap_min <= came) {
             self.committed = Some((before, committed));
         }
     }
 
-    /// A moment, and an offset after which nothing was committed by then.
+    /// Returns a time and an offset. No later offset was committed by that time.
     pub fn committed(&self) -> Option<(Instant, Offset)> {
         self.committed
     }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::Mutex;
 
-/// The transfers of one group: of each sender only the newest.
+/// The incoming transfers of one group. Only the newest transfer of each sender is kept.
 #[derive(Clone)]
 pub struct Incoming {
     group: GroupId,
@@ -25,12 +25,12 @@ pub struct Incoming {
     /// For the names of nodes in log messages.
     transport: Transport,
     transfers: Arc<Mutex<BTreeMap<NodeId, SnapshotTransfer>>>,
-    /// Free bytes that the last snapshot needed, if it was refused because the disk did not have them; otherwise 0.
+    /// The free bytes that the last snapshot needed, if that snapshot was rejected for lack of disk space. Otherwise 0.
     lacking: Arc<AtomicU64>,
 }
 
-/// Free bytes of the disk that each byte of a snapshot needs: its rows are written before the old ones are removed, and a store
-/// takes more than their bytes. Otherwise the disk would fill up, and with it everything else on this node.
+/// The free disk space that a snapshot needs, as a multiple of its size. The new rows are written before the old rows are removed, and a
+/// store takes more space than the bytes of its rows. With less space, the disk would fill up and affect everything else on this node.
 const FREE_RATIO: u64 = 3;
 
 struct SnapshotTransfer {
@@ -41,9 +41,9 @@ struct SnapshotTransfer {
 enum Stage {
     /// Chunks are coming in.
     Receiving(Box<Receiving>),
-    /// All chunks are there; openraft installs them.
+    /// All chunks have arrived, and openraft is installing the snapshot.
     Installing,
-    /// The transfer has ended with this answer.
+    /// The transfer has ended with this response.
     Done(SnapshotAnswer),
 }
 
@@ -59,7 +59,7 @@ impl Incoming {
         Incoming { group, raft, environment, transport, transfers: Arc::default(), lacking: Arc::default() }
     }
 
-    /// Handles a step of a transfer. The sender waits for each answer, so the steps of a transfer arrive in order.
+    /// Handles a step of a transfer. The sender waits for each response, so the steps of a transfer arrive in order.
     pub fn accept(&self, from: NodeId, header: &Bytes, chunk: Bytes, reply: Reply) -> io::Result<()> {
         let step: SnapshotStep = envelope::decode(header)?;
         let incoming = self.clone();
@@ -77,20 +77,20 @@ impl Incoming {
     async fn take(&self, from: NodeId, step: SnapshotStep, chunk: Bytes) -> io::Result<SnapshotAnswer> {
         match step {
             SnapshotStep::Begin { transfer, vote, last, members } => {
-                // A leader that needs this replica for its majority loses its lease during a long installation, and begins again.
+                // A leader that needs this replica for its majority loses its lease during a long installation, and restarts the transfer.
                 // openraft ignores a snapshot that is not newer, and responds once the running installation has ended.
                 if self.has_committed(last).await {
                     let meta = SnapshotMeta { last_log_id: Some(log_id(last)), last_membership: members.stored()? };
                     return Ok(self.install_now(vote, Snapshot { meta, snapshot: SnapshotData(None) }).await);
                 }
-                // If the last snapshot was refused for want of room, this one need not be sent until there is as much.
+                // If the last snapshot was rejected for lack of space, sending another snapshot is pointless until that much space is free.
                 if !self.has_free(self.lacking.load(Ordering::Relaxed)).await {
                     return Ok(SnapshotAnswer::Lost);
                 }
                 let spool = Spool::create(&self.environment, self.group, transfer).await?;
                 let stage = Stage::Receiving(Box::new(Receiving { vote, last, members, spool }));
                 let mut transfers = self.transfers.lock().await;
-                // A former leader does not continue its transfer, and the chunks take room.
+                // A former leader does not continue its transfer, and its chunks take disk space.
                 let is_old = |stage: &Stage| matches!(stage, Stage::Receiving(other) if other.vote.term < vote.term);
                 transfers.retain(|_, transfer| !is_old(&transfer.stage));
                 transfers.insert(from, SnapshotTransfer { id: transfer, stage });
@@ -121,8 +121,8 @@ impl Incoming {
         Ok(SnapshotAnswer::Received)
     }
 
-    /// Begins to install the snapshot; if asked again, says whether that is done. Never waits for it, so that the sender can tell a
-    /// long installation from a dead connection.
+    /// Begins to install the snapshot. A repeated call reports whether the installation is done. The call never waits for the installation,
+    /// so that the sender can tell a long installation from a dead connection.
     async fn end(&self, from: NodeId, id: u64, chunks: u64) -> io::Result<SnapshotAnswer> {
         let mut transfers = self.transfers.lock().await;
         let Some(transfer) = transfers.get_mut(&from).filter(|transfer| transfer.id == id) else {
@@ -135,7 +135,7 @@ impl Incoming {
                 Ok(answer)
             }
             Stage::Receiving(receiving) if receiving.spool.len() == chunks => {
-                // All chunks are there. Install them only if the disk has room for the new state beside the old one.
+                // All chunks have arrived. Install the snapshot only if the disk has room for the new state beside the old state.
                 let needed = FREE_RATIO * receiving.spool.bytes();
                 self.lacking.store(needed, Ordering::Relaxed);
                 if !self.has_free(needed).await {
@@ -166,7 +166,7 @@ impl Incoming {
         }
     }
 
-    /// Whether the disk has so much room; `true` if that cannot be found out.
+    /// Returns whether the disk has `bytes` free bytes. Returns `true` if the free space is unknown.
     async fn has_free(&self, bytes: u64) -> bool {
         if bytes == 0 {
             return true;
@@ -184,7 +184,7 @@ impl Incoming {
     async fn install_now(&self, vote: Ballot, snapshot: Snapshot) -> SnapshotAnswer {
         match self.raft.install_full_snapshot(vote.into(), snapshot).await {
             Ok(response) => SnapshotAnswer::Installed(Ballot::from(&response.vote)),
-            // The group has stopped, and the node with it.
+            // The group has stopped, which also stops the node.
             Err(_) => SnapshotAnswer::Lost,
         }
     }

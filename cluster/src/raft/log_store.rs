@@ -1,7 +1,7 @@
-//! openraft's log storage over the node's write-ahead log.
+//! Implements openraft's log storage on the node's write-ahead log.
 //!
-//! A payload is stored as it is, without a copy by serde; a membership as [`super::types::Members`]. The log ensures order and
-//! durability (`crate::log`); no state is kept here.
+//! A payload is stored as it is, without a copy by serde. A membership is stored as [`super::types::Members`]. The log ensures order and
+//! durability (`crate::log`), so this module keeps no state.
 
 use super::types::{Ballot, Data, Entry, LogId, TypeConfig, Vote, log_id, position};
 use super::wire;
@@ -14,11 +14,11 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 
-/// Most bytes of entries in one read for replication or the state machine: large enough for full speed, small enough that eight
-/// requests under way stay below the transport's limits.
+/// The most bytes of entries in one read for replication or the state machine. This is large enough for full speed, and small enough that
+/// eight requests in flight stay below the transport's limits.
 pub const READ_BYTES_MAX: usize = 1024 * 1024;
 
-/// One group's log as openraft wants it.
+/// One group's log, with the interface that openraft needs.
 #[derive(Clone)]
 pub struct LogStore {
     log: GroupLog,
@@ -37,7 +37,7 @@ fn append_entries(entries: &mut Vec<Entry>, records: Vec<Record>) -> io::Result<
     Ok(())
 }
 
-/// The half-open range of offsets that `range` means.
+/// Converts `range` into a half-open range of offsets.
 fn offsets(range: impl RangeBounds<u64>) -> Range<Offset> {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
@@ -76,8 +76,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let records = self.log.read(Offset(start)..Offset(end), READ_BYTES_MAX).await?;
-        // The first entries may have been purged meanwhile. Later ones would leave a gap, which stops the follower. So none are returned:
-        // openraft then asks again, until the follower gets a snapshot.
+        // The first entries may have been purged in the meantime. Sending only the later entries would leave a gap, which stops the
+        // follower. So no entries are returned, and openraft asks again until the follower gets a snapshot.
         let is_purged = records.first().is_some_and(|first| first.position.offset != Offset(start));
         let records = if is_purged { Vec::new() } else { records };
         let mut entries = Vec::with_capacity(records.len());
@@ -130,7 +130,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let end = self.log.state().last.map(|last| last.offset);
         match last.as_ref().map(position) {
-            // There is no entry after it.
+            // The log has no entry after `last`.
             Some(last) if end <= Some(last.offset) => Ok(()),
             last => self.log.truncate_after(last).await,
         }

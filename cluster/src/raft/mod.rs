@@ -1,31 +1,33 @@
-//! Consensus, by openraft. Only this folder uses it directly. Its version is pinned, because its interface changes in patch releases.
+//! Consensus, implemented with openraft. Only this folder uses openraft directly. The version is pinned, because openraft's interface
+//! changes in patch releases.
 //!
-//! What safety rests on, and where it is ensured:
+//! Safety rests on these rules:
 //!
-//! - an entry is acknowledged after fsync on a majority: [`log_store`] completes an append after the log's fsync;
-//! - votes are durable before they are given and never reordered with entries: the log's promise;
-//! - a leader never resumes its term after a restart, because after a power cut it could write new entries at offsets that a follower has
-//!   already filled: openraft's promise, which the simulator checks;
-//! - a vote is in the log before it is given, so that voters can confirm a leader by their log ([`confirmation`]);
-//! - a leadership is (term, node), positions carry both, and no two leaderships are equal;
-//! - a group that stops with an error stops the node, because a node that runs without it would serve nobody
-//!   ([`crate::partition`]).
+//! - An entry is acknowledged only after an fsync on a majority. [`log_store`] completes an append after the log's fsync.
+//! - A vote is durable before it is granted, and is never reordered with entries. The log guarantees both.
+//! - A leader never resumes its term after a restart. After a power cut, the leader could otherwise write new entries at offsets that a
+//!   follower has already filled. openraft guarantees this rule, and the simulator checks it.
+//! - A vote is in the log before it is granted, so that voters can confirm a leader from their logs ([`confirmation`]).
+//! - A leadership is identified by its term and its node. Positions carry both, and no two leaderships are equal.
+//! - A group that stops with an error stops the node, because a node without that group would serve nobody ([`crate::partition`]).
 //!
-//! What openraft does that would do harm, and where that is prevented:
+//! These behaviours of openraft would do harm, and are worked around:
 //!
-//! - It puts a purge off while any stream may still read the entries, and under load a stream never ends: [`Group::purge`] ends them.
-//! - Asked to hand over, it takes no writes until the next election, even if the other node is gone: [`Group::transfer`] asks that node first.
-//! - It stops a group for good when an append fails: entries get room in the log before they are handed to it ([`server`]).
-//! - It can miss that a snapshot was triggered while it was looking at an earlier one: [`Group::purge`] triggers it again.
-//! - It publishes a new role before the metrics that have it: [`group::Changes`] waits for both.
-//! - It sends no heartbeat while the last one has no response, so one slow response could cause an election: [`network`] stops waiting
-//!   after one lease.
-//! - By default, a leader without a majority keeps its remaining followers from voting: [`group`] configures it to fall silent.
-//! - It reads entries for the state machine without a limit on their bytes: [`payloads`] are read later.
-//! - It waits without a limit for an offset that a newer leader may have replaced: [`Group::read_index`] ends that.
-//! - It can read entries for a follower that were just purged: [`log_store`] then gives it none.
-//! - It elects a replica that begins anew and finds itself the only voter in its first entries: [`Group::set_may_lead`].
-//! - It counts late replies of a replica that has dropped its log since: [`reversion`] explains why they commit nothing.
+//! - openraft postpones a purge while any stream may still read the entries, and under load a stream never ends. [`Group::purge`] ends such
+//!   streams.
+//! - During a leadership transfer, openraft accepts no writes until the next election, even if the target is down. [`Group::transfer`]
+//!   checks the target first.
+//! - openraft stops a group permanently when an append fails. So room in the log is reserved before openraft gets entries ([`server`]).
+//! - openraft can miss a snapshot trigger while handling an earlier snapshot. [`Group::purge`] repeats the trigger.
+//! - openraft publishes a new role before the metrics that contain the role. [`group::Changes`] waits for both.
+//! - openraft sends no heartbeat while the previous heartbeat has no response, so one slow response could cause an election. [`network`]
+//!   stops waiting after one lease.
+//! - By default, a leader without a majority keeps its remaining followers from voting. [`group`] configures such a leader to fall silent.
+//! - openraft reads entries for the state machine without limiting their bytes. So the [`payloads`] are read later.
+//! - openraft waits without a timeout for an offset that a newer leader may have replaced. [`Group::read_index`] adds the timeout.
+//! - openraft can ask for a follower's entries just after they were purged. [`log_store`] then returns no entries.
+//! - openraft elects a recreated replica whose first entries name that replica as the only voter. [`Group::set_may_lead`] prevents this.
+//! - openraft counts late responses of a replica that has since dropped its log. [`reversion`] explains why these responses commit nothing.
 
 mod applier;
 mod catch_ups;

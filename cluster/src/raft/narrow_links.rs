@@ -1,7 +1,7 @@
 //! Gives appends more time on a link that is too narrow for their usual timeout. No I/O.
 //!
-//! A short timeout finds a dead connection quickly. But at 256 KiB/s, an append of 1 MiB takes four seconds, so it would time out in every
-//! attempt. After a large append was slow, appends to that node therefore get the time that their bytes need, for a while.
+//! A short timeout detects a dead connection quickly. But at 256 KiB/s, an append of 1 MiB takes four seconds, and would time out in every
+//! attempt. So for a while after a large append was slow, appends to that node get the time that their bytes need.
 
 use cluster_base::NodeId;
 use cluster_base::environment::lock;
@@ -16,7 +16,7 @@ const BYTES_PER_SECOND_MIN: u64 = 64 << 10;
 /// A link counts as narrow for this long after its last slow append.
 const NARROW_FOR: Duration = Duration::from_mins(1);
 
-/// The links of one node, which all its groups share. Clones are the same.
+/// The links of one node, which all groups of the node share. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct NarrowLinks(Arc<Mutex<BTreeMap<NodeId, Link>>>);
 
@@ -26,12 +26,12 @@ struct Link {
     narrow_until: Option<Instant>,
 }
 
-/// Counts an append as in flight until it is dropped.
+/// A guard that counts an append as in flight until the guard is dropped.
 pub struct InFlight {
     links: NarrowLinks,
     to: NodeId,
     bytes: u64,
-    /// How long the append and those before it take at the lowest rate, in whole seconds.
+    /// How long this append and the earlier appends in flight take at the lowest rate, in whole seconds.
     transfer_max: Duration,
     is_narrow: bool,
     sent_at: Instant,
@@ -62,7 +62,7 @@ impl InFlight {
         }
     }
 
-    /// Records that the receiver has fallen silent. Its connection may be dead, which only the usual timeout finds quickly.
+    /// Records that the receiver has fallen silent. The connection may be dead, and only the usual timeout detects that quickly.
     pub fn abandon(self) {
         self.update(|link| link.narrow_until = None);
     }

@@ -1,11 +1,11 @@
-//! openraft's network over the transport: one client for each follower of each group this node leads.
+//! Implements openraft's network on the transport. Each follower of each group that this node leads has a client.
 //!
-//! - Heartbeats, votes and handovers use the control lane; entries and snapshots use the bulk lane, so that they never delay a
+//! - Heartbeats, votes and leadership transfers use the control lane. Entries and snapshots use the bulk lane, so that they never delay a
 //!   heartbeat.
-//! - Appends are pipelined: up to [`APPENDS_IN_FLIGHT`] requests are under way, answered in order.
+//! - Appends are pipelined: up to [`APPENDS_IN_FLIGHT`] requests are in flight, and their responses are handled in order.
 //! - A follower for which the log would have to keep too much is cut off, and gets a snapshot ([`Network::purging`]).
-//! - The deadline of an append is the stall timeout, not the heartbeat interval: a follower whose fsync takes a moment must not be
-//!   cut off. A missed deadline drops the connection, which may be dead. A [narrow link](super::narrow_links) gets more time.
+//! - The deadline of an append is the stall timeout, and not the heartbeat interval, because a slow fsync must not cut off a follower. A
+//!   missed deadline closes the connection, which may be dead. A [narrow link](super::narrow_links) gets more time.
 
 use super::catch_ups::CatchUps;
 use super::context::FeatureLevels;
@@ -41,18 +41,18 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Append requests that may be under way to one follower of one group: enough to keep its network and disk busy at the same time,
-/// few enough to bound what is sent again when a stream breaks.
+/// The most append requests in flight to one follower of one group. This is enough to keep the follower's network and disk busy at the same
+/// time, and bounds what is resent when a stream breaks.
 pub const APPENDS_IN_FLIGHT: usize = 8;
 
-/// The first and the longest wait before a follower is asked again whether it has installed a snapshot.
+/// The first and the longest delay before a follower is asked again whether it has installed a snapshot.
 const INSTALL_POLL_MIN: Duration = Duration::from_millis(5);
 const INSTALL_POLL_MAX: Duration = Duration::from_millis(500);
 
-/// A chunk gets the time that it takes at this rate, because several snapshots may share a narrow link, and a timeout starts one over.
+/// A chunk gets the time that it needs at this rate, because several snapshots may share a narrow link, and a timeout restarts a snapshot.
 const SNAPSHOT_BYTES_PER_SECOND_MIN: u64 = 16 << 10;
 
-/// How long the news that entries are committed may wait for the next entries, which then carry it: under load that halves the
+/// How long a new commit position may wait for the next entries, which then carry the position. Under load, this halves the number of
 /// messages. Only reads at the follower notice the delay.
 const COMMIT_WAIT_MAX: Duration = Duration::from_millis(5);
 
@@ -62,13 +62,13 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 type Error = RPCError<TypeConfig>;
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// Makes the clients of one group.
+/// Creates the clients of one group.
 #[derive(Clone)]
 pub struct Network {
     pub group: GroupId,
     pub transport: Transport,
     pub entropy: Arc<dyn Entropy>,
-    /// How long a request may stay without an answer before its connection counts as dead.
+    /// How long a request may wait for its response before the connection counts as dead.
     pub stall_timeout: Duration,
     /// See [`crate::Config::lease`].
     pub lease: Duration,
@@ -78,10 +78,10 @@ pub struct Network {
     pub levels: FeatureLevels,
     pub snapshot_turns: SnapshotTurns,
     pub narrow_links: NarrowLinks,
-    /// Whether the last snapshot was not sent because its receiver is too old. The warning is not repeated at each attempt.
+    /// Whether the last snapshot was held back because its receiver is too old. This keeps the warning from being repeated at each attempt.
     pub is_holding_snapshot: Arc<AtomicBool>,
-    /// Each value ends the streams to followers that lack entries up to there. openraft purges no entry that an open stream may still
-    /// read, and under steady load a stream does not end by itself.
+    /// Sending an offset ends the streams to the followers that lack entries up to that offset. openraft purges no entry that an open
+    /// stream may still read, and under steady load a stream does not end by itself.
     pub purging: Arc<watch::Sender<Offset>>,
 }
 
@@ -121,11 +121,11 @@ impl Network {
         self.transport.send(to, lane, request, Instant::now() + timeout)
     }
 
-    /// Whether this vote is the newest in a voter's log ([`super::confirmation`]); `false` if the voter cannot be asked or does not know
-    /// the question.
+    /// Returns whether `vote` is the newest vote in a voter's log ([`super::confirmation`]). Returns `false` if the voter is unreachable,
+    /// or does not support the request.
     pub async fn confirm(&self, voter: NodeId, vote: &Bytes) -> bool {
-        // Questions to a voter that hangs stay in the transport until the connection is given up. Without this there would be so many
-        // that heartbeats to it are refused.
+        // Requests to a voter that hangs stay in the transport until the connection is closed. Without this check, the requests would pile
+        // up until the transport rejects heartbeats to that voter.
         if self.transport.last_heard(voter).is_none_or(|at| at.elapsed() > SILENCE_MAX) {
             return false;
         }
@@ -146,7 +146,7 @@ impl Client {
         answer(response)
     }
 
-    /// A request for a vote; an error if this node lacks entries that it once had, and so must not lead.
+    /// Converts a request for a vote. Fails if this node lacks entries that it once had, and so must not lead.
     fn candidacy(&self, request: &VoteRequest<TypeConfig>) -> Result<wire::VoteRequest, Error> {
         let request = wire::VoteRequest::from(request);
         match self.network.log.state().is_covered_by(request.last) {
@@ -162,8 +162,8 @@ impl Client {
             return self.send_entries(header, body);
         }
         let pending = self.send(Lane::Control, message::HEARTBEAT, header, body, self.network.stall_timeout);
-        // The next heartbeat waits for this one, so the wait ends when a response could no longer renew the lease. The request itself
-        // keeps its longer timeout, which would close the connection.
+        // The next heartbeat waits for this heartbeat, so the wait ends when a response could no longer renew the lease. The request itself
+        // keeps its longer timeout, because a timeout of the request would close the connection.
         let limit =
             if cluster_base::planted::has("drops-late-heartbeats") { option.hard_ttl() } else { self.network.lease };
         let limited = tokio::time::timeout(limit, pending);
@@ -176,6 +176,8 @@ impl Client {
         let mut pending = self.send(Lane::Bulk, message::APPEND, header, body, usual + in_flight.extra_time());
         let transport = self.network.transport.clone();
         let is_silent = move || transport.last_heard(to).is_none_or(|at| at.elapsed() > SILENCE_MAX);
+
+        // On a narrow link, the extra time applies only while the follower is heard from, because silence may mean a dead connection.
         let response = async move {
             let response = match in_flight.extra_time() {
                 Duration::ZERO => Some(pending.await),
@@ -233,7 +235,7 @@ impl Client {
         let progress = self.network.catch_ups.begin_snapshot(self.target, Offset(last.index));
         self.check_level(chunks.feature_level())?;
         let turn = self.network.snapshot_turns.wait(self.network.group).await;
-        // Each partition of a dead node would keep its turn until a timeout.
+        // Do not send to a silent follower. Otherwise each partition of a dead node would hold its turn until a timeout.
         if turn.is_some()
             && self.network.transport.last_heard(self.target).is_none_or(|at| at.elapsed() > self.network.stall_timeout)
         {
@@ -245,11 +247,11 @@ impl Client {
         let (group, to) = (GroupLabel(self.network.group), self.network.transport.label(self.target));
         history::record(Observation::SnapshotSending { group: self.network.group });
         let mut answer = self.snapshot_step(&begin, Vec::new(), timeout).await?;
-        // Only now, because a dead node would otherwise get this line with every attempt.
+        // Log only after the first response, because a dead node would otherwise cause this message at every attempt.
         if matches!(answer, SnapshotAnswer::Received) {
             tracing::info!(%group, %to, position = %position(&last), "sending a snapshot");
         }
-        // One chunk at a time, each after the answer to the one before.
+        // Send one chunk at a time, each after the response to the previous chunk.
         let mut sequence = 0;
         while let SnapshotAnswer::Received = answer {
             let Some(chunk) = chunks.next().await.map_err(|error| streaming(unreachable(&error)))? else { break };
@@ -258,11 +260,11 @@ impl Client {
             answer = self.snapshot_step(&SnapshotStep::Chunk { transfer, sequence }, vec![chunk], timeout).await?;
             sequence += 1;
         }
-        // Ask for the installation until it is done.
+        // Request the installation, and poll until it is done.
         drop(turn);
         let end = SnapshotStep::End { transfer, chunks: sequence };
         let mut backoff = Backoff::new(INSTALL_POLL_MIN, INSTALL_POLL_MAX);
-        // There is no time limit: a newer snapshot would have to wait for this one at the same replica.
+        // There is no timeout, because a newer snapshot would have to wait for this installation at the same replica.
         while matches!(answer, SnapshotAnswer::Received) {
             answer = self.snapshot_step(&end, Vec::new(), timeout).await?;
             if matches!(answer, SnapshotAnswer::Received) {
@@ -289,7 +291,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     where
         S: Stream<Item = Append> + OptionalSend + Unpin + 'static,
     {
-        // `append` sends at once, in the order of the input; `buffered` awaits the answers in that order.
+        // `append` sends immediately, in the order of the input. `buffered` awaits the responses in the same order.
         let client: &'s Client = self;
         let reading = ReadCursor::default();
         let (asked, answered) = (reading.clone(), reading.clone());
@@ -348,7 +350,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
     }
 }
 
-/// The first entry that a stream may still read from the log; none before its first request. Clones are the same.
+/// The first entry that a stream may still read from the log. The cursor is unset before the stream's first request. Clones share the same
+/// state.
 #[derive(Clone)]
 struct ReadCursor(Arc<AtomicU64>);
 
@@ -363,7 +366,7 @@ impl Default for ReadCursor {
 impl ReadCursor {
     fn begin(&self, request: &Append) {
         let first = request.prev_log_id.as_ref().map_or(0, |at| at.index + 1);
-        // Later requests were read already, and may have to be read again.
+        // Only the first request sets the cursor. The entries of later requests were read already, but may have to be read again.
         let _ = self.0.compare_exchange(NOTHING, first, Ordering::Relaxed, Ordering::Relaxed);
     }
 
@@ -373,21 +376,21 @@ impl ReadCursor {
         }
     }
 
-    /// Waits until an entry is to be purged that the stream may still read.
+    /// Waits until a purge includes an entry that the stream may still read.
     async fn cut_by(self, mut purging: watch::Receiver<Offset>) {
         while purging.changed().await.is_ok() {
             if purging.borrow_and_update().0 >= self.0.load(Ordering::Relaxed) {
                 return;
             }
         }
-        // The group ends, and the stream with it.
+        // The group is ending, which ends the stream too.
         std::future::pending().await
     }
 }
 
 type StreamItem = Result<AppendResult<TypeConfig>, Error>;
 
-/// The results until `cut` is ready, then an error, after which openraft looks anew what the follower needs.
+/// Yields the results until `cut` is ready, and then an error. After the error, openraft checks again what the follower needs.
 fn until_cut<'s>(
     results: BoxStream<'s, StreamItem>,
     cut: BoxFuture<'s, ()>,
@@ -405,8 +408,9 @@ fn until_cut<'s>(
     })
 }
 
-/// Leaves out requests that need not be sent. One without entries, which only says what is committed, waits a moment for the next
-/// one, which says so as well, and is left out if that comes. The answer to the next one covers both.
+/// Skips requests that need not be sent. A request without entries only carries the commit position, so it waits briefly for the next
+/// request, which carries that position too. If the next request comes in time, it replaces the empty request, and its response covers
+/// both.
 fn entries_first<S>(requests: S) -> impl Stream<Item = Append> + Send
 where
     S: Stream<Item = Append> + Send + Unpin,
@@ -425,13 +429,13 @@ where
 
 type AppendStream<'s> = BoxFuture<'s, Result<BoxStream<'s, StreamItem>, Error>>;
 
-/// openraft's view of a follower's answer.
+/// Converts a follower's response into openraft's result.
 fn stream_result(answer: Appended) -> Result<AppendResult<TypeConfig>, Error> {
     match answer {
         Appended::Matches(at) => Ok(Ok(at.map(log_id))),
         Appended::Conflict(at) => Ok(Err(AppendError::Conflict { log_id: log_id(at), hint: None })),
         Appended::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.into()))),
-        // Of an unreachable member openraft waits before it tries again.
+        // openraft backs off before it retries an unreachable member, which suits a full disk too.
         Appended::NoSpace => Err(unreachable(&io::Error::other("the follower's disk is full"))),
         Appended::Aborted => {
             let reason = io::Error::other("the replication stream to the follower was interrupted");

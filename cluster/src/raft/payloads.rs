@@ -1,7 +1,8 @@
 //! Reads the payloads of committed entries just before they are applied.
 //!
-//! openraft collects all entries of a batch before it applies the first, and reads ahead by a number of entries, whatever their size. A
-//! replica that is far behind would load its whole backlog. So openraft gets entries without payloads, and only one read is in memory.
+//! openraft collects all entries of a batch before it applies the first entry, and reads ahead by a number of entries regardless of their
+//! size. A replica that is far behind would load its whole backlog. So openraft gets entries without payloads, and only one read is in
+//! memory at a time.
 
 use super::log_store::READ_BYTES_MAX;
 use crate::log::{GroupLog, Record};
@@ -24,7 +25,7 @@ impl<'a> Payloads<'a> {
         Payloads { log, end, buffered: Vec::new().into_iter() }
     }
 
-    /// Returns the payload of an entry, which must come after that of the previous call.
+    /// Returns the payload of an entry. The entry must come after the entry of the previous call.
     pub async fn take(&mut self, at: LogPosition) -> io::Result<Bytes> {
         if let Some(record) = self.buffered.find(|record| record.position == at) {
             return Ok(record.payload);

@@ -4,7 +4,7 @@ use cluster_base::planted::has;
 use cluster_base::{GroupId, LogPosition, Offset, Payload};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Bug `lost-entry`: the first replica that applies a certain entry applies a blank one instead.
+/// Bug `lost-entry`: the first replica that applies a certain entry applies a blank entry instead.
 pub fn lose_one_entry(group: GroupId, at: LogPosition, payload: Payload) -> Payload {
     static IS_LOST: AtomicBool = AtomicBool::new(false);
     match has("lost-entry") && group == GroupId(1) && at.offset == Offset(40) && !IS_LOST.swap(true, Ordering::Relaxed)

@@ -1,7 +1,7 @@
 //! Guards for replicas that were restored from backups of different moments.
 //!
-//! Raft counts on a majority having every committed entry. After such a restore only the newest replica may have one, and the others
-//! could elect a leader that writes over it.
+//! Raft relies on a majority having every committed entry. After such a restore, only the newest replica may have a committed entry, and
+//! the other replicas could elect a leader that overwrites the entry.
 
 use cluster_base::environment::lock;
 use cluster_base::{GroupId, LogPosition};
@@ -10,10 +10,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long the replica that has the newest entries gets to win an election. It may have no vote, or have died since.
+/// How long the replica with the newest entries gets to win an election. The time is limited, because that replica may have no vote, or may
+/// have died.
 const BINDS_FOR: Duration = Duration::from_secs(60);
 
-/// What other nodes have said is committed, and when. Clones are the same.
+/// The commit positions that other nodes have reported, and when. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct CommittedElsewhere(Arc<Mutex<BTreeMap<GroupId, (LogPosition, Instant)>>>);
 
@@ -30,18 +31,18 @@ impl CommittedElsewhere {
     }
 }
 
-/// Whether a log with the entry `sent` has written over `committed`: it is of a later leader, and stands no later.
+/// Returns whether a log with the entry `sent` has overwritten `committed`: `sent` is from a later leader, but has no higher offset.
 pub fn overwrites(sent: LogPosition, committed: LogPosition) -> bool {
     sent.offset <= committed.offset && sent > committed
 }
 
-/// Whether two committed entries cannot be of one log. `own_there`: this node's entry at the offset of the other's, if it has one.
+/// Returns whether two committed entries cannot belong to the same log. `own_there` is this node's entry at the offset of `other`, if any.
 pub fn have_diverged(own: LogPosition, other: LogPosition, own_there: Option<LogPosition>) -> bool {
     let differ = other.offset <= own.offset && own_there.is_some_and(|there| there != other);
     differ || overwrites(own, other) || overwrites(other, own)
 }
 
-/// Tells the operator that other nodes have gone on from an earlier state than this one's; `sign`: how that shows.
+/// Returns the message for the operator when other nodes have continued from an earlier state than this node's. `sign` is the evidence.
 pub fn divergence(sign: &str) -> String {
     format!(
         "{sign}. Other nodes were restored from an older backup or snapshot. This directory may contain acknowledged \

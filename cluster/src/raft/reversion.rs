@@ -1,11 +1,11 @@
 //! Reports to the simulator when a follower's log has lost entries that the follower acknowledged.
 //!
-//! This happens when a leader adds a node again whose old replica is still open. The old replica acknowledges the leader's first
-//! requests, and then drops its log because of an outdated report. The leader's matched position is too high until the next conflict,
-//! and openraft lets a late reply raise it again after that.
+//! This happens when a leader adds a node again whose old replica is still open. The old replica acknowledges the leader's first requests,
+//! and then drops its log because of an outdated report. The leader's matched position is too high until the next conflict, and openraft
+//! lets a late response raise the position again after that conflict.
 //!
-//! Such a position never commits an entry. A replica keeps its log once it has the entry that added it again, so the old replica
-//! acknowledges only earlier entries. The node becomes a voter only after that entry, and thus all earlier ones, are committed.
+//! Such a position never commits an entry. A replica keeps its log once it has the entry that added the replica again, so the old replica
+//! acknowledges only earlier entries. The node becomes a voter only after that entry and all earlier entries are committed.
 
 use super::wire::Appended;
 use cluster_base::history::{self, Observation};

@@ -17,8 +17,8 @@ thread_local! {
     static GENERATOR: RefCell<Option<StdRng>> = const { RefCell::new(None) };
 }
 
-/// Makes election timeouts on this thread a function of `seed`: for the simulator, which runs all nodes on one thread.
-/// Without it they come from the operating system.
+/// Makes the election timeouts on this thread a function of `seed`. This is for the simulator, which runs all nodes on one thread. Without
+/// a seed, the randomness comes from the operating system.
 pub fn seed_consensus(seed: u64) {
     GENERATOR.with(|generator| *generator.borrow_mut() = Some(StdRng::seed_from_u64(seed)));
 }
@@ -54,13 +54,13 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        // Boxed, because tokio compiles its task machinery again for each type of future.
+        // The future is boxed, because tokio compiles its task machinery again for each type of future.
         let future = future.boxed();
         if GENERATOR.with_borrow(Option::is_none) {
             return tokio::spawn(future);
         }
-        // The simulator has noted the panic and ends the run. If the task ended with the panic, the node's runtime would end, too,
-        // and what it drops might panic once more, which aborts the process without a report.
+        // The simulator has recorded the panic and ends the run. If the panic ended the task, the node's runtime would end too. A
+        // destructor might then panic again, which aborts the process without a report.
         let future = AssertUnwindSafe(future).catch_unwind();
         let ended = future.then(async |ended| match ended {
             Ok(output) => output,

@@ -1,10 +1,10 @@
 //! Handles the requests of a group's other members.
 //!
-//! Appends of one sender go through one ordered stream into openraft, so that several of them are written and synced together. When
-//! that stream breaks (conflict, newer leadership), the requests that wait in it are answered with `Aborted`, and later ones go
-//! through a new stream.
+//! The appends of one sender go through one ordered stream into openraft, so that several appends are written and synced together. The
+//! stream breaks on a conflict or a newer leadership. The requests that wait in the stream then get the response `Aborted`, and later
+//! requests go through a new stream.
 //!
-//! While the disk is full, entries are refused before openraft gets them, because an append that fails stops the group.
+//! While the disk is full, entries are rejected before openraft gets them, because a failed append stops the group.
 
 use super::applier::Raft;
 use super::confirmation::follows;
@@ -32,7 +32,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-/// Append requests of one sender that may wait for openraft; a sender has at most [`APPENDS_IN_FLIGHT`] under way.
+/// The most append requests of one sender that may wait for openraft. A sender has at most [`APPENDS_IN_FLIGHT`] requests in flight.
 const APPENDS_WAITING_MAX: usize = 64;
 const _: () = assert!(APPENDS_IN_FLIGHT <= APPENDS_WAITING_MAX, "no append of a working stream is refused");
 
@@ -40,10 +40,10 @@ type AppendRequest = AppendEntriesRequest<TypeConfig>;
 type Streams = Arc<Mutex<BTreeMap<NodeId, AppendQueue>>>;
 type Replies = Arc<Mutex<VecDeque<Waiting>>>;
 
-/// How to answer a request, and the room that is reserved in the log for its entries.
+/// The handle for a request's response, and the room that is reserved in the log for the request's entries.
 type Waiting = (Reply, Admitted);
 
-/// One sender's stream into openraft; the number distinguishes it from later ones.
+/// One sender's stream into openraft. The generation distinguishes the stream from later streams.
 #[derive(Clone)]
 struct AppendQueue {
     generation: u64,
@@ -61,7 +61,7 @@ pub struct Server {
     transport: Transport,
     streams: Streams,
     incoming: Incoming,
-    /// How long members wait for an answer.
+    /// How long members wait for a response.
     stall_timeout: Duration,
     group: GroupId,
     committed_at_start: Option<LogPosition>,
@@ -125,7 +125,7 @@ impl Server {
             envelope::answer(reply, &Appended::NoSpace);
             return Ok(());
         };
-        // Into the sender's stream; into a new one if that has just ended.
+        // Queue the request in the sender's stream. If that stream has just ended, use a new stream.
         let mut waiting = (request, (reply, admitted));
         loop {
             let queue = self.queue_of(from);
@@ -145,7 +145,7 @@ impl Server {
         let request = wire::join_append(envelope::decode(header)?, Bytes::new())?;
         self.check_history(&request)?;
         let raft = self.raft.clone();
-        // A new leader knows all that is committed only once an entry of its own is.
+        // A new leader knows the full commit position only once an entry of its own term is committed.
         let committed = request.leader_commit.as_ref().map(position);
         let committed = committed.filter(|committed| committed.term == Ballot::from(&request.vote).term);
         let (came, heartbeats) = (Instant::now(), Arc::clone(&self.heartbeats));
@@ -161,14 +161,14 @@ impl Server {
         Ok(())
     }
 
-    /// Stops the node if a leader has written over entries that are committed here. openraft would take them for the same.
+    /// Stops the node if a leader has overwritten entries that are committed here. openraft would assume that the entries are the same.
     fn check_history(&self, request: &AppendRequest) -> io::Result<()> {
         let Some(committed) = self.committed_at_start else { return Ok(()) };
         let mut sent = request.prev_log_id.iter().chain(request.entries.iter().map(|entry| &entry.log_id));
         if !sent.any(|sent| overwrites(position(sent), committed)) {
             return Ok(());
         }
-        // A deposed leader may well have such an entry, which was never committed. openraft refuses its request.
+        // A deposed leader may have such an entry, which was never committed. openraft rejects that leader's request.
         if self.own_vote()?.is_some_and(|own| Ballot::from(&request.vote).term < own.term) {
             return Ok(());
         }
@@ -184,7 +184,7 @@ impl Server {
         self.group_log.state().vote.as_deref().map(envelope::decode).transpose()
     }
 
-    /// Answers a leader whether this node still follows it.
+    /// Tells a leader whether this node still follows it.
     fn confirm(&self, vote: &Bytes, reply: Reply) -> io::Result<()> {
         let is_followed = follows(&self.group_log, vote) || cluster_base::planted::has("confirms-anyone");
         envelope::answer(reply, &is_followed);
@@ -209,8 +209,8 @@ impl Server {
         Ok(())
     }
 
-    /// Refuses a candidate that lacks entries which this replica had acked before it left and came back, or which another restored
-    /// node has committed. Returns `None` then, otherwise the reply.
+    /// Rejects a candidate that lacks entries which this replica acknowledged before it left and returned, or which another restored node
+    /// has committed. Returns `None` after a rejection, and otherwise returns `reply`.
     fn without_lacking(&self, candidate: &VoteRequest, reply: Reply) -> io::Result<Option<Reply>> {
         let mut state = self.group_log.state();
         state.dropped = state.dropped.max(self.committed_elsewhere.required(self.group));
@@ -235,7 +235,7 @@ impl Server {
         Ok(())
     }
 
-    /// Answers, in a task of that name, once openraft has answered.
+    /// Spawns a task named `task`, which sends openraft's response once it is ready.
     fn answer<A: Serialize + 'static, E: 'static>(
         &self,
         task: &'static str,
@@ -245,7 +245,7 @@ impl Server {
         self.environment.tasks.spawn(task, answer_within(self.stall_timeout, reply, answer));
     }
 
-    /// The sender's stream; a new one if it has none, or the last one has ended.
+    /// Returns the sender's stream. Starts a new stream if the sender has none, or if its last stream has ended.
     fn queue_of(&self, from: NodeId) -> AppendQueue {
         let mut streams = lock(&self.streams);
         let generation = match streams.get(&from) {
@@ -271,8 +271,8 @@ impl Server {
     }
 }
 
-/// The refusal of a candidate that lacks entries which this replica had before it left and came back; `None` if it has them.
-/// openraft cannot decide this, because it knows only what is in the log now.
+/// Returns the rejection of a candidate that lacks entries which this replica had before it left and returned, or `None` if the candidate
+/// has these entries. openraft cannot decide this, because openraft knows only the current log.
 fn refusal(state: &GroupState, node: NodeId, candidate: &VoteRequest) -> io::Result<Option<VoteAnswer>> {
     if state.is_covered_by(candidate.last) {
         return Ok(None);
@@ -284,7 +284,7 @@ fn refusal(state: &GroupState, node: NodeId, candidate: &VoteRequest) -> io::Res
     Ok(Some(VoteAnswer { vote, is_granted: false, last: state.dropped }))
 }
 
-/// The requests of a queue. Their replies are put aside in the same order.
+/// Turns a queue into a stream of requests, and moves their reply handles into `replies` in the same order.
 fn requests_of(
     requests: mpsc::Receiver<(AppendRequest, Waiting)>,
     replies: Replies,
@@ -296,8 +296,8 @@ fn requests_of(
     })
 }
 
-/// Answers each request of a stream, until it breaks. `broken` is called before the answer that says so is sent: the sender's next
-/// requests must not get into this stream.
+/// Responds to each request of a stream, until the stream breaks. `broken` is called before the response that reports the break is sent,
+/// because the sender's next requests must not enter this stream.
 async fn serve_stream(
     raft: &Raft,
     input: impl Stream<Item = AppendRequest> + Send + 'static,
@@ -316,7 +316,7 @@ async fn serve_stream(
     }
 }
 
-/// Stops using a sender's stream; its next request gets a new one.
+/// Stops using a sender's stream. The sender's next request starts a new stream.
 fn forget(streams: &Streams, from: NodeId, generation: u64) {
     let mut streams = lock(streams);
     if streams.get(&from).is_some_and(|queue| queue.generation == generation) {
@@ -324,8 +324,8 @@ fn forget(streams: &Streams, from: NodeId, generation: u64) {
     }
 }
 
-/// Answers once there is an answer, and gives up when the caller has: requests keep coming while openraft is blocked, for example
-/// by a snapshot that takes long to install.
+/// Sends the response once it is ready, or gives up after `time`, when the caller has given up too. Requests keep arriving while openraft
+/// is blocked, for example by a long installation of a snapshot, and must not pile up.
 async fn answer_within<A: Serialize, E>(time: Duration, reply: Reply, answer: impl Future<Output = Result<A, E>>) {
     if let Ok(Ok(answer)) = timeout(time, answer).await {
         envelope::answer(reply, &answer);

@@ -1,13 +1,13 @@
-//! Limits the snapshots that a node sends at once, because they share its disk and its links with the entries of writes.
+//! Limits how many snapshots a node sends at a time, because snapshots share the disk and the links with the entries of writes.
 
 use cluster_base::GroupId;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// With two, a slow receiver does not hold up all others.
+/// With two turns, a slow receiver does not block all other receivers.
 const SNAPSHOTS_MAX: usize = 2;
 
-/// The queue of one node. Clones are the same.
+/// The queue of one node. Clones share the same state.
 #[derive(Clone)]
 pub struct SnapshotTurns(Arc<Semaphore>);
 
@@ -18,7 +18,8 @@ impl Default for SnapshotTurns {
 }
 
 impl SnapshotTurns {
-    /// Waits for a turn, which lasts until the result is dropped. The metadata needs none: it is small, and a new node cannot start without it.
+    /// Waits for a turn, which lasts until the result is dropped. The metadata needs no turn, because the metadata is small, and a new node
+    /// cannot start without it.
     pub async fn wait(&self, group: GroupId) -> Option<SemaphorePermit<'_>> {
         group.partition()?;
         self.0.acquire().await.ok()

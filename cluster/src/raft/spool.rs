@@ -1,8 +1,7 @@
-//! A received snapshot, kept in a temporary file until all of it is there.
+//! Keeps an incoming snapshot in a temporary file until all chunks have arrived.
 //!
-//! A state machine replaces its state only by a snapshot that has arrived completely, so a transfer that breaks off costs nothing
-//! but time. The file needs no sync, because a crash ends the transfer. The checksum of every chunk is kept in memory, and checked
-//! when the chunk is read back.
+//! A state machine replaces its state only with a complete snapshot, so an interrupted transfer costs nothing but time. The file needs no
+//! sync, because a crash ends the transfer. The checksum of every chunk is kept in memory, and checked when the chunk is read back.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -15,7 +14,7 @@ use std::sync::Arc;
 /// Directory of the temporary files.
 const DIRECTORY: &str = "incoming";
 
-/// Takes chunks, then returns them in the same order, once.
+/// Stores chunks, and then returns them once, in the same order.
 pub struct Spool {
     environment: Environment,
     path: PathBuf,
@@ -62,17 +61,17 @@ impl Spool {
         Ok(Spool { environment: environment.clone(), path, file, chunks: Vec::new(), bytes: 0, read: 0 })
     }
 
-    /// How many chunks it has.
+    /// Returns the number of chunks.
     pub fn len(&self) -> u64 {
         self.chunks.len() as u64
     }
 
-    /// Their bytes.
+    /// Returns the total size of the chunks, in bytes.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Takes the next chunk.
+    /// Appends the next chunk.
     pub async fn push(&mut self, chunk: Bytes) -> io::Result<()> {
         let Some(file) = self.file.clone() else {
             return Err(io::Error::other("the snapshot's temporary file is closed"));

@@ -1,7 +1,7 @@
 //! openraft's types with this crate's parameters, and conversions between them and the crate's own.
 //!
-//! A leadership is identified by term *and* node. openraft orders votes by both, so that two candidates of one term need no second
-//! round, and a log id has both ([`LogPosition`]).
+//! A leadership is identified by term *and* node. openraft orders votes by both, so that two candidates of one term need no second round. A
+//! log id has both too ([`LogPosition`]).
 
 use super::runtime::Runtime;
 use crate::envelope;
@@ -29,7 +29,7 @@ pub enum Data {
     InLog,
 }
 
-/// What the state machine answered to an appended entry.
+/// The state machine's response to an appended entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApplyResult(pub Bytes);
 
@@ -56,7 +56,7 @@ pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 pub type Snapshot = SnapshotOf<TypeConfig, SnapshotData>;
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
 
-/// The bytes of a snapshot; `None` if openraft only asks how far it reaches.
+/// The bytes of a snapshot; `None` if openraft only needs to know how far the snapshot reaches.
 pub struct SnapshotData(pub Option<Box<dyn SnapshotChunks>>);
 
 /// The identity of a leadership, which openraft calls a committed leader id.
@@ -98,12 +98,12 @@ impl From<Ballot> for Vote {
     }
 }
 
-/// A group's members as they are stored and sent: one set of voters, or two while a change is under way.
+/// A group's members as they are stored and sent. There is one set of voters, or two sets during a membership change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// The entry that decided on them; `None` before there is one.
+    /// The entry that set these members; `None` before the first membership entry.
     pub position: Option<LogPosition>,
-    /// The sets of voters; a majority of each decides.
+    /// The sets of voters. A decision needs a majority of each set.
     pub voters: Vec<BTreeSet<NodeId>>,
     /// Voters and learners together.
     pub nodes: BTreeSet<NodeId>,

@@ -14,15 +14,15 @@ pub struct View {
     pub term: Term,
     /// The leader, as far as this node knows.
     pub leader: Option<NodeId>,
-    /// The sets of voters: one, two while a change is under way, none before the group knows its members.
+    /// The sets of voters: normally one set, two during a membership change, and none before the group knows its members.
     pub voters: Vec<BTreeSet<NodeId>>,
     /// Members without a vote.
     pub learners: BTreeSet<NodeId>,
     /// The entry of this node's log that names these members, committed or not.
     pub members_at: Option<LogPosition>,
-    /// All voters of the newest membership that is known to be committed, of both sets while a change is under way.
+    /// All voters of the newest membership that is known to be committed. During a membership change, this includes both sets.
     pub committed_voters: BTreeSet<NodeId>,
-    /// Its members without a vote.
+    /// The learners of that committed membership.
     pub committed_learners: BTreeSet<NodeId>,
     /// The entry that names the committed members.
     pub committed_members_at: Option<LogPosition>,
@@ -30,7 +30,7 @@ pub struct View {
     pub committed: Option<LogPosition>,
     /// What this node has applied.
     pub applied: Option<LogPosition>,
-    /// As a leader: how far each member's log matches, itself included.
+    /// On a leader, how far each member's log matches the leader's log. The leader is included.
     pub matched: BTreeMap<NodeId, Option<Offset>>,
     /// Why the group has stopped, if it has.
     pub failure: Option<String>,
@@ -58,7 +58,7 @@ impl View {
         }
     }
 
-    /// All voters, of both sets while a change is under way.
+    /// Returns all voters. During a membership change, this includes both sets.
     pub fn all_voters(&self) -> BTreeSet<NodeId> {
         self.voters.iter().flatten().copied().collect()
     }

@@ -1,4 +1,4 @@
-//! What the nodes of a group send each other: envelopes ([`crate::envelope`]), and entries' payloads beside them as plain bytes.
+//! The messages between the nodes of a group. Each has an envelope ([`crate::envelope`]), and entries' payloads follow as plain bytes.
 
 use super::types::{Ballot, Data, Entry, Members, TypeConfig, Vote, log_id, position};
 use crate::envelope::invalid;
@@ -9,14 +9,14 @@ use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use serde::{Deserialize, Serialize};
 use std::io;
 
-/// Kind of a record in the log, or of an entry on the wire: without payload, a new leader's first entry.
+/// The kind of a new leader's first entry, which has no payload. The same kinds are used in the log and on the wire.
 pub const KIND_BLANK: u8 = 0;
 /// An entry with bytes that were appended.
 pub const KIND_DATA: u8 = 1;
 /// A change of members ([`Members`]).
 pub const KIND_MEMBERS: u8 = 2;
 
-/// Envelope of an append: everything but the payloads, whose lengths it states in order.
+/// The envelope of an append. It has everything except the payloads, and lists the payloads' lengths in order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Append {
     pub vote: Ballot,
@@ -33,22 +33,22 @@ pub struct EntryHead {
     pub bytes: u32,
 }
 
-/// What a follower answers to an append.
+/// A follower's response to an append.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Appended {
     /// The log matches the leader's up to and including this entry, durably.
     Matches(Option<LogPosition>),
-    /// It does not hold the entry that the new ones should follow.
+    /// The follower lacks the entry that the new entries should follow.
     Conflict(LogPosition),
-    /// It knows of a later leadership.
+    /// The follower knows of a later leadership.
     HigherVote(Ballot),
-    /// Not processed, because the stream broke before; send it again.
+    /// The append was not processed, because the stream had broken. Send the append again.
     Aborted,
-    /// Not processed: the follower's disk is full; send again later.
+    /// The append was not processed, because the follower's disk is full. Send the append again later.
     NoSpace,
 }
 
-/// A candidate's request, for a vote or for the answer whether it would get one.
+/// A candidate's request for a vote or a pre-vote.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoteRequest {
     pub vote: Ballot,
@@ -56,7 +56,7 @@ pub struct VoteRequest {
     pub is_transfer: bool,
 }
 
-/// The answer to a candidate.
+/// The response to a candidate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoteAnswer {
     pub vote: Ballot,
@@ -64,7 +64,7 @@ pub struct VoteAnswer {
     pub last: Option<LogPosition>,
 }
 
-/// A leader hands over.
+/// A leader's request to transfer its leadership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeadershipTransfer {
     pub from: Ballot,
@@ -75,26 +75,26 @@ pub struct LeadershipTransfer {
 /// Steps of sending a snapshot; the chunk's bytes are the message's body.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotStep {
-    /// Opens a transfer, and drops an older one of the same sender and group.
+    /// Opens a transfer, and drops an older transfer of the same sender and group.
     Begin { transfer: u64, vote: Ballot, last: LogPosition, members: Members },
     /// The `sequence`-th chunk, from 0.
     Chunk { transfer: u64, sequence: u64 },
-    /// All chunks were sent: install the snapshot. Sent again until that is done.
+    /// Asks to install the snapshot, after all chunks were sent. This step is repeated until the installation is done.
     End { transfer: u64, chunks: u64 },
 }
 
-/// The answer to a step of a snapshot.
+/// The response to a step of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotAnswer {
-    /// The step was received; at the end, the snapshot is being installed.
+    /// The step was received. After the last step, this means that the snapshot is being installed.
     Received,
-    /// The snapshot is installed, or not needed; with the receiver's vote.
+    /// The snapshot is installed or not needed. The response carries the receiver's vote.
     Installed(Ballot),
-    /// The receiver does not know the transfer, or cannot continue it: begin again.
+    /// The receiver does not know the transfer, or cannot continue it. Start the transfer again.
     Lost,
 }
 
-/// A record's or wire entry's kind and payload.
+/// Returns the kind and the payload of an entry, for the log or the wire.
 pub fn pack(entry: &Entry) -> (u8, Bytes) {
     match &entry.payload {
         EntryPayload::Blank => (KIND_BLANK, Bytes::new()),
@@ -106,7 +106,7 @@ pub fn pack(entry: &Entry) -> (u8, Bytes) {
     }
 }
 
-/// The entry of a kind and payload.
+/// Builds an entry from its kind and payload.
 pub fn unpack(at: LogPosition, kind: u8, payload: Bytes) -> io::Result<Entry> {
     let payload = match kind {
         KIND_BLANK => EntryPayload::Blank,
@@ -178,7 +178,7 @@ impl From<&openraft::raft::VoteRequest<TypeConfig>> for VoteRequest {
 }
 
 impl VoteRequest {
-    /// Returns the request for a voter with this vote.
+    /// Converts the request for a voter whose current vote is `own`.
     ///
     /// The message does not say which leader has handed over, so a transfer overrides the lease of any leader that the voter follows.
     /// That is safe, because no read relies on a lease.

@@ -1,4 +1,4 @@
-//! From a directory and a configuration to a node that serves.
+//! Starts a node from a data directory and a configuration.
 
 pub mod offline;
 mod rejoin;
@@ -38,27 +38,27 @@ use tokio::time::{sleep, timeout};
 /// Time between log lines of a node that waits.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Time between writes of the file `incarnations`. A copy of another node that is stale by less than this may go unnoticed.
+/// The interval between writes of the file `incarnations`. A copy of another node that is stale by less than this time may go unnoticed.
 const INCARNATIONS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Wait before a file is written again for which there was no room.
+/// The delay before a write is retried on a full disk.
 const DISK_RETRY: Duration = Duration::from_secs(1);
 
-/// Which node this is, and how far it has come.
+/// This node's identity, and how far the node has come in joining or creating its cluster.
 struct OwnNode {
     cluster: ClusterId,
     node: NodeId,
-    /// Its cluster is still being created.
+    /// Whether the node is still creating its cluster.
     is_founding: bool,
-    /// It has taken part in its cluster before, so its log must not be empty.
+    /// Whether the node has taken part in its cluster before, so that its log must not be empty.
     has_taken_part: bool,
 }
 
-/// What others are told of this node, and it of them.
+/// What this node tells other nodes about itself, and what it knows of them.
 struct Presence {
     identity: transport::Identity,
     address: NodeAddress,
-    /// What it knows of the others.
+    /// The known incarnations of the other nodes.
     incarnations: Incarnations,
     trust: Arc<Trust>,
     gate: Gate,
@@ -88,7 +88,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     raft::spool::remove_leftovers(&environment)
         .await
         .map_err(disk("cannot delete the temporary files of an interrupted snapshot transfer"))?;
-    // Which node this is: by its data directory, or by the cluster that it enters or creates.
+    // Identify this node, from its data directory or from the cluster that it joins or creates.
     let listener = listen(&environment, &config).await?;
     let found = directory::inspect(&environment, &config).await?;
     let address = own_address(&config, &*listener, found.address())?;
@@ -105,7 +105,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
         check_same_cluster(&environment, &gate, &config, cluster, node, &address, &known).await?;
     }
     let own = identify(&environment, &config, found.identity, &address, &listener, &gate, &*host).await?;
-    // The metadata group says which partitions are here.
+    // Open the log and the metadata group first, because the metadata says which partitions are here.
     let machine = Machine::new(&environment, own.node, found.metadata).publishing_to(states);
     let incarnations = Incarnations::read(&environment).await.map_err(disk("cannot read the `incarnations` file"))?;
     if config.is_restored {
@@ -131,12 +131,12 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
         node.spawn("renewals", encryption::check_renewals(node.clone(), tls.clone()));
         node.spawn("encryption", encryption::run(node.clone()));
     }
-    // Groups that are open ack entries, so the others have to hear how far the log goes.
+    // Open groups acknowledge entries, so the other nodes must learn how far the log goes from now on.
     node.spawn("report", controller::report(node.clone()));
-    // This starts before all partitions are open, which may take long: it lets open ones stand for election.
+    // Opening all partitions may take long. This task starts first, because it lets the open partitions stand for election.
     node.spawn("space", space::run(node.clone()));
     let opening = unless_stopped(&node, hosting::open_all(&node, own.is_founding)).await?;
-    // From now on its log must not be empty.
+    // From now on, an empty log means that the node has lost its log.
     if !own.has_taken_part {
         let member = Enrollment::Member { cluster: own.cluster, node: own.node };
         identity::write(&environment, member).await.map_err(disk("cannot write the `identity` file"))?;
@@ -149,7 +149,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     Ok(node)
 }
 
-/// Lets the others refuse this node as stale or as a duplicate, and then notes its start. No Raft group may open before.
+/// Lets the other nodes reject this node as stale or as a duplicate, and then records its start. No Raft group may open before this step.
 async fn begin_incarnation(node: &Node, requests: &RequestHandler) -> Result<(), Error> {
     let environment = node.environment();
     let next = NextIncarnation::draw(environment, node.context.log.synced())
@@ -157,7 +157,7 @@ async fn begin_incarnation(node: &Node, requests: &RequestHandler) -> Result<(),
         .map_err(disk("cannot read the `incarnation` file"))?;
     rejoin::ask_others(node, requests, next.incarnation.clone(), next.is_copy || node.incarnations.is_copy()).await?;
     let incarnation = next.begin(environment).await.map_err(disk("cannot write the `incarnation` file"))?;
-    // Written at every start, so that every backup contains this file, whose creation time shows that it is a copy.
+    // The file is written at every start, so that every backup contains the file, whose creation time reveals a copy.
     match node.incarnations.write(environment, true).await {
         Err(error) if is_exhausted(&error) => {}
         written => written.map_err(disk("cannot write the `incarnations` file"))?,
@@ -166,7 +166,7 @@ async fn begin_incarnation(node: &Node, requests: &RequestHandler) -> Result<(),
     Ok(())
 }
 
-/// Runs a step of the start; an error if the node has to stop meanwhile.
+/// Runs a step of the startup. Fails if the node has to stop in the meantime.
 async fn unless_stopped<T>(node: &Node, step: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     tokio::select! {
         biased;
@@ -186,7 +186,7 @@ async fn listen(environment: &Environment, config: &Config) -> Result<Arc<dyn Li
 }
 
 fn own_address(config: &Config, listener: &dyn Listener, last: Option<&NodeAddress>) -> Result<NodeAddress, Error> {
-    // The address is passed on as it was given: a host name stays right when the IP addresses change.
+    // The address is passed on unresolved, because a host name stays valid when the IP addresses change.
     let cluster = match &config.advertised_address {
         Some(advertised) => advertised.clone(),
         None if config.cluster_address.ends_with(":0") => {
@@ -209,7 +209,7 @@ fn own_address(config: &Config, listener: &dyn Listener, last: Option<&NodeAddre
     Ok(address)
 }
 
-/// Refuses to enter a cluster on other machines with a loopback address, at which its members would reach themselves.
+/// Rejects a loopback address if the cluster is on other machines, because the members would reach themselves at that address.
 fn check_reachable(config: &Config, own: &str) -> Result<(), Error> {
     let is_loopback = |address: &str| ip_of(address).map(|ip| ip.is_loopback());
     let other = config.join.iter().find(|member| is_loopback(member) == Some(false));
@@ -220,7 +220,7 @@ fn check_reachable(config: &Config, own: &str) -> Result<(), Error> {
     )))
 }
 
-/// Finds out which node this is. In an empty data directory that is decided here, and written to the disk before anything else.
+/// Determines this node's identity. In an empty data directory, the identity is decided here, and written to the disk before anything else.
 async fn identify(
     environment: &Environment,
     config: &Config,
@@ -239,7 +239,7 @@ async fn identify(
             return Ok(OwnNode { cluster, node, is_founding: false, has_taken_part });
         }
         None if config.join.is_empty() => {
-            // Nobody can know a port that was chosen just now.
+            // No cluster can call a port that was chosen just now, so waiting for calls would be pointless.
             if let Some(wait) = config.founding_wait.filter(|_| !config.cluster_address.ends_with(":0")) {
                 enter::check_nobody_calls(&answering(), wait, host).await.map_err(Error::Refused)?;
             }
@@ -259,7 +259,7 @@ async fn identify(
     }
     let answering = answering();
     let entrance = enter::enter(environment, config, entry, address, &answering, host).await;
-    // From now on this node must not say that it is new.
+    // From now on, this node must not respond that it is new.
     drop(answering);
     let Entrance::Entered(cluster, node) = entrance.map_err(Error::Refused)? else {
         return begin_cluster(environment).await;
@@ -280,8 +280,8 @@ async fn begin_cluster(environment: &Environment) -> Result<OwnNode, Error> {
     Ok(OwnNode::founding(cluster))
 }
 
-/// Asks the members in `config.join` whether they are of the same cluster, and tells the first that answers where this node is now.
-/// Members that do not answer are ignored.
+/// Asks the members in `config.join` whether they belong to the same cluster, and announces this node's address to the first member that
+/// responds. Members that do not respond are ignored.
 async fn check_same_cluster(
     environment: &Environment,
     gate: &Gate,
@@ -294,9 +294,9 @@ async fn check_same_cluster(
     for address in config.join.iter().filter(|address| **address != node.cluster) {
         let announce = JoinRequest::Announce { cluster: own, id, node: node.clone() };
         match join::ask(environment, gate, address, &announce, config.startup_reply_timeout()).await {
-            // It belongs to no cluster yet.
+            // That node belongs to no cluster yet.
             Ok((_, JoinResponse::New(_))) => {}
-            // That node has lost its directory, and rejects events once this one connects as a member.
+            // That node has lost its directory, and will reject events once this node connects as a member.
             Ok((other, _)) if other.cluster != own && may_be_peer(known, id, address) => tracing::warn!(
                 %address, cluster = %other.cluster,
                 "a node of another cluster runs at the address of a member; check its --data-dir, and that its disk is mounted"
@@ -344,9 +344,9 @@ async fn assemble(
     let machine = Arc::new(machine);
     let metadata = log.group(GroupId::METADATA);
     let logged = metadata.state();
-    // Without its log the node has forgotten its votes. The first node would even be sent the first entries again, which name it as
-    // the only member, and elect itself. A log without entries but with a vote is fine: the node was killed while it took the
-    // metadata in as a snapshot.
+    // Without its log, the node has forgotten its votes. The first node would even get the first entries again, which name that node as the
+    // only member, and would elect itself. A log with a vote but no entries is fine: the node was killed while it received the metadata as
+    // a snapshot.
     if (has_taken_part || machine.durable().position.is_some()) && logged.last.is_none() && logged.vote.is_none() {
         return Err(Error::LogLost);
     }
@@ -377,7 +377,7 @@ async fn assemble(
     Ok((node, requests))
 }
 
-/// A node supports what it has reported, and at least the cluster's level.
+/// Returns a lookup of each node's feature level. A node supports the level that it has reported, and at least the cluster's level.
 fn feature_levels(machine: Arc<Machine>, reports: Arc<Reports>) -> raft::FeatureLevels {
     Arc::new(move |node| reports.build(node).map_or(0, |build| build.feature_level).max(machine.state().features.level))
 }
@@ -429,7 +429,7 @@ async fn create_cluster(node: &Arc<Node>) -> Result<(), Error> {
     }
 }
 
-/// Writes down which incarnations of other nodes were seen, and how far they were.
+/// Periodically stores the known incarnations of the other nodes, and how far their logs go.
 async fn remember_incarnations(node: Arc<Node>) {
     loop {
         sleep(INCARNATIONS_INTERVAL).await;

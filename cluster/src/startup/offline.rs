@@ -1,7 +1,7 @@
 //! Reads the data directory of a stopped node, without a network and without taking that node's identity.
 //!
-//! Entries count whether or not the node knew them to be committed, because the leader may have acknowledged them. Opening the log
-//! changes its files, so callers work on a copy.
+//! Entries count whether or not the node knew that they were committed, because the leader may have acknowledged them. Opening the log
+//! changes the log's files, so callers work on a copy.
 
 use crate::log::{GroupLog, Log, LogConfig};
 use crate::membership::machine::{self, Machine};
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-/// The size of new segments only. No entry is appended, but the log may prepare one.
+/// The size of new segments only. No entry is appended, but the log may prepare a segment.
 const SEGMENT_BYTES: u64 = 1 << 20;
 
 /// The log and the metadata of a stopped node.
@@ -27,7 +27,7 @@ pub struct StoppedNode {
 /// The cluster's metadata after the last entry that a node has.
 #[derive(Clone)]
 pub struct Metadata {
-    /// That entry.
+    /// The position of that last entry.
     pub position: LogPosition,
     /// The cluster.
     pub cluster: ClusterId,
@@ -112,7 +112,7 @@ impl StoppedNode {
         ReplicaLog { log: self.log.group(partition.into()), last: durable }
     }
 
-    /// Returns the log of a partition whose state reaches `durable`; `None` if the node has no complete replica of it.
+    /// Returns the log of a partition whose state reaches `durable`, or `None` if the node has no complete replica of the partition.
     pub fn replica_log(&self, partition: PartitionId, durable: Option<LogPosition>) -> Option<ReplicaLog> {
         ReplicaLog::after(self.log.group(partition.into()), durable)
     }
@@ -132,12 +132,13 @@ impl ReplicaLog {
         (!has_gap && state.is_covered_by(Some(last))).then_some(ReplicaLog { log, last })
     }
 
-    /// Returns the last entry of the replica, which is the durable one if none follows it.
+    /// Returns the last entry of the replica. This is the last durable entry if the log has no later entry.
     pub fn last(&self) -> LogPosition {
         self.last
     }
 
-    /// Returns the entries from `from` on, until their payloads exceed `bytes_max`. Empty only after [`ReplicaLog::last`].
+    /// Returns the entries from `from` on, with up to `bytes_max` bytes of payload, but at least one entry. The result is empty only if
+    /// `from` is after [`ReplicaLog::last`].
     pub async fn read(&self, from: Offset, bytes_max: usize) -> io::Result<Vec<Committed>> {
         if from > self.last.offset {
             return Ok(Vec::new());

@@ -1,8 +1,8 @@
-//! Before a restarted node talks to the others as a member, it asks them whether it may: whether its directory is the newest that they
-//! have seen, and no other process runs as this node.
+//! Asks the other nodes for permission before a restarted node connects as a member. The other nodes confirm that the node's directory is
+//! the newest that they have seen, and that no other process runs as this node.
 //!
-//! It asks as an unknown peer, and nobody notes its incarnation. So a wrong copy can be started any number of times, and neither harms the right
-//! directory nor comes nearer to being taken for it.
+//! The node asks as an unknown peer, and no node records its incarnation. So a wrong copy can be started any number of times, without
+//! harming the right directory, and without becoming more likely to be accepted in its place.
 
 use crate::error::Error;
 use crate::membership::join::{self, JoinRequest, JoinResponse};
@@ -17,32 +17,33 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Time between two rounds of questions.
+/// The pause between two rounds of requests.
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 
-/// A copy may be from before others joined. It listens for so long, in which each member that runs calls it several times.
+/// How long a copy waits for calls, because the copy may be from before other nodes joined. Each running member calls several times within
+/// this period.
 const COPY_LISTENS: Duration = Duration::from_secs(2);
 
-/// How long a node that is started with `--restored` waits for the others, any of which may have a newer backup.
+/// How long a node that is started with `--restored` waits for the other nodes, any of which may have a newer backup.
 const RESTORED_WAITS: Duration = Duration::from_secs(30);
 
-/// What the others have said so far.
+/// The responses of the other nodes so far.
 #[derive(Default)]
 struct Responses {
-    /// The members that anybody knows of.
+    /// The members that any node knows of.
     members: BTreeSet<NodeId>,
-    /// Where any of them may be.
+    /// The addresses at which members may be listening.
     addresses: BTreeSet<String>,
-    /// Nodes that have agreed or have left, and this one.
+    /// This node, and the nodes that have agreed or have left.
     settled: BTreeSet<NodeId>,
     /// What each node has committed.
     committed: BTreeMap<NodeId, Vec<(GroupId, LogPosition)>>,
 }
 
-/// Returns once this node may begin `incarnation`. An error if another node refuses it.
+/// Waits until this node may begin `incarnation`. Fails if another node rejects the incarnation.
 ///
-/// A copied directory waits for all members. A majority would not do: the one node that knows better may be the one that is missing.
-/// Any other waits for them as long as `wait_for_all` says, and asks at least once.
+/// A node with a copied directory waits for all members. A majority is not enough, because the missing node may be the only node that has
+/// seen a newer directory. Any other node waits for as long as `wait_for_all` says, and asks at least once.
 pub async fn ask_others(
     node: &Node,
     requests: &RequestHandler,
@@ -93,8 +94,8 @@ pub async fn ask_others(
     }
 }
 
-/// An error if another node has gone on without what is committed here. That can happen to a directory that nobody has touched,
-/// too: its node was away while the others were restored.
+/// Fails if another node has continued without an entry that is committed here. This can also happen to an untouched directory, if its node
+/// was down while the other nodes were restored.
 fn check_history(node: &Node, group: GroupId, other: LogPosition) -> Result<(), Error> {
     let log = node.context.log.group(group);
     match log.state().committed {
@@ -130,7 +131,7 @@ impl Responses {
         }
     }
 
-    /// Asks at all addresses. Returns whether a node refuses this one for now.
+    /// Sends the request to all addresses. Returns whether any node rejects this node for now.
     async fn round(&mut self, node: &Node, requests: &RequestHandler, question: &JoinRequest) -> Result<bool, Error> {
         let addresses: Vec<String> = self.addresses.iter().filter(|at| **at != node.address.cluster).cloned().collect();
         let (environment, gate) = (node.environment(), node.transport().gate());
@@ -139,10 +140,10 @@ impl Responses {
         let mut is_refused = false;
         for (address, answer) in addresses.iter().zip(join_all(answers).await) {
             match answer {
-                // Those that have agreed are asked again, because they may have learned where the others are, or that one has left.
+                // Nodes that have agreed are asked again, because they may have learned new addresses, or that a node has left.
                 Ok((other, JoinResponse::MayRejoin { nodes, committed, restored })) => {
-                    // If this node began, it would refuse the other as stale, and so stop what the operator has chosen. Positions cannot
-                    // tell: both histories may have the same terms and leaders.
+                    // If this node began, it would reject the restored node as stale, and so stop the history that the operator has chosen.
+                    // Log positions cannot reveal this case, because both histories may have the same terms and leaders.
                     if restored.is_some_and(|restored| node.incarnations.is_older(other.node, &restored)) {
                         return Err(Error::Stale(divergence(&format!(
                             "{} is running with older data than this node has seen from it",
@@ -158,7 +159,7 @@ impl Responses {
                     requests.note_refusal(node.id(), other.node, why).map_err(Error::Stale)?;
                     is_refused = true;
                 }
-                // Among them nodes of a version that knows no incarnations, which cannot vouch for a copy.
+                // This includes nodes of a version without incarnations, which cannot vouch for a copy.
                 _ => {}
             }
         }

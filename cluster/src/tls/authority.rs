@@ -9,12 +9,12 @@ use rcgen::{
 use std::ops::Range;
 use std::time::Duration;
 
-/// The kind of keys.
+/// The signature algorithm of the keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Algorithm {
-    /// What browsers accept.
+    /// The algorithm that browsers accept.
     EcdsaP256,
-    /// All its signatures have the same length, so that a simulated run can be repeated.
+    /// All Ed25519 signatures have the same length, so that a simulated run can be repeated.
     Ed25519,
 }
 
@@ -45,7 +45,7 @@ impl Authority {
         Ok((Authority { issuer: Issuer::new(parameters, key) }, own))
     }
 
-    /// Goes on with the key of a CA that [`Authority::create`] has made. The CA's name follows from its key.
+    /// Loads a CA from a key that [`Authority::create`] has made. The CA's name is derived from the key.
     pub fn with_key(pem: &str) -> Result<Authority, Error> {
         let key = KeyPair::from_pem(pem)
             .map_err(|_| Error::Key("the file contains no private key in PEM format".to_owned()))?;
@@ -60,7 +60,7 @@ impl Authority {
         self.issue(name, names, usages, valid)
     }
 
-    /// A certificate for a client. It has no DNS name, so no node accepts it from another node.
+    /// Issues a certificate for a client. The certificate has no DNS name, so it cannot be used to act as a node.
     pub fn for_client(&self, name: &str, valid: Range<Duration>) -> Result<Issued, Error> {
         self.issue(name, Vec::new(), vec![ExtendedKeyUsagePurpose::ClientAuth], valid)
     }
@@ -94,7 +94,7 @@ fn own_parameters(key: &KeyPair) -> CertificateParams {
 fn named(mut parameters: CertificateParams, name: &str, key: &KeyPair) -> CertificateParams {
     parameters.distinguished_name = DistinguishedName::new();
     parameters.distinguished_name.push(DnType::CommonName, name);
-    // The first byte keeps the number positive, and its length the same.
+    // The first byte keeps the serial number positive, and its length constant.
     let serial = [&[1], &SecretHash::of(key.public_key_raw()).bytes()[..15]].concat();
     parameters.serial_number = Some(serial.into());
     parameters

@@ -1,24 +1,24 @@
-//! What is read from a certificate.
+//! The fields that are read from a certificate.
 
 use rustls::pki_types::{CertificateDer, UnixTime};
 use std::ops::Range;
 use std::time::Duration;
 use webpki::{EndEntityCert, KeyUsage};
 
-/// A certificate: one's own, or one whose holder has proved in a handshake to have its private key.
+/// This node's own certificate, or the certificate of a peer that has proved in a handshake that it holds the private key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
-    /// Its first DNS name, which is what a cluster knows a node by. The others are for clients, and nodes may share them.
+    /// The first DNS name, by which a cluster identifies a node. The other names are for clients, and nodes may share them.
     pub name: Option<String>,
-    /// When it expires, since 1970.
+    /// When the certificate expires, since 1970.
     pub expires: Duration,
 }
 
 impl Certificate {
-    /// `None` if it is no X.509 certificate of version 3.
+    /// Parses a certificate. Returns `None` if `der` is not an X.509 version 3 certificate.
     pub(super) fn read(der: &CertificateDer<'_>) -> Option<Certificate> {
         let parsed = EndEntityCert::try_from(der).ok()?;
-        // webpki tells the end of the validity only in its refusal.
+        // webpki reports the expiry time only in an error, so verify the certificate at a time when it has certainly expired.
         let never = UnixTime::since_unix_epoch(Duration::MAX);
         match parsed.verify_for_usage(&[], &[], &[], never, KeyUsage::server_auth(), None, None) {
             Err(webpki::Error::CertExpired { not_after, .. }) => Some(Certificate {
@@ -29,7 +29,7 @@ impl Certificate {
         }
     }
 
-    /// Whether this is its name.
+    /// Returns whether `name` is the certificate's first DNS name.
     pub fn has_name(&self, name: &str) -> bool {
         self.name.as_deref() == Some(name)
     }

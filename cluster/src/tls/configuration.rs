@@ -1,4 +1,4 @@
-//! From the files of an operator to the settings of rustls.
+//! Builds the configuration of rustls from the operator's files.
 
 use super::certificate::{Certificate, validity};
 use super::error::{Error, flaw};
@@ -23,24 +23,24 @@ const VERSIONS: &str = "ring has what these versions of TLS need";
 /// The contents of the files of a port.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Pem {
-    /// The own certificate, followed by any intermediate ones.
+    /// The port's own certificate, followed by any intermediate certificates.
     pub certificate: Vec<u8>,
     /// Its private key.
     pub key: Vec<u8>,
-    /// The CAs one of which must have signed a peer's certificate; `None` if peers need none.
+    /// The trusted CAs, one of which must have signed a peer's certificate; `None` if peers need no certificate.
     pub authority: Option<Vec<u8>>,
 }
 
-/// Who is at the other end.
+/// The kind of peers that a port serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Clients of HTTP.
+    /// HTTP clients.
     Http,
     /// Other nodes, in both directions.
     Nodes,
 }
 
-/// What is made of a [`Pem`].
+/// The configuration that is built from a [`Pem`].
 pub(super) struct Configuration {
     pub certificate: Certificate,
     /// How long `certificate` is valid in total.
@@ -59,12 +59,13 @@ pub fn provider() -> Arc<CryptoProvider> {
 }
 
 impl Configuration {
-    /// An expired certificate is no error: a node has to run for its successor to be noticed.
+    /// Builds the configuration. An expired certificate is accepted, because a node has to run in order to notice the renewed certificate.
     pub fn new(purpose: Purpose, pem: &Pem, clock: &WallClock) -> Result<Configuration, Error> {
         let (provider, time) = (provider(), Arc::new(Time(clock.clone())));
         let (own, certificate) = certified_key(pem, &provider)?;
         let roots = pem.authority.as_deref().map(roots).transpose()?;
-        // During a rotation, the file has the old CA and the new one. An intermediate certificate has no substitute.
+        // During a rotation, the file has the old CA and the new CA, so only the newest CA counts. Every intermediate certificate counts,
+        // because it has no substitute.
         let newest = validities(pem.authority.as_deref().unwrap_or_default()).max_by_key(|valid| valid.end);
         let mut chain = validities(&pem.certificate);
         let lifetime = chain.next().map_or(Duration::ZERO, |valid| valid.end - valid.start);
@@ -79,7 +80,7 @@ impl Configuration {
         let server = ServerConfig::builder_with_details(provider.clone(), time.clone());
         let server = server.with_safe_default_protocol_versions().expect(VERSIONS);
         let mut server = server.with_client_cert_verifier(callers.clone()).with_cert_resolver(resolver.clone());
-        // A resumed session would outlast the certificate that it began with.
+        // Disable resumption, because a resumed session would outlast the certificate with which the session began.
         if roots.is_some() {
             (server.session_storage, server.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
         }
@@ -87,6 +88,8 @@ impl Configuration {
             server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
             return Ok(Configuration { certificate, lifetime, authorities, server: Arc::new(server), client: None });
         }
+
+        // Nodes also connect to each other, so they need a client configuration that presents the same certificate.
         let roots = roots.ok_or_else(|| {
             Error::Authority("nodes need a certificate authority (CA) to authenticate each other".to_owned())
         })?;
@@ -124,7 +127,7 @@ fn without_byte_order_mark(text: &[u8]) -> &[u8] {
     text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
 
-/// No error of a parser is passed on, because it may quote the key.
+/// Parses the certificate chain and its key. A parser's error is never passed on, because the error may quote the key.
 fn certified_key(pem: &Pem, provider: &CryptoProvider) -> Result<(Arc<CertifiedKey>, Certificate), Error> {
     let chain = certificates(&pem.certificate).map_err(Error::Certificate)?;
     let certificate = Certificate::read(&chain[0])
@@ -151,7 +154,8 @@ fn roots(pem: &[u8]) -> Result<Arc<RootCertStore>, Error> {
     Ok(Arc::new(roots))
 }
 
-/// Judges a node's certificate as the others will, so that a wrong file is noticed where it is. Its time is left to them.
+/// Verifies a node's own certificate as the other nodes will, so that a wrong file is noticed on the node that has it. Checking the
+/// validity period is left to the other nodes.
 fn check_own(
     chain: &[CertificateDer<'_>],
     certificate: &Certificate,
@@ -173,7 +177,8 @@ fn check_own(
     }
 }
 
-/// Accepts what the cluster's CA has signed, at any address: nodes move. Which node it is for is checked when that has said its id.
+/// Accepts any certificate that the cluster's CA has signed, at any address, because nodes move. The certificate's name is checked once the
+/// peer has sent its node id.
 #[derive(Debug)]
 struct AnyHost {
     roots: Arc<RootCertStore>,

@@ -1,4 +1,4 @@
-//! The certificate that a port uses now, and handshakes with it.
+//! The current certificate of a port, and the TLS handshakes that use the certificate.
 
 use super::certificate::Certificate;
 use super::configuration::{Configuration, Pem, Purpose};
@@ -15,16 +15,16 @@ use std::{fmt, io};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-/// rustls reads 4 KiB at a time, which would be a system call each without a buffer.
+/// rustls reads 4 KiB at a time. Without a buffer, each read would be a system call.
 const BUFFER_BYTES: usize = 32 * 1024;
 
-/// The first byte of a handshake of TLS, and of neither HTTP nor a frame.
+/// The first byte of a TLS handshake. Neither HTTP nor a frame begins with this byte.
 pub const HANDSHAKE: u8 = 22;
 
-/// An encrypted stream, and the peer's certificate if it was asked for one.
+/// An encrypted stream, and the peer's certificate if a certificate was requested.
 type Encrypted = (Box<dyn Stream>, Option<Certificate>);
 
-/// The certificate of a port, and whom it trusts. Clones are the same.
+/// The certificate of a port, and the CAs that the port trusts. Clones share the same state.
 #[derive(Clone)]
 pub struct Tls {
     purpose: Purpose,
@@ -40,7 +40,7 @@ impl Tls {
         Ok(Tls { purpose, clock: clock.clone(), current, replaced: Arc::default() })
     }
 
-    /// Uses other files for new connections. After an error all is as before.
+    /// Uses other files for new connections. After an error, nothing has changed.
     pub fn replace(&self, pem: &Pem) -> Result<(), Error> {
         let next = Configuration::new(self.purpose, pem, &self.clock)?;
         let name = self.certificate().name.filter(|_| self.purpose == Purpose::Nodes);
@@ -60,7 +60,7 @@ impl Tls {
         self.replaced.swap(false, Ordering::Acquire)
     }
 
-    /// The own certificate.
+    /// Returns the port's own certificate.
     pub fn certificate(&self) -> Certificate {
         read_lock(&self.current).certificate.clone()
     }
@@ -80,7 +80,8 @@ impl Tls {
         read_lock(&self.current).authorities.clone()
     }
 
-    /// Waits for the first byte, and answers the handshake if it begins one. Otherwise the stream comes back as the inner error.
+    /// Waits for the first byte, and performs the TLS handshake if that byte begins a handshake. Otherwise returns the stream as the inner
+    /// error.
     pub(crate) async fn accept(&self, stream: Box<dyn Stream>) -> io::Result<Result<Encrypted, Box<dyn Stream>>> {
         let mut stream = BufReader::with_capacity(BUFFER_BYTES, stream);
         if stream.fill_buf().await?.first() != Some(&HANDSHAKE) {
@@ -103,7 +104,7 @@ impl Tls {
         Ok((Box::new(stream), certificate))
     }
 
-    /// Rewords the error of the first read after [`Tls::connect`]: only then does a caller learn that its certificate is refused.
+    /// Rewords the error of the first read after [`Tls::connect`]. Only this read tells a caller that its certificate was rejected.
     pub(crate) fn explain(error: io::Error) -> io::Error {
         explained(error)
     }

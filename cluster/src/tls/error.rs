@@ -1,4 +1,4 @@
-//! Why files make no certificate, and why a handshake has failed, in words for operators.
+//! The errors of certificate files and of handshakes, worded for operators.
 
 use rustls::{AlertDescription, CertificateError};
 use std::io;
@@ -17,7 +17,7 @@ pub enum Error {
     Authority(String),
 }
 
-/// Rewords an error of a handshake, if it is one of TLS.
+/// Rewords a TLS error of a handshake. Other errors are returned unchanged.
 pub(super) fn explained(error: io::Error) -> io::Error {
     let Some(refusal) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) else { return error };
     let why = match refusal {
@@ -34,7 +34,7 @@ pub(super) fn explained(error: io::Error) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// Continues "the certificate".
+/// Describes the defect of a certificate, in words that continue "the certificate".
 pub(super) fn flaw(why: &CertificateError) -> String {
     match why {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => "is not signed by the CA".to_owned(),

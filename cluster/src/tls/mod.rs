@@ -1,7 +1,7 @@
 //! TLS, by rustls: a port's certificate, which can be replaced while it is in use, and a CA that makes certificates.
 //!
-//! Certificates are judged by the node's [`WallClock`](cluster_base::environment::WallClock). The random numbers of a handshake are the one
-//! thing that does not come from the environment.
+//! Certificates are checked against the node's [`WallClock`](cluster_base::environment::WallClock). The random numbers of a handshake are
+//! the only input that does not come from the environment.
 
 mod authority;
 mod certificate;

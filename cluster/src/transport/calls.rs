@@ -1,6 +1,6 @@
-//! The calls under way to one peer on one lane: which wait to be written, which wait for an answer, and their deadlines.
+//! Tracks the calls in flight to one peer on one lane: the calls that wait to be written or for a response, and their deadlines.
 //!
-//! Pure state: no socket, no clock, no task. Ids ascend in the order of [`Calls::add`], which is the order of writing:
+//! This is pure state, without a socket, clock or task. Ids ascend in the order of [`Calls::add`], which is also the order of writing:
 //!
 //! ```text
 //!   id:  … answered or failed … │ taken: written or being written │ queued │ next
@@ -20,19 +20,19 @@ pub(super) struct CallLimits {
     pub queue_bytes_max: usize,
 }
 
-/// The calls under way.
+/// The calls in flight.
 #[derive(Debug)]
 pub(super) struct Calls {
     limits: CallLimits,
     next_id: u64,
     queue: VecDeque<(u64, Frame)>,
-    /// Bytes that are queued, or were taken and not reported as written.
+    /// The bytes that are queued, or that the writer has taken and not yet reported as written.
     unwritten_bytes: usize,
     waiting: BTreeMap<u64, Waiting>,
     deadlines: BTreeSet<(Instant, u64)>,
-    /// All calls below this id were taken to be written.
+    /// The writer has taken all calls with a lower id.
     taken: u64,
-    /// How many calls the peer has answered, in time or late.
+    /// How many responses the peer has sent, including late ones.
     answers: u64,
 }
 
@@ -44,14 +44,15 @@ struct Waiting {
     answers_before: u64,
 }
 
-/// What became of calls whose deadline has passed.
+/// The result of failing the calls whose deadline has passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Expired {
-    /// How many there were.
+    /// How many calls have failed.
     pub calls: usize,
-    /// Whether the connection may be dead: the peer has answered nothing at all since one of them was queued. If other answers came
-    /// in, the connection works and the peer is only slow with this call; dropping it would fail the others for nothing, heartbeats
-    /// among them. If the connection broke after those answers, the next deadline finds that.
+    /// Whether the connection may be dead, because the peer has sent no response at all since an expired call was queued.
+    ///
+    /// If other responses have arrived, the connection works and only this call is slow. Closing the connection would then needlessly fail
+    /// the other calls, including heartbeats. If the connection broke after those responses, the next deadline detects the failure.
     pub is_stalled: bool,
 }
 
@@ -69,7 +70,7 @@ impl Calls {
         }
     }
 
-    /// Queues a call after all earlier ones; `Overloaded` if too much is under way.
+    /// Queues a call after all earlier calls. Fails with `Overloaded` if too many calls are in flight, or too many bytes are unwritten.
     pub(super) fn add(
         &mut self,
         kind: u8,
@@ -92,8 +93,8 @@ impl Calls {
         Ok(pending)
     }
 
-    /// Takes the next frames to be written, about `bytes_max` of them, at least one if there is one. Calls that have missed
-    /// their deadline are left out.
+    /// Takes the next frames to write, up to `bytes_max` bytes. The first frame is taken even if it is larger. Skips the calls that have
+    /// missed their deadline.
     pub(super) fn take(&mut self, bytes_max: usize) -> Vec<Frame> {
         let mut frames = Vec::new();
         let mut bytes = 0;
@@ -110,13 +111,12 @@ impl Calls {
         frames
     }
 
-    /// Reports bytes of taken frames as written. They no longer count if all calls have failed meanwhile.
+    /// Records that bytes of taken frames were written. If all calls have failed in the meantime, the count is already zero.
     pub(super) fn written(&mut self, bytes: usize) {
         self.unwritten_bytes = self.unwritten_bytes.saturating_sub(bytes);
     }
 
-    /// Notes that the peer has answered call `id`. Returns where to send the outcome, or `None` if the call has missed its
-    /// deadline.
+    /// Records that the peer has responded to call `id`. Returns where to send the outcome, or `None` if the call has missed its deadline.
     pub(super) fn answer(&mut self, id: u64) -> Result<Option<Outcome>, FrameError> {
         if id == 0 || id >= self.taken {
             return Err(FrameError::NeverAsked(id));
@@ -129,7 +129,7 @@ impl Calls {
         }))
     }
 
-    /// The earliest deadline of a call under way.
+    /// Returns the earliest deadline of the calls in flight.
     pub(super) fn earliest(&self) -> Option<Instant> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
@@ -150,8 +150,8 @@ impl Calls {
         expired
     }
 
-    /// Fails every call: those that were taken to be written with `lost`, the others, which cannot have reached the peer, with
-    /// `unreachable`. Returns how many there were.
+    /// Fails every call, and returns the number of calls. Calls that the writer has taken fail with `lost`. The other calls cannot have
+    /// reached the peer, and fail with `unreachable`.
     pub(super) fn fail_all(&mut self, lost: &CallError, unreachable: &CallError) -> usize {
         let failed = std::mem::take(&mut self.waiting);
         let count = failed.len();
@@ -167,7 +167,7 @@ impl Calls {
         count
     }
 
-    /// Whether no call waits for an answer.
+    /// Returns whether no call is waiting for a response.
     pub(super) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }

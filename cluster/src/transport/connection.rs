@@ -1,4 +1,4 @@
-//! The side that makes calls: one connection for each peer and lane, made when the first call needs it.
+//! The client side of the transport. Each peer and lane has one connection, which the first call opens.
 //!
 //! ```text
 //!   idle ──call──▶ running: connect, handshake, write and read ──lost──▶ idle
@@ -6,8 +6,8 @@
 //!                     └──failed, or lost without an answer──▶ backing off ──call after it──▶ running
 //! ```
 //!
-//! While it backs off, calls fail at once. Whatever ends a connection fails all calls on it. Nothing is sent twice here, because
-//! only the caller knows whether that does harm.
+//! During the backoff, calls fail immediately. When a connection ends for any reason, all of its calls fail. This module never resends a
+//! request, because only the caller knows whether a retry is safe.
 
 use super::calls::{CallLimits, Calls};
 use super::dial::{DialError, Dialled, Dialler};
@@ -43,21 +43,21 @@ pub(super) struct Connection {
     heard: Heard,
     answered: Heard,
     state: Mutex<State>,
-    /// A call was queued.
+    /// Notified when a call is queued.
     queued: Notify,
-    /// A call was queued whose deadline is earlier than all others.
+    /// Notified when a queued call has an earlier deadline than all other calls.
     sooner: Notify,
 }
 
 struct State {
     calls: Calls,
     link: Link,
-    /// The waits after failures in a row: attempts to connect, and connections without a single answer.
+    /// The delays after consecutive failures. A failure is a failed attempt to connect, or a connection that ends without any response.
     backoff: Backoff,
     /// When the last call was made.
     used: Instant,
-    /// The failure that was last logged. It is logged again only if it changes, so that a peer that is down for a day does not fill
-    /// the log.
+    /// The failure that was last logged. Only a different failure is logged next, so that a peer that is down for a day does not fill the
+    /// log.
     logged: Option<Arc<str>>,
     /// When the first failure since the last response occurred.
     failing_since: Option<Instant>,
@@ -68,7 +68,7 @@ struct State {
 #[derive(Debug, Clone)]
 enum Link {
     Idle,
-    /// The task with this number connects, or is connected.
+    /// The task with this number is connecting or connected.
     Running {
         number: u64,
         is_connected: bool,
@@ -104,7 +104,7 @@ enum End {
 }
 
 impl End {
-    /// Whether a peer that starts or stops cleanly can cause this. Such a failure deserves a warning only if it lasts.
+    /// Returns whether a peer that starts or stops cleanly can cause this failure. Such a failure deserves a warning only if it lasts.
     fn occurs_during_restarts(&self) -> bool {
         match self {
             End::Stalled | End::Dial(DialError::Certificate(_) | DialError::Handshake(ReadError::Malformed(_))) => {
@@ -142,7 +142,7 @@ impl Connection {
         }
     }
 
-    /// Queues a call; connects if necessary.
+    /// Queues a call, and connects if necessary.
     pub(super) fn send(self: &Arc<Self>, request: Request, deadline: Instant) -> Result<Pending, CallError> {
         let Request { kind, group, header, body } = request;
         let (header_bytes, body_bytes) = (header.len(), bytes_of(&body));
@@ -173,7 +173,7 @@ impl Connection {
         Ok(pending)
     }
 
-    /// Ends the connection for good.
+    /// Closes the connection permanently.
     pub(super) fn stop(&self) {
         let mut state = self.state();
         state.link = Link::Stopped;
@@ -188,7 +188,7 @@ impl Connection {
         self.shared.environment.tasks.spawn("transport-connection", run.drive());
     }
 
-    /// The peer's name in errors and log messages. It is looked up each time, because it may be learned or changed later.
+    /// Returns the peer's name for errors and log messages. The name is not cached, because it may be learned or changed later.
     fn name(&self) -> Arc<str> {
         self.shared.label(self.to).to_string().into()
     }
@@ -198,8 +198,7 @@ impl Connection {
     }
 }
 
-/// One attempt to connect, and the connection that results. If it is dropped, as when its task is aborted, it still fails all
-/// calls.
+/// One attempt to connect, and the resulting connection. Dropping a `Run`, for example by aborting its task, fails all calls too.
 struct Run {
     connection: Arc<Connection>,
     number: u64,
@@ -222,7 +221,7 @@ impl Run {
         self.end(&end);
     }
 
-    /// Connects and then writes and reads until that fails.
+    /// Connects, and then writes requests and reads responses until an error occurs.
     async fn talk(&self) -> Result<Infallible, End> {
         let Connection { shared, to, .. } = &*self.connection;
         if !shared.handler.may_connect(*to) {
@@ -232,7 +231,7 @@ impl Run {
         let (Dialled { reader, writer, welcome, encryption }, link) =
             self.open(&address).await.inspect_err(|_| shared.directory.note_unreachable(*to, &address))?;
         self.connected();
-        // In random order, so that neither direction can starve the other.
+        // The branches are polled in random order, so that neither direction can starve the other.
         tokio::select! {
             end = self.receive(reader) => end,
             end = self.transmit(writer, welcome.identity, &encryption) => end,
@@ -240,7 +239,7 @@ impl Run {
         }
     }
 
-    /// Connects, and makes sure that the node is there. Also returns what ends the connection when that node's incarnation is over.
+    /// Connects, and verifies that the peer is the expected node. Also returns a watch that closes when the peer's incarnation is over.
     async fn open(&self, address: &str) -> Result<(Dialled, Option<IncarnationWatch>), End> {
         let Connection { shared, to, lane, .. } = &*self.connection;
         let Shared { environment, gate, limits, buffers, counters, .. } = &**shared;
@@ -251,7 +250,7 @@ impl Run {
         Ok((dialled, link))
     }
 
-    /// Exchanges incarnations, if both nodes can. Returns what ends the connection when the other node's incarnation is over.
+    /// Exchanges incarnations, if both nodes support them. Returns a watch that closes when the peer's incarnation is over.
     async fn admit_incarnation<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         &self,
         welcome: &Welcome,
@@ -272,7 +271,8 @@ impl Run {
         let said = tell_incarnation(reader, writer, own.clone(), &shared.limits, &shared.counters)
             .await
             .map_err(DialError::Handshake)?;
-        // The other node is told, too: an old copy may not know of this one, and never call it. What a stale node says does not count.
+        // The peer gets this node's verdict too, because an outdated copy may not know this node, and so may never call it. This node's
+        // verdict is checked first, because a rejection by a stale peer does not count.
         let met = shared.admit_incarnation(*to, said.incarnation, None);
         let verdict =
             IncarnationFrame { incarnation: own, refusal: met.as_ref().err().copied() }.frame(FrameType::Hello);
@@ -348,7 +348,7 @@ impl Run {
             let frames = self.connection.state().calls.take(shared.limits.write_bytes_max);
             if frames.is_empty() {
                 queued.notified().await;
-                // Other tasks that are about to send get their requests into the same write.
+                // Yielding lets other tasks add their requests to the same write.
                 yield_now().await;
                 continue;
             }
@@ -360,7 +360,7 @@ impl Run {
         }
     }
 
-    /// Watches the deadlines. Returns when the connection may be dead, or has not been used for long.
+    /// Fails calls at their deadlines. Returns when the connection may be dead, or has been idle for too long.
     async fn watch(&self) -> End {
         let Connection { shared, sooner, .. } = &*self.connection;
         loop {
@@ -378,13 +378,13 @@ impl Run {
             let expired = state.calls.expire(now);
             shared.counters.calls_late.add(expired.calls);
             shared.counters.calls_failed.add(expired.calls);
-            // Connecting has a time limit of its own.
+            // An attempt to connect has its own timeout, so only an established connection counts as stalled.
             if expired.is_stalled && matches!(state.link, Link::Running { is_connected: true, .. }) {
                 shared.counters.connections_stalled.add(1);
                 return End::Stalled;
             }
             if state.calls.is_empty() && now >= state.used + shared.limits.idle_timeout {
-                // Under the same lock as the check, so that the next call starts a new connection.
+                // The link becomes idle under the same lock as the check, so that the next call starts a new connection.
                 state.calls.fail_all(&CallError::Deadline, &CallError::Deadline);
                 state.link = Link::Idle;
                 return End::Unused;
@@ -401,6 +401,8 @@ impl Run {
             Link::Running { number, is_connected } if number == self.number => is_connected,
             _ => return,
         };
+
+        // Fail the calls. A caller must be able to tell a request that may have arrived from a request that was never sent.
         let reason: Arc<str> = with_sources(end).into();
         let why = match end {
             End::Stopped => CallError::Stopped,
@@ -420,8 +422,12 @@ impl Run {
         if !is_connected {
             shared.counters.connections_failed.add(1);
         }
+
+        // Back off. Until the backoff ends, new calls fail with the same error.
         let until = Instant::now() + state.backoff.next_random_wait(&*shared.environment.entropy);
         state.link = Link::BackingOff { until, why };
+
+        // Decide what to log. A peer that stays down must not cause a message at each attempt.
         let is_news = state.logged.as_ref() != Some(&reason);
         state.logged = Some(reason.clone());
         let failing_for = state.failing_since.get_or_insert_with(Instant::now).elapsed();
@@ -456,7 +462,7 @@ fn log_failure(node: &str, lane: Lane, end: &End, reason: &str) {
     }
 }
 
-/// The outcome of a call, from the frame that answers it.
+/// Converts a response frame or a failure frame into the outcome of its call.
 pub(super) fn outcome_of(
     received: Received,
     peer: impl FnOnce() -> Arc<str>,

@@ -1,4 +1,4 @@
-//! Connects to an address, through TLS if this node has a certificate, and says hello.
+//! Connects to an address and sends the hello. Uses TLS if this node has a certificate.
 
 use super::gate::Gate;
 use super::handshake::{Hello, Welcome, greet};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::time::timeout;
 
-/// What dialling needs.
+/// The resources that are needed to open a connection.
 pub(super) struct Dialler<'a> {
     pub environment: &'a Environment,
     pub gate: &'a Gate,
@@ -32,7 +32,7 @@ pub(super) struct Dialled {
     pub encryption: Encryption,
 }
 
-/// Why there is no connection.
+/// Why an attempt to connect has failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DialError {
     #[error("cannot connect")]
@@ -51,7 +51,8 @@ pub(super) enum DialError {
 }
 
 impl Dialler<'_> {
-    /// Falls back to plain text as long as the cluster allows that, so that certificates can be brought to one node after the other.
+    /// Connects to `address`. Falls back to plain text while the cluster allows it, so that the nodes can get their certificates one at a
+    /// time.
     pub(super) async fn dial(&self, address: &str, hello: &Hello) -> Result<Dialled, DialError> {
         match self.dial_once(address, hello, self.gate.tls()).await {
             Err(error @ (DialError::NoTls | DialError::Certificate(_))) if self.gate.allows_plain() => {
@@ -112,7 +113,7 @@ impl Dialler<'_> {
         match timeout(time_limit, Box::pin(tls.connect(stream))).await {
             Ok(Ok((stream, certificate))) => Ok((stream, Encryption::Tls(certificate))),
             Ok(Err(error)) if error.kind() == ErrorKind::InvalidData => Err(DialError::Certificate(error)),
-            // A node without a certificate takes the handshake for a malformed frame, and closes.
+            // A node without a certificate reads the TLS handshake as a malformed frame, and closes the connection.
             Ok(Err(_)) => Err(DialError::NoTls),
             Err(_) => Err(DialError::Handshake(ReadError::Idle(time_limit))),
         }

@@ -1,4 +1,4 @@
-//! The bytes of a frame. All that two nodes send each other on a connection are frames, one after the other.
+//! The wire format of a frame. Two nodes send each other nothing but frames on a connection.
 //!
 //! A frame is a prelude of 32 bytes, then the header, then the body. Numbers are little-endian.
 //!
@@ -10,7 +10,7 @@
 //! | 3 | 1 | flags | 0 |
 //! | 4 | 2 | group | request: the Raft group; otherwise 0 |
 //! | 6 | 2 | reserved | 0 |
-//! | 8 | 8 | request id | request: drawn by the caller, ascending on a connection; response, failure: the one answered; otherwise 0 |
+//! | 8 | 8 | request id | request: chosen by the caller, ascending on a connection; response, failure: the request's id; otherwise 0 |
 //! | 16 | 4 | header length | bytes, at most 1 MiB |
 //! | 20 | 4 | body length | bytes, at most 16 MiB |
 //! | 24 | 4 | payload checksum | crc32c of header and body |
@@ -18,7 +18,7 @@
 //! | 32 | … | header | |
 //! | … | … | body | |
 //!
-//! The prelude has its own checksum because memory is allocated by its lengths before the rest has arrived.
+//! The prelude has its own checksum, because the reader uses the prelude's lengths to allocate memory before the payload has arrived.
 
 use bytes::Bytes;
 use cluster_base::GroupId;
@@ -27,38 +27,38 @@ use cluster_base::GroupId;
 pub const VERSION: u8 = 1;
 /// Bytes of a prelude.
 pub(super) const PRELUDE_BYTES: usize = 32;
-/// Largest header of a frame in bytes: envelopes are a few hundred bytes, memberships and slot tables some thousand.
+/// The largest header of a frame, in bytes. Envelopes have a few hundred bytes, and memberships and slot tables have a few thousand.
 pub const HEADER_BYTES_MAX: usize = 1024 * 1024;
-/// Largest body of a frame in bytes: replication sends about 1 MiB at a time, one entry has at most some MiB.
+/// The largest body of a frame, in bytes. Replication sends about 1 MiB at a time, and an entry has at most a few MiB.
 pub const BODY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 const CHECKED_BYTES: usize = PRELUDE_BYTES - 4;
 
-/// What a frame is.
+/// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FrameType {
-    /// Who connects. The first frame on a connection.
+    /// Identifies the caller. This is the first frame on a connection.
     Hello,
-    /// Who answers, and whether it accepts the connection. The second frame on a connection.
+    /// Identifies the server, and says whether it accepts the connection. This is the second frame on a connection.
     Welcome,
-    /// A question of this kind.
+    /// A request of this kind.
     Request(u8),
-    /// The answer to a request.
+    /// The response to a request.
     Response,
-    /// There will be no answer.
+    /// Reports that a request will get no response.
     Failure(FailureReason),
 }
 
-/// Why a request is not answered.
+/// Why a request gets no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FailureReason {
-    /// The request was dropped without an answer.
+    /// The handler dropped the request without responding.
     Unanswered,
-    /// Only nodes of the cluster may ask this.
+    /// Only nodes of the cluster may send this request.
     NotForUnknownPeers,
 }
 
-/// How large a frame may be where it is read.
+/// The size limits that a reader applies to a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FrameLimits {
     pub header_bytes_max: usize,
@@ -76,7 +76,7 @@ pub(super) struct Prelude {
     pub payload_checksum: u32,
 }
 
-/// What a frame carries behind its prelude.
+/// The header and the body, which follow the prelude of a frame.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Payload {
     header: Bytes,
@@ -92,7 +92,7 @@ pub(super) struct Frame {
     payload: Payload,
 }
 
-/// What is wrong with received bytes. The connection that they came on cannot be used any more.
+/// A defect in the received bytes. The connection cannot be used after such an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
     #[error("unsupported frame version {0}; this node uses version {VERSION}")]
@@ -167,7 +167,7 @@ impl Prelude {
         bytes
     }
 
-    /// Reads a prelude; an error if the frame exceeds `limits`.
+    /// Decodes a prelude. Fails if the prelude is malformed, or if the frame exceeds `limits`.
     pub(super) fn decode(bytes: &[u8; PRELUDE_BYTES], limits: FrameLimits) -> Result<Prelude, FrameError> {
         if bytes.starts_with(b"HTTP/") {
             return Err(FrameError::Http);
@@ -208,7 +208,7 @@ impl Prelude {
 }
 
 impl Payload {
-    /// Header and body of a frame, with their checksum. Callers have checked that both are within the limits of the format.
+    /// Combines a header and a body, and computes their checksum. The caller must have checked both against the size limits of the format.
     pub(super) fn new(header: Bytes, body: Vec<Bytes>) -> Payload {
         let checksum = body.iter().fold(crc32c::crc32c(&header), |sum, part| crc32c::crc32c_append(sum, part));
         let body_bytes = bytes_of(&body);
@@ -229,18 +229,18 @@ impl Frame {
         Frame { prelude: prelude.encode(), payload }
     }
 
-    /// All its bytes, prelude included.
+    /// Returns the size of the frame in bytes, including the prelude.
     pub(super) fn len(&self) -> usize {
         PRELUDE_BYTES + self.payload.header.len() + self.payload.body_bytes
     }
 
-    /// The pieces of its payload in the order they are written.
+    /// Returns the slices of the payload, in the order in which they are written.
     pub(super) fn parts(self) -> impl Iterator<Item = Bytes> {
         std::iter::once(self.payload.header).chain(self.payload.body)
     }
 }
 
-/// Bytes of all slices of a body.
+/// Returns the total size of a body's slices, in bytes.
 pub(super) fn bytes_of(body: &[Bytes]) -> usize {
     body.iter().map(Bytes::len).sum()
 }

@@ -1,4 +1,4 @@
-//! What the transport needs from its user: the addresses of other nodes, and someone to take their requests.
+//! The traits that a user of the transport implements: a directory of node addresses, and a handler for incoming requests.
 
 use super::message::{Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer, Request};
 use super::reply::Reply;
@@ -6,7 +6,7 @@ use crate::tls::Certificate;
 use cluster_base::{ClusterId, NodeId};
 use std::time::Duration;
 
-/// Knows where nodes listen.
+/// Provides the addresses at which nodes listen.
 pub trait Directory: Send + Sync + 'static {
     /// The `host:port` that a node listens on, or `None` if it is unknown. Called for every new connection.
     fn address(&self, node: NodeId) -> Option<String>;
@@ -20,13 +20,15 @@ pub trait Directory: Send + Sync + 'static {
     fn note_unreachable(&self, _node: NodeId, _address: &str) {}
 }
 
-/// Takes the requests of other nodes.
+/// Handles the requests of other nodes.
 pub trait Handler: Send + Sync + 'static {
-    /// Takes one request. Called in the order of arrival on a connection, and by several connections at once. Must not block:
-    /// answer at once, queue, or spawn a task. Answers may be given in any order.
+    /// Handles one request. The requests of one connection are passed in the order of their arrival, and different connections call this
+    /// method concurrently.
+    ///
+    /// The method must not block: respond immediately, queue the request, or spawn a task. Responses may be sent in any order.
     fn accept(&self, from: Peer, request: Request, reply: Reply);
 
-    /// Takes an unknown peer's request instead of [`Handler::accept`], with the certificate that it has shown.
+    /// Called instead of [`Handler::accept`] for the request of an unknown peer, with the certificate that the peer has presented.
     fn accept_stranger(&self, _certificate: Option<&Certificate>, request: Request, reply: Reply) {
         self.accept(Peer::Stranger, request, reply);
     }
@@ -41,8 +43,11 @@ pub trait Handler: Send + Sync + 'static {
         None
     }
 
-    /// Called when a node says which incarnation it is in, at each connection in either direction. `silent_for`: how long nothing came from
-    /// it; `lane`: that on which it connects, `None` if this node does. The connection ends when the result is closed.
+    /// Called when a node sends its incarnation, which happens on each incoming and outgoing connection. The connection ends when the
+    /// returned watch is closed.
+    ///
+    /// `silent_for` is the time since the last frame from that node. `lane` is the lane of an incoming connection, and `None` for an
+    /// outgoing connection.
     fn admit_incarnation(
         &self,
         _node: NodeId,
@@ -53,21 +58,22 @@ pub trait Handler: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// Whether a node is known to send its incarnation. A process that sends none in its name is an older copy of it, and is refused.
+    /// Whether a node is known to send its incarnation. A process that claims to be such a node but sends no incarnation is an outdated
+    /// copy, and is rejected.
     fn expects_incarnation(&self, _node: NodeId) -> bool {
         false
     }
 
-    /// Called when another node refuses this node's incarnation.
+    /// Called when another node rejects this node's incarnation.
     fn on_refused(&self, _by: NodeId, _why: IncarnationRefusal) {}
 
-    /// Called when a node of another cluster took this one for a node of its own, and was refused.
+    /// Called when this node has rejected a node of another cluster, which expected a member of its own cluster at this address.
     fn refused(&self, _cluster: ClusterId) {}
 
-    /// Called when what seems to be a node was turned away for speaking TLS, for not speaking it, or for its certificate.
+    /// Called when a peer that seems to be a node was rejected for using TLS, for not using TLS, or for its certificate.
     fn turned_away(&self) {}
 
-    /// Whether requests of this kind are accepted from unknown peers, that is without a node's identity. By default none is.
+    /// Whether requests of this kind are accepted from unknown peers, which have no node identity. By default, no kind is accepted.
     fn serves_strangers(&self, _kind: u8) -> bool {
         false
     }

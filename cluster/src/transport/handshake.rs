@@ -1,34 +1,39 @@
-//! The first two frames of a connection: who connects, and who answers.
+//! The first two frames of a connection, in which the caller and the server identify themselves.
 //!
-//! The side that connects sends a hello: its cluster, its node id, the node that it wants to reach, and the lane. The other side
-//! answers with its own identity and a verdict. Both sides check both: a node of another cluster, or a wrong node (a reused
-//! address, a copied data directory), could otherwise vote and acknowledge entries in the name of another one. The ids are claims,
-//! which only a certificate proves (`gate`).
+//! The caller sends a hello with its cluster, its node id, the node that it wants to reach, and the lane. The server responds with its own
+//! identity and a verdict. Each side checks both identities. Otherwise a node of another cluster, or the wrong node, could vote and
+//! acknowledge entries in another node's name, for example after an address was reused or a data directory was copied. The ids are only
+//! claims, unless a certificate proves them (see `gate`).
 //!
 //! Hello, the header of a frame of type 1 (its body is empty):
 //!
 //! | offset | size | field | meaning |
 //! |---|---|---|---|
-//! | 0 | 1 | version | newest version that the caller speaks |
+//! | 0 | 1 | version | the newest version that the caller supports |
 //! | 1 | 1 | role | 0 node, 1 unknown peer |
 //! | 2 | 1 | lane | 0 control, 1 bulk |
 //! | 3 | 5 | reserved | 0 |
 //! | 8 | 8 | from | the caller's node id; 0 from an unknown peer |
-//! | 16 | 8 | to | the node that is meant; 0 from an unknown peer: any node |
+//! | 16 | 8 | to | the node that the caller wants to reach; 0 from an unknown peer: any node |
 //! | 24 | 16 | cluster | the caller's cluster id; 0 from an unknown peer |
 //!
 //! Welcome, the header of a frame of type 2 (its body is empty):
 //!
 //! | offset | size | field | meaning |
 //! |---|---|---|---|
-//! | 0 | 1 | version | the version to be spoken from here on |
+//! | 0 | 1 | version | the version that both sides use from here on |
 //! | 1 | 1 | verdict | 0 welcome, 1 other cluster, 2 other node, 3 same node, 4 too many connections, 5 needs TLS, 6 wrong certificate |
 //! | 2 | 6 | reserved | 0 |
-//! | 8 | 8 | node | the answerer's node id |
-//! | 16 | 16 | cluster | the answerer's cluster id |
+//! | 8 | 8 | node | the server's node id |
+//! | 16 | 16 | cluster | the server's cluster id |
 //!
-//! In version 2, three frames of the types 1, 2 and 1 follow: the caller's [`Incarnation`], the answerer's with its verdict, and the
-//! caller's again with its own verdict. Each header is an [`IncarnationFrame`] in postcard. All other frames are the same in both versions.
+//! In version 2, three more frames follow. Each has an [`IncarnationFrame`] in postcard as its header:
+//!
+//! 1. The caller sends its [`Incarnation`], in a frame of type 1.
+//! 2. The server sends its incarnation and its verdict, in a frame of type 2.
+//! 3. The caller sends its incarnation again with its own verdict, in a frame of type 1.
+//!
+//! All other frames are the same in both versions.
 
 use super::frame::{Frame, FrameError, FrameLimits, FrameType, Payload, VERSION};
 use super::limits::Limits;
@@ -45,25 +50,25 @@ use tokio::time::timeout;
 const HELLO_BYTES: usize = 40;
 const WELCOME_BYTES: usize = 32;
 
-/// Limits of the frames with an incarnation, in which a number takes up to ten bytes.
+/// The size limits of a frame with an incarnation. Each number in such a frame takes up to ten bytes.
 const INCARNATION_LIMITS: FrameLimits =
     FrameLimits { header_bytes_max: 64 + 20 * EARLIER_INCARNATIONS_MAX, body_bytes_max: 0 };
 
-/// From this version on, nodes say which incarnation they are in.
+/// From this version on, nodes exchange their incarnations.
 const INCARNATIONS_VERSION: u8 = 2;
 
-/// Limits of these two frames.
+/// The size limits of the hello and the welcome.
 pub(super) const LIMITS: FrameLimits = FrameLimits { header_bytes_max: 64, body_bytes_max: 0 };
 const _: () = assert!(HELLO_BYTES <= LIMITS.header_bytes_max && WELCOME_BYTES <= LIMITS.header_bytes_max);
 
-/// What the side that connects sends.
+/// The caller's first message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Hello {
     Node { version: u8, identity: Identity, to: NodeId, lane: Lane },
     UnknownPeer { version: u8 },
 }
 
-/// What the answering side sends.
+/// The server's response to a hello.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Welcome {
     pub version: u8,
@@ -71,7 +76,7 @@ pub(super) struct Welcome {
     pub identity: Identity,
 }
 
-/// Whether the answering side accepts the connection.
+/// Whether the server accepts the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub(super) enum Acceptance {
     #[error("the peer is accepted")]
@@ -90,14 +95,14 @@ pub(super) enum Acceptance {
     WrongCertificate,
 }
 
-/// The handshake frame with the sender's incarnation, and its verdict on the receiver's.
+/// The handshake frame with the sender's incarnation, and the sender's verdict on the receiver's incarnation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct IncarnationFrame {
     pub incarnation: Incarnation,
     pub refusal: Option<IncarnationRefusal>,
 }
 
-/// Says hello on a new connection and waits for the answer.
+/// Sends the hello on a new connection, and waits for the welcome.
 pub(super) async fn greet<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     reader: &mut FrameReader<R>,
     writer: &mut W,
@@ -115,7 +120,7 @@ pub(super) async fn greet<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     timeout(time_limit, greeting).await.unwrap_or(Err(ReadError::Idle(time_limit)))
 }
 
-/// Says which incarnation this node is in, and waits for the answer.
+/// Sends this node's incarnation, and waits for the peer's incarnation and verdict.
 pub(super) async fn tell_incarnation<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     reader: &mut FrameReader<R>,
     writer: &mut W,
@@ -128,7 +133,7 @@ pub(super) async fn tell_incarnation<R: AsyncRead + Unpin, W: AsyncWrite + Unpin
     expect_incarnation(reader, FrameType::Welcome, limits, counters).await
 }
 
-/// Waits for the other node to say which incarnation it is in; `frame` is the type of that frame.
+/// Waits for the peer's incarnation, which must arrive in a frame of the type `frame`.
 pub(super) async fn expect_incarnation<R: AsyncRead + Unpin>(
     reader: &mut FrameReader<R>,
     frame: FrameType,
@@ -161,7 +166,7 @@ async fn next_frame<R: AsyncRead + Unpin>(
 }
 
 impl Hello {
-    /// `has_incarnation`: whether this node has an incarnation to tell.
+    /// Creates the hello of a node. `has_incarnation` says whether this node has an incarnation to send.
     pub(super) fn node(identity: Identity, to: NodeId, lane: Lane, has_incarnation: bool) -> Hello {
         let version = if has_incarnation { INCARNATIONS_VERSION } else { VERSION };
         Hello::Node { version, identity, to, lane }
@@ -171,12 +176,12 @@ impl Hello {
         Hello::UnknownPeer { version: VERSION }
     }
 
-    /// Whether the caller tells its incarnation to a node that tells its own.
+    /// Returns whether the caller offers to exchange incarnations.
     pub(super) fn tells_incarnation(&self) -> bool {
         matches!(*self, Hello::Node { version, .. } if version >= INCARNATIONS_VERSION)
     }
 
-    /// The version to speak, if this node has an incarnation to tell or not.
+    /// Returns the version that both sides will use. `has_incarnation` says whether this node has an incarnation to send.
     pub(super) fn common_version(&self, has_incarnation: bool) -> u8 {
         match *self {
             Hello::Node { version, .. } if has_incarnation => version.min(INCARNATIONS_VERSION),
@@ -184,7 +189,7 @@ impl Hello {
         }
     }
 
-    /// The peer that sent it.
+    /// Returns the sender of this hello.
     pub(super) fn peer(&self) -> Peer {
         match self {
             Hello::Node { identity, .. } => Peer::Node(identity.node),
@@ -192,7 +197,7 @@ impl Hello {
         }
     }
 
-    /// Who the sender says it is; `None` for an unknown peer.
+    /// Returns the identity that the sender claims, or `None` for an unknown peer.
     pub(super) fn claim(&self) -> Option<Identity> {
         match self {
             Hello::Node { identity, .. } => Some(*identity),
@@ -250,12 +255,12 @@ impl Welcome {
         Welcome { version, verdict, identity }
     }
 
-    /// Whether both nodes say which incarnation they are in.
+    /// Returns whether the two nodes exchange their incarnations.
     pub(super) fn has_incarnations(&self) -> bool {
         self.version >= INCARNATIONS_VERSION
     }
 
-    /// Why the side that sent `hello` must not use this connection; `None` if it may.
+    /// Returns why the sender of `hello` must not use this connection, or `None` if the connection is usable.
     pub(super) fn refusal(&self, hello: &Hello) -> Option<String> {
         let Identity { cluster, node } = self.identity;
         let (meant, to) = match *hello {
@@ -263,7 +268,7 @@ impl Welcome {
             Hello::UnknownPeer { .. } => (self.identity, node),
         };
         match self.verdict {
-            // With these two it has not said who it is.
+            // With these two verdicts, the server hides its identity, so the identity cannot be checked.
             Acceptance::NeedsTls => {
                 Some("the peer requires TLS; start this node with --cluster-ca and a certificate".to_owned())
             }

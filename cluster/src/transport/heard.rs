@@ -8,17 +8,17 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Most nodes that are remembered: far more than a cluster has. There is a limit because a connection can claim to be any node.
+/// The most nodes that are remembered, which is far more than a cluster has. The limit is needed because a peer can claim any node id.
 const NODES_MAX: usize = 4096;
 
-/// The times of all nodes.
+/// The time of the last frame, for each node.
 #[derive(Debug)]
 pub(super) struct HeardNodes {
     start: Instant,
     nodes: Mutex<BTreeMap<NodeId, Heard>>,
 }
 
-/// When the last frame of one node arrived; shared by all its connections.
+/// When the last frame of one node arrived. All connections of that node share this time.
 #[derive(Debug, Clone)]
 pub(super) struct Heard {
     start: Instant,
@@ -31,7 +31,7 @@ impl HeardNodes {
         HeardNodes { start: Instant::now(), nodes: Mutex::default() }
     }
 
-    /// The entry of a node, which is remembered from now on if there is room.
+    /// Returns the entry of a node. A new node is remembered from now on, unless the table is full.
     pub(super) fn of(&self, node: NodeId) -> Heard {
         let mut nodes = lock(&self.nodes);
         if nodes.len() >= NODES_MAX && !nodes.contains_key(&node) {

@@ -6,41 +6,44 @@ use std::time::Duration;
 /// Bounds of everything that the transport holds or waits for.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Bytes of a frame's header; at most [`HEADER_BYTES_MAX`]. A peer that announces more is cut off.
+    /// The largest header of a frame, in bytes; at most [`HEADER_BYTES_MAX`]. A peer that announces a larger header is disconnected.
     pub header_bytes_max: usize,
-    /// Bytes of a frame's body; at most [`BODY_BYTES_MAX`].
+    /// The largest body of a frame, in bytes; at most [`BODY_BYTES_MAX`].
     pub body_bytes_max: usize,
-    /// Bytes of the header and of the body of an unknown peer's request: anyone can send one.
+    /// The largest header and the largest body in an unknown peer's request, in bytes. The limit is low, because anyone can send such a
+    /// request.
     pub stranger_bytes_max: usize,
-    /// Calls under way to one peer on one lane; a further one fails with `Overloaded`.
+    /// The most calls in flight to one peer on one lane. Further calls fail with `Overloaded`.
     pub calls_max: usize,
-    /// Bytes waiting to be written to one peer on one lane. If nothing waits, a request of any size is accepted.
+    /// The most bytes that may wait to be written to one peer on one lane. An empty queue accepts a request even if it exceeds this limit.
     pub queue_bytes_max: usize,
-    /// Bytes of frames in one vectored write, unless the first frame alone has more.
+    /// The most bytes in one vectored write, unless the first frame alone is larger.
     pub write_bytes_max: usize,
-    /// Requests that a peer may have unanswered on one connection before this node stops reading from it.
+    /// This node stops reading from a connection while this many of its requests are waiting for a response.
     pub unanswered_max: usize,
-    /// Bytes of unanswered requests and unwritten answers on one connection before this node stops reading from it.
+    /// This node stops reading from a connection while its pending requests and unwritten responses have this many bytes.
     pub unanswered_bytes_max: usize,
-    /// Bytes of large receive buffers that are reused, of all connections together and those in use included. So this should exceed
-    /// what caches hold of received payloads. A buffer whose size suits no further frame stays until newer ones need its room.
+    /// The total size of the large receive buffers that are kept for reuse, in bytes, for all connections together. Buffers in use count
+    /// too, so the limit should exceed the size of the received payloads that caches hold. A buffer that fits no further frame stays until
+    /// newer buffers displace it.
     pub receive_buffers_bytes_max: usize,
-    /// Connections that this node accepts from nodes of its cluster: two for each peer, and some that are just being replaced.
+    /// The most connections that this node accepts from nodes of its cluster. Each peer needs two, and more while a connection is being
+    /// replaced.
     pub connections_max: usize,
-    /// Connections without a node's identity, including those that have not sent a hello yet.
+    /// The most connections without a node identity, including connections that have not sent a hello yet.
     pub strangers_max: usize,
     /// How long connecting to one IP address may take. The DNS lookup has its own limit.
     pub connect_timeout: Duration,
-    /// How long the handshake may take, from the connection to the answer. So it also bounds the wait for the first byte.
+    /// How long the handshake may take, from connecting to the response. This also limits the wait for the first byte.
     pub handshake_timeout: Duration,
     /// How long a started frame may make no progress, in either direction.
     pub stall_timeout: Duration,
-    /// After how long without a call this node closes a connection that it made. The other side waits three times as long, so that
-    /// it never closes a connection while a request is on its way.
+    /// This node closes an outgoing connection after this long without a call. The server waits three times as long, so that the server
+    /// never closes a connection while a request is in flight.
     pub idle_timeout: Duration,
-    /// Wait after the first failed attempt to connect; it doubles with each further one. Half of it is random.
+    /// The delay after the first failed attempt to connect. The delay doubles with each further failure, and half of it is random.
     pub backoff_min: Duration,
-    /// Longest wait between attempts to connect: so long it may take to notice that the network works again.
+    /// The longest delay between attempts to connect. A node may need this long to notice that the network works again.
     pub backoff_max: Duration,
 }
 
@@ -69,12 +72,12 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// What is read from a node of this cluster.
+    /// Returns the size limits for frames from a node of this cluster.
     pub(super) fn of_nodes(&self) -> FrameLimits {
         FrameLimits { header_bytes_max: self.header_bytes_max, body_bytes_max: self.body_bytes_max }
     }
 
-    /// What is read from an unknown peer.
+    /// Returns the size limits for frames from an unknown peer.
     pub(super) fn of_unknown_peers(&self) -> FrameLimits {
         FrameLimits {
             header_bytes_max: self.stranger_bytes_max.min(self.header_bytes_max),
@@ -82,7 +85,7 @@ impl Limits {
         }
     }
 
-    /// Panics if a limit cannot work: they are constants of this program, or configuration that was checked.
+    /// Panics if a limit is invalid. That would be a bug, because the limits are constants or come from validated configuration.
     pub(super) fn check(&self) {
         assert!(self.header_bytes_max <= HEADER_BYTES_MAX, "header_bytes_max {} is too large", self.header_bytes_max);
         assert!(self.body_bytes_max <= BODY_BYTES_MAX, "body_bytes_max {} is too large", self.body_bytes_max);

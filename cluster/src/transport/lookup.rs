@@ -1,4 +1,4 @@
-//! Looks up the host names of other nodes. The timeouts between nodes are short, so a slow DNS server must not count against them.
+//! Looks up the host names of other nodes. The timeouts between nodes are short, so the time of a slow lookup must not count toward them.
 
 use async_trait::async_trait;
 use cluster_base::environment::{Listener, Network, Stream, lock};
@@ -12,7 +12,8 @@ use tokio::time::{Instant, timeout};
 /// Resolvers usually ask their second server after five seconds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A result is kept for this many times as long as its lookup took. So with a fast DNS server, a node that has moved is found immediately.
+/// A result is cached for the duration of its lookup times this factor. So with a fast DNS server, a node that has moved is found
+/// immediately.
 const KEPT_FACTOR: u32 = 10;
 
 /// Returns the addresses at which to try `host:port`, in order.

@@ -1,4 +1,4 @@
-//! Requests, responses, and why a request may stay without one.
+//! Requests, responses, and the errors of a call.
 
 use bytes::Bytes;
 use cluster_base::{ClusterId, GroupId, NodeId};
@@ -10,51 +10,51 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::sync::{oneshot, watch};
 
-/// What a node says about itself when it connects.
+/// The identity that a node claims when it connects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
-    /// The cluster it belongs to.
+    /// The node's cluster.
     pub cluster: ClusterId,
-    /// Its number there.
+    /// The node's id in that cluster.
     pub node: NodeId,
 }
 
 /// One incarnation of a node: from the start of its process to its end.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incarnation {
-    /// How many incarnations there were in this directory, this one included.
+    /// How many incarnations the data directory has had, including this one.
     pub number: u64,
-    /// Drawn at random for this incarnation.
+    /// A random number that identifies this incarnation.
     pub key: u64,
-    /// How far the node's log goes when it says this: a number that only grows.
+    /// How far the node's log is durable when the node sends this message. The number only grows.
     pub log: u64,
-    /// The incarnations before it, the latest first: the key of each, and how far the log went at its end.
+    /// The earlier incarnations, newest first. Each pair has the incarnation's key, and how far the log went when the incarnation ended.
     pub earlier: Vec<(u64, u64)>,
 }
 
-/// Most earlier incarnations that are told.
+/// The most earlier incarnations that a node sends.
 pub const EARLIER_INCARNATIONS_MAX: usize = 32;
 
-/// Why a node refuses another node's incarnation.
+/// Why a node rejects another node's incarnation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum IncarnationRefusal {
-    /// An earlier incarnation is not over yet, as far as is known. That may end.
+    /// An earlier incarnation still seems to be running. A later attempt may succeed.
     #[error("another process is running as the same node")]
     AlsoRuns,
-    /// A later incarnation, or a newer state of its directory, was seen.
+    /// A later incarnation of the node, or a newer state of its data directory, has been seen.
     #[error("the same node has already run with newer data")]
     Older,
 }
 
-/// Kept while a connection to an incarnation of a node is open; closed when another incarnation takes its place.
+/// Each connection to an incarnation of a node holds such a watch. The watch closes when another incarnation replaces that incarnation.
 pub type IncarnationWatch = watch::Receiver<()>;
 
-/// Which of the two connections to a peer a request takes. Requests on one lane arrive in the order in which they were sent.
+/// Selects one of the two connections to a peer. Requests on one lane arrive in the order in which they were sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
-    /// Small and urgent: heartbeats, votes, queries.
+    /// For small and urgent requests: heartbeats, votes and queries.
     Control,
-    /// Large: entries and snapshots. They never delay the control lane.
+    /// For large requests: entries and snapshots. These requests never delay the control lane.
     Bulk,
 }
 
@@ -67,20 +67,20 @@ impl fmt::Display for Lane {
     }
 }
 
-/// A question to another node.
+/// A request to another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// What is asked; the transport does not interpret it.
+    /// The kind of request. The transport does not interpret this value.
     pub kind: u8,
-    /// The Raft group it is about.
+    /// The Raft group that the request is for.
     pub group: GroupId,
     /// The envelope, usually postcard.
     pub header: Bytes,
-    /// The payload. Slices are sent without being joined; a received payload is one slice, or none if it is empty.
+    /// The payload. The slices are sent without being joined. A received payload has one slice, or no slice if it is empty.
     pub body: Vec<Bytes>,
 }
 
-/// The answer to a [`Request`].
+/// The response to a [`Request`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Response {
     /// The envelope, usually postcard.
@@ -92,22 +92,22 @@ pub struct Response {
 /// The sender of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Peer {
-    /// A node of this cluster, according to itself.
+    /// A peer that claims to be this node of the cluster.
     Node(NodeId),
     /// A sender without an identity. It may send only the kinds that [`super::Handler::serves_strangers`] allows.
     Stranger,
 }
 
-/// Why a call has no answer.
+/// Why a call has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// The request never left this node: the peer has no known address, cannot be connected to, or could not be a moment ago. It is
+    /// The request never left this node. The peer has no known address, or an attempt to connect has failed, now or a moment ago. It is
     /// safe to try another node.
     #[error("{peer} is unreachable: {reason}")]
     Unreachable {
         /// The node or address that was to be called.
         peer: Arc<str>,
-        /// What the last attempt to reach it met.
+        /// Why the last attempt to connect has failed.
         reason: Arc<str>,
     },
     /// The connection broke after the request may have been sent: whether it took effect is unknown.
@@ -118,30 +118,30 @@ pub enum CallError {
         /// How the connection ended.
         reason: Arc<str>,
     },
-    /// No answer came in time: whether the request took effect is unknown.
+    /// No response arrived in time. Whether the request took effect is unknown.
     #[error("timed out waiting for a response")]
     Deadline,
-    /// Too much is waiting for this peer already; nothing was sent. Try again later.
+    /// Too many calls or bytes are already queued for this peer. Nothing was sent. Try again later.
     #[error("too many requests or bytes are queued for the peer")]
     Overloaded,
     /// The request exceeds a frame's limits; nothing was sent.
     #[error("a request of {header_bytes} + {body_bytes} bytes exceeds the frame size limit")]
     TooLarge {
-        /// Bytes of its header.
+        /// The size of the request's header, in bytes.
         header_bytes: usize,
-        /// Bytes of its body.
+        /// The size of the request's body, in bytes.
         body_bytes: usize,
     },
-    /// The peer refuses this node: it is of another cluster, another node listens at its address, or only nodes may send this
-    /// request. Nothing took effect. Trying again does not help until someone changes the configuration.
+    /// The connection or the request was rejected: the peer belongs to another cluster, another node listens at the address, or only nodes
+    /// may send this request. Nothing took effect. A retry does not help until someone changes the configuration.
     #[error("the connection to {peer} was rejected: {reason}")]
     Refused {
         /// The node or address that was called.
         peer: Arc<str>,
-        /// What the handshake or the peer said.
+        /// The reason that the handshake or the peer has given.
         reason: Arc<str>,
     },
-    /// The peer took the request and dropped it without an answer: whether it took effect is unknown.
+    /// The peer received the request, and dropped it without responding. Whether the request took effect is unknown.
     #[error("the peer dropped the request without responding")]
     Unanswered,
     /// This node's transport has stopped: whether the request took effect is unknown.
@@ -150,7 +150,7 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Whether the request may have reached the peer. If not, sending it to another node cannot repeat it.
+    /// Returns whether the request may have reached the peer. If not, the request can be sent to another node without taking effect twice.
     pub fn may_have_arrived(&self) -> bool {
         match self {
             CallError::Lost { .. } | CallError::Deadline | CallError::Unanswered | CallError::Stopped => true,
@@ -162,7 +162,7 @@ impl CallError {
     }
 }
 
-/// The outcome of a call that is under way. Dropping it does not take the request back.
+/// The future outcome of a call in flight. Dropping this future does not cancel the request.
 #[derive(Debug)]
 pub struct Pending {
     receiver: oneshot::Receiver<Result<Response, CallError>>,

@@ -1,16 +1,16 @@
-//! Node to node: requests, answers, and the connections that carry them.
+//! Requests and responses between nodes, and the connections that carry them.
 //!
-//! What it promises:
-//! - Requests to one peer on one lane arrive in the order of [`Transport::send`], at most once, complete and unaltered, and only at
-//!   the intended node of this cluster (without certificates: if what nodes say about themselves is true).
-//! - Each call ends: with an answer, or with an error at its deadline at the latest. [`CallError::may_have_arrived`] says whether a
-//!   failed call may have had an effect. Nothing is sent again by itself.
-//! - All that it holds is bounded by [`Limits`]. Callers over a bound are refused at once; from peers over a bound it stops reading
-//!   for a while.
+//! Guarantees:
+//! - Requests to one peer on one lane arrive in the order of [`Transport::send`], at most once, complete and unaltered. They arrive only at
+//!   the intended node of this cluster. Without certificates, this assumes that nodes state their true identities.
+//! - Each call ends with a response or an error, at the latest at its deadline. [`CallError::may_have_arrived`] says whether a failed call
+//!   may have had an effect. The transport never resends a request.
+//! - [`Limits`] bounds everything that the transport holds. A call over a limit is rejected immediately. If a peer is over a limit, the
+//!   transport pauses reading from that peer.
 //! - Bulk data does not delay the control lane.
 //!
-//! If a deadline passes and the peer has answered nothing since the call was queued, the connection is dropped: it may have died
-//! silently, and the next call then makes a new one. What a request means is decided by its handler.
+//! If a deadline passes and the peer has sent no response since the call was queued, the connection may have died silently. The transport
+//! then closes the connection, and the next call reconnects. The meaning of a request is left to the handler.
 
 mod calls;
 mod connection;
@@ -63,7 +63,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// All connections of this node. Cheap to clone; all clones are the same.
+/// All connections of this node. Cheap to clone, and all clones share the same connections.
 #[derive(Clone)]
 pub struct Transport {
     shared: Arc<Shared>,
@@ -73,8 +73,8 @@ pub struct Transport {
 type Connections = BTreeMap<(NodeId, Lane), Arc<Connection>>;
 
 impl Transport {
-    /// Starts to accept connections from `listener`, and gives their requests to `handler`. Calls can be made at once; connections
-    /// are made when they are needed.
+    /// Starts to accept connections from `listener`, and passes their requests to `handler`. Calls can be made immediately, because
+    /// outgoing connections are opened on demand.
     pub fn start(
         environment: &Environment,
         identity: Identity,
@@ -103,19 +103,20 @@ impl Transport {
         Transport { shared, connections: Arc::default() }
     }
 
-    /// This node's identity, as it tells other nodes.
+    /// Returns the identity that this node sends to other nodes.
     pub fn identity(&self) -> Identity {
         self.shared.identity
     }
 
-    /// Who may speak to this node.
+    /// Returns the gate, which decides which peers may connect.
     pub fn gate(&self) -> &Gate {
         &self.shared.gate
     }
 
-    /// Sends a request: when this returns, it is queued after all that were sent to this peer on this lane before. The outcome is
-    /// there at the deadline at the latest. Fails at once, without sending anything, if the peer could not be reached a moment ago,
-    /// if too much waits for it, or if the request is too large for a frame.
+    /// Queues a request after all earlier requests to this peer on this lane. The outcome is available at the deadline at the latest.
+    ///
+    /// The call fails immediately, without sending anything, if the peer was unreachable a moment ago, if the peer's queue is full, or if
+    /// the request is too large for a frame.
     ///
     /// This node cannot call itself: use [`Reply::local`].
     pub fn send(&self, to: NodeId, lane: Lane, request: Request, deadline: Instant) -> Pending {
@@ -146,12 +147,12 @@ impl Transport {
         self.send(to, lane, request, deadline).await
     }
 
-    /// When a whole frame of this node last arrived, on any connection; `None` if none ever did.
+    /// Returns when the last complete frame from `node` arrived on any connection, or `None` if no frame ever did.
     pub fn last_heard(&self, node: NodeId) -> Option<Instant> {
         self.shared.heard.last(node)
     }
 
-    /// When a node last answered a call of this one; `None` if it never did.
+    /// Returns when `node` last responded to a call from this node, or `None` if it never did.
     pub fn last_answered(&self, node: NodeId) -> Option<Instant> {
         self.shared.answered.last(node)
     }
@@ -161,12 +162,12 @@ impl Transport {
         self.shared.label(node)
     }
 
-    /// What was counted so far.
+    /// Returns the statistics since the transport started.
     pub fn stats(&self) -> TransportStats {
         self.shared.counters.read()
     }
 
-    /// Stops listening, closes all connections and fails all calls, also those still to come.
+    /// Stops listening, closes all connections, and fails all current and future calls.
     pub fn shutdown(&self) {
         self.shared.stop.send_replace(true);
         for connection in self.connections().values() {

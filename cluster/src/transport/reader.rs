@@ -1,9 +1,11 @@
 //! Reads frames from a stream.
 //!
-//! Small frames share one read of up to [`HEAD_BYTES`]. Each is copied into a buffer of its own size, so that a payload that is
-//! kept keeps nothing else in memory. Of a larger frame, only what came with that read is copied; the rest is read into the frame's
-//! own buffer, which is handed out in slices. Large buffers are used again once nobody holds them, which saved 20 % of the kernel's
-//! time with frames of 256 KiB and 1 MiB.
+//! Small frames share one read of up to [`HEAD_BYTES`]. Each small frame is copied into a buffer of its own size, so that a long-lived
+//! payload keeps no other bytes in memory.
+//!
+//! Of a larger frame, only the bytes from that shared read are copied. The rest is read directly into the frame's own buffer, which is
+//! handed out in slices. A large buffer is reused once all its slices are dropped. Reuse saved 20 % of the kernel's time with frames of 256
+//! KiB and 1 MiB.
 
 use super::frame::{FrameError, FrameLimits, PRELUDE_BYTES, Prelude};
 use super::limits::Limits;
@@ -16,12 +18,12 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
-/// Bytes read at once where no large frame is expected.
+/// The size of one read, in bytes, unless the reader is in the middle of a large frame.
 const HEAD_BYTES: usize = 8 * 1024;
 /// From this size on, a buffer is kept for reuse.
 const LARGE_BYTES: usize = 64 * 1024;
 
-/// A received frame whose checksums are right.
+/// A received frame with valid checksums.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Received {
     pub prelude: Prelude,
@@ -30,12 +32,12 @@ pub(super) struct Received {
 }
 
 impl Received {
-    /// All bytes of the frame.
+    /// Returns the size of the frame in bytes, including the prelude.
     pub(super) fn len(&self) -> usize {
         PRELUDE_BYTES + self.prelude.payload_bytes()
     }
 
-    /// The body as a message has it: no slice if it is empty.
+    /// Returns the body in the form that requests and responses use. An empty body has no slice.
     pub(super) fn body(self) -> Vec<Bytes> {
         if self.body.is_empty() { Vec::new() } else { vec![self.body] }
     }
@@ -97,13 +99,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.stream
     }
 
-    /// Waits for the next frame, for at most `idle` until its first byte. Must not be cancelled if the stream is to be used
-    /// further: it could then be in the middle of a frame.
+    /// Reads the next frame, and waits at most `idle` for its first byte. This method is not cancel safe: after a cancellation, the stream
+    /// may be in the middle of a frame, and must not be used.
     pub(super) async fn next(&mut self, limits: FrameLimits, idle: Duration) -> Result<Received, ReadError> {
         while self.head.len() < PRELUDE_BYTES {
             let is_started = !self.head.is_empty();
             let time_limit = if is_started { self.stall_timeout } else { idle };
-            // Moves what is left of the last read to the front. This allocates nothing, because nobody else holds the buffer.
+            // This moves the rest of the last read to the front of the buffer. Nothing is allocated, because the buffer is not shared.
             self.head.reserve(HEAD_BYTES - self.head.len());
             let read = timeout(time_limit, self.stream.read_buf(&mut self.head)).await;
             match read {
@@ -148,10 +150,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 }
 
-/// Large buffers that the readers of a node have handed out, oldest first. Each is used again when its last slice is dropped.
+/// The large buffers that the readers of a node have handed out, oldest first. A buffer can be reused once its last slice is dropped.
 ///
-/// The sizes of frames differ by a factor of ten. So a buffer is used only for frames that need at least half of it: a cache that
-/// holds a small payload would otherwise hold much more memory than it counts.
+/// Frame sizes differ by a factor of ten, so a buffer is reused only for a frame that fills at least half of it. Otherwise a cache that
+/// holds a small payload would hold much more memory than the cache accounts for.
 pub(super) struct Buffers {
     handed_out: Mutex<HandedOut>,
     bytes_max: usize,
@@ -160,7 +162,7 @@ pub(super) struct Buffers {
 #[derive(Default)]
 struct HandedOut {
     buffers: VecDeque<Buffer>,
-    /// Their capacities together.
+    /// The total capacity of the buffers.
     bytes: usize,
 }
 
@@ -174,12 +176,12 @@ impl Buffers {
         Arc::new(Buffers { handed_out: Mutex::default(), bytes_max })
     }
 
-    /// An empty buffer with room for `length` bytes; a large one has room for at most twice as many.
+    /// Returns an empty buffer with room for `length` bytes. The capacity of a large buffer is at most twice `length`.
     fn take(&self, length: usize) -> BytesMut {
         if length < LARGE_BYTES {
             return BytesMut::with_capacity(length);
         }
-        // Rounded up, so that frames of nearly the same size can use each other's buffers.
+        // The capacity is rounded up, so that frames of nearly the same size can use each other's buffers.
         self.handed_out().take(length).unwrap_or_else(|| BytesMut::with_capacity(length.next_multiple_of(LARGE_BYTES)))
     }
 
@@ -203,7 +205,7 @@ impl Buffers {
 }
 
 impl HandedOut {
-    /// The newest buffer that fits and that nobody holds any more: most of it is likely to be in the CPU's cache.
+    /// Takes the newest unused buffer that fits. The newest buffer is the most likely to be in the CPU's cache.
     fn take(&mut self, length: usize) -> Option<BytesMut> {
         let fits = |buffer: &Buffer| (length..=2 * length).contains(&buffer.capacity) && buffer.content.is_unique();
         let place = self.buffers.iter().rposition(fits)?;

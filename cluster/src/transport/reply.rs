@@ -1,4 +1,4 @@
-//! How a request is answered, and the answers that a connection still has to send.
+//! Sends responses to requests, and queues the responses that a connection has not written yet.
 
 use super::frame::{FailureReason, Frame, FrameType, Payload, bytes_of};
 use super::limits::Limits;
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
 
-/// Answers one request. If it is dropped without an answer, the caller is told that there will be none.
+/// The handle for responding to one request. Dropping the handle without a response tells the caller that no response will come.
 pub struct Reply {
     destination: Option<Destination>,
 }
@@ -28,8 +28,8 @@ impl Reply {
         (Reply { destination: Some(Destination::Local(outcome)) }, pending)
     }
 
-    /// Sends the answer. It is not known here whether it arrives. An answer that exceeds a frame's limits is logged, and the caller
-    /// gets [`CallError::Unanswered`].
+    /// Sends the response, without confirming that it arrives. If the response exceeds a frame's size limits, an error is logged and the
+    /// caller gets [`CallError::Unanswered`].
     pub fn send(mut self, response: Response) {
         match self.destination.take() {
             Some(Destination::Connection { outbox, id, request_bytes }) => outbox.answer(id, request_bytes, response),
@@ -41,7 +41,7 @@ impl Reply {
         }
     }
 
-    /// Tells a caller without an identity that only nodes may ask this.
+    /// Tells a caller without an identity that only nodes may send this request.
     pub(super) fn reject_unknown_peer(mut self) {
         if let Some(Destination::Connection { outbox, id, request_bytes }) = self.destination.take() {
             outbox.fail(id, request_bytes, FailureReason::NotForUnknownPeers);
@@ -70,15 +70,15 @@ impl fmt::Debug for Reply {
     }
 }
 
-/// The answers of one connection that wait to be written, and how much of the peer's requests is unanswered.
+/// The unwritten responses of one connection, and the number and size of the peer's pending requests.
 ///
-/// A request counts from its arrival until its answer is written; when the answer is there, its bytes count instead of the
-/// request's. So this node reads less from a peer that does not read its answers, and from one whose requests are handled slowly.
+/// A request is pending from its arrival until its response is written. Once the response is queued, the response's bytes count instead of
+/// the request's. So this node slows down a peer that does not read its responses, or whose requests are handled slowly.
 pub(super) struct Outbox {
     state: Mutex<PendingReply>,
-    /// An answer was queued.
+    /// Notified when a response is queued.
     queued: Notify,
-    /// An answer was queued or written, so that there may be room for further requests.
+    /// Notified when a response is queued or written, because there may then be room for more requests.
     room: Notify,
     limits: Limits,
 }
@@ -96,7 +96,7 @@ impl Outbox {
         Arc::new(Outbox { state: Mutex::default(), queued: Notify::new(), room: Notify::new(), limits })
     }
 
-    /// Notes a request of so many bytes; returns how to answer it.
+    /// Counts a request as pending, and returns the handle for its response.
     pub(super) fn open(self: &Arc<Self>, id: u64, request_bytes: usize) -> Reply {
         let mut owed = self.owed();
         owed.requests += 1;
@@ -118,7 +118,7 @@ impl Outbox {
         }
     }
 
-    /// Waits for answers and takes about `write_bytes_max` bytes of them.
+    /// Waits for responses, and takes about `write_bytes_max` bytes from the queue.
     pub(super) async fn take(&self) -> Vec<Frame> {
         loop {
             let frames = self.owed().take(self.limits.write_bytes_max);
@@ -126,12 +126,12 @@ impl Outbox {
                 return frames;
             }
             self.queued.notified().await;
-            // Other tasks that are about to answer get their answers into the same write.
+            // Yielding lets other tasks add their responses to the same write.
             yield_now().await;
         }
     }
 
-    /// Reports answers as written: how many, and their bytes.
+    /// Records that `answers` responses, with `bytes` bytes in total, were written.
     pub(super) fn written(&self, answers: usize, bytes: usize) {
         let mut owed = self.owed();
         owed.requests -= answers;
@@ -140,12 +140,12 @@ impl Outbox {
         self.room.notify_one();
     }
 
-    /// Whether a request is unanswered, or its answer unwritten.
+    /// Returns whether any request is waiting for its response to be produced or written.
     pub(super) fn is_owing(&self) -> bool {
         self.owed().requests > 0
     }
 
-    /// Drops all answers, also later ones: the connection has ended.
+    /// Drops all queued and future responses, because the connection has ended.
     pub(super) fn close(&self) {
         let mut owed = self.owed();
         owed.is_closed = true;

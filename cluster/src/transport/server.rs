@@ -1,7 +1,7 @@
-//! The side that answers: checks who connects, gives their requests to the handler and writes the answers.
+//! The server side of the transport. It checks each peer, passes the peer's requests to the handler, and writes the responses.
 //!
-//! Each connection has one task for reading and writing. It stops reading while too many of the peer's requests are unanswered; the
-//! peer's socket then fills up and slows it down.
+//! Each connection has one task for reading and writing. The task stops reading while too many of the peer's requests are pending. The
+//! socket's buffers then fill up, which slows the peer down.
 
 use super::frame::{Frame, FrameError, FrameLimits, FrameType};
 use super::handshake::{Acceptance, Hello, IncarnationFrame, Welcome, expect_hello, expect_incarnation};
@@ -25,15 +25,15 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::Instant;
 
-/// Least time between log lines about connections without an identity: anyone can cause them.
+/// The shortest interval between log messages about connections without an identity, because anyone can cause such messages.
 const NOISE_PAUSE: Duration = Duration::from_secs(1);
-/// Most refusals that are remembered, so that each is logged once.
+/// The most rejections that are remembered, so that each rejection is logged only once.
 const REFUSALS_MAX: usize = 256;
 
-/// The newest connection of each node and lane: its number, and a sender that ends it when dropped.
+/// The newest connection of each node and lane: the connection's number, and a sender that ends the connection when dropped.
 type Current = BTreeMap<(NodeId, Lane), (u64, oneshot::Sender<()>)>;
 
-/// Takes in connections.
+/// Accepts and serves incoming connections.
 pub(super) struct Server {
     shared: Arc<Shared>,
     /// One permit for each connection of a node.
@@ -77,7 +77,7 @@ impl Protocol for Server {
         if !matches!(why, Dropped::Accept(_)) {
             self.shared.counters.connections_refused.add(1);
         }
-        // Not for a probe of the port, which only connects.
+        // Only invalid TLS data suggests a misconfigured node. A port probe connects without sending anything, and must not count.
         if matches!(why, Dropped::Handshake(error) if error.kind() == io::ErrorKind::InvalidData) {
             self.shared.handler.turned_away();
         }
@@ -92,7 +92,8 @@ impl Protocol for Server {
 struct NotAdmitted;
 
 impl Server {
-    /// Accepts connections until the transport stops. The port's places are for those that have not said which node they are.
+    /// Accepts connections until the transport stops. The port's `places` limit only the peers that have not identified themselves as
+    /// nodes.
     pub(super) async fn listen(shared: Arc<Shared>, listener: Arc<dyn Listener>) {
         let port = Port {
             listener,
@@ -130,6 +131,9 @@ impl Server {
         let Ok(node) = self.admit(&hello, encryption, address, &mut writer).await else { return };
         let Ok(link) = self.admit_incarnation(&hello, address, &mut reader, &mut writer).await else { return };
         let peer = hello.peer();
+
+        // A node now holds its own permit, and frees its place for other unidentified peers. An unknown peer keeps the place, and gets
+        // lower limits.
         let end = match (hello, node) {
             (Hello::Node { identity, lane, .. }, Some(permit)) => {
                 drop(unknown_peer);
@@ -161,6 +165,8 @@ impl Server {
             Ok(()) => (hello.verdict(*identity), *identity),
             Err(verdict) => (verdict, Identity { cluster: ClusterId(0), node: NodeId(0) }),
         };
+
+        // Report rejected nodes to the handler. Their calls may show that this node has lost its data and belongs to their cluster.
         if let (Acceptance::NeedsTls | Acceptance::WrongCertificate, Hello::Node { .. }) = (verdict, hello) {
             handler.turned_away();
         }
@@ -179,6 +185,8 @@ impl Server {
                 verdict = Acceptance::TooManyConnections;
             }
         }
+
+        // A rejected peer gets a welcome frame too, so that the peer can report the reason.
         let version = hello.common_version(handler.incarnation().is_some());
         let welcome = Welcome::new(version, verdict, identity).frame();
         let written = write_frames(writer, vec![welcome], limits.handshake_timeout, counters).await;
@@ -226,6 +234,9 @@ impl Server {
                 return Err(NotAdmitted);
             }
         };
+
+        // Each side judges the other side's incarnation. This node sends its verdict first, and reads the peer's verdict only if the peer
+        // is accepted, because a rejection by a stale peer does not count.
         let met = self.shared.admit_incarnation(identity.node, said.incarnation, Some(*lane));
         let answer = IncarnationFrame { incarnation: own, refusal: met.as_ref().err().copied() };
         let written = write_frames(writer, vec![answer.frame(FrameType::Welcome)], limits.handshake_timeout, counters);
@@ -254,8 +265,8 @@ impl Server {
     ) -> End {
         let (node, number) = (identity.node, self.shared.next_number());
         let (replace, replaced) = oneshot::channel();
-        // This drops the sender of an older connection and so ends that: its peer has given it up, even if that was not noticed
-        // here.
+        // Replacing the entry drops the sender of an older connection, which ends that connection. The peer has abandoned the older
+        // connection, even if this node has not noticed yet.
         self.current().insert((node, lane), (number, replace));
         let heard = self.shared.heard.of(node);
         heard.now();
@@ -281,7 +292,7 @@ impl Server {
         writer: W,
     ) -> End {
         let outbox = Closing(Outbox::new(self.shared.limits.clone()));
-        // In random order, so that neither direction can starve the other.
+        // The branches are polled in random order, so that neither direction can starve the other.
         let ended = tokio::select! {
             ended = self.receive(channel, reader, &outbox.0) => ended,
             ended = self.transmit(writer, &outbox.0) => ended,
@@ -301,7 +312,7 @@ impl Server {
         loop {
             outbox.room().await;
             let received = match reader.next(channel.limits, channel.idle).await {
-                // The peer may be silent while it waits for answers.
+                // The peer may be silent while it waits for responses.
                 Err(ReadError::Idle(_)) if outbox.is_owing() => continue,
                 received => received?,
             };
@@ -349,7 +360,7 @@ impl Server {
             let node =
                 if cluster == own.cluster { self.shared.label(node) } else { NodeLabel { id: node, name: None } };
             if own.node == NodeId(0) && verdict == Acceptance::OtherCluster {
-                // Members connect to a new node as soon as they have added it, which can be before the node knows that.
+                // Members connect to a new node as soon as they have added it, possibly before the new node has learned that it has joined.
                 tracing::info!(
                     %node, %cluster, address,
                     "rejected a connection, because this node has not joined a cluster yet"
@@ -390,7 +401,7 @@ impl Server {
         }
     }
 
-    /// Logs something that anyone can cause; at most once in [`NOISE_PAUSE`].
+    /// Logs a failure that anyone can cause, at most once per [`NOISE_PAUSE`].
     fn noise(&self, address: &str, reason: &str) {
         let now = Instant::now();
         let mut logged = self.logged();
@@ -414,9 +425,9 @@ fn log_early_disconnect(address: &str) {
     tracing::debug!(address, "a peer disconnected before the handshake");
 }
 
-/// Who is at the other end of a connection, and its limits.
+/// The peer at the other end of a connection, and the limits that apply to the peer.
 struct Channel<'a> {
-    /// `None` for an unknown peer.
+    /// The identity that the peer claims; `None` for an unknown peer.
     claim: Option<Identity>,
     encryption: &'a Encryption,
     heard: Heard,
@@ -424,7 +435,7 @@ struct Channel<'a> {
     idle: Duration,
 }
 
-/// Closes the outbox however the connection ends.
+/// Closes the outbox when dropped, so that the outbox is closed no matter how the connection ends.
 struct Closing(Arc<Outbox>);
 
 impl Drop for Closing {

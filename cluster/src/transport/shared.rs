@@ -1,4 +1,4 @@
-//! What all connections of a node share.
+//! The state that all connections of a node share.
 
 use super::gate::Gate;
 use super::handler::{Directory, Handler};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 
-/// What all connections use.
+/// The configuration, counters and buffers that all connections use.
 pub(super) struct Shared {
     pub environment: Environment,
     pub identity: Identity,
@@ -26,17 +26,17 @@ pub(super) struct Shared {
     pub counters: Counters,
     /// When the last frame of each node arrived.
     pub heard: HeardNodes,
-    /// When the last answer of each node arrived.
+    /// When the last response of each node arrived.
     pub answered: HeardNodes,
     pub buffers: Arc<Buffers>,
     /// Whether the transport has stopped.
     pub stop: watch::Sender<bool>,
-    /// How many connections there were; numbers the next one.
+    /// The number for the next connection.
     pub numbers: AtomicU64,
 }
 
 impl Shared {
-    /// Becomes true when the transport stops.
+    /// Returns a watch that becomes true when the transport stops.
     pub fn stopped(&self) -> watch::Receiver<bool> {
         self.stop.subscribe()
     }
@@ -51,7 +51,7 @@ impl Shared {
 }
 
 impl Shared {
-    /// Another node has said which incarnation it is in.
+    /// Lets the handler accept or reject the incarnation that another node has sent.
     pub fn admit_incarnation(
         &self,
         node: NodeId,
@@ -62,7 +62,7 @@ impl Shared {
     }
 }
 
-/// Waits until another incarnation of the node has taken the place of the one at the other end of a connection.
+/// Waits until the peer's incarnation has been replaced by another incarnation. Never returns if `link` is `None`.
 pub(super) async fn until_over(link: Option<IncarnationWatch>) {
     match link {
         Some(mut link) => while link.changed().await.is_ok() {},

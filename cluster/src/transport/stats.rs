@@ -1,4 +1,4 @@
-//! What the transport counts.
+//! The statistics of the transport.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,25 +11,25 @@ pub struct TransportStats {
     pub bytes_out: u64,
     /// Calls made by this node.
     pub calls: u64,
-    /// Calls that ended without an answer, for whatever reason.
+    /// Calls that ended without a response, for any reason.
     pub calls_failed: u64,
-    /// Calls among the failed that were turned away because too much waited already.
+    /// Failed calls that were rejected because the peer's queue was full.
     pub calls_overloaded: u64,
-    /// Calls among the failed that missed their deadline.
+    /// Failed calls that missed their deadline.
     pub calls_late: u64,
     /// Requests received from other nodes.
     pub requests: u64,
-    /// Connections that this node made, handshake included.
+    /// Outgoing connections that completed the handshake.
     pub connections_made: u64,
     /// Attempts to connect that failed.
     pub connections_failed: u64,
-    /// Connections dropped because calls on them went unanswered.
+    /// Connections that were closed because their calls got no response.
     pub connections_stalled: u64,
-    /// Connections accepted, handshake included.
+    /// Incoming connections that were accepted in the handshake.
     pub connections_accepted: u64,
-    /// Connections turned away: over a limit, or refused by the handshake.
+    /// Incoming connections that were rejected, because of a limit or in the handshake.
     pub connections_refused: u64,
-    /// Connections dropped for a frame that breaks the format.
+    /// Connections that were closed because of a malformed frame.
     pub frames_malformed: u64,
 }
 

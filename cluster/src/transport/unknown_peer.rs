@@ -19,9 +19,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Asks the node that listens at `address`, on a new connection. Returns its identity and its answer.
+/// Sends a request to the node at `address`, on a new connection. Returns that node's identity and response.
 ///
-/// The other node accepts at most [`Limits::stranger_bytes_max`] for header and body. Errors as of [`super::Transport::send`].
+/// The header and the body may each have at most [`Limits::stranger_bytes_max`] bytes. The errors are those of [`super::Transport::send`].
 pub async fn call_as_unknown_peer(
     environment: &Environment,
     gate: &Gate,
@@ -38,7 +38,7 @@ pub async fn call_as_unknown_peer(
     timeout_at(deadline, asked).await.unwrap_or(Err(CallError::Deadline))
 }
 
-/// Tries whether this node and that at `address` accept each other's certificates. Returns who it is, and what it has shown.
+/// Tests whether this node and the node at `address` accept each other's certificates. Returns the other node's identity and certificate.
 pub async fn try_certificates(
     environment: &Environment,
     gate: &Gate,

@@ -9,19 +9,19 @@ use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-/// Pieces up to this size are copied next to their prelude: cheaper than one more slice in the system call.
+/// Slices up to this size are copied next to their prelude, which is cheaper than one more slice in the system call.
 const COPIED_BYTES_MAX: usize = 1024;
-/// Slices in one vectored write. Linux allows 1024; more than 64 were not faster.
+/// The most slices in one vectored write. Linux allows 1024, but more than 64 were not faster.
 const SLICES_MAX: usize = 64;
 
-/// Writes frames in order; `stall_timeout` bounds how long the peer may take nothing.
+/// Writes frames in order. Fails if the peer accepts no bytes for `stall_timeout`.
 pub(super) async fn write_frames<W: AsyncWrite + Unpin>(
     stream: &mut W,
     frames: Vec<Frame>,
     stall_timeout: Duration,
     counters: &Counters,
 ) -> io::Result<()> {
-    // A stream that writes one slice at a time gets everything in one piece.
+    // A stream without vectored writes would need one write per slice, so all bytes are copied into one piece.
     let copied_max = if stream.is_write_vectored() { COPIED_BYTES_MAX } else { usize::MAX };
     let mut pieces = gather(frames, copied_max);
     while !pieces.is_empty() {
@@ -44,7 +44,8 @@ async fn with_timeout<T>(stall_timeout: Duration, work: impl Future<Output = io:
     timeout(stall_timeout, work).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-/// The bytes of the frames in few pieces: small parts joined, large ones as they are. No piece is empty.
+/// Returns the bytes of the frames in as few pieces as is cheap: small slices are joined, and large slices are not copied. No piece is
+/// empty.
 fn gather(frames: Vec<Frame>, copied_max: usize) -> VecDeque<Bytes> {
     let mut pieces = VecDeque::new();
     let mut joined = BytesMut::new();

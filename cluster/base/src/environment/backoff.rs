@@ -1,9 +1,9 @@
-//! Waits between attempts.
+//! Exponential backoff between attempts.
 
 use super::entropy::Entropy;
 use std::time::Duration;
 
-/// The waits between repeated attempts: each is twice as long as the one before, up to a maximum.
+/// The delays between repeated attempts. Each delay is twice as long as the previous delay, up to a maximum.
 #[derive(Debug, Clone)]
 pub struct Backoff {
     next: Duration,
@@ -12,7 +12,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Begins with `min` and ends with `max`.
+    /// Creates a backoff whose delays grow from `min` to `max`.
     pub fn new(min: Duration, max: Duration) -> Backoff {
         assert!(min <= max, "the first wait {min:?} is longer than the longest {max:?}");
         Backoff { next: min, min, max }
@@ -25,14 +25,14 @@ impl Backoff {
         wait
     }
 
-    /// The next wait, of which half is random, so that those who failed together do not come back together.
+    /// Returns the next delay, of which half is random, so that callers that failed together do not retry together.
     pub fn next_random_wait(&mut self, entropy: &dyn Entropy) -> Duration {
         let half = self.next_wait() / 2;
         let half_us = u64::try_from(half.as_micros()).unwrap_or(u64::MAX).max(1);
         half + Duration::from_micros(entropy.next_u64() % half_us)
     }
 
-    /// Begins anew, after an attempt that succeeded.
+    /// Returns to the shortest delay, after a successful attempt.
     pub fn reset(&mut self) {
         self.next = self.min;
     }

@@ -1,8 +1,8 @@
-//! Wall-clock time. Clocks may jump, and differ between nodes, so no group's log depends on them.
+//! Wall-clock time. Clocks may jump and differ between nodes, so no group's log depends on a clock.
 //!
-//! Three things do depend on them: whether an event is from the future, when an hour is over, and when an idle producer is
-//! forgotten. One wrong clock must not decide that, so a node follows the others' clocks where most of the cluster agree that its
-//! own is wrong.
+//! Three decisions do depend on clocks: whether an event is from the future, when an hour is over, and when an idle producer is forgotten.
+//! One wrong clock must not make these decisions. So a node follows the other nodes' clocks if most of the cluster agrees that its own
+//! clock is wrong.
 //!
 //! Expiring data and forgetting requests cannot be undone, so they need more: a time that a majority of the clocks has reached, see
 //! [`WallClock::range`]. Decision 39 has the safety argument.
@@ -13,15 +13,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::{Instant, sleep};
 
-/// How far a clock may be from the others': more than the error of synchronised clocks and the delay of messages together.
+/// How far a clock may differ from the other clocks. This exceeds the error of synchronised clocks plus the delay of messages.
 const TOLERANCE: Duration = Duration::from_secs(10);
 
-/// A clock that no majority confirms still stamps log entries if it is at most this far beyond the confirmed time. It is then more likely
-/// that the cluster was down and another clock is behind, and an early stamp would cost events their minutes.
+/// A clock that no majority confirms still stamps log entries if the clock is at most this far beyond the confirmed time. With such a lead,
+/// it is more likely that the cluster was down and another clock is behind, and an early stamp would cost events their minutes.
 const PLAUSIBLE_LEAD: Duration = Duration::from_hours(24);
 
-/// How long after a jump of a node's clock its entries wait for the other clocks: several comparisons, but less than the deadline of
-/// a request.
+/// How long a node's entries wait for the other clocks after a jump of the node's clock. This allows several comparisons, but is less than
+/// the deadline of a request.
 const HOLD_MAX: Duration = Duration::from_secs(4);
 const HOLD_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -42,18 +42,18 @@ impl Clock for SystemClock {
     }
 }
 
-/// The time that a node uses: that of its own clock, unless most of the cluster see it as more than [`TOLERANCE`] ahead or behind.
-/// Cheap to clone; clones are the same.
+/// The time that a node uses. This is the node's own time, unless most of the cluster sees the node's clock as more than [`TOLERANCE`]
+/// ahead or behind. Cheap to clone, and all clones share the same state.
 #[derive(Clone)]
 pub struct WallClock {
     own: Arc<dyn Clock>,
     others: Arc<Others>,
 }
 
-/// What the other nodes' clocks say.
+/// What the other nodes' clocks show.
 #[derive(Default)]
 struct Others {
-    /// Whether the node's own clock was outside the bounds. Kept apart because it is read for every request.
+    /// Whether the node's own clock was outside the bounds. The flag is separate from the bounds, because every request reads it.
     contradict: AtomicBool,
     bounds: Mutex<Option<Bounds>>,
     /// `None` if nobody confirms this clock.
@@ -77,7 +77,7 @@ struct Confirmed {
     at: Instant,
     /// A time that had certainly been reached.
     reached: Duration,
-    /// The latest time that it may have been.
+    /// The latest possible time.
     latest: Duration,
     /// Whether a majority of the clocks had not passed `latest`.
     is_certain: bool,
@@ -87,11 +87,11 @@ struct Confirmed {
 /// Who has confirmed a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Witness {
-    /// Only this node has, and it is a single node or reaches too few others.
+    /// Only this node, which is a single node or reaches too few other nodes.
     Own,
-    /// Only this node has, in its previous run. It has not heard another clock since.
+    /// Only this node, in its previous run. The node has not heard another clock since.
     Stored,
-    /// A majority of several nodes has.
+    /// A majority of several nodes.
     Majority,
 }
 
@@ -118,7 +118,7 @@ struct Bounds {
 }
 
 impl WallClock {
-    /// Uses `own` until it is first compared with others.
+    /// Creates a clock that follows `own` until the first comparison with other clocks.
     pub fn new(own: impl Clock) -> WallClock {
         WallClock { own: Arc::new(own), others: Arc::default() }
     }
@@ -138,8 +138,8 @@ impl WallClock {
         whole_ms(self.since_epoch())
     }
 
-    /// The same for times that are stored for good, where one in the future would do harm: if the clock jumps ahead, this does not
-    /// follow before the clock was compared again.
+    /// Like `now_ms`, for times that are stored permanently, where a time in the future would do harm. If the clock jumps ahead, the result
+    /// does not follow until the clock has been compared again.
     pub fn stamp_ms(&self) -> u64 {
         let latest = self.others.bounds().map_or(Duration::MAX, |bounds| bounds.latest + bounds.at.elapsed());
         whole_ms(self.since_epoch().min(latest))
@@ -191,12 +191,12 @@ impl WallClock {
             reached_ms: self.expiry_ms(),
             latest_ms: confirmed.map_or(0, |confirmed| whole_ms(confirmed.latest)).max(now_ms),
             is_certain: confirmed.is_some_and(|confirmed| confirmed.is_certain),
-            // A leader hears another clock within a round trip, so it need not guess before that.
+            // A leader hears another clock within a round trip, so the leader need not guess before that.
             admitted_ms: self.plausible_ms(now_ms, &[Witness::Majority, Witness::Stored]),
         }
     }
 
-    /// Returns `time_ms`, or the confirmed time if one of these witnesses has confirmed a much earlier one.
+    /// Returns `time_ms`, or the confirmed time if one of `witnesses` has confirmed a much earlier time.
     fn plausible_ms(&self, time_ms: u64, witnesses: &[Witness]) -> u64 {
         let confirmed = self.others.confirmed().filter(|confirmed| witnesses.contains(&confirmed.witness));
         match confirmed.filter(|confirmed| time_ms > whole_ms(confirmed.reached + PLAUSIBLE_LEAD)) {
@@ -239,19 +239,21 @@ impl WallClock {
         *lock(&self.others.confirmed) = confirmed;
     }
 
-    /// What the node's own clock shows, right or wrong, in ms since the Unix epoch: other nodes compare their clocks with it.
+    /// Returns the uncorrected time of the node's own clock, in ms since the Unix epoch. Other nodes compare their clocks with this time.
     pub fn own_ms(&self) -> u64 {
         whole_ms(self.own.since_epoch())
     }
 
-    /// Compares the clock with what other nodes' clocks show now, in a cluster of `nodes` nodes. If too few are known for a
-    /// majority, the last result holds, unless one of them agrees with this clock.
+    /// Compares this clock with the current times of other nodes, in a cluster of `nodes` nodes. If too few times are known for a majority,
+    /// the last result stays in force, unless one of the other clocks agrees with this clock.
     pub fn compare(&self, mut others: Vec<Duration>, nodes: usize) {
         self.last_jump();
         others.sort_unstable();
         let own = self.own.since_epoch();
         let majority = nodes / 2 + 1;
         self.confirm_by_majority([&others[..], &[own]].concat(), nodes);
+
+        // Only the other clocks set the bounds, so that this clock is corrected only if a majority of the cluster contradicts it.
         let bounds = others.len().checked_sub(majority).map(|after_earliest| Bounds {
             at: Instant::now(),
             earliest: others[after_earliest].saturating_sub(TOLERANCE),

@@ -1,11 +1,11 @@
-//! Files that are written past the page cache.
+//! Files whose writes bypass the page cache.
 //!
-//! A log is written once and seldom read. In the page cache, each of its pages has to be found and filled, and found again by the
-//! sync, and takes memory until something else needs that. A direct write hands memory to the disk as it is, but only whole blocks
-//! from aligned memory. So data is first copied into aligned memory. The rest of its first block is filled with what the file
-//! has there, that of its last block with zeros.
+//! A log is written once and seldom read. With the page cache, each page has to be found and filled, is found again by the sync, and takes
+//! memory until something else needs the memory. A direct write passes memory to the disk as it is, but accepts only whole blocks from
+//! aligned memory. So the data is first copied into aligned memory. The rest of the first block is filled with the file's existing bytes,
+//! and the rest of the last block with zeros.
 //!
-//! Reads go through the page cache, because that reads ahead; a direct write drops the pages that it overwrites.
+//! Reads go through the page cache, because the cache reads ahead. A direct write drops the cached pages that it overwrites.
 
 use super::disk::{BLOCK_BYTES, File};
 use super::lock::lock;
@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 /// Bytes of the largest direct write: more than a log usually writes before a sync.
 const WRITE_BYTES_MAX: usize = 4 << 20;
 
-/// Memory for direct writes that is not in use. The files of one disk share it, because few are written at a time.
+/// The idle buffers for direct writes. The files of one disk share the pool, because few files are written at a time.
 pub(super) type Pool = Arc<Mutex<Vec<Memory>>>;
 
 /// [`WRITE_BYTES_MAX`] bytes, aligned to a block.
@@ -29,11 +29,11 @@ pub(super) struct Memory {
     begin: usize,
 }
 
-/// A file that is written past the page cache, see the module.
+/// A file whose writes bypass the page cache, see the module documentation.
 pub(super) struct DirectFile {
-    /// Through the page cache.
+    /// The file, opened through the page cache.
     cached: fs::File,
-    /// The same file, past the page cache.
+    /// The same file, opened for direct writes.
     direct: fs::File,
     writer: Mutex<Writer>,
     pool: Pool,
@@ -56,9 +56,10 @@ enum Route {
     /// Nothing was written yet.
     #[default]
     Untried,
-    /// Past the page cache.
+    /// Writes bypass the page cache.
     Direct,
-    /// Through it: this file system opens the file for direct writes, but refuses single blocks. It may need larger ones.
+    /// Writes go through the page cache. The file system opens the file for direct writes, but rejects single blocks, perhaps because it
+    /// needs larger blocks.
     Cached,
 }
 
@@ -75,8 +76,8 @@ impl Memory {
 }
 
 impl DirectFile {
-    /// Opens a file, which is already open through the page cache, for direct writes as well. Returns it as it is if its length is
-    /// not a multiple of blocks, or the file system has no direct writes.
+    /// Opens a file for direct writes, in addition to its handle `cached`. Returns `cached` unchanged if the file's length is not a
+    /// multiple of the block size, or if the file system does not support direct writes.
     pub fn open(cached: fs::File, path: &Path, pool: &Pool) -> io::Result<Box<dyn File>> {
         if !cached.metadata()?.len().is_multiple_of(BLOCK_BYTES as u64) {
             return Ok(Box::new(cached));
@@ -119,6 +120,8 @@ impl DirectFile {
                 }
             }
         }
+
+        // A direct write needs whole blocks, so pad the last block with zeros.
         let end = filled.next_multiple_of(BLOCK_BYTES);
         if end > 0 {
             blocks[filled..end].fill(0);
@@ -130,8 +133,8 @@ impl DirectFile {
         Ok(())
     }
 
-    /// Writes whole blocks. If the first direct write of a file is refused, all writes go through the page cache; a later refusal
-    /// is an error.
+    /// Writes whole blocks. If the first direct write of a file is rejected, all writes go through the page cache. A later rejection is an
+    /// error.
     fn write_blocks(&self, route: &mut Route, blocks: &[u8], position: u64) -> io::Result<()> {
         if *route == Route::Untried {
             let first = &blocks[..blocks.len().min(BLOCK_BYTES)];
@@ -199,7 +202,7 @@ fn is_whole_blocks(slice: &[u8], position: u64) -> bool {
         && position.is_multiple_of(BLOCK_BYTES as u64)
 }
 
-/// Whether an error says that there are no direct writes here.
+/// Returns whether an error means that direct writes are not supported.
 fn is_refusal(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported)
 }

@@ -3,7 +3,7 @@
 //! The contract that recovery relies on, and that the simulated disk enforces:
 //! - what was written to a file is durable only after [`File::sync`] returned `Ok`;
 //! - a created, renamed or removed name is durable only after [`Disk::sync_directory`] of its directory;
-//! - a failed `sync` may have lost the writes for good: it must never be retried, the process stops.
+//! - a failed `sync` may have lost the writes permanently, so the `sync` must never be retried, and the process stops.
 
 use super::path_error::os_error;
 use std::io::{self, IoSlice};
@@ -17,9 +17,10 @@ pub const BLOCK_BYTES: usize = 4096;
 pub enum Access {
     /// Through the page cache of the operating system.
     Cached,
-    /// Past the page cache where the file system supports it: for files that are written from front to back and seldom read. After
-    /// the end of a write, the bytes up to the next multiple of [`BLOCK_BYTES`] may become zeros, also where that makes the file
-    /// longer. Writing is cheapest if a single slice holds whole blocks and is aligned to them in memory.
+    /// Bypassing the page cache, if the file system supports that. This is for files that are written from front to back and seldom read.
+    ///
+    /// The bytes from the end of a write to the next multiple of [`BLOCK_BYTES`] may become zeros, even if that makes the file longer.
+    /// Writing is cheapest if a single slice holds whole blocks, and is aligned to a block in memory.
     Direct,
 }
 
@@ -27,9 +28,9 @@ pub enum Access {
 pub trait Disk: Send + Sync + 'static {
     /// Creates a directory and its parents; no error if it exists.
     fn create_directory(&self, path: &Path) -> io::Result<()>;
-    /// Opens a file for reading and writing; it must exist.
+    /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn File>>;
-    /// Creates a new empty file for reading and writing; it must not exist.
+    /// Creates an empty file for reading and writing. The file must not exist.
     fn create(&self, path: &Path, access: Access) -> io::Result<Box<dyn File>>;
     /// Names of the files (not directories) in a directory, sorted. A directory that does not exist has none.
     fn list(&self, directory: &Path) -> io::Result<Vec<String>>;
@@ -45,10 +46,10 @@ pub trait Disk: Send + Sync + 'static {
     fn free_bytes(&self) -> io::Result<u64> {
         Ok(self.usage()?.free_bytes)
     }
-    /// When a file was created, in a form that copies of the file do not share, nor others that were renamed to its name; `None` where the
-    /// file system does not tell.
+    /// Returns when a file was created, or `None` if the file system does not report that. The value differs for a copy of the file, and
+    /// for another file that was renamed to this path.
     fn birth(&self, path: &Path) -> io::Result<Option<u64>>;
-    /// Takes the exclusive use of the directory until the process ends; `WouldBlock` if another process has it.
+    /// Locks the directory until the process ends. Fails with `WouldBlock` if another process holds the lock.
     fn lock(&self) -> io::Result<()>;
 }
 
@@ -64,17 +65,17 @@ pub trait File: Send + Sync + 'static {
     fn write_at(&self, slices: &mut [IoSlice<'_>], position: u64) -> io::Result<()>;
     /// Cuts or extends (with zeros) to `length`.
     fn set_len(&self, length: u64) -> io::Result<()>;
-    /// Extends an empty file to `length` without writing: it reads as zeros, and the file system keeps room for them. Not all file
-    /// systems can do that. After an error the file may have grown, and can be filled instead unless the disk is full.
+    /// Extends an empty file to `length` without writing. The new bytes read as zeros, and the file system reserves space for them. Not all
+    /// file systems support this. After an error, the file may have grown, and can be filled instead unless the disk is full.
     fn reserve(&self, _length: u64) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
-    /// Makes all that was written durable (data, and the length if it changed). After an error, what was written may be
-    /// gone although it can still be read: never try again.
+    /// Makes all writes durable, including a changed length. After an error, the written data may be lost although it can still be read, so
+    /// never retry.
     fn sync(&self) -> io::Result<()>;
-    /// Makes later reads see what is on the disk. Without this, they could see pages in memory that an earlier process failed to
-    /// sync: the kernel takes them for written, and they are gone after a power cut. What can still be written is written first.
-    /// Recovery calls this before it trusts anything that it reads.
+    /// Makes later reads see what is on the disk. Otherwise, reads could see cached pages that an earlier process failed to sync. The
+    /// kernel treats such pages as written, but they are gone after a power cut. Pages that can still be written are written first.
+    /// Recovery calls this method before it trusts anything that it reads.
     fn reread(&self) -> io::Result<()>;
 }
 
@@ -83,16 +84,16 @@ pub trait File: Send + Sync + 'static {
 pub struct DiskUsage {
     /// Bytes in this node's files.
     pub used_bytes: u64,
-    /// Bytes that it may still write.
+    /// Bytes that the node may still write.
     pub free_bytes: u64,
 }
 
-/// Whether an error says that the disk is full, or that too many files are open: the errors that may end by themselves.
+/// Returns whether an error means that the disk is full, or that too many files are open. These conditions may end by themselves.
 pub fn is_exhausted(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) || has_too_many_files(error)
 }
 
-/// Whether an error says that too many files are open. Only opening a file ends with it.
+/// Returns whether an error means that too many files are open. Only opening a file can fail with this error.
 pub fn has_too_many_files(error: &io::Error) -> bool {
     use rustix::io::Errno;
     matches!(os_error(error).map(Errno::from_raw_os_error), Some(Errno::MFILE | Errno::NFILE))

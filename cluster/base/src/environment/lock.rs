@@ -1,7 +1,7 @@
 //! Locks that a panic elsewhere does not poison.
 //!
-//! A panic in a task stops the node ([`super::Tasks`]). Until then other tasks go on, and must not panic as well because one of them held
-//! a lock.
+//! A panic in a task stops the node ([`super::Tasks`]). Until then, the other tasks keep running, and must not panic too just because the
+//! failed task held a lock.
 
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 

@@ -1,10 +1,10 @@
 //! The only way to the outside world: network, disk, clock, random numbers, tasks. Also two helpers for the whole repository:
 //! [`lock()`] and [`Backoff`].
 //!
-//! In production they are tokio's and the operating system's ([`SystemDisk`] and its like); in the simulator turmoil's network, a
-//! simulated disk, a clock that may be wrong and a seeded generator. Nothing else in the product may use a socket, a file of the
-//! log, the wall clock or a random number (clippy's `disallowed-methods` checks this). Monotonic time is `tokio::time::Instant`,
-//! which the simulator controls.
+//! Production uses the implementations of tokio and the operating system, such as [`SystemDisk`]. The simulator uses turmoil's network, a
+//! simulated disk, a clock that may be wrong, and a seeded generator. Nothing else in the product may use a socket, a file of the log, the
+//! wall clock or a random number (clippy's `disallowed-methods` checks this). Monotonic time is `tokio::time::Instant`, which the simulator
+//! controls.
 
 mod backoff;
 mod clock;
@@ -50,7 +50,8 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// The operating system's, with files in `data_directory`, which is created if it is missing. Fails if it cannot be created.
+    /// Returns the operating system's environment, with files in `data_directory`. Creates a missing directory, and fails if that is
+    /// impossible.
     pub fn system(data_directory: impl Into<PathBuf>) -> io::Result<Environment> {
         Ok(Environment {
             network: Arc::new(TcpNetwork),

@@ -9,7 +9,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 
-/// The file by which a process holds the directory.
+/// The file that a process locks in order to own the directory.
 const LOCK: &str = "lock";
 
 /// Files of the operating system under one directory.
@@ -121,7 +121,7 @@ fn sync_directory(directory: &Path) -> io::Result<()> {
 
 /// When a file was created, in ns since 1970; `None` where the system does not say.
 ///
-/// The standard library asks Linux for it only with glibc, and releases are built with musl.
+/// This calls `statx` directly, because the standard library reports the time on Linux only with glibc, and releases are built with musl.
 #[cfg(target_os = "linux")]
 pub fn birth(path: &Path) -> io::Result<Option<u64>> {
     use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
@@ -143,8 +143,8 @@ pub fn birth(path: &Path) -> io::Result<Option<u64>> {
     Ok(since_epoch.and_then(|since_epoch| u64::try_from(since_epoch.as_nanos()).ok()))
 }
 
-/// Asks btrfs to write a file in place, as long as it is empty: with its usual copies, a full disk could not even take what overwrites old
-/// entries. Other file systems do so anyway, or refuse.
+/// Asks btrfs to overwrite a file in place, which works only while the file is empty. With copy-on-write, a full disk could not even accept
+/// writes over old entries. Other file systems overwrite in place anyway, or reject the request.
 #[cfg(target_os = "linux")]
 fn overwrite_in_place(file: &std::fs::File) {
     use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
@@ -157,7 +157,7 @@ fn overwrite_in_place(file: &std::fs::File) {
 #[cfg(not(target_os = "linux"))]
 fn overwrite_in_place(_: &std::fs::File) {}
 
-/// The file system of a directory, if it forgets everything when the machine or the container ends.
+/// Describes the file system of a directory, if that file system loses its data when the machine or the container stops.
 #[cfg(target_os = "linux")]
 pub fn volatile_file_system(directory: &Path) -> Option<&'static str> {
     const TMPFS: u64 = 0x0102_1994;
@@ -170,23 +170,23 @@ pub fn volatile_file_system(directory: &Path) -> Option<&'static str> {
     }
 }
 
-/// The file system of a directory, if it is known to forget everything.
+/// Describes the file system of a directory, if that file system is known to lose its data.
 #[cfg(not(target_os = "linux"))]
 pub fn volatile_file_system(_: &Path) -> Option<&'static str> {
     None
 }
 
-/// A number of open files that every system accepts whose maximum is larger or infinite.
+/// A limit of open files that is accepted by every system with a larger or infinite maximum.
 const OPEN_FILES: u64 = 10_240;
 
-/// Raises this process's limit of open files to the maximum that the system allows: a log has two descriptors for each segment, and
-/// the usual limit is 1,024, on macOS 256. If it cannot be raised, the usual limit stays.
+/// Raises this process's limit of open files to the maximum that the system allows. A log has two descriptors for each segment, and the
+/// usual limit is 1,024, or 256 on macOS. If raising the limit fails, the usual limit stays.
 ///
-/// Returns how many it may open now.
+/// Returns how many files the process may now open.
 pub fn allow_many_open_files() -> usize {
     let limit = getrlimit(Resource::Nofile);
     let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum: limit.maximum });
-    // macOS says that the maximum is infinite, and refuses more than this.
+    // macOS reports an infinite maximum, but rejects a limit above `OPEN_FILES`.
     let many = limit.current.map(|files| files.max(OPEN_FILES));
     if let Err(error) = raise(limit.maximum).or_else(|_| raise(many)) {
         tracing::debug!(%error, "cannot raise the limit of open files");
@@ -201,7 +201,7 @@ pub fn create_private_files() {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
-/// Returns the allocated bytes of all files under a directory. What cannot be read does not count: it was removed meanwhile, or it
+/// Returns the allocated bytes of all files under a directory. An unreadable file does not count, because it was removed in the meantime or
 /// belongs to someone else, like `lost+found`.
 fn directory_bytes(directory: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;

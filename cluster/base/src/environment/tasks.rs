@@ -1,7 +1,7 @@
 //! Named tasks that belong to a node, and threads for blocking work.
 //!
-//! A panic in a task, or [`Tasks::fail`], stops the node, because a node that works only in part does more harm than one that is
-//! down. The owner of the node waits for [`Tasks::failed`] next to its own work.
+//! A panic in a task, or [`Tasks::fail`], stops the node, because a partly working node does more harm than a node that is down. The owner
+//! of the node waits for [`Tasks::failed`] alongside its own work.
 
 use super::lock::lock;
 use crate::history::{self, Observation};
@@ -21,7 +21,7 @@ pub trait TaskRunner: Send + Sync + 'static {
     /// Runs blocking `work` to its end, off the async threads; the future completes after it.
     fn run(&self, work: Work) -> BoxFuture<'static, ()>;
 
-    /// Like [`TaskRunner::run`], for `work` that keeps a core busy. At most one such piece a core runs at a time; further ones
+    /// Like [`TaskRunner::run`], for `work` that keeps a core busy. At most one such piece of work per core runs at a time. Further pieces
     /// wait, and are dropped if their caller is dropped before they begin.
     fn run_in_turn(&self, work: Work) -> BoxFuture<'static, ()> {
         self.run(work)
@@ -42,7 +42,8 @@ pub trait TaskRunner: Send + Sync + 'static {
         self.run(work)
     }
 
-    /// What a task called `name` has to wait for before it begins: nothing, except where the simulator makes it hang.
+    /// Returns a future that a task called `name` must wait for before it begins. Only the simulator returns a future, to make the task
+    /// hang.
     fn hold(&self, _name: &'static str) -> Option<BoxFuture<'static, ()>> {
         None
     }
@@ -64,19 +65,19 @@ impl Default for ThreadPool {
     }
 }
 
-/// How much the `nice` value of background threads is raised, on Linux. With 5 they get a third of another thread's share while
-/// both want to run. With less, writing rollups out would fall further and further behind where a node has no time to spare.
+/// How much the `nice` value of background threads is raised on Linux. With 5, a background thread gets a third of a normal thread's share
+/// while both are runnable. With a smaller share, flushing rollups would fall further and further behind on a busy node.
 #[cfg(target_os = "linux")]
 const BACKGROUND_NICE: i32 = 5;
 
 impl ThreadPool {
-    /// The queue of the background threads, which end with it.
+    /// Returns the queue of the background threads. The threads end when the queue is dropped.
     fn background(&self) -> &mpsc::Sender<Work> {
         self.background.get_or_init(|| {
             let (sender, receiver) = mpsc::channel::<Work>();
             let receiver = Arc::new(Mutex::new(receiver));
-            // Half as many as cores, because many threads of low priority together would take much from the others. But at least
-            // two: writing rollups out takes seconds, and merging must not wait for it.
+            // Use half as many threads as cores, because many threads of low priority would together take much time from the other threads.
+            // Use at least two, because flushing rollups takes seconds, and merging must not wait for a flush.
             let threads = self.cores.div_ceil(2).max(2);
             for _ in 0..threads {
                 let receiver = receiver.clone();
@@ -109,7 +110,7 @@ impl TaskRunner for ThreadPool {
         let turns = self.turns.clone();
         Box::pin(async move {
             let turn = turns.acquire_owned().await.expect("nobody closes it");
-            // The work keeps its permit until it ends, also if its caller is dropped before.
+            // The work keeps its permit until the work ends, even if the caller is dropped earlier.
             let work = Box::new(move || {
                 let _turn = turn;
                 work();
@@ -163,13 +164,13 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    /// No tasks yet; `runner` runs them.
+    /// Creates an empty set of tasks, which `runner` will run.
     pub fn new(runner: Arc<dyn TaskRunner>) -> Tasks {
         Tasks { runner, failure: Arc::new(watch::channel(None).0), running: Arc::default() }
     }
 
-    /// Spawns a task that runs until it ends, its handle is aborted or the node shuts down. A panic in it stops the node with
-    /// `name` in the message.
+    /// Spawns a task that runs until it ends, its handle is aborted or the node shuts down. A panic in the task stops the node, with `name`
+    /// in the message.
     pub fn spawn<F>(&self, name: &'static str, future: F) -> JoinHandle<()>
     where
         F: Future<Output = ()> + Send + 'static,
@@ -217,8 +218,8 @@ impl Tasks {
         self.run(work, |work| self.runner.run(work)).await
     }
 
-    /// Like [`Tasks::blocking`], for long computations: at most one a core runs at a time, because more would only take each
-    /// other's caches, and time from the threads that serve requests.
+    /// Like [`Tasks::blocking`], for long computations. At most one computation per core runs at a time, because more computations would
+    /// only evict each other's caches, and take time from the threads that serve requests.
     pub async fn in_turn<T, W>(&self, work: W) -> T
     where
         T: Send + 'static,
@@ -250,8 +251,7 @@ impl Tasks {
         receiver.await.expect("blocking work runs to its end before its future completes")
     }
 
-    /// Stops the node, after something that it must not continue after (failed fsync, damaged state, broken invariant). Only the
-    /// first reason is kept.
+    /// Stops the node after a fatal error, such as a failed fsync, damaged state or a broken invariant. Only the first reason is kept.
     pub fn fail(&self, reason: String) {
         tracing::error!(%reason, "the node is stopping");
         self.stop(reason);

@@ -3,19 +3,19 @@
 use std::future::poll_fn;
 use std::task::Poll;
 
-/// Lets the tasks that are ready on this thread run first, each once, so that the caller can take along what they send it. Another
-/// thread that has nothing to do may resume the caller sooner.
+/// Lets each task that is ready on this thread run once, so that the caller can batch what these tasks send. An idle thread may resume the
+/// caller sooner.
 ///
-/// Unlike `tokio::task::yield_now`, it does not wait until the thread looks at its sockets and timers again, which a busy thread
-/// does only after up to 61 tasks, however long they take. `yield_now` is right where it is worth waiting for what arrives on
-/// sockets, and between the parts of long work.
+/// Unlike `tokio::task::yield_now`, this function does not wait until the thread polls its sockets and timers again. A busy thread polls
+/// them only after up to 61 tasks, however long these tasks take. Use `yield_now` where data from sockets is worth waiting for, and between
+/// the parts of long work.
 pub async fn next_turn() {
     let mut has_waited = false;
     poll_fn(|context| {
         if std::mem::replace(&mut has_waited, true) {
             return Poll::Ready(());
         }
-        // A task that wakes itself is queued after those that are ready.
+        // A task that wakes itself is queued after the tasks that are already ready.
         context.waker().wake_by_ref();
         Poll::Pending
     })

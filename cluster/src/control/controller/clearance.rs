@@ -1,6 +1,7 @@
-//! Keeps a leader from dropping a replica until those that stay have been read and found whole.
+//! Keeps a leader from dropping a replica until the remaining replicas have been read and found intact.
 //!
-//! Raft knows only that a replica has all entries. Its stored state may have decayed since, and the dropped copy may be the last good one.
+//! Raft knows only that a replica has all entries. The replica's stored state may have been corrupted since, and the dropped copy may be
+//! the last good copy.
 
 use crate::node::Node;
 use cluster_base::environment::Backoff;
@@ -10,7 +11,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a check counts. The change follows immediately, unless the members have changed during the check.
+/// How long a successful check stays valid. The change follows immediately, unless the members have changed during the check.
 const VALID_FOR: Duration = Duration::from_secs(10);
 
 /// The pause after a failed check grows, because each check reads all files of the nodes that stay.
@@ -19,7 +20,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// What the leader of one partition has learned from its checks.
 pub struct Clearance {
-    /// The replicas that were found whole, and when.
+    /// The replicas that were found intact, and the time of the check.
     granted: Option<(BTreeSet<NodeId>, Instant)>,
     pauses: Backoff,
     next_check: Instant,
@@ -37,12 +38,12 @@ impl Clearance {
         }
     }
 
-    /// Returns whether all replicas but these may be dropped now.
+    /// Returns whether all replicas except `staying` may be dropped now.
     pub fn allows(&self, staying: &BTreeSet<NodeId>) -> bool {
         self.granted.as_ref().is_some_and(|(whole, at)| whole == staying && at.elapsed() < VALID_FOR)
     }
 
-    /// Checks the replicas that stay, unless a check has just failed. Returns whether the others may be dropped.
+    /// Checks the replicas in `staying`, unless a check has just failed. Returns whether the replicas in `dropped` may be dropped.
     pub async fn request(
         &mut self,
         node: &Node,
@@ -68,12 +69,12 @@ impl Clearance {
     }
 }
 
-/// Returns whether a node, which may be this one, accepts writes.
+/// Returns whether node `id`, which may be this node, accepts writes.
 pub fn has_room(node: &Node, id: NodeId) -> bool {
     if id == node.id() { node.context.log.accepts_appends() } else { node.has_space(id) }
 }
 
-/// Returns a replica that stays but cannot take the place of the dropped ones, and the reason.
+/// Returns a remaining replica that cannot stand in for the dropped replicas, and the reason.
 async fn obstacle(
     node: &Node,
     partition: PartitionId,
@@ -82,13 +83,13 @@ async fn obstacle(
 ) -> Option<(NodeId, &'static str)> {
     let is_there = |id: &NodeId| *id == node.id() || node.is_alive(*id);
 
-    // If the dropped replicas have full disks too, dropping them costs no write, and it frees space.
+    // If the dropped replicas have full disks too, dropping these replicas blocks no further writes, and frees space.
     let full: Vec<NodeId> = staying.iter().copied().filter(|id| is_there(id) && !has_room(node, *id)).collect();
     if 2 * full.len() >= staying.len() && dropped.iter().any(|id| has_room(node, *id)) {
         return full.first().map(|id| (*id, "has a full disk"));
     }
 
-    // Replacing a dead node must not wait for another dead one. Neither of their copies can be read.
+    // Replacing a dead node must not wait for another dead node, because neither copy can be read.
     let drops_live_copy = dropped.iter().any(is_there);
     let needed = staying.iter().copied().filter(|id| drops_live_copy || is_there(id));
     let checks = needed.map(|id| async move { (id, is_there(&id) && node.host().is_whole(partition, id).await) });

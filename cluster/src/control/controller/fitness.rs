@@ -17,7 +17,7 @@ pub struct Assessor {
 }
 
 impl Assessor {
-    /// Returns the current fitness. It must be called regularly, because it finds stalled groups by comparing with earlier calls.
+    /// Returns the current fitness. Call this method regularly, because it finds stalled groups by comparing with earlier calls.
     pub fn assess(&mut self, node: &Node) -> Fitness {
         let before = std::mem::take(&mut self.waiting_since);
         let mut stalled = Vec::new();

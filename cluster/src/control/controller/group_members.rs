@@ -15,10 +15,10 @@ use std::io;
 use std::sync::Arc;
 use tokio::time::timeout;
 
-/// Most voters of the metadata group: two failures are survived, and more would slow every decision.
+/// The most voters of the metadata group. Five voters survive two failures, and more voters would slow down every decision.
 const METADATA_VOTERS_MAX: usize = 5;
 
-/// Changes the members of a group to those that it should have, whenever this node leads it; ends when the replica is closed.
+/// Changes the members of a group to the wanted members whenever this node leads the group. Returns when the replica is closed.
 pub async fn reconcile_members(node: Arc<Node>, replica: Replica) {
     let mut clearance = Clearance::new();
     while !replica.is_closing() {
@@ -27,10 +27,10 @@ pub async fn reconcile_members(node: Arc<Node>, replica: Replica) {
             let view = replica.view();
             let Some(wanted) = wanted(&node.state(), replica.inner.group.id()) else { break };
             let is_alive = |member| node.is_alive(member);
-            // A node that has never responded lacks only a few entries of a short log.
+            // In a short log, a node that has never responded would lack only a few entries, and so would look caught up.
             let has_responded = |member| view.matched.get(&member).is_some_and(Option::is_some);
             let voters = BTreeSet::from_iter(view.all_voters());
-            // A voter is judged only as the next leader, and one with a full disk would reject the handover.
+            // A voter is checked here only as a candidate for the next leader, and a voter with a full disk would reject the transfer.
             let is_caught_up = |member| {
                 has_responded(member)
                     && replica.is_caught_up(member)
@@ -38,7 +38,8 @@ pub async fn reconcile_members(node: Arc<Node>, replica: Replica) {
                     && !waits_for_metadata(&node, replica.inner.group.id(), member)
             };
             let Some(step) = next_step(node.id(), &view, &wanted, is_alive, is_caught_up) else { break };
-            // A node that has just died still counts as alive. The next round shows that, or finds it responding again.
+            // A node that has just died still counts as alive, so the voters must respond once more. If a voter does not, the next round
+            // finds that voter dead or responding again.
             if let Step::SetVoters(next) = &step
                 && !next.is_subset(&voters)
                 && !cluster_base::planted::has("adds-voter-beside-dead")
@@ -48,7 +49,7 @@ pub async fn reconcile_members(node: Arc<Node>, replica: Replica) {
             }
             let staying = match &step {
                 Step::SetVoters(next) => next,
-                // A leader hands over in order to be dropped, and its successor must not be a damaged replica.
+                // A leader transfers its leadership in order to be dropped, and the successor must not be a damaged replica.
                 Step::HandOver(_) => &wanted.voters,
                 Step::Finish | Step::AddLearner(_) | Step::RemoveLearner(_) => &voters,
             };
@@ -116,7 +117,7 @@ fn describe(node: &Node, step: &Step) -> String {
     }
 }
 
-/// Takes a step. `seen`: the entry that named the members when the step was decided; if there is a newer one, the step fails.
+/// Carries out a step. `seen` is the membership entry on which the step was decided. The step fails if there is a newer membership entry.
 async fn apply(replica: &Replica, seen: Option<LogPosition>, step: &Step) -> io::Result<()> {
     let group = &replica.inner.group;
     match step {
@@ -128,7 +129,7 @@ async fn apply(replica: &Replica, seen: Option<LogPosition>, step: &Step) -> io:
     }
 }
 
-/// The members that a group should have; `None` before the metadata says so.
+/// Returns the members that a group should have, or `None` if the metadata does not have the group yet.
 pub fn wanted(state: &State, group: GroupId) -> Option<Wanted> {
     let members = state.members();
     match group.partition() {
@@ -141,10 +142,10 @@ pub fn wanted(state: &State, group: GroupId) -> Option<Wanted> {
             let takers = state.takers();
             let survives_zone = |count: usize| 2 * state.zones.limit(&takers, count) < count;
             let needs_five = state.cluster.as_ref().is_some_and(|cluster| cluster.replication_factor >= 5);
-            // Only one node can run at an address. Counting those that it has replaced could give dead nodes half of the votes.
+            // Only one node can run at an address. Counting the replaced nodes at that address could give dead nodes half of the votes.
             let addresses = BTreeSet::from_iter(takers.iter().map(|id| &state.nodes[id].address.cluster));
             let count = match metadata_voters(addresses.len()) {
-                // With zones of three, one and one node, the first would have the majority of five voters.
+                // With zones of three, one and one node, the first zone would have the majority of five voters.
                 5 if !needs_five && !survives_zone(5) && survives_zone(3) => 3,
                 count => count,
             };
@@ -154,7 +155,7 @@ pub fn wanted(state: &State, group: GroupId) -> Option<Wanted> {
     }
 }
 
-/// The number of voters of the metadata group: two of two nodes, otherwise an odd number.
+/// Returns the number of voters of the metadata group. The number is odd, except in a cluster of two nodes.
 pub(super) fn metadata_voters(nodes: usize) -> usize {
     match nodes.min(METADATA_VOTERS_MAX) {
         count @ (1 | 2) => count,

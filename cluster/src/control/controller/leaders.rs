@@ -13,8 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Most partitions that are handed over at a time: enough to balance a small cluster at once, few enough that a large one does not
-/// stand still.
+/// The most leadership transfers at a time. This is enough to balance a small cluster in one round, and too few to stall a large cluster.
 const HANDOVERS_MAX: usize = 8;
 
 /// A request to a leader to hand a partition over.
@@ -23,14 +22,14 @@ struct HandOver {
     to: NodeId,
 }
 
-/// Requests handovers, to balance the number of led partitions, or because a leader has a full disk, is far from the other nodes,
-/// or should hold nothing.
+/// Requests leadership transfers, to balance the number of partitions that each node leads. Also relieves a leader that has a full disk, is
+/// far from the other nodes, or should hold no partitions.
 pub(super) async fn balance(node: &Arc<Node>, reports: &BTreeMap<NodeId, Report>, readiness: &Readiness) {
     let state = node.state();
     let is_active = |id: NodeId| state.node_state(id) == NodeState::Active;
     let are_all_distant = reports.keys().all(|id| !is_active(*id) || node.reports.is_distant(*id));
     let takes = |id: NodeId| is_active(id) && (are_all_distant || !node.reports.is_distant(id));
-    // By then a leader knows which voters are gone, and one that is too slow has fallen behind.
+    // After this time, a leader knows which voters are down, and a voter that is too slow has fallen behind.
     let (ready_for, now) = (2 * node.config().alive_timeout, Instant::now());
     let keeps_up = |partition, id| {
         readiness.has_lasted(partition, id, ready_for, now) || cluster_base::planted::has("hands-over-blindly")
@@ -53,7 +52,8 @@ async fn request_handover(node: &Arc<Node>, partition: PartitionId, from: NodeId
     }
 }
 
-/// `takes`: whether a node should hold and lead anything. `keeps_up`: whether a voter has been ready to lead a partition for long.
+/// Chooses the next leadership transfers. `takes` says whether a node should hold and lead partitions. `keeps_up` says whether a voter has
+/// been ready to lead a partition for long enough.
 pub(super) fn handovers(
     reports: &BTreeMap<NodeId, Report>,
     takes: impl Fn(NodeId) -> bool,
@@ -69,7 +69,7 @@ pub(super) fn handovers(
         if let Some(to) = relieved {
             return vec![(report.partition, leader, *to)];
         }
-        // For a moment two nodes may report to lead a partition: that of the later term is right.
+        // For a moment, two nodes may both report that they lead a partition. The report with the later term wins.
         if terms.get(&report.partition).is_none_or(|term| *term < report.term) {
             terms.insert(report.partition, report.term);
             let ready = ready.into_iter().filter(|id| *id == leader || keeps_up(report.partition, *id)).collect();
@@ -90,7 +90,7 @@ impl Node {
         }
     }
 
-    /// Hands a partition that this node leads over to a voter that has caught up; otherwise does nothing.
+    /// Transfers the leadership of a partition to `to`. Does nothing unless this node leads, and `to` is a caught-up voter with free space.
     async fn hand_over(&self, partition: PartitionId, to: NodeId) {
         let Some(replica) = self.replica_of(partition.into()).filter(|replica| replica.leading().is_some()) else {
             return;

@@ -1,6 +1,6 @@
 //! Decides which nodes hold the replicas of each partition, and when an unreachable node is replaced.
 //!
-//! The decisions are only proposed to the metadata group here. [`super::group_members`] applies them.
+//! This module only proposes the decisions to the metadata group. [`super::group_members`] applies the decisions.
 
 use super::propose;
 use crate::membership::command::Command;
@@ -12,8 +12,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Gives the share of a node that was silent for too long to others, and lets one that is back have a share again. Returns whether a node
-/// is about to be replaced by a new one, which should get nothing else first, or whether a new one is about to name its zone.
+/// Moves the replicas of a node that has been silent for too long to other nodes, and lets a node that has returned hold replicas again.
+///
+/// Returns whether the next placement must wait. The placement waits if a new node is about to replace another node, and should get no
+/// other replicas first. The placement also waits if a new node is about to announce its zone.
 pub(super) async fn replace(
     node: &Arc<Node>,
     silence: &mut Silence,
@@ -22,7 +24,7 @@ pub(super) async fn replace(
     let state = node.state();
     let is_there = |member| node.is_alive(member) && node.is_reached(member);
     silence.update(Instant::now(), state.members().into_iter().filter(|member| !is_there(*member)));
-    // A node that has just joined may not have responded yet. It gets as much time as any other node.
+    // A node that has just joined may not have responded yet. Such a node gets as much time as any other node.
     let missed = silence.longer_than(node.config().alive_timeout, Instant::now());
     let is_expected =
         |member| is_there(member) || (!missed.contains(&member) && node.transport().last_answered(member).is_none());
@@ -34,7 +36,7 @@ pub(super) async fn replace(
     let since = newcomer_since.map(|(_, since)| since);
     let after = if has_successor { Some(node.config().alive_timeout) } else { node.config().replace_after };
     let mut silent = after.map(|after| silence.longer_than(after, Instant::now())).unwrap_or_default();
-    // A node cannot return while another one listens at its address.
+    // A node cannot return while another node listens at its address.
     silent.extend(node.superseded().intersection(&missed));
     if let Some((id, from, to)) = next_node_state(&state, &silent, is_there) {
         match to {
@@ -57,15 +59,16 @@ pub(super) async fn replace(
         || (has_successor && state.takers().into_iter().filter(|id| is_unsure(id) || !is_there(*id)).any(may_go))
 }
 
-/// Whether a node is about to get its first replicas. It should then take over those of a silent node first.
+/// Returns whether a node is about to get its first replicas. Such a node should first take over the replicas of a silent node.
 pub(super) fn has_newcomer(state: &State, is_there: impl Fn(NodeId) -> bool) -> bool {
     let is_idle = |taker: &NodeId| is_there(*taker) && !state.placement.values().any(|holders| holders.contains(taker));
     state.takers().iter().any(is_idle) && state.next_placement().is_some_and(|placement| placement != state.placement)
 }
 
-/// The node whose standing should change, and from what to what. A silent node keeps its share if no other node could take it: two
-/// replicas and a third that may come back are better than two. It also keeps its share if it has the only replica of a partition, which
-/// no other node could copy.
+/// Returns a node whose state should change, with its current and its next state.
+///
+/// A silent node keeps its replicas if no other node could take over: two replicas and a third that may return are better than two. A
+/// silent node also keeps its replicas if it has the only replica of a partition, which no other node could copy.
 pub(super) fn next_node_state(
     state: &State,
     silent: &BTreeSet<NodeId>,

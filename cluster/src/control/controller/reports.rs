@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a report of a leadership change is delayed to batch further ones: after an election one node may lead many partitions.
+/// How long the report of a leadership change is delayed, to batch further changes. After an election, one node may lead many partitions.
 const REPORT_DEBOUNCE: Duration = Duration::from_millis(20);
 
 /// Reports the partitions that this node leads to the other nodes, at each interval and soon after a change. Nodes without a
@@ -33,7 +33,7 @@ pub async fn report(node: Arc<Node>) {
         tokio::select! {
             _ = ticks.tick() => {
                 is_soon = false;
-                // The readings of the last round stay, so that the first response of this one does not decide alone.
+                // Keep the clock readings of the previous round, so that the first response of this round does not decide alone.
                 clocks.retain(|_, (at, _)| at.elapsed() < 2 * node.config().report_interval);
                 let fitness = assessor.assess(&node);
                 replies.extend(send_reports(&node, &fitness));
@@ -61,8 +61,9 @@ pub async fn report(node: Arc<Node>) {
 
 /// Returns the nodes of which a majority must confirm a time.
 ///
-/// Dead nodes must not keep the rest from being a majority, or a few replacements that have crashed would stop all expiry. So a dead node
-/// counts only while it has its share and votes in the metadata group, whose voters are a stable core of the cluster.
+/// Dead nodes must not keep the live nodes from being a majority, or a few crashed replacements would stop all expiry. So a dead node
+/// counts only until its replicas are given to other nodes, and only if it votes in the metadata group, whose voters are a stable core of
+/// the cluster.
 fn clock_witnesses(node: &Node) -> BTreeSet<NodeId> {
     let state = node.state();
     let voters = node.replica_of(GroupId::METADATA).map(|replica| replica.view().all_voters()).unwrap_or_default();
@@ -71,8 +72,7 @@ fn clock_witnesses(node: &Node) -> BTreeSet<NodeId> {
     node.expected_members().into_iter().filter(|id| *id == node.id() || node.is_alive(*id) || is_core(*id)).collect()
 }
 
-/// This node's report, how far its log is durable, where it listens for other nodes, its build, its progress, its metadata and its
-/// fitness.
+/// Encodes this node's report, followed by how far its log is durable, its cluster address, build, progress, metadata versions and fitness.
 fn encode_report(node: &Node, fitness: &Fitness) -> Bytes {
     let (log, build) = (node.context.log.synced(), &node.config().build);
     let state = node.state();
@@ -89,7 +89,7 @@ fn encode_report(node: &Node, fitness: &Fitness) -> Bytes {
     ))
 }
 
-/// Decodes the fitness in a report. Older builds send none, and count as fit.
+/// Decodes the fitness in a report. Older builds send no fitness, and count as fit.
 pub fn decode_fitness(header: &[u8]) -> Fitness {
     if let Ok((.., fitness, has_reserve)) =
         envelope::decode::<(Report, u64, String, Build, Progress, Applied, Fitness, bool)>(header)
@@ -100,12 +100,12 @@ pub fn decode_fitness(header: &[u8]) -> Fitness {
     parts.map(|(.., fitness)| fitness).unwrap_or_default()
 }
 
-/// Decodes the metadata in a report.
+/// Decodes which versions of the metadata the sender of a report has applied.
 pub fn decode_applied(header: &[u8]) -> Option<Applied> {
     envelope::decode::<(Report, u64, String, Build, Progress, Applied)>(header).ok().map(|(.., applied)| applied)
 }
 
-/// Decodes what [`encode_report`] has encoded. Older builds send and read only its first parts.
+/// Decodes the output of [`encode_report`]. Older builds send and read only the first parts.
 pub fn decode_report(header: &[u8]) -> io::Result<(Report, u64, String, Build, Option<Progress>)> {
     if let Ok((report, log, address, build, progress)) = envelope::decode(header) {
         return Ok((report, log, address, build, Some(progress)));
