@@ -1,7 +1,7 @@
 //! Reads a replica's files to find damage before a query or a compaction does.
 //!
-//! A damaged segment file does not stop the node. Its checksums keep it out of every result, and the replica may be the best copy of
-//! everything else. The damage is only noted, and the node decides when to replace the replica.
+//! A damaged segment file does not stop the node. Checksums keep the damaged data out of every result, and the replica may be the best copy
+//! of all other data. The damage is only recorded, and the node decides when to replace the replica.
 
 use crate::error::{Error, damaged};
 use crate::segments::list::Listed;
@@ -12,7 +12,7 @@ use cluster_base::environment::lock;
 use hourmark_model::segment::Bucket;
 use tokio::time::Instant;
 
-/// An error names at most this many files. The log has all of them.
+/// An error names at most this many files. The node's log output names all damaged files.
 const NAMED_FILES_MAX: usize = 5;
 
 /// Returns how many damaged files the checks and other reads of a replica have found.
@@ -20,7 +20,8 @@ pub fn damaged_files(state: &PartitionState) -> usize {
     state.shared.files.damage().len()
 }
 
-/// Returns whether a replica could not apply a checkpoint. It then serves no reads and applies no further one, until it is opened again.
+/// Returns whether a replica could not apply a checkpoint. A stuck replica serves no reads and applies no further checkpoint until it
+/// is reopened.
 pub fn is_stuck(state: &PartitionState) -> bool {
     state.shared.lock().condition == Condition::Broken
 }
@@ -39,7 +40,7 @@ impl PartitionState {
         let buckets: Vec<Bucket> = self.shared.lock().segments.buckets().keys().copied().collect();
         let mut found = Vec::new();
         for bucket in buckets {
-            // One bucket at a time, because a file cannot be removed while this refers to it.
+            // Check one bucket at a time, because a file cannot be removed while the check holds a reference to it.
             let all = self.shared.lock().segments.buckets().get(&bucket).cloned().unwrap_or_default();
             for listed in &all {
                 found.extend(self.damage_of(bucket, listed).await?);

@@ -24,9 +24,9 @@ pub const DIRECTORY: &str = "rollups";
 pub enum Engine {
     /// sled, which has files of its own.
     Sled {
-        /// The node's data directory. The environment's disk must be the same one.
+        /// The node's data directory. The environment's disk must use the same directory.
         data_directory: PathBuf,
-        /// Bytes of sled's page cache. Rows that change are cached elsewhere, decoded.
+        /// The size of sled's page cache. Rows that change are cached separately, in decoded form.
         cache_bytes: u64,
     },
     /// A journal on the environment's disk, for the simulator.
@@ -51,7 +51,7 @@ pub fn open(environment: &Environment, engine: &Engine, metrics: &StoreMetrics) 
             let directory = data_directory.join(directory);
             let suspect = |rows: &SledRows| mark_all_partitions(environment, rows);
             let rows = at_path(&directory, |directory| SledRows::open_with(directory, now_ms, *cache_bytes, suspect))?;
-            // Opening has read all rows, and kept those that are readable, so the partitions need only be checked.
+            // Opening has read all rows and kept the readable rows, so the partitions only need a check.
             if is_marked {
                 suspect(&rows)?;
                 damage.forget()?;
@@ -74,7 +74,7 @@ pub fn open(environment: &Environment, engine: &Engine, metrics: &StoreMetrics) 
     }
 }
 
-/// Has each stored partition read completely when it is opened.
+/// Marks every stored partition, so that each partition is read completely when it is opened.
 fn mark_all_partitions(environment: &Environment, rows: &dyn RowStore) -> io::Result<()> {
     for id in (0..SLOTS).map(PartitionId) {
         match load::current(id, rows) {

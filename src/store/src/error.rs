@@ -6,13 +6,13 @@ use std::io;
 /// Why a read or a write of stored rollups failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A stored row is not what was written. The node stops if the partition is in use. The partition's rows are then rebuilt
-    /// from the log or from peers.
+    /// A stored row or file differs from what was written. For a damaged row, the node stops if the partition is in use, and the
+    /// partition's rows are then rebuilt from the log or from peers. A damaged file only fails the work that needs the file.
     #[error("the stored data of partition {partition} is corrupt: {what}")]
     Damaged {
-        /// Whose rows.
+        /// The partition that the row belongs to.
         partition: cluster_base::PartitionId,
-        /// Which row, and what is wrong with it.
+        /// Identifies the row, and describes the damage.
         what: String,
     },
     /// A newer build wrote the partition's state. The node does not start, and leaves the rows as they are.
@@ -20,20 +20,20 @@ pub enum Error {
         "the stored rollups of partition {partition} were written by a newer version ({source}); upgrade this node"
     )]
     Newer {
-        /// Whose state.
+        /// The partition whose state is newer.
         partition: cluster_base::PartitionId,
         /// Which layout, and its version.
         source: hourmark_model::format::Error,
     },
-    /// The log has an entry that other builds may understand. The node stops, because it would differ from them if it went on.
+    /// The log has an entry that other builds may understand. The node stops, because its state would otherwise diverge from theirs.
     #[error("this version is too old for the cluster and cannot read a log entry ({0}); upgrade this node")]
     UnknownEntry(hourmark_model::format::Error),
     /// An invariant does not hold. The node stops.
     #[error("the state of partition {partition} is inconsistent: {what}")]
     Broken {
-        /// Which partition.
+        /// The affected partition.
         partition: cluster_base::PartitionId,
-        /// What does not hold.
+        /// Describes the broken invariant.
         what: String,
     },
     /// A snapshot cannot be read, contradicts itself, or is not at the announced position.
@@ -45,7 +45,8 @@ pub enum Error {
     /// The replica was removed or opened again during the read, so rows may have been missing.
     #[error("the replica was closed during the operation")]
     Closed,
-    /// Too many rollups changed while all were read. It may succeed later.
+    /// Too many rollups changed while all rollups were being read, or an erasure, a restore or a change of retention interfered with the
+    /// read. A retry may succeed.
     #[error("too many rollups are being updated")]
     Busy,
     /// The row store failed.

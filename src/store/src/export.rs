@@ -1,8 +1,10 @@
-//! Reads a partition's state as of one `consumed` as the records of a backup, while the replica continues to apply and flush.
+//! Exports a partition's state, as of one `consumed`, as the records of a backup. The replica continues to apply entries and to flush.
 //!
-//! Replicas with equal `consumed` give equal records, however they divide their blocks and segments, except that an app near the limit
-//! for quiet ones may have minutes of its own on only one. The requests come first, then the hours of apps, and then the routes and
-//! minutes in one of two [layouts](SeriesLayout). The export ends only if the rollups match the state's digest.
+//! Replicas with equal `consumed` give equal records, however they divide their blocks and segments. The exception is an app that is close
+//! to the limit for quiet apps: such an app may have its own minutes on only one of the replicas.
+//!
+//! The requests come first, then the hours of apps, and then the routes and minutes in one of two [layouts](SeriesLayout). The export
+//! succeeds only if the rollups match the state's digest.
 
 use crate::compat::decoded::Decoded;
 use crate::dedup::sequence_windows::{Owner, SequenceWindow};
@@ -20,10 +22,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-/// A page ends once its records have this many bytes. Tests have small stores.
+/// A page ends once its records have this many bytes. Tests use a lower value, because their stores are small.
 const PAGE_BYTES: usize = if cfg!(test) { 4 << 10 } else { 1 << 20 };
 
-/// An export fails when the old values of rollups that have changed meanwhile take this much memory, as in an import.
+/// An export fails when the saved old values of changed rollups need this much memory, as can happen during an import.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 
 /// Larger chunks are divided, so that their records fit into the entries of a small log.
@@ -42,7 +44,7 @@ pub enum SeriesLayout {
     Chunks,
 }
 
-/// An export in progress. After an error it must be dropped.
+/// An export in progress. An exporter must not be used after an error.
 pub struct Exporter {
     shared: Arc<Shared>,
     capture: Capture,
@@ -63,7 +65,7 @@ pub struct Exporter {
     losses: u64,
     /// The segment whose checksum [`skip_unchanged`] is computing.
     summation: Option<Box<Summation>>,
-    /// The result of that function, which a repeated request gets again.
+    /// The result of `skip_unchanged`, which is kept for a repeated request.
     checksums: Option<Vec<(Period, Checksum)>>,
 }
 
@@ -75,17 +77,18 @@ struct SeriesPeriod {
 }
 
 impl PartitionState {
-    /// Captures the state as of `consumed`. `partitions`: how many the cluster has. [`Error::Busy`] during a restore. Blocks. Not part of
-    /// the stable interface.
+    /// Captures the state as of `consumed`. `partitions` is the number of partitions in the cluster. Fails with [`Error::Busy`] during a
+    /// restore. Blocks. Not part of the stable interface.
     #[doc(hidden)]
     pub fn export_as(&self, partitions: u16, layout: SeriesLayout) -> Result<Exporter, Error> {
         let losses = self.shared.rows.losses();
-        // A restore that has finished by now is complete in the capture.
+        // Check before capturing, so that a restore that has finished by now is complete in the capture.
         if self.is_restoring() {
             return Err(Error::Busy);
         }
         let mut capture = self.capture()?;
-        // The exports of all partitions may wait on one node, and one that fails before its turn is cheap to open again.
+        // The exports of all partitions may wait on one node, so they share the limit. An export that fails before its turn is cheap to
+        // open again.
         capture.limit_kept_bytes(KEPT_BYTES_MAX / usize::from(partitions));
         capture.segments().skip_exemplars();
         capture.skip_events();
@@ -123,8 +126,10 @@ impl PartitionState {
     }
 }
 
-/// Leaves out the periods that an earlier backup has with their current checksums, and returns all known checksums. The totals still
-/// include these periods. Returns `None` if it has to be called again. To be called before the first records. Blocks.
+/// Leaves out the periods whose checksums have not changed since an earlier backup, and returns all known checksums. The totals still
+/// include the skipped periods.
+///
+/// Call this before reading the first records, and call it again for as long as it returns `None`. Blocks.
 pub fn skip_unchanged(
     exporter: &mut Exporter,
     earlier: &[PeriodSummary],
@@ -157,7 +162,8 @@ impl Exporter {
         self.head.clone()
     }
 
-    /// Returns about 1 MiB of records; `None` after the last. [`Error::Busy`] if too many rollups have changed since the capture. Blocks.
+    /// Returns about 1 MiB of records; `None` after the last. Fails with [`Error::Busy`] if too many rollups have changed since the
+    /// capture. Blocks.
     pub fn next_records(&mut self) -> Result<Option<Vec<Record>>, Error> {
         self.capture.limit_kept_bytes(KEPT_BYTES_MAX);
         let mut records = Vec::new();
@@ -178,7 +184,7 @@ impl Exporter {
         self.totals
     }
 
-    /// Reads some of the segments that no check has read since they were written. Returns whether none is left.
+    /// Computes checksums for some of the segments that no check has read since they were written. Returns true if no such segment is left.
     fn sum_segments(&mut self) -> Result<bool, Error> {
         let buckets = self.capture.segments().buckets().iter();
         let mut unsummed = buckets
@@ -192,17 +198,20 @@ impl Exporter {
         Ok(false)
     }
 
-    /// Reads a window of requests or a page of rollups. Returns whether there was anything left to do.
+    /// Reads a window of requests or a page of rollups. Returns false if no work was left.
     fn read_on(&mut self) -> Result<bool, Error> {
         let clock = self.capture.summary().clock();
         let hour = clock.hours().reached;
-        // The clocks may be behind by the lead. If they are right, the restored cluster corrects these dates.
+        // The clocks may be behind by the lead, so add the lead to the dates. If the clocks are right, the restored cluster corrects
+        // the dates.
         let dated = |mut record| {
             if let Record::Requests(requests) = &mut record {
                 requests.seen_hour = requests.seen_hour.saturating_add(clock.lead_hours());
             }
             record
         };
+
+        // Export the deduplication records first.
         if let Some((_, generation)) = self.capture.next_bodies() {
             self.pending.extend(dedup::body_records(&generation, hour, self.coverage).into_iter().map(dated));
             return Ok(true);
@@ -211,6 +220,8 @@ impl Exporter {
             self.pending.extend(dedup::requests_records(&owner, &window, hour, self.coverage).into_iter().map(dated));
             return Ok(true);
         }
+
+        // Then export the hours of apps, and after the last hour the routes and minutes.
         let page = self.capture.next_rollups()?;
         let Some(mut rows) = self.rows.take() else { return Ok(false) };
         let Some(page) = page else {
@@ -278,7 +289,7 @@ impl Exporter {
     fn check(&mut self, mut rows: Totals) -> Result<(), Error> {
         rows.digest ^= self.capture.quarantine_digest()?;
         let Err(what) = rows.check(self.capture.summary()) else { return Ok(()) };
-        // Not damage: the full disk lost rows that were not flushed. They are still in memory, and are written again.
+        // This is not damage: a full disk has lost unflushed rows. These rows are still in memory, and will be written again.
         if self.shared.rows.losses() != self.losses {
             return Err(Error::Rows(io::ErrorKind::StorageFull.into()));
         }

@@ -1,7 +1,8 @@
-//! Writes changes from memory to the disk: for each partition its new files and one batch of rows, then one flush for all.
+//! Writes changes from memory to disk. Each partition writes its new files and one batch of rows. The row store is then flushed once for
+//! all partitions.
 //!
-//! The changes are captured under the locks, which copies pointers only, and stay readable in memory until they are durable.
-//! Entries are applied meanwhile. What they change is written the next time.
+//! The changes are captured under the locks, which copies only pointers, and stay readable in memory until they are durable. Entries are
+//! applied during a flush, and the next flush writes their changes.
 
 use super::error::Error;
 use super::rows::{RowBatch, flush_since};
@@ -28,35 +29,38 @@ use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, timeout_at};
 
-/// Changed rows that a node keeps in memory before it writes them out, and also written rows that it keeps because they are
-/// likely to change again. Enough for one hour of 100,000 apps.
+/// How many changed rows a node keeps in memory before it flushes them. The same limit applies to flushed rows that are kept because they
+/// are likely to change again. This is enough for one hour of 100,000 apps.
 const ROWS_MAX: usize = 122_880;
-/// What they take with sketches of 300 bins.
+/// The size of `ROWS_MAX` rows with sketches of 300 bins.
 const ROW_BYTES_MAX: usize = 96 << 20;
 
-/// Partitions divide [`Policy::rows_max`] among them. With more than this many, each still gets this share.
+/// [`Policy::rows_max`] is divided among the partitions, but into at most this many shares. With more partitions, each still gets
+/// one share.
 const SHARES_MAX: usize = 3;
 
-/// A batch is made in parts of this size. Each changed hour that has no changed neighbour replaces a whole block, so a flush of
-/// unsorted history can be as large as the store. Tests have small stores.
+/// A batch is built in parts of this size. Each changed hour that has no changed neighbour replaces a whole block, so a flush of unsorted
+/// history can be as large as the store. Tests use a lower value, because their stores are small.
 const PART_BYTES: usize = if cfg!(test) { 256 } else { 4 << 20 };
 
-/// How long a flush waits for a partition whose rows somebody else is changing: longer than a step of joining or removing.
+/// How long a flush waits for a partition whose rows another task is changing. This is longer than one step of joining blocks or
+/// removing rows.
 const LOCK_WAIT: Duration = Duration::from_millis(500);
 
 /// When a partition is flushed.
 #[derive(Debug, Clone)]
 pub struct Policy {
-    /// This long after `consumed` moved. Rows of running hours change at each checkpoint, every two seconds or so. Writing them
-    /// once a minute costs a thirtieth of writing them each time.
+    /// A flush is due this long after `consumed` has advanced. The rows of the current hour change at each checkpoint, about every two
+    /// seconds. Writing these rows once a minute costs a thirtieth of writing them at each checkpoint.
     pub interval: Duration,
-    /// As soon as the partition's share of this many rows has changed. With fewer, a running hour of 100,000 apps would be
-    /// written at each checkpoint. With more, a flush would take long: a third of them takes sled almost two seconds. As many
-    /// written rows stay in memory.
+    /// A flush is due when the partition's share of this many rows has changed. With a lower limit, the current hour of 100,000 apps would
+    /// be written at each checkpoint. With a higher limit, a flush would be slow: sled needs almost two seconds for a third of these rows.
+    /// Up to the same number of flushed rows stay in memory.
     pub rows_max: usize,
-    /// As soon as its changed rows take its share of this many bytes. As many again may be on their way to the disk.
+    /// A flush is due when the partition's changed rows take its share of this many bytes. A flush in flight may hold the same
+    /// amount again.
     pub row_bytes_max: usize,
-    /// As soon as this many bytes of the log wait to be purged.
+    /// A flush is due when this many bytes of the log wait to be purged.
     pub log_bytes_max: u64,
 }
 
@@ -74,29 +78,29 @@ impl Default for Policy {
 /// What a partition has not flushed yet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Backlog {
-    /// When `consumed` first moved after the last flush; `None` if it has not.
+    /// When `consumed` first advanced after the last flush; `None` if it has not advanced.
     pub since: Option<Instant>,
     /// Rows that have changed.
     pub dirty_rows: usize,
-    /// About how many bytes they take in memory.
+    /// The approximate memory size of the changed rows.
     pub dirty_bytes: usize,
-    /// Bytes of the log between what is durable and `consumed`.
+    /// The size of the log between the durable position and `consumed`.
     pub log_bytes: u64,
 }
 
 impl Policy {
-    /// The default for another amount of memory.
+    /// Returns the default policy, scaled to a different memory limit.
     pub fn within(row_bytes_max: usize) -> Policy {
         Policy { rows_max: row_bytes_max / (ROW_BYTES_MAX / ROWS_MAX), row_bytes_max, ..Policy::default() }
     }
 
-    /// How much of one partition may change before it is flushed, if the node has this many.
+    /// Returns how much of one partition may change before it is flushed. `partitions` is the number of partitions on the node.
     pub(crate) fn share(&self, partitions: usize) -> Amount {
         let rows = (self.rows_max / partitions.clamp(1, SHARES_MAX)).max(1);
         Amount { rows, bytes: self.row_bytes_max / partitions.max(1) }
     }
 
-    /// Whether a flush of a partition is due, if the node has this many.
+    /// Returns whether a flush of a partition is due. `partitions` is the number of partitions on the node.
     pub fn is_due(&self, backlog: &Backlog, partitions: usize, now: Instant) -> bool {
         let Some(since) = backlog.since else { return false };
         now.saturating_duration_since(since) >= self.interval
@@ -105,7 +109,7 @@ impl Policy {
     }
 }
 
-/// The flush of one partition. If it is dropped before it is durable, all it has captured counts as changed again.
+/// The flush of one partition. If the flush is dropped before it is durable, all captured changes are marked as dirty again.
 struct Flush {
     shared: Arc<Shared>,
     captured: Option<Captured>,
@@ -120,7 +124,7 @@ impl Flush {
 
     fn written(mut self) {
         if let Some(captured) = self.captured.take() {
-            // Before the log is purged and files are removed, which the previous manifest needs.
+            // Write the manifest first, because the previous manifest needs the log entries and files that are removed next.
             manifest::write(&self.shared, captured.generation, &captured.summary);
             self.shared.written(captured);
             // If this fails, the next compaction tries again and reports the error.
@@ -145,7 +149,7 @@ struct Captured {
     taken: Changes,
     segments: ListChanges,
     events: EventChanges,
-    /// Those that are not durable yet.
+    /// The tombstones that are not durable yet.
     tombstones: Tombstones,
     producers: Vec<(Piece, PieceValue<ProducerSlot>)>,
     ingest_nodes: Vec<(Piece, PieceValue<IngestNodeSlot>)>,
@@ -167,7 +171,7 @@ pub(crate) type Exclusive = (PartitionState, OwnedMutexGuard<()>);
 
 /// Locks the rows of these partitions for writing.
 ///
-/// `states`: in ascending order of partition, so that two calls cannot wait for each other for ever.
+/// `states` must be in ascending order of partition, so that two calls cannot deadlock.
 pub(crate) async fn lock_rows(states: Vec<PartitionState>) -> Vec<Exclusive> {
     let mut exclusive = Vec::with_capacity(states.len());
     for state in states {
@@ -177,7 +181,7 @@ pub(crate) async fn lock_rows(states: Vec<PartitionState>) -> Vec<Exclusive> {
     exclusive
 }
 
-/// Locks the rows of those partitions whose lock is free soon. A partition that is installing a snapshot must not stop the others.
+/// Locks the rows of the partitions whose lock becomes free soon. A partition that is installing a snapshot must not delay the others.
 pub(crate) async fn try_lock_rows(states: Vec<PartitionState>) -> Vec<Exclusive> {
     let (mut exclusive, deadline) = (Vec::new(), Instant::now() + LOCK_WAIT);
     for state in states {
@@ -192,11 +196,13 @@ pub(crate) async fn try_lock_rows(states: Vec<PartitionState>) -> Vec<Exclusive>
 pub(crate) async fn flush(states: Vec<Exclusive>) -> Result<usize, Error> {
     let Some((first, _)) = states.first() else { return Ok(0) };
     let (tasks, rows) = (first.shared.environment.tasks.clone(), Arc::clone(&first.shared.rows));
-    // Not with the low priority of background work: its thread could be interrupted while it holds the locks.
+    // Capture at normal priority, because a low-priority background thread could be preempted while it holds the locks.
     let outs = tasks.blocking(move || states.into_iter().filter_map(capture).collect::<Vec<_>>()).await;
     if outs.is_empty() {
         return Ok(0);
     }
+
+    // Write each partition's batch, and then make all batches durable with a single sync of the row store.
     let (outs, outcome) = tasks
         .background(move || {
             let losses = rows.losses();
@@ -219,7 +225,7 @@ fn capture((state, exclusive): Exclusive) -> Option<Flush> {
         let _long_hold = shared.begin_long_hold();
         let mut recent = shared.lock_recent();
         let captured = shared.lock().capture()?;
-        // The lock of `recent` is enough to keep `consumed` where it is. Events can be applied while the rows are taken.
+        // The lock of `recent` is enough to keep `consumed` from advancing. Events can be applied while the rows are taken.
         let taken = recent.take();
         shared.lock().recent_dirty = recent.dirty();
         Captured { taken, ..captured }
@@ -228,7 +234,7 @@ fn capture((state, exclusive): Exclusive) -> Option<Flush> {
 }
 
 impl PartitionState {
-    /// What has not been flushed yet.
+    /// Returns what has not been flushed yet.
     pub fn backlog(&self) -> Backlog {
         let inner = self.shared.lock();
         Backlog {
@@ -246,7 +252,7 @@ impl PartitionState {
 }
 
 impl Inner {
-    /// Captures all changes but those of rollups. `None` if `consumed` has not moved, or if the state must not be written.
+    /// Captures all changes except the changed rollups. Returns `None` if no flush is pending, or if the state must not be written.
     fn capture(&mut self) -> Option<Captured> {
         self.behind_since.filter(|_| self.condition == Condition::Sound && !self.is_changing)?;
         self.epoch += 1;
@@ -275,7 +281,7 @@ impl Inner {
         })
     }
 
-    /// Marks all that was captured as changed again, because it may not be in the rows.
+    /// Marks all captured changes as dirty again, because they may not be in the row store.
     fn not_written(&mut self, captured: Captured, recent: &mut Recent) {
         recent.not_written();
         self.segments.not_written(captured.segments);
@@ -310,6 +316,8 @@ impl Shared {
         for overlay in &captured.overlays {
             self.keep_old(captured, overlay)?;
         }
+
+        // Build the batch in parts to bound the memory. An indivisible batch must be a single part, so it ignores the size limit.
         let (mut all, mut others) = (captured.taken.series.iter(), Some(self.other_rows(captured)?));
         let rows = others.as_ref().map_or(0, RowBatch::len) + captured.taken.rows();
         let next_part = || {
@@ -333,14 +341,14 @@ impl Shared {
         Ok(rows)
     }
 
-    /// Adds the blocks that a series' changed rollups make to a batch. Blocks.
+    /// Packs the changed rollups of a series into blocks, and adds these to a batch. Blocks.
     fn pack(&self, captured: &Captured, (series, rows): &SeriesRows, batch: &mut RowBatch) -> Result<(), Error> {
         let changed: Vec<_> = rows.iter().map(|(hour, row)| (*hour, &**row.stored())).collect();
         let (blocks, running) = (self.blocks(captured.generation), Some(captured.summary.running_hour()));
         Packing { blocks, running, batch }.put(series, &changed)
     }
 
-    /// Writes the new files, and returns the changes of all rows but the hours of apps. Blocks.
+    /// Writes the new files, and returns the changes of all rows except the hours of apps. Blocks.
     fn other_rows(&self, captured: &Captured) -> Result<RowBatch, Error> {
         let (mut batch, generation) = (RowBatch::default(), captured.generation);
         if !captured.taken.quarantined.is_empty() {
@@ -348,7 +356,7 @@ impl Shared {
             batch.make_indivisible();
         }
         for entry in &captured.taken.quarantined {
-            // An erasure may have left it fewer pieces.
+            // Remove the old pieces first, because an erasure may have left the entry with fewer pieces.
             let [from, to] = [entry.offset, entry.offset + 1].map(|at| self.key(generation, &keys::quarantined(at, 0)));
             self.rows.scan(&from, &to, usize::MAX)?.into_iter().for_each(|(key, _)| batch.remove(key));
             quarantine::rows(entry)
@@ -394,7 +402,7 @@ impl Shared {
         }
     }
 
-    /// Notes that what was captured is durable.
+    /// Notes that the captured changes are durable.
     fn written(&self, captured: Captured) {
         {
             let inner = self.lock();

@@ -17,13 +17,17 @@
 //! - The state on disk belongs to one `consumed`: rollups, producer sequences and counters are written in one batch.
 //! - What [`PartitionState`] reports as durable survives a power failure.
 //! - Replicas with equal `consumed` have equal [`Digest`]s, no matter when they restarted, flushed or installed a snapshot.
-//! - A broken invariant, such as an event that is not accounted for or a damaged row, stops the node. It never becomes a response.
+//! - A broken invariant, such as an event that is not accounted for or a damaged row, stops the node. Such a failure never becomes
+//!   a response.
 //!
-//! A damaged segment file only fails the reads that need it, until it is repaired. A replica that cannot apply a command without that file
-//! [is stuck](is_stuck), and the node opens it again. When a node finds a damaged row, it leaves a marker in the data directory and stops.
-//! If a marked partition is still damaged at its next opening, it opens empty, and is rebuilt from the log or from a peer's snapshot. A
-//! store that does not open is moved aside, and all its partitions are rebuilt. sled may open damaged files without an error, and files
-//! decay, so each partition is read completely and compared with its digest: shortly after it was opened, and then regularly.
+//! Damage is handled as follows:
+//! - A damaged segment file only fails the reads that need the file, until the file is repaired. A replica that cannot apply a command
+//!   without the file [is stuck](is_stuck), and the node reopens the replica.
+//! - When a node finds a damaged row, the node leaves a marker in the data directory and stops. If a marked partition is still damaged at
+//!   its next opening, the partition opens empty, and is rebuilt from the log or from a peer's snapshot.
+//! - A store that does not open is moved aside, and all its partitions are rebuilt.
+//! - sled may open damaged files without an error, and files decay. Each partition is therefore read completely and compared with its
+//!   digest: shortly after the partition was opened, and then regularly.
 //!
 //! Reading order: `dedup`, `state`, `blocks`, `segments`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `check`, `delete`, `events`,
 //! `export`, `salvage`.

@@ -1,8 +1,8 @@
-//! What is done in the background once a partition has been opened: the data that it was opened with is verified, converted rows
-//! are removed, and blocks that are not full are joined.
+//! The background work after a partition has been opened: verifying the stored data, removing converted rows, and joining blocks that are
+//! not full.
 //!
-//! Joining is what brings a store with one row for each hour into blocks. It changes no rollup and keeps no state: each step is one
-//! batch, and after a crash it begins again and finds less to do.
+//! Joining converts a store with one row for each hour into blocks. Joining changes no rollup and stores no progress. Each step is one
+//! batch, and after a crash the work starts again and finds less to do.
 
 use super::error::{Error, damaged};
 use super::rows::{RowBatch, flush_since};
@@ -19,23 +19,25 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long after a partition was opened its upkeep begins, and how long it waits when it cannot be done now.
+/// The delay between the opening of a partition and its upkeep, and also between retries of the upkeep.
 const UPKEEP_AFTER: Duration = Duration::from_secs(10);
 
-/// How long after a partition was opened its checks wait for an import to pause.
+/// For this long after a partition was opened, its checks wait for a running import to pause.
 const IMPORT_WAIT_MAX: Duration = Duration::from_mins(5);
 
-/// Verifying is put off when the old values of rollups that have changed meanwhile take this much memory, as in an import.
+/// Verification is postponed when the saved old values of changed rollups need this much memory, as can happen during an import.
 const OVERLAY_BYTES_MAX: usize = 32 << 20;
 
-/// How often joining says how far it has come.
+/// How often the progress of joining is logged.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 impl PartitionState {
-    /// Verifies a state that was just opened with data, because sled may open damaged files without an error and continue with older
-    /// rows, and then joins its blocks. Waits until more urgent work is done, and for its `turn`, because that takes memory.
+    /// Verifies a state that was just opened with data, and then joins its blocks. Verification is needed because sled may open damaged
+    /// files without an error and continue with older rows.
+    ///
+    /// The upkeep waits until more urgent work is done. It also waits for the lock `turn`, because upkeep needs memory.
     pub(crate) async fn keep_up(&self, turn: &tokio::sync::Mutex<()>) -> Result<(), Error> {
-        // A new replica has read nothing from the disk, and checks each checkpoint as it applies it.
+        // A new replica needs no verification. It has read nothing from the disk, and checks each checkpoint while applying it.
         let mut is_verified = self.shared.lock().summary.consumed.is_none();
         loop {
             tokio::time::sleep(UPKEEP_AFTER).await;
@@ -60,13 +62,13 @@ impl PartitionState {
         }
     }
 
-    /// Returns whether checks should leave the processor to an import for now.
+    /// Returns whether checks should leave the CPU to an import for now.
     pub(crate) fn waits_for_import(&self) -> bool {
         self.shared.opened_at.elapsed() < IMPORT_WAIT_MAX && self.shared.lock().is_importing()
     }
 
-    /// Reads the whole state in the background, and compares it with the digest that is updated at every change. If they differ,
-    /// the rows are damaged and the node stops.
+    /// Reads the whole state in the background, and compares the state with the digest that is updated at every change. A mismatch means
+    /// that the rows are damaged, and stops the node.
     pub async fn verify(&self) -> Result<Digest, Error> {
         self.verify_with(|_, _| {}).await
     }
@@ -81,6 +83,8 @@ impl PartitionState {
         capture.limit_kept_bytes(OVERLAY_BYTES_MAX);
         prepare(&mut checker, &mut capture);
         let said = capture.summary().digest();
+
+        // Read the capture as a receiver would read a snapshot, in steps so that other background work can run in between.
         let read = loop {
             let read;
             (capture, checker, read) = tasks
@@ -96,7 +100,7 @@ impl PartitionState {
             }
         };
         match read {
-            // Not damage: the full disk lost rows that were not flushed. They are still in memory, and are written again.
+            // This is not damage: a full disk has lost unflushed rows. These rows are still in memory, and will be written again.
             Err(Error::Snapshot(_)) if shared.rows.losses() != losses => {
                 Err(Error::Rows(io::ErrorKind::StorageFull.into()))
             }
@@ -153,6 +157,7 @@ impl Shared {
         };
         self.settle().inspect_err(stop_unless_full)?;
         let (losses, mut batch) = (self.rows.losses(), RowBatch::default());
+        // Rewrite the row that names the generation, because its version tells older builds that the store may have blocks.
         batch.put(keys::current(self.id), encode_current(generation));
         let next = change(&mut Packing { blocks: self.blocks(generation), running, batch: &mut batch });
         let next = next.inspect_err(|error| self.report(generation, error))?;

@@ -1,7 +1,8 @@
-//! A second copy of what makes a partition's segments usable: which files count, and which offset of the log they reach.
+//! A second copy of the metadata that a partition's segments need: which files are in use, and which offset of the log they reach.
 //!
-//! Only a [reconstruction](crate::reconstruction) reads it, after the row store was damaged. The files alone cannot tell, because the
-//! inputs of a merge exist beside its result for a while. Nothing else depends on a manifest, so it is not synced, and may be missing.
+//! Only a [reconstruction](crate::reconstruction) reads the manifest, after the row store was damaged. The files alone do not show which of
+//! them are in use, because the inputs of a merge exist beside its result for a while. Nothing else depends on a manifest, so it is not
+//! synced, and may be missing.
 //!
 //! The file `rollups.manifest-PARTITION` is a sealed layout (version 1, CRC32C) of a [`Manifest`] in postcard. All calls block.
 
@@ -62,7 +63,7 @@ impl Manifest {
     }
 }
 
-/// Replaces the manifest by that of the rows which were just flushed.
+/// Replaces the manifest with a new manifest for the rows that were just flushed.
 pub fn write(shared: &Shared, generation: Generation, summary: &StateSummary) {
     let disk = &*shared.environment.disk;
     let replace = || -> Result<(), Error> {

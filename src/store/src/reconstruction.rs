@@ -1,10 +1,10 @@
 //! Builds a state from what is left of a replica whose rows are damaged or outdated, for a backup.
 //!
-//! The result is the state of the last flush, as its [manifest](crate::manifest) describes it, without what is lost. Each hour of an app
-//! has up to three sources: its row, which may be outdated, its minutes, and the sum of its routes. Each has a subset of the hour's
-//! events, so the largest one is used, and no event counts twice.
+//! The result is the state of the last flush, as described by the [manifest](crate::manifest), without the lost data. Each hour of an app
+//! has up to three sources: its row, which may be outdated, its minutes, and the sum of its routes. Each source has a subset of the hour's
+//! events. Only the largest source is used, so no event counts twice.
 //!
-//! Like a [salvage](crate::salvage), this changes the store, so it runs only in a copy of a data directory.
+//! Like a [salvage](crate::salvage), a reconstruction changes the store, so it runs only in a copy of a data directory.
 
 use crate::blocks::Blocks;
 use crate::blocks::packing::Packing;
@@ -38,7 +38,7 @@ use tokio::sync::oneshot;
 pub struct Shortfall {
     /// How many events the state had.
     pub events: u64,
-    /// How many of them are lost.
+    /// How many of these events are lost.
     pub lost_events: u64,
     /// The first hours of the days that may lack routes, labels or minutes.
     pub incomplete_days: BTreeSet<Hour>,
@@ -48,7 +48,7 @@ pub struct Shortfall {
     pub may_have_erased: bool,
 }
 
-/// Reconstructs a partition. Fails with [`Error::Damaged`] if nothing tells what its state was.
+/// Reconstructs a partition. Fails with [`Error::Damaged`] if neither the rows nor a manifest describe the partition's state.
 pub async fn open(store: &Store, id: PartitionId) -> Result<(PartitionState, Shortfall), Error> {
     let (sender, shortfall) = oneshot::channel();
     let open = move |stored: &StoredPartition| {
@@ -70,7 +70,7 @@ fn reconstruct(stored: &StoredPartition) -> Result<(PartitionState, Shortfall), 
         ..Shortfall::default()
     };
 
-    // A part of the deduplication records would give wrong results, so they are used completely or not at all.
+    // Incomplete deduplication records would give wrong results, so the records are used completely or not at all.
     let identities = match load::identities(stored.id, old.rows, old.generation, &summary, stored.limits.clone()) {
         Err(Error::Damaged { .. }) => {
             shortfall.lacks_identities = true;
@@ -82,11 +82,14 @@ fn reconstruct(stored: &StoredPartition) -> Result<(PartitionState, Shortfall), 
     };
     summary.identities_digest = identities.digest();
     summary.quarantined_entries = 0;
+
+    // Build the result in a new generation, because the old rows are still needed as a source.
     let empty = load::empty(stored.id, old.rows, old.generation, stored.limits.clone())?;
     let new = Blocks { generation: empty.generation, ..old };
     let state = stored.build(Loaded { summary, identities, ..empty }, None, &mut |_, _, _| Ok(None))?;
     let shared = &*state.shared;
 
+    // Collect the hours from all surviving sources. For each hour, the source with the most events wins.
     let tombstones = surviving_tombstones(old)?;
     copy_surviving_hours(shared, old, new, &tombstones)?;
     let buckets = surviving_segments(shared, old, &manifest, &tombstones, &mut shortfall)?;
@@ -97,6 +100,7 @@ fn reconstruct(stored: &StoredPartition) -> Result<(PartitionState, Shortfall), 
     }
     set_segments(shared, buckets)?;
 
+    // Recompute the summary. Only hours that were erased can explain more events than the manifest has.
     let saved = recount(shared, new)?;
     shortfall.lost_events = shortfall.events.saturating_sub(saved);
     if saved > shortfall.events && !shortfall.may_have_erased {
@@ -105,7 +109,8 @@ fn reconstruct(stored: &StoredPartition) -> Result<(PartitionState, Shortfall), 
     Ok((state.verified()?, shortfall))
 }
 
-/// The rows have the newer state after a crash in the middle of a flush, or if an older release has written them.
+/// Returns the newer of the manifest file and the manifest that the rows describe. The rows are newer after a crash in the middle of a
+/// flush, or if an older release has written them.
 fn newest_manifest(stored: &StoredPartition) -> Result<(Manifest, StateSummary), Error> {
     let StoredPartition { id, rows, environment, .. } = stored;
     let in_rows = || {
@@ -130,7 +135,7 @@ fn surviving_tombstones(old: Blocks<'_>) -> Result<Tombstones, Error> {
     Ok(tombstones)
 }
 
-/// Each block is read on its own, because outdated blocks can overlap newer ones.
+/// Copies the readable hours to the new generation. Each block is read separately, because outdated blocks can overlap newer blocks.
 fn copy_surviving_hours(
     shared: &Shared,
     old: Blocks<'_>,
@@ -164,7 +169,7 @@ fn surviving_segments(
         }
         buckets.insert(listed.bucket, found);
     }
-    // A small day is stored in its row, but its minutes have files.
+    // Rebuild each completely lost day from its minutes. A small day is lost with its row, but its minutes are in files.
     for day in shortfall.incomplete_days.iter().map(|hour| Bucket::Day(*hour)) {
         if buckets.get(&day).is_some_and(Vec::is_empty) {
             let minutes = buckets.range(Bucket::Minutes(day.hours().start)..Bucket::Minutes(day.hours().end));
@@ -184,7 +189,7 @@ fn surviving_in(
     listed: &ListedBucket,
     tombstones: &Tombstones,
 ) -> Result<Vec<Listed>, Error> {
-    // The pages of an outdated row may have moved into one of the files.
+    // Use the row only if it matches the manifest, because the pages of an outdated row may have moved into one of the files.
     let row = old.rows.get(&old.key(&keys::segments(listed.bucket)))?;
     let row = row.filter(|value| Some(xxhash_rust::xxh3::xxh3_64(value)) == listed.row_hash);
     let row = row.and_then(|value| Row::decode(&value).ok());
@@ -203,7 +208,7 @@ fn surviving_in(
 
 type Hours = BTreeMap<Hour, StoredRollup>;
 
-/// Adds up the minutes of each app, or its routes in a day.
+/// Returns the hours of each app in a bucket, as the sum of the app's minutes or, in a day bucket, of its routes.
 fn hours_of_apps(shared: &Shared, bucket: Bucket, all: &[Listed]) -> Result<BTreeMap<Series, Hours>, Error> {
     let is_day = matches!(bucket, Bucket::Day(_));
     let mut sums: BTreeMap<String, BTreeMap<Hour, CellSum>> = BTreeMap::new();
@@ -232,7 +237,7 @@ fn hours_of_apps(shared: &Shared, bucket: Bucket, all: &[Listed]) -> Result<BTre
     Ok(apps.collect())
 }
 
-/// Stores those of the hours that have more events than the stored ones.
+/// Stores each of the `hours` unless the stored rollup has at least as many events.
 fn keep_largest(blocks: Blocks<'_>, series: &Series, mut hours: Hours) -> Result<(), Error> {
     for (hour, known) in blocks.find(series, &Vec::from_iter(hours.keys().copied()))? {
         if known.rollup.events() >= hours[&hour].rollup.events() {

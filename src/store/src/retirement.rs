@@ -1,13 +1,13 @@
 //! Decides when a file that has left its list can be removed. Pure.
 //!
-//! A file that leaves its list is *retired*: the row store may still list it, so a restart would need it. After the next flush it is
-//! *unlisted*, and can be removed when its last reader is done.
+//! A file that leaves its list is *retired*: the row store may still list the file, so a restart would need it. After the next flush the
+//! file is *unlisted*, and can be removed when its last reader is done.
 
 use std::sync::Arc;
 
-/// What has a file, which is named by a number.
+/// A value that may have a numbered file.
 pub trait Numbered {
-    /// Returns the number of its file, or `None` if it has no file of its own.
+    /// Returns the number of the file; `None` if the value has no file of its own.
     fn file_number(&self) -> Option<u64>;
 }
 
@@ -17,7 +17,7 @@ pub struct Retirement<F> {
     unlisted: Vec<Arc<F>>,
 }
 
-/// The retired files that one flush takes out of the row store.
+/// The retired files that one flush removes from the stored list.
 pub struct Retired<F>(Vec<Arc<F>>);
 
 impl<F: Numbered> Retirement<F> {
@@ -31,7 +31,7 @@ impl<F: Numbered> Retirement<F> {
         self.unlisted.extend(files);
     }
 
-    /// Notes that a durable snapshot has replaced all rows, so that neither these files nor the retired ones are listed any more.
+    /// Notes that a durable snapshot has replaced all rows, so that neither these files nor the retired files are listed any more.
     pub fn unlist_all(&mut self, listed: impl IntoIterator<Item = Arc<F>>) {
         self.unlisted.extend(listed);
         self.unlisted.append(&mut self.retired);

@@ -1,8 +1,8 @@
-//! Saves what is intact in a replica with damaged segment files, for a backup.
+//! Saves the intact data of a replica with damaged segment files, for a backup.
 //!
-//! A salvaged state differs from the other replicas and changes its files, so it exists only in a copy of a data directory. A damaged
-//! file costs its whole bucket, because the bucket's other files alone would give counts that are too low. The hours of apps are not
-//! in segments, and are never affected.
+//! A salvaged state differs from the other replicas and changes its files, so a salvage runs only in a copy of a data directory. If a file
+//! is damaged, its whole bucket is lost, because the bucket's other files alone would give counts that are too low. The hours of apps are
+//! not in segments, and are never affected.
 
 use crate::error::{Error, damaged};
 use crate::events::list::EventList;
@@ -32,7 +32,7 @@ pub async fn open(store: &Store, id: PartitionId, purged: Option<Offset>) -> Res
     store.open_partition_with(id, open).await
 }
 
-/// Returns the buckets that lack events, each with the damage that caused this.
+/// Returns the buckets that lack events, each with a description of the damage.
 pub fn losses(state: &PartitionState) -> BTreeMap<Bucket, String> {
     let inner = state.shared.lock();
     let mut lost = inner.lost.clone();
@@ -40,8 +40,8 @@ pub fn losses(state: &PartitionState) -> BTreeMap<Bucket, String> {
     lost
 }
 
-/// Prepares a state for its export, after its log has been replayed. Each lost bucket is copied from one of the `others`, if that replica
-/// has the same events and has not lost the bucket too.
+/// Prepares a state for its export, after its log has been replayed. Each lost bucket is copied from a replica in `others` that has the
+/// same events and has not lost the bucket too.
 pub async fn finish(state: &PartitionState, others: Vec<PartitionState>) -> Result<(), Error> {
     let _compacting = state.shared.compacting.lock().await;
     let _writing = state.shared.writing.lock().await;
@@ -54,7 +54,7 @@ pub async fn finish(state: &PartitionState, others: Vec<PartitionState>) -> Resu
                 buckets.insert(bucket, copy.into_iter().map(Listed::new).collect());
                 shared.lock().lost.remove(&bucket);
             } else if matches!(bucket, Bucket::Minutes(_)) {
-                // The log may have added a part of these minutes.
+                // The replay of the log may have added some of these minutes, which alone would give counts that are too low.
                 buckets.remove(&bucket);
             }
         }
@@ -64,6 +64,7 @@ pub async fn finish(state: &PartitionState, others: Vec<PartitionState>) -> Resu
 }
 
 fn open_intact(stored: &StoredPartition) -> Result<PartitionState, Error> {
+    // Load the state without the damaged files, and remember their buckets.
     let mut lost = BTreeMap::new();
     let state = stored.load(&mut |files, bucket, number| match files.check(bucket, number) {
         // Backups have no exemplars.
@@ -75,14 +76,16 @@ fn open_intact(stored: &StoredPartition) -> Result<PartitionState, Error> {
         checked => checked.map(Some),
     })?;
     let shared = &state.shared;
-    // Backups have no events either, so the copy lacks their files.
+    // Backups have no retained events either, so the copy of the data directory lacks their files.
     shared.lock().events = EventList::default();
+
+    // Compare the remaining buckets with the digest, because a file can pass its checksums and still be the wrong file.
     let totals = || shared.lock().summary.breakdowns.clone().unwrap_or_default();
     let expected = totals();
     let mut buckets = Buckets::clone(shared.lock().segments.buckets());
     set_segments(shared, buckets.clone())?;
     let found = totals();
-    // A lost day explains why the days differ.
+    // All days share one checksum, so a lost day explains a mismatch of the other days.
     let has_lost_day = lost.keys().any(is_day);
     for (bucket, all) in &buckets {
         let is_explained = found.agrees_on(&expected, *bucket) || (is_day(bucket) && has_lost_day);
@@ -93,6 +96,8 @@ fn open_intact(stored: &StoredPartition) -> Result<PartitionState, Error> {
     if lost.is_empty() && !found.has_same_cells(&expected) {
         return Err(damaged(stored.id, &[], "its list of segments does not match its digest"));
     }
+
+    // Drop the lost buckets, and rebuild each lost day from the minutes that are left.
     buckets.retain(|bucket, _| !lost.contains_key(bucket));
     for day in lost.keys().filter(|bucket| is_day(bucket)) {
         let minutes = buckets.range(Bucket::Minutes(day.hours().start)..Bucket::Minutes(day.hours().end));
@@ -102,7 +107,7 @@ fn open_intact(stored: &StoredPartition) -> Result<PartitionState, Error> {
     }
     set_segments(shared, buckets)?;
     let rebuilt = totals();
-    // The digest proves that the minutes had all events of these days.
+    // A rebuilt day is no longer lost if the digest proves that the minutes had all its events.
     lost.retain(|bucket, _| !(is_day(bucket) && rebuilt.agrees_on(&expected, *bucket)));
     shared.lock().lost = lost;
     state.verified()
@@ -136,7 +141,8 @@ pub(crate) fn hour_of_minutes(shared: &Shared, hour: Hour, minutes: &[Listed]) -
 fn substitute(own: &Shared, other: &Shared, bucket: Bucket) -> Option<Vec<Listed>> {
     let own = own.lock().summary.clone();
     let other = other.lock();
-    // The logs of stopped nodes often differ in entries without an effect. Each entry with events or a command changes the identities.
+    // Compare the contents instead of the offsets, because the logs of stopped nodes often differ in entries that have no effect. Each
+    // entry with events or a command changes the identities.
     let is_equal = (own.tally, own.identities_digest) == (other.summary.tally, other.summary.identities_digest);
     other.segments.buckets().get(&bucket).filter(|_| is_equal && !other.lost.contains_key(&bucket)).cloned()
 }

@@ -1,4 +1,4 @@
-//! The store of a node: its rows, the states of its partitions, and the task that writes them out.
+//! The store of a node: its rows, the states of its partitions, and the task that flushes them.
 
 pub mod space;
 
@@ -33,7 +33,7 @@ use tokio::time::Instant;
 /// How often to check whether a flush is due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After a flush has found the disk full, the next one waits for at most this many looks at the free space.
+/// After a flush has failed on a full disk, the free space is checked at most this many times before the flush is retried.
 const FULL_DISK_LOOKS_MAX: usize = 10;
 
 /// How long compactions pause when the disk has no room for them.
@@ -60,7 +60,7 @@ struct StoreShared {
     environment: Environment,
     rows: Arc<dyn RowStore>,
     sled: Option<Arc<GuardedRows<SledRows>>>,
-    /// The file of sled in which the last check has found damage that it could not repair.
+    /// The file of sled in which the last check found damage that could not be repaired.
     damaged_file: Mutex<Option<PathBuf>>,
     /// Whether rows were swept since the store was last rewritten for lack of space.
     has_swept: AtomicBool,
@@ -68,12 +68,12 @@ struct StoreShared {
     policy: Policy,
     metrics: StoreMetrics,
     partitions: Mutex<BTreeMap<PartitionId, PartitionState>>,
-    /// Makes the task that flushes write all partitions.
+    /// Wakes the flush task to flush all partitions.
     requested: Notify,
-    /// Makes it look for partitions that are due.
+    /// Wakes the flush task to flush the partitions that are due.
     used_up: Arc<Notify>,
     is_disk_full: AtomicBool,
-    /// Locked during upkeep: one partition at a time, because that takes memory.
+    /// Limits upkeep to one partition at a time, because upkeep needs memory.
     upkeep: tokio::sync::Mutex<()>,
     /// Partitions whose upkeep is not done yet.
     upkeeps_left: AtomicUsize,
@@ -81,7 +81,7 @@ struct StoreShared {
 }
 
 impl Store {
-    /// Opens the rows, and starts the task that writes them out by `policy`.
+    /// Opens the row store, and starts the task that flushes the partitions according to `policy`.
     ///
     /// If the files do not open, they are moved aside and an empty store is opened.
     /// All partitions are then rebuilt from the log or from peers.
@@ -120,8 +120,8 @@ impl Store {
         Ok(store)
     }
 
-    /// Opens a partition as of its last durable flush. If it is open already, that state is closed first, without writing it
-    /// out. A damaged partition opens empty, and is rebuilt from the log or from another replica.
+    /// Opens a partition as of its last durable flush. If the partition is already open, the old state is closed first, without a flush. A
+    /// damaged partition opens empty, and is rebuilt from the log or from another replica.
     pub async fn open_partition(&self, id: PartitionId) -> Result<PartitionState, Error> {
         open_before_log(self, id, None).await
     }
@@ -163,7 +163,8 @@ impl Store {
         states.values().for_each(|state| state.shared.lock().share = Some(share.clone()));
     }
 
-    /// Does the upkeep of a partition that was just opened. After that of the last one, the store gives back what has become free.
+    /// Does the upkeep of a partition that was just opened. After the upkeep of the last partition, compacts the store to release
+    /// free space.
     async fn keep_up(self, state: PartitionState) {
         let outcome = state.keep_up(&self.shared.upkeep).await;
         let is_last = self.shared.upkeeps_left.fetch_sub(1, Ordering::Relaxed) == 1;
@@ -179,8 +180,8 @@ impl Store {
         }
     }
 
-    /// Returns the space of removed rows to the file system, if most of the store is unused and the disk has room for a copy. Finding
-    /// that out reads up to a quarter of the store.
+    /// Returns the space of removed rows to the file system, if most of the store is unused and the disk has room for a copy. Checking
+    /// these conditions reads up to a quarter of the store.
     pub async fn compact(&self) {
         let _turn = self.shared.upkeep.lock().await;
         let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
@@ -193,14 +194,14 @@ impl Store {
         }
     }
 
-    /// Closes a partition, so that its state can no longer change rows. Waits for a flush under way. While the returned guard
-    /// lives, none can begin. `None` if the partition was not open.
+    /// Closes a partition, so that its state can no longer change rows. Waits for a flush that is in flight. No flush can begin while the
+    /// returned guard exists. Returns `None` if the partition was not open.
     async fn close_partition(&self, id: PartitionId) -> Option<OwnedMutexGuard<()>> {
         let state = self.lock().remove(&id)?;
         self.divide_memory();
         let exclusive = Arc::clone(&state.shared.writing).lock_owned().await;
         state.shared.lock().condition = Condition::Closed;
-        // A compaction ends after its current step. Until then it may create or remove a file.
+        // Wait for a running compaction, which may create or remove a file until its current step ends.
         drop(state.shared.compacting.lock().await);
         Some(exclusive)
     }
@@ -215,15 +216,15 @@ impl Store {
         self.lock().values().cloned().collect()
     }
 
-    /// Closes a partition and removes all its rows and files, because this node no longer has a replica of it. If the disk is full, some
-    /// rows may stay. After any other error the node stops, because all partitions share the store.
+    /// Closes a partition and removes all its rows and files, because this node no longer has a replica of the partition. If the disk is
+    /// full, some rows may remain. After any other error the node stops, because all partitions share the store.
     pub async fn remove_partition(&self, id: PartitionId) -> Result<(), Error> {
         let _exclusive = self.close_partition(id).await;
         let (rows, disk) = (Arc::clone(&self.shared.rows), Arc::clone(&self.shared.environment.disk));
         let removed = self.shared.environment.tasks.blocking(move || {
             rows.finish_interrupted()?;
             let losses = rows.losses();
-            // The first row names the current generation. Without it, rows that a crash leaves behind do not count.
+            // The first row names the current generation. Once that row is removed, any rows that a crash leaves behind are ignored.
             let (from, to) = (keys::current(id), keys::partition_end(id));
             while remove_some(&*rows, &from, &to)? > 0 {}
             flush_since(&*rows, losses)?;
@@ -250,12 +251,12 @@ impl Store {
         self.shared.requested.notify_one();
     }
 
-    /// Removes erased and expired rollups from the rows of all partitions, as far as that is possible now.
+    /// Removes the erased and expired rollups of all partitions, except those that are still needed.
     pub async fn sweep(&self) {
         self.sweep_and_list().await;
     }
 
-    /// Like [`Store::sweep`], and returns the selections of the explicit erasures that it has finished.
+    /// Like [`Store::sweep`], but also returns the selections of the explicit erasures that were swept completely.
     pub async fn sweep_and_list(&self) -> Vec<Selection> {
         let mut erased = Vec::new();
         for state in self.partitions() {
@@ -274,13 +275,14 @@ impl Store {
         erased
     }
 
-    /// If rows were erased since the last scrub, replaces the store's files by ones without their bytes, and returns `true`. That
-    /// repeats, also after a restart, until [`Store::end_scrub`] is called. `StorageFull` if there is no room for the copy.
+    /// If rows were erased since the last scrub, rewrites the store's files without the erased bytes, and returns `true`. Each call repeats
+    /// the scrub, even after a restart, until [`Store::end_scrub`] is called. Fails with `StorageFull` if there is no room for the copy.
     pub async fn begin_scrub(&self) -> io::Result<bool> {
         self.begin_timed_scrub().await.0
     }
 
-    /// Like [`Store::begin_scrub`], and returns how long the copy took, without the wait for other upkeep. Not part of the stable interface.
+    /// Like [`Store::begin_scrub`], but also returns how long the copy took, excluding the wait for other upkeep. Not part of the
+    /// stable interface.
     #[doc(hidden)]
     pub async fn begin_timed_scrub(&self) -> (io::Result<bool>, Duration) {
         let _turn = self.shared.upkeep.lock().await;
@@ -295,7 +297,7 @@ impl Store {
         (is_copied.await, begun.elapsed())
     }
 
-    /// Returns how many of the cluster's erasures this node's log has been scrubbed of. Not part of the stable interface.
+    /// Returns how many of the cluster's erasures have been scrubbed from this node's log. Not part of the stable interface.
     #[doc(hidden)]
     pub async fn scrubbed_erasures(&self) -> io::Result<u64> {
         self.with_rows(|shared| remains::scrubbed_erasures(&*shared.rows)).await
@@ -307,9 +309,9 @@ impl Store {
         self.with_rows(move |shared| remains::set_scrubbed_erasures(&*shared.rows, count)).await
     }
 
-    /// Notes that no other file has these bytes either. Logs the completion, unless a later erasure needs another scrub.
+    /// Records that the erased bytes are gone from all other files too. Logs the completion, unless a later erasure needs another scrub.
     pub async fn end_scrub(&self) -> io::Result<()> {
-        // In this order, because a sweep turns a tombstone into remains.
+        // Check the tombstones before the marker row. A sweep replaces a tombstone with the marker, so the other order could miss both.
         let has_erasures = self.partitions().iter().any(PartitionState::has_unswept_erasures);
         if self.with_rows(|shared| remains::end_scrub(&*shared.rows)).await? && !has_erasures {
             tracing::info!("erased data has been scrubbed from the store and the log");
@@ -317,12 +319,14 @@ impl Store {
         Ok(())
     }
 
-    /// Removes stores that were moved aside more than a week ago, if anything was ever erased: they may still have it.
-    /// Also removes the safety copy of a start, once all partitions are verified. No replica may be waiting to be rebuilt.
+    /// Removes the stores that were moved aside more than a week ago if any data was ever erased, because they may still contain that data.
+    /// Also removes the safety copy from the node's start, once all partitions are verified.
+    ///
+    /// Must not be called while a replica is waiting to be rebuilt.
     pub async fn remove_asides(&self) -> io::Result<()> {
         if let Some(sled) = self.shared.sled.clone().filter(|_| self.shared.upkeeps_left.load(Ordering::Relaxed) == 0) {
             let has_removed = self.shared.environment.tasks.blocking(move || sled.rows.remove_safety_copy()).await?;
-            // The copy may have taken the room for a compaction.
+            // The safety copy may have occupied the space that a compaction needed.
             self.shared.has_swept.fetch_or(has_removed, Ordering::Relaxed);
         }
         if self.partitions().iter().all(|state| state.account().erased == 0) {
@@ -374,8 +378,8 @@ impl Store {
         Ok(rows)
     }
 
-    /// Flushes what is due, until the node stops. On a full disk it tries again later: memory and the log still have what
-    /// could not be written.
+    /// Flushes the partitions that are due, until the node stops. On a full disk the flush is retried later, because memory and the log
+    /// still have the unwritten data.
     async fn run_flushes(&self) {
         loop {
             let is_requested = tokio::select! {
@@ -384,6 +388,8 @@ impl Store {
                 () = self.shared.used_up.notified() => false,
                 () = tokio::time::sleep(LOOK_INTERVAL) => false,
             };
+
+            // After a full disk, all partitions are due, because the log accepts no writes until a flush has succeeded.
             let (now, policy) = (Instant::now(), &self.shared.policy);
             let states = self.partitions();
             let dirty: usize = states.iter().map(|state| state.backlog().dirty_rows).sum();
@@ -393,6 +399,7 @@ impl Store {
             let is_due = |state: &PartitionState| is_wanted || policy.is_due(&state.backlog(), partitions, now);
             let due = states.into_iter().filter(is_due).collect();
             match self.flush_partitions(try_lock_rows(due).await).await {
+                // A flush that wrote nothing does not show that the disk has room again.
                 Ok(0) if dirty > 0 => {}
                 Ok(_) => self.shared.is_disk_full.store(false, Ordering::Relaxed),
                 Err(Error::Rows(error)) if is_exhausted(&error) => {
@@ -409,7 +416,7 @@ impl Store {
         }
     }
 
-    /// Pauses after a flush has failed, but only until space is freed: the log accepts no writes before the next flush has succeeded.
+    /// Pauses after a failed flush. The pause ends early if space is freed, because the log accepts no writes until a flush has succeeded.
     async fn wait_for_space(&self) {
         let Environment { disk, tasks, .. } = &self.shared.environment;
         let free_bytes = async || {
@@ -434,9 +441,9 @@ impl Store {
         state.check_stored().await
     }
 
-    /// Checks all partitions again and again, so that damage is found while other replicas are still whole.
+    /// Checks all partitions periodically, so that damage is found while other replicas are still intact.
     async fn run_checks(self) {
-        // The start has checked the files.
+        // The files were already checked when the store was opened.
         let mut files_due = Instant::now() + FILE_CHECK_PAUSE_MIN;
         loop {
             tokio::time::sleep(CHECK_PAUSE_MIN).await;
@@ -451,7 +458,7 @@ impl Store {
             let factor = CHECK_PAUSE_FACTOR * states.len() as u32;
             for state in states.into_iter().filter(|state| !state.waits_for_import()) {
                 let _turn = self.shared.upkeep.lock().await;
-                // The checks after a start and on request count too.
+                // The checks after a start and the checks on request also postpone the next periodic check.
                 let last = lock(&state.shared.last_check).clone();
                 if last.is_none_or(|last| last.end.elapsed() >= (factor * (last.end - last.start)).min(CHECK_PAUSE_MAX))
                     && let Err(Error::Rows(error)) = state.check_stored().await
@@ -491,7 +498,7 @@ impl Store {
     }
 }
 
-/// Like [`Store::open_partition`], for a log that was purged up to `purged`. A state that ends earlier counts as damaged.
+/// Like [`Store::open_partition`], for a log that was purged up to `purged`. A state that ends before that offset counts as damaged.
 pub async fn open_before_log(store: &Store, id: PartitionId, purged: Option<Offset>) -> Result<PartitionState, Error> {
     let open = move |stored: &StoredPartition| match stored.open_before_log(purged) {
         // Nothing has used the damaged state, so the node need not stop to rebuild it.
@@ -501,7 +508,7 @@ pub async fn open_before_log(store: &Store, id: PartitionId, purged: Option<Offs
     store.open_partition_with(id, open).await
 }
 
-/// Reads sled's files from the disk, and repairs them if possible. [`damaged_row_file`] has the result.
+/// Reads sled's files from the disk, and repairs them if possible. [`damaged_row_file`] returns the result.
 pub async fn check_row_files(store: &Store) -> io::Result<()> {
     let Some(sled) = store.shared.sled.clone() else { return Ok(()) };
     let _turn = store.shared.upkeep.lock().await;
@@ -510,7 +517,7 @@ pub async fn check_row_files(store: &Store) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the file in which the last [`check_row_files`] has found damage that it could not repair.
+/// Returns the file in which the last [`check_row_files`] found damage that could not be repaired.
 pub fn damaged_row_file(store: &Store) -> Option<PathBuf> {
     lock(&store.shared.damaged_file).clone()
 }

@@ -1,10 +1,10 @@
-//! Lays columns out in the width of a screen, and leaves out those that would be missed least. Pure.
+//! Lays out a table within the width of a screen, and leaves out the least important columns if they do not fit. Pure.
 
 use crate::escape::escaped;
 use crate::output::screen::Screen;
 use unicode_width::UnicodeWidthStr as _;
 
-/// The rank of columns that are never left out. If they do not fit side by side, the table goes on below.
+/// The rank of columns that are never left out. If these columns do not fit side by side, the table continues in another block below.
 pub const NEEDED: u8 = 0;
 
 const GAP: usize = 2;
@@ -37,7 +37,7 @@ pub struct Cell {
 pub struct Column {
     cells: Vec<Cell>,
     is_left: bool,
-    /// Those of the highest rank are left out first.
+    /// Columns with a higher rank are left out first.
     pub rank: u8,
 }
 
@@ -48,7 +48,7 @@ impl From<String> for Cell {
 }
 
 impl Color {
-    /// A text in this colour, if the screen has colours.
+    /// Returns the text in this colour, or unchanged if the screen has no colours.
     pub fn paint(self, text: &str, screen: &Screen) -> String {
         let code = match self {
             _ if !screen.has_colours || text.is_empty() => return text.to_owned(),
@@ -63,18 +63,18 @@ impl Color {
 }
 
 impl Column {
-    /// One of numbers.
+    /// Returns a right-aligned column, for numbers.
     pub fn right(title: impl Into<String>, rank: u8, cells: impl Iterator<Item = impl Into<Cell>>) -> Column {
         let title = Cell { text: title.into(), tone: Color::Title };
         Column { cells: std::iter::once(title).chain(cells.map(Into::into)).collect(), is_left: false, rank }
     }
 
-    /// One of words.
+    /// Returns a left-aligned column, for words.
     pub fn left(title: impl Into<String>, rank: u8, cells: impl Iterator<Item = impl Into<Cell>>) -> Column {
         Column { is_left: true, ..Column::right(title, rank, cells) }
     }
 
-    /// One of bars or curves.
+    /// Returns a left-aligned column in the colour of charts, for bars and charts.
     pub fn charts(title: impl Into<String>, rank: u8, charts: impl Iterator<Item = String>) -> Column {
         Column::left(title, rank, charts.map(|text| Cell { text, tone: Color::Chart }))
     }
@@ -84,9 +84,14 @@ impl Column {
     }
 }
 
-/// The table of these columns. Long `names` are sure of two fifths of the width, and get what the others leave.
+/// Renders a table with `names` as its first column.
+///
+/// Up to two fifths of the screen's width are reserved for the names. Longer names also get any width that the other columns leave unused,
+/// and are clipped beyond that.
 pub fn text(names: &Column, columns: &[Column], screen: &Screen) -> String {
     let room = screen.width - names.width().min(screen.width * 2 / 5);
+
+    // Choose the columns in order of importance, so that the least important columns are the ones that do not fit.
     let mut ranked: Vec<(usize, usize)> = columns.iter().map(Column::width).enumerate().collect();
     ranked.sort_by_key(|(place, _)| columns[*place].rank);
     let mut used = 0;
@@ -95,6 +100,8 @@ pub fn text(names: &Column, columns: &[Column], screen: &Screen) -> String {
         used += if is_kept { GAP + width } else { 0 };
         is_kept
     });
+
+    // Restore the original order. The needed columns may exceed the width, so wrap the columns into blocks.
     ranked.sort_unstable();
     let mut blocks: Vec<Vec<(&Column, usize)>> = vec![Vec::new()];
     for (place, width) in ranked {
@@ -104,6 +111,8 @@ pub fn text(names: &Column, columns: &[Column], screen: &Screen) -> String {
             None => blocks.push(vec![column]),
         }
     }
+
+    // Repeat the names in each block, so that every block can be read on its own.
     let block = |others: &Vec<(&Column, usize)>| {
         let first = (names, names.width().min(screen.width - width_of(others)));
         let all = [&[first][..], others].concat();

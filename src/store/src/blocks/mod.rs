@@ -1,8 +1,8 @@
 //! Reads the rollups in the row store, where neighbouring hours of a series are kept together in a [`Block`]. All calls block.
 //!
-//! **An hour is in the first block whose key is not below it, or nowhere.** Hours move between blocks while others read
-//! ([`crate::blocks::packing`]), but this holds at every moment. So each block is looked up afresh, from the first hour that is still
-//! wanted, and what it has before that hour is skipped.
+//! **If an hour is stored, it is in the first block whose key is not below that hour.** Hours move between blocks during reads
+//! ([`crate::blocks::packing`]), but this invariant holds at every moment. A reader therefore looks up each block separately, by the first
+//! hour that is still wanted, and skips any earlier hours in the block.
 
 pub mod packing;
 
@@ -20,7 +20,7 @@ use std::ops::{ControlFlow, Range};
 /// A series and one of its windows. Ordered like the keys of their rows.
 pub type SeriesHour = (Series, Hour);
 
-/// Rollups that [`Blocks::page`] reads at least, if there are so many.
+/// The minimum number of rollups that [`Blocks::page`] returns, unless fewer are left.
 const PAGE_ROLLUPS: usize = 1024;
 
 /// The blocks of one generation of a partition.
@@ -40,25 +40,25 @@ impl Blocks<'_> {
         self.rows.scan(&self.key(from), &self.key(to), 1)?.pop().map(|row| self.decode(row)).transpose()
     }
 
-    /// The first block of any series that ends after `place`; without one, the first of all.
+    /// Returns the first block of any series that ends after `place`. Without a `place`, returns the very first block.
     pub fn first_after(&self, place: Option<&SeriesHour>) -> Result<Option<(Series, Block)>, Error> {
         let from = place.map_or(vec![RowKind::Rollup as u8], |(series, hour)| [series.suffix(*hour), vec![0]].concat());
         self.first_in(&from, &keys::APPS_END)
     }
 
-    /// The block that has `hour`, if any has: the series' first one that ends with it or later.
+    /// Returns the only block that can contain `hour`: the first block of the series that ends at or after that hour.
     pub fn at(&self, series: &Series, hour: Hour) -> Result<Option<Block>, Error> {
         Ok(self.first_in(&series.suffix(hour), &series.end())?.map(|(_, block)| block))
     }
 
-    /// The series' last block that ends before `end`; without one, its very last.
+    /// Returns the last block of the series that ends before `end`. Without an `end`, returns the last block of the series.
     pub fn before(&self, series: &Series, end: Option<Hour>) -> Result<Option<Block>, Error> {
         let to = end.map_or_else(|| series.end(), |end| series.suffix(end));
         let row = self.rows.last(&self.key(series.key()), &self.key(&to))?;
         row.map(|row| Ok(self.decode(row)?.1)).transpose()
     }
 
-    /// The rollups of those of `hours` (ascending) that have one. Reads only the blocks that they can be in.
+    /// Returns the rollups that exist for `hours`, which must be ascending. Reads only the blocks that can contain these hours.
     pub fn find(&self, series: &Series, mut hours: &[Hour]) -> Result<Vec<(Hour, StoredRollup)>, Error> {
         let mut found = Vec::new();
         while let Some(first) = hours.first()
@@ -78,7 +78,7 @@ impl Blocks<'_> {
         Ok(found)
     }
 
-    /// Calls `each` for a series' rollups in a range, oldest first, until it breaks.
+    /// Calls `each` for a series' rollups in a range, oldest first, until `each` breaks.
     pub fn visit(
         &self,
         series: &Series,
@@ -99,7 +99,7 @@ impl Blocks<'_> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// The next rollups of all series after `place`, in order; none at the end.
+    /// Returns the next rollups of all series after `place`, in order. The result is empty at the end.
     pub fn page(&self, mut place: Option<SeriesHour>) -> Result<Vec<(SeriesHour, StoredRollup)>, Error> {
         let mut page = Vec::new();
         while page.len() < PAGE_ROLLUPS
@@ -124,7 +124,7 @@ impl Blocks<'_> {
         self.checked(series, block.last(), block.unpack())
     }
 
-    /// Takes bytes that cannot be read for damage at this hour.
+    /// Converts a decoding error into an error that reports damage at this hour.
     pub fn checked<T>(&self, series: &Series, hour: Hour, read: Result<T, format::Error>) -> Result<T, Error> {
         read.map_err(|error| damaged(self.partition, &series.suffix(hour), error))
     }

@@ -1,10 +1,10 @@
 //! Turns changed rollups into changes of [blocks](crate::blocks), and joins blocks that are not full. All calls block.
 //!
-//! Readers may see any first part of a batch. So new blocks are put in ascending order, and only then are those removed that they
-//! replace, in descending order: at every moment each hour is in the first block whose key is not below it.
+//! Readers may see any prefix of a batch. A batch therefore first writes the new blocks in ascending order, and then removes the replaced
+//! blocks in descending order. At every moment, each hour is thus in the first block whose key is not below that hour.
 //!
-//! A batch is right only for the blocks that it was made from. Until it is applied nobody else may change them, and they must be
-//! durable, so that a full disk cannot take them back.
+//! A batch is valid only for the blocks from which it was built. No other writer may change these blocks until the batch is applied. The
+//! blocks must also be durable, so that a full disk cannot revert them.
 
 use super::{Blocks, SeriesHour};
 use crate::error::Error;
@@ -13,7 +13,7 @@ use crate::rows::series::Series;
 use hourmark_model::domain::Hour;
 use hourmark_model::format::{Block, StoredRollup, Unpacked};
 
-/// Blocks before a changed one that are joined with it: the hour that was running last, and the block before that.
+/// How many preceding blocks are joined with a changed block: the block of the previous running hour, and the block before it.
 const JOINED_MAX: usize = 2;
 
 /// Blocks that one step of [`Packing::join_some`] reads.
@@ -21,18 +21,19 @@ const STEP_BLOCKS: usize = 2048;
 
 /// Collects changes of blocks in a batch.
 pub struct Packing<'a> {
-    /// The blocks as they are.
+    /// The blocks before the batch is applied.
     pub blocks: Blocks<'a>,
-    /// The running hour. It changes at every flush, so it has a block of its own.
+    /// The running hour, which has its own block because it changes at every flush.
     pub running: Option<Hour>,
-    /// Gets the changes.
+    /// The batch that receives the changes.
     pub batch: &'a mut RowBatch,
 }
 
 impl Packing<'_> {
-    /// Puts a series' changed rollups, ascending by hour, into its blocks. At most once for each series and batch.
+    /// Writes a series' changed rollups, which must be ascending by hour, into its blocks. Call this at most once for each series
+    /// and batch.
     pub fn put(&mut self, series: &Series, mut changed: &[(Hour, &StoredRollup)]) -> Result<(), Error> {
-        // Blocks up to this hour are replaced in the batch already.
+        // The batch already replaces the blocks up to this hour.
         let mut done = None;
         while let Some(&(first, stored)) = changed.first() {
             let block = self.blocks.at(series, first)?;
@@ -40,6 +41,8 @@ impl Packing<'_> {
             let here;
             (here, changed) =
                 changed.split_at(changed.partition_point(|(hour, _)| last.is_none_or(|last| *hour <= last)));
+
+            // A running hour that has its own block is simply overwritten. Any other change is packed with the unfilled blocks before it.
             let is_alone = block.as_ref().is_some_and(|block| (block.first(), block.last()) == (first, first));
             if is_alone && self.running == Some(first) {
                 self.batch.put(self.key(series, first), stored.encode().into());
@@ -56,7 +59,8 @@ impl Packing<'_> {
         Ok(())
     }
 
-    /// Joins neighbours that are not full, among some blocks after `place`. Returns where to go on, `None` at the end.
+    /// Joins neighbouring blocks that are not full, among some blocks after `place`. Returns the position for the next step; `None` at
+    /// the end.
     pub fn join_some(&mut self, mut place: Option<SeriesHour>) -> Result<Option<SeriesHour>, Error> {
         let mut read = Vec::new();
         while read.len() < STEP_BLOCKS
@@ -76,7 +80,8 @@ impl Packing<'_> {
         Ok(place.filter(|_| read.len() == STEP_BLOCKS))
     }
 
-    /// Replaces neighbouring blocks of a series by ones that have the `changed` rollups, too. No other block may lie among these hours.
+    /// Replaces neighbouring blocks of a series with new blocks that also contain the `changed` rollups. No other block may lie among
+    /// these hours.
     pub fn replace(&mut self, series: &Series, old: &[Block], changed: &[(Hour, &StoredRollup)]) -> Result<(), Error> {
         let (mut all, mut changed) = (Unpacked::default(), changed.iter().peekable());
         let mut from = Hour(0);
@@ -87,7 +92,7 @@ impl Packing<'_> {
                 }
                 match changed.next_if(|(changed, _)| *changed == hour) {
                     Some((_, stored)) => all.push(hour, stored),
-                    // An hour that was alone has its values in nanoseconds, and gets shorter by being encoded again.
+                    // An hour that had its own block stores its values in nanoseconds. Encoding the hour again makes it smaller.
                     None if block.first() == block.last() => {
                         all.push(hour, &self.blocks.checked(series, hour, encoded.decode())?);
                     }
@@ -100,7 +105,7 @@ impl Packing<'_> {
         self.exchange(series, old, &all)
     }
 
-    /// Takes rollups out of one of a series' blocks.
+    /// Removes the rollups for which `goes` is true from one block of a series.
     pub fn remove(
         &mut self,
         series: &Series,
@@ -117,7 +122,7 @@ impl Packing<'_> {
         if has_changed { self.exchange(series, std::slice::from_ref(block), &rest) } else { Ok(()) }
     }
 
-    /// Puts blocks of these hours in the place of the old ones.
+    /// Replaces the `old` blocks with blocks that contain these hours.
     fn exchange(&mut self, series: &Series, old: &[Block], hours: &Unpacked) -> Result<(), Error> {
         let new = self.blocks.checked(series, old.last().map_or(Hour(0), Block::last), hours.pack(self.running))?;
         let is_gone = |hour: &Hour| new.binary_search_by_key(hour, |(last, _)| *last).is_err();
@@ -131,7 +136,7 @@ impl Packing<'_> {
         Ok(())
     }
 
-    /// The blocks right before `hour` and after `done` that are not full, ascending.
+    /// Returns the unfilled blocks that directly precede `hour` and end after `done`, in ascending order.
     fn unfilled_before(&self, series: &Series, mut hour: Hour, done: Option<Hour>) -> Result<Vec<Block>, Error> {
         let mut found = Vec::new();
         while found.len() < JOINED_MAX

@@ -1,12 +1,17 @@
 //! Converts the routes and minutes of format version 3, which are rows of the store, into segments.
 //!
 //! 1. The rows are read, compared with their digest, and written to files that no row lists yet.
-//! 2. One batch lists the files and gives the partition's state a new version. After a crash before it, the conversion begins again.
-//! 3. The old rows no longer count, and are removed in the background.
+//! 2. One batch lists the files and gives the partition's state a new version. After a crash before this batch, the conversion restarts.
+//! 3. The old rows are now ignored, and are removed in the background.
 //!
-//! The suffix of an old row is its kind, the first hour of its bucket (4 bytes, big endian), the app and a zero byte, then 1 and a route or
-//! only 0, another zero byte, and its last window (4 bytes, big endian): an hour since the epoch, or a minute of the hour. Its value is a
-//! [`Block`]. Snapshots of that version have a row for each window.
+//! The suffix of an old row consists of:
+//! - the kind of the row,
+//! - the first hour of its bucket (4 bytes, big endian),
+//! - the app and a zero byte,
+//! - either 1 and a route, or only 0, and then another zero byte,
+//! - the last window (4 bytes, big endian), which is an hour since the epoch or a minute of the hour.
+//!
+//! The value of an old row is a [`Block`]. Snapshots of format version 3 have one row for each window.
 
 use crate::blocks::packing::Packing;
 use crate::delete::tombstones::Tombstones;
@@ -29,7 +34,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The suffixes of all old rows lie between these.
+/// The suffixes of all old rows lie between these two bounds.
 const OLD_ROWS: [[u8; 1]; 2] = [[RowKind::LabelHours as u8], [RowKind::Minutes as u8 + 1]];
 
 /// Old rows that one step removes.
@@ -40,16 +45,16 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// The series and the window of an old row.
 #[derive(Debug, Clone, Copy)]
 pub struct OldKey<'a> {
-    /// Its bucket.
+    /// The bucket of the row.
     pub bucket: Bucket,
-    /// Its series.
+    /// The series of the row.
     pub series: SeriesKey<'a>,
-    /// The number of its window within the bucket.
+    /// The index of the window within the bucket.
     pub window: usize,
 }
 
 impl<'a> OldKey<'a> {
-    /// Reads the suffix of an old row; `None` if it is invalid, or of another kind of row.
+    /// Parses the suffix of an old row; `None` if the suffix is invalid or belongs to another kind of row.
     pub fn split(suffix: &'a [u8]) -> Option<OldKey<'a>> {
         let ([kind, hour @ ..], rest) = suffix.split_first_chunk::<5>()?;
         let (names, window) = rest.split_last_chunk::<4>()?;
@@ -83,6 +88,7 @@ pub fn convert(
     sketch: &SketchConfig,
 ) -> Result<Buckets, Error> {
     tracing::info!(partition = partition.0, "converting stored routes and minutes to segments");
+    // Write the rollups to new files. The digest does not cover erased and expired rollups, so they are skipped.
     let (mut loader, mut digest, mut rollups) = (Loader::new(files, sketch), 0, 0u64);
     let mut reported = Instant::now();
     for_each_rollup(rows, (partition, generation), |suffix, key, stored| {
@@ -109,6 +115,7 @@ pub fn convert(
     let (buckets, totals) = loader.finish()?;
     summary.set_converted(&totals);
 
+    // Switch to the new files in one batch, so that a crash leaves either the old state or the converted state.
     let (losses, mut batch) = (rows.losses(), RowBatch::default());
     publish::put_rows(&mut batch, (partition, generation), &buckets);
     batch.put(keys::key(partition, generation, &keys::state()), summary.encode());
@@ -118,7 +125,7 @@ pub fn convert(
     Ok(buckets)
 }
 
-/// Calls `each` for all old rollups in order, each with the suffix that it would have as a row of its own.
+/// Calls `each` for all old rollups in order, each with the suffix that it would have in a separate row.
 fn for_each_rollup(
     rows: &dyn RowStore,
     (partition, generation): (PartitionId, Generation),
@@ -129,11 +136,11 @@ fn for_each_rollup(
     for_each(rows, &from, &to, |(key, value)| {
         let mut suffix = keys::split(&key).map(|(_, suffix)| suffix.to_vec()).unwrap_or_default();
         let last = suffix.last_chunk().ok_or_else(|| damaged(partition, &key, "key"))?;
-        // The released `Block` uses `Hour` for every window, even for a minute. `OldKey::split` tells them apart.
+        // The released `Block` uses `Hour` for every window, even for a minute. `OldKey::split` distinguishes hours from minutes.
         let unpacked = Block::decode(Hour(u32::from_be_bytes(*last)), value).and_then(|block| block.unpack());
         for (window, encoded) in unpacked.map_err(|error| damaged(partition, &key, error))?.hours_from(Hour(0)) {
             keys::set_hour(&mut suffix, window);
-            // A window counts in the first block that has it.
+            // If several blocks contain a window, the first block wins.
             if suffix > last_suffix {
                 let stored = encoded.decode().map_err(|error| damaged(partition, &suffix, error))?;
                 each(&suffix, OldKey::split(&suffix).ok_or_else(|| damaged(partition, &suffix, "key"))?, &stored)?;
@@ -152,7 +159,7 @@ impl PartitionState {
     }
 }
 
-/// Returns whether there may be more.
+/// Removes some old rows. Returns whether more may be left.
 fn remove_some(packing: &mut Packing<'_>) -> Result<bool, Error> {
     let [from, to] = OLD_ROWS.map(|suffix| packing.blocks.key(&suffix));
     let mut removed = 0;

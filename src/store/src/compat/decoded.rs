@@ -1,6 +1,7 @@
 //! Decodes chunks into the records that backups had for routes and minutes before feature level 8.
 //!
-//! Only released programs need them: an older `hourmark backup`, and callers of [`PartitionState::export`](crate::PartitionState::export).
+//! Only released programs need these records: an older `hourmark backup`, and callers of
+//! [`PartitionState::export`](crate::PartitionState::export).
 
 use crate::error::Error;
 use crate::read::Reader;
@@ -64,7 +65,7 @@ impl Decoded {
     }
 }
 
-/// Returns the hours of a day in which all events of an app have a minute. Segments do not store that for each route.
+/// Returns the hours of a day in which all events of an app have a minute. Segments do not store this information for each route.
 fn hours_with_minutes(reader: &Reader, app: &AppId, day: Bucket) -> Result<WindowSet, Error> {
     let rows = reader.range(app, day.hours(), 24)?.rows;
     Ok(day.windows_of(|wanted| rows.iter().any(|(hour, stored)| *hour == wanted && stored.rollup.has_minutes())))

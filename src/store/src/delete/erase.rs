@@ -1,8 +1,10 @@
-//! Carries out a command, as the first part of the checkpoint that passes it.
+//! Executes a command. This is the first phase of applying the checkpoint that covers the command's log entry.
 //!
-//! No events stand before a command in a checkpoint's stretch. So the rollups at the checkpoint's base are exactly what came before the
-//! command, and its deltas what came after it. The selected rollups are read once, to count them and take them out of the digest; the state
-//! changes with the checkpoint's last step.
+//! Within the log entries that a checkpoint covers, a command always precedes all events. The rollups at the checkpoint's base therefore
+//! contain exactly the events from before the command, and the checkpoint's deltas contain only later events.
+//!
+//! The selected rollups are read once, to count them and to remove their hashes from the digest. The state does not change until the
+//! checkpoint's last step.
 
 use super::command::ScopedCommand;
 use super::moved::MovedCells;
@@ -27,56 +29,58 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Rollups that one step reads.
+/// The work limit of one step, measured in rollups read.
 const STEP_ROLLUPS: usize = 1024;
-/// Looking an app up takes as long as reading so many.
+/// Looking up an app takes as long as reading this many rollups.
 const APP_ROLLUPS: usize = 16;
-/// So many bytes of a chunk take as long to read as one rollup.
+/// Reading this many bytes of a chunk takes as long as reading one rollup.
 const ROLLUP_BYTES: usize = 256;
 
-/// Commands whose outcome is remembered, for those who ask again. The description of `repeated` in the HTTP API states the number.
+/// How many outcomes of commands are remembered, so that a retried request gets its outcome. The description of `repeated` in the HTTP API
+/// states this number.
 const OUTCOMES_MAX: usize = 256;
 
-/// A command that is being carried out.
+/// A command that is being executed.
 pub struct Erasing {
     offset: u64,
     scoped: Arc<ScopedCommand>,
-    /// False if it only counts.
+    /// False for a command that removes nothing: a count, or an outdated expiry.
     erases: bool,
-    /// `None` once all is read.
+    /// The position in the selection; `None` if no app is left to read.
     walk: Option<Walk>,
     /// The last app that was counted in `reported`.
     last_app: Option<AppId>,
     bucket_app: Option<AppId>,
     /// The buckets in which `bucket_app` has breakdowns left to read.
     buckets: BTreeSet<Bucket>,
-    /// The hours that are erased in them.
+    /// The hours that are erased in `buckets`.
     bucket_hours: Range<Hour>,
     /// The segments at the checkpoint's base.
     cursors: Cursors,
     /// The checksum of the erased cells in each bucket that has any.
     erased: BTreeMap<Bucket, Checksum>,
-    /// The damaged buckets that go as a whole; `None` unless the command is an expiry.
+    /// The damaged buckets that are dropped as a whole; `None` unless the command is an expiry.
     write_off: Option<WriteOff>,
     /// The cells of erased series, under their new keys.
     copies: BTreeMap<Bucket, Entries>,
-    /// The same once all is read, as one run for each bucket.
+    /// The `copies` after the walk has finished, merged into one run for each bucket.
     moved: NewRuns,
-    /// All that was found, without the number of apps.
+    /// The totals of everything that was found, including calls. The number of apps is not counted here.
     found: Erased,
-    /// The outcome. It has calls only for a named app without selected requests, which would otherwise seem to have nothing to erase.
+    /// The outcome of the command. Calls are included only for a named app without selected requests, because such an app would otherwise
+    /// seem to have nothing to erase.
     reported: Erased,
-    /// Above the revisions of all that was found.
+    /// A revision that is higher than the revisions of all rollups that were found.
     revision_floor: u64,
-    /// The change of the digest, to XOR with it.
+    /// The value to XOR into the digest.
     digest: u64,
-    /// Quarantined entries that had selected events, without these.
+    /// The quarantined entries that the command changes, in their form after the erasure.
     quarantined: Vec<Quarantined>,
     quarantined_events: u64,
 }
 
 impl Erasing {
-    /// Begins the command at `offset`.
+    /// Begins to execute the command at `offset`.
     pub fn new(offset: Offset, scoped: Arc<ScopedCommand>, inner: &Inner) -> Erasing {
         let command = &scoped.command;
         let last = &inner.summary.erasures.expiry;
@@ -112,19 +116,22 @@ impl Erasing {
         }
     }
 
-    /// Reads some of the selected rollups. Returns whether there was anything left to do. Blocks.
+    /// Reads some of the selected rollups. Returns false if no work was left. Blocks.
     pub fn step(&mut self, reader: &Reader) -> Result<bool, Error> {
         let mut read = 0;
         while read < STEP_ROLLUPS {
+            // Finish the buckets of the current page of hours first, because the next page replaces `bucket_app` and `bucket_hours`.
             if let Some(&bucket) = self.buckets.first() {
                 match self.read_or_write_off(reader, bucket) {
-                    // That passes, whereas an error would stop the node.
+                    // Running out of file descriptors is temporary, so the next step retries. Returning the error would stop the node.
                     Err(Error::Rows(error)) if has_too_many_files(&error) => break,
                     rollups => read += rollups?,
                 }
                 self.buckets.pop_first();
                 continue;
             }
+
+            // Find the next selected hours. The quarantined entries belong to no single app, so they are read once, after the last app.
             let Some(walk) = &mut self.walk else { return self.step_after_walk(reader) };
             let next = walk.next(self.scoped.command.selection(), |prefix, after| {
                 Ok(reader.apps_where(prefix, after, 1, |_| true)?.apps.pop().map(|found| found.app))
@@ -133,17 +140,23 @@ impl Erasing {
                 self.walk = None;
                 return self.read_quarantined(reader).map(|()| true);
             };
+
+            // Read one page of these hours, so that a long history does not exceed the work limit of a step.
             let series = Series::of_app(&app);
             let page = reader.range(&app, hours.clone(), STEP_ROLLUPS)?;
             let end = page.rows.last().filter(|_| page.has_more).map_or(hours.end, |(last, _)| Hour(last.0 + 1));
             walk.reach(end);
             self.bucket_hours = hours.start..end;
+
+            // Queue the buckets of the page. A command that only counts whole hours needs no buckets, because the hours have the totals.
             let buckets = page
                 .rows
                 .iter()
                 .flat_map(|(hour, _)| [Bucket::Day(hour.day()), Bucket::Minutes(*hour), Bucket::Exemplars(*hour)]);
             let keeps_hours = self.scoped.series.is_some();
             self.buckets.extend(buckets.filter(|bucket| (self.erases || keeps_hours) && self.cursors.has(*bucket)));
+
+            // Account for the hours themselves. Erasing a series keeps them, because the events of the series move to `(other)`.
             for (hour, stored) in page.rows.iter().filter(|_| !keeps_hours) {
                 self.count(&app, Erased { apps: 0, hours: 1, events: stored.rollup.events() });
                 self.digest ^= rollup_hash(&series.suffix(*hour), stored);
@@ -158,6 +171,7 @@ impl Erasing {
     fn count(&mut self, app: &AppId, found: Erased) {
         self.found += found;
         let is_named = matches!(self.scoped.command.selection(), Selection::Named(_)) && self.scoped.series.is_none();
+        // A companion holds the calls of its owner, and directly follows the owner in a walk over named apps. See `reported`.
         if is_companion(app.as_str()) && (!is_named || self.last_app == Some(app.owner())) {
             return;
         }
@@ -168,7 +182,7 @@ impl Erasing {
         }
     }
 
-    /// Like [`Erasing::read_bucket`], but a damaged bucket is no error if it expires as a whole.
+    /// Like [`Erasing::read_bucket`], but a damaged bucket is not an error if the whole bucket expires.
     fn read_or_write_off(&mut self, reader: &Reader, bucket: Bucket) -> Result<usize, Error> {
         if self.write_off.as_ref().is_some_and(|write_off| write_off.buckets().contains_key(&bucket)) {
             return Ok(0);
@@ -179,7 +193,7 @@ impl Erasing {
         })
     }
 
-    /// Does some of the work that needs all selected cells to be read. Returns whether there was any left.
+    /// Does one step of the work that can only start after all selected cells have been read. Returns false if no work was left.
     fn step_after_walk(&mut self, reader: &Reader) -> Result<bool, Error> {
         match self.write_off.as_mut().map(|write_off| write_off.step(&reader.shared)) {
             None => self.make_run(reader),
@@ -188,14 +202,17 @@ impl Erasing {
         }
     }
 
-    /// Reads the erased cells of `bucket_app` in a bucket. Returns how much work that was, in rollups. An error changes nothing.
+    /// Reads the erased cells of `bucket_app` in a bucket. Returns the cost of the read, in rollups. An error changes nothing.
     fn read_bucket(&mut self, reader: &Reader, bucket: Bucket) -> Result<usize, Error> {
         let app = self.bucket_app.clone().expect("buckets are those of an app's hours");
         let scoped = Arc::clone(&self.scoped);
+        // Erasing a series removes all exemplars of its app, so the series does not narrow the read of exemplars.
         let series = scoped.series.as_ref().filter(|_| !bucket.has_exemplars());
         let prefix =
             series.map_or_else(|| SeriesKey::encode(&app, None), |series| SeriesKey::erased_prefix(&app, series));
         let windows = bucket.windows_of(|hour| self.bucket_hours.contains(&hour));
+
+        // Read into local variables, so that the bucket can be read again after an error.
         let mut checksummer = Checksummer::new(&reader.shared.sketch);
         let mut moved = series.map(|series| MovedCells::new(bucket, series, &reader.shared.sketch));
         let mut erased = Checksum::default();
@@ -208,6 +225,8 @@ impl Erasing {
             };
             Ok(())
         })?;
+
+        // Record the result. Exemplars have no checksum, so their size shows whether the bucket needs the tombstone.
         if erased != Checksum::default() || (bucket.has_exemplars() && bytes > 0) {
             if let Some(mut moved) = moved {
                 if self.erases {
@@ -221,7 +240,7 @@ impl Erasing {
         Ok(APP_ROLLUPS + bytes / ROLLUP_BYTES)
     }
 
-    /// Turns the copies of one bucket into a run. Returns whether there were any left.
+    /// Merges the copies of one bucket into a run. Returns false if no copies were left.
     fn make_run(&mut self, reader: &Reader) -> Result<bool, Error> {
         let Some((bucket, mut copies)) = self.copies.pop_first() else { return Ok(false) };
         let shared = &reader.shared;
@@ -236,7 +255,7 @@ impl Erasing {
         while let Some(entry) = reader.quarantined(from, 1)?.pop() {
             from = Offset(entry.offset).next();
             let changed = match &self.scoped.series {
-                // A batch can only be renamed as a whole, and may also have recent events.
+                // Instances can only be renamed in a whole batch, and the batch may also contain recent events.
                 Some(ErasedSeries::ExpiredInstances { .. }) => break,
                 Some(series) => {
                     quarantine::without_series(&entry, self.scoped.command.selection(), series).zip(Some(0))
@@ -252,7 +271,7 @@ impl Erasing {
         Ok(())
     }
 
-    /// Returns what was found but is not in the outcome, once all is read.
+    /// Returns the counts that were found but are not part of the outcome. Valid after the last step.
     pub fn unreported(&self) -> ErasedDetails {
         ErasedDetails {
             calls: self.found.events - self.reported.events,
@@ -261,7 +280,7 @@ impl Erasing {
         }
     }
 
-    /// The expiry that holds from this command on, if it brings one.
+    /// Returns the expiry that takes effect with this command, if there is one.
     pub fn expiry(&self) -> Option<&Expiry> {
         match self.scoped.command.selection() {
             Selection::Expired(expiry) if self.erases => Some(expiry),
@@ -269,7 +288,7 @@ impl Erasing {
         }
     }
 
-    /// What hides the erased rollups, once all are read; `None` if nothing is erased.
+    /// Returns the tombstone that hides the erased rollups; `None` if no tombstone is needed. Valid after the last step.
     pub fn tombstone(&self) -> Option<Tombstone> {
         let tombstone = self.erases.then(|| Tombstone {
             offset: self.offset,
@@ -278,11 +297,12 @@ impl Erasing {
             series: self.scoped.series.clone(),
             keeps_app_minutes: self.scoped.series.is_some(),
         });
-        // An erasure that finds nothing leads to a scrub all the same: the log may have repeats of what was erased before.
+        // An explicit erasure triggers a scrub even if it finds nothing, because the log may contain duplicates of events that were
+        // erased earlier.
         tombstone.filter(|tombstone| self.found.hours > 0 || !self.quarantined.is_empty() || tombstone.is_explicit())
     }
 
-    /// Takes what is erased out of memory.
+    /// Removes the erased data from memory.
     pub fn remove_from(&self, recent: &mut Recent) {
         if self.erases {
             if self.scoped.series.is_none() {
@@ -292,8 +312,9 @@ impl Erasing {
         }
     }
 
-    /// Changes the rest of the state, under the same lock of `recent`.
+    /// Updates the rest of the state. The caller must have held the lock of `recent` since `remove_from`.
     pub fn finish(self, inner: &mut Inner) {
+        // Record the outcome and the expiry first, because they also apply to a command that leaves no tombstone.
         let erasures = &mut inner.summary.erasures;
         if erasures.outcomes.len() == OUTCOMES_MAX {
             erasures.outcomes.pop_first();
@@ -304,6 +325,8 @@ impl Erasing {
         if let Some(expiry) = self.expiry() {
             erasures.expiry = expiry.clone();
         }
+
+        // Update the counters and the digest. Erasing a series removes no hours or events from its app.
         let Some(tombstone) = self.tombstone() else { return };
         erasures.revision_floor = erasures.revision_floor.max(self.revision_floor);
         if self.scoped.series.is_none() {
@@ -311,11 +334,13 @@ impl Erasing {
             inner.summary.rollups -= self.found.hours;
         }
         inner.summary.rows_digest ^= self.digest;
+
+        // Hide the erased cells until the sweep. Damaged buckets cannot be rewritten, so they are dropped immediately.
         let tombstone = Arc::new(tombstone);
         self.erased.keys().for_each(|bucket| inner.segments.erase(*bucket, &tombstone));
         let mut removed = self.erased;
         for (bucket, checksum) in self.write_off.iter().flat_map(WriteOff::buckets) {
-            // This replaces what was read before the damage was found.
+            // The checksum of the whole bucket replaces the partial checksum that was read before the damage was found.
             removed.insert(*bucket, *checksum);
             inner.segments.remove(*bucket);
         }
@@ -325,6 +350,8 @@ impl Erasing {
             totals.apply(&change);
             self.moved.add_to(&mut inner.segments, totals);
         }
+
+        // Publish the tombstone. The changed counters make concurrent reads and snapshots notice that their data is outdated.
         inner.tombstones.0.push(tombstone);
         inner.epoch += 1;
         inner.quarantine_changes += self.quarantined.len();

@@ -9,7 +9,7 @@ use hourmark_model::segment::Bucket;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Returns the start of each UTC day that begins before `end` and has instances, ascending.
+/// Returns the start of each UTC day that begins before `end` and has instances, in ascending order.
 ///
 /// A segment without instances is read only once. Late events and imports add new segments, so they are still found.
 pub async fn days_with_instances(state: &PartitionState, end: Hour) -> Result<Vec<Hour>, Error> {

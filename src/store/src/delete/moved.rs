@@ -1,7 +1,7 @@
 //! Copies the cells of erased series to `(other)`, so that an app's routes and labels still add up to its totals. Pure.
 //!
-//! A copy never [counts in the app](Chunk::counts_in_app). The original continues to, because a concurrent merge may have added it to the
-//! app's own minutes already.
+//! A copy never [counts in the app](Chunk::counts_in_app). The original cell continues to count there, because a concurrent merge may
+//! already have added the original to the app's own minutes.
 
 use hourmark_model::domain::{CallSite, Erased, ErasedSeries, SketchConfig};
 use hourmark_model::format::Error;
@@ -15,7 +15,7 @@ pub struct MovedCells<'a> {
     erased: &'a ErasedSeries,
     sketch: &'a SketchConfig,
     entries: Entries,
-    /// The hours that have events, and their sum. Minutes repeat these events, so only days count.
+    /// The hours that have events, and the sum of these events. Minute buckets repeat the same events, so only day buckets are counted.
     hours: WindowSet,
     sum: CellSum,
 }
@@ -25,7 +25,7 @@ impl<'a> MovedCells<'a> {
         MovedCells { bucket, erased, sketch, entries: Entries::default(), hours: 0, sum: CellSum::default() }
     }
 
-    /// Copies some windows of a chunk if its series is erased. Returns the checksum of what the series loses.
+    /// Copies the given windows of a chunk if its series is erased. Returns the checksum of the cells that the series loses.
     pub fn add(
         &mut self,
         key: SeriesKey<'_>,
@@ -55,7 +55,7 @@ impl<'a> MovedCells<'a> {
         Merger::new(self.sketch).merge(&mut self.entries, &mut |key, chunk| out.push(key, chunk, 0))
     }
 
-    /// Returns the number of the copied hours and events.
+    /// Returns how many hours and events were copied.
     pub fn finish(mut self) -> Erased {
         Erased { apps: 0, hours: self.hours.count_ones().into(), events: self.sum.take_rollup(self.sketch).events() }
     }

@@ -1,7 +1,7 @@
-//! Reads what a command would read, before the command is appended.
+//! Rehearses a command before it is appended to the log, by reading all data that the command would read.
 //!
-//! A replica cannot skip a command in its log. If that needs a damaged file, the replica has to be rebuilt, and without another copy the
-//! partition stays closed. So the leader looks first, while the command can still be rejected.
+//! A replica cannot skip a command in its log. If the command needs a damaged file, the replica has to be rebuilt, and without another
+//! replica the partition stays closed. The leader therefore checks first, while the command can still be rejected.
 
 use super::command::ScopedCommand;
 use super::erase::Erasing;
@@ -14,14 +14,14 @@ use std::sync::Arc;
 
 /// Describes a damaged file that a command would need at the moment, if there is one. Changes no stored data.
 pub async fn needed_damage(state: &PartitionState, command: Command, series: Option<ErasedSeries>) -> Option<String> {
-    // Other errors pass, or stop the node whether or not the command follows.
+    // Other errors are temporary, or stop the node whether or not the command is appended.
     let error = rehearse(state, Arc::new(ScopedCommand { command, series })).await.err()?;
     state.shared.is_file_damage(&error).then(|| error.to_string())
 }
 
-/// Runs a command up to the point where it would change the state.
+/// Executes a command, but stops before the state would change.
 pub(super) async fn rehearse(state: &PartitionState, command: Arc<ScopedCommand>) -> Result<Erasing, Error> {
-    // The offset only names the outcome, which a rehearsal does not store.
+    // The offset only identifies the outcome, which a rehearsal does not store.
     let mut erasing = Erasing::new(Offset(0), command, &state.shared.lock());
     loop {
         let reader = state.reader();

@@ -1,7 +1,8 @@
 //! Remembers, across restarts, that the node's files may still hold bytes of rows that were removed. All calls block.
 //!
-//! One row is written with each removal, except for expired hours. Scrubbing exchanges it for another one when it begins, and removes that when it is done. So a
-//! removal during a scrub leads to the next one. All keys lie after those of all partitions.
+//! The sweep of an explicit erasure, and the removal of an old generation or a replica, also write the marker row `NOTED`. An expiry does
+//! not. A scrub replaces that row with `SCRUBBING` at the start, and removes `SCRUBBING` at the end. A removal during a scrub therefore
+//! triggers another scrub. The keys of these rows sort after the keys of all partitions.
 
 use crate::rows::{RowBatch, RowStore, flush_since};
 use std::io;
@@ -10,12 +11,12 @@ const NOTED: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xffremains";
 const SCRUBBING: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xffscrubbing";
 const SCRUBBED_ERASURES: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xffscrubbed-erasures";
 
-/// Makes a batch that removes rows say so.
+/// Adds the marker row to a batch that removes rows.
 pub fn note(batch: &mut RowBatch) {
     batch.put(NOTED.to_vec(), Vec::new());
 }
 
-/// Whether there is anything to scrub. If so, [`end_scrub`] is to follow.
+/// Returns whether there is anything to scrub. If so, the caller must call [`end_scrub`] after the scrub.
 pub fn begin_scrub(rows: &dyn RowStore) -> io::Result<bool> {
     if rows.get(NOTED)?.is_none() {
         return Ok(rows.get(SCRUBBING)?.is_some());
@@ -26,7 +27,7 @@ pub fn begin_scrub(rows: &dyn RowStore) -> io::Result<bool> {
     write(rows, batch).map(|()| true)
 }
 
-/// Notes that nothing is left of what was removed before [`begin_scrub`]. Returns whether nothing was removed since.
+/// Records that the rows removed before [`begin_scrub`] have been scrubbed. Returns true if no rows have been removed since then.
 pub fn end_scrub(rows: &dyn RowStore) -> io::Result<bool> {
     let mut batch = RowBatch::default();
     batch.remove(SCRUBBING.to_vec());
@@ -40,7 +41,7 @@ pub fn scrubbed_erasures(rows: &dyn RowStore) -> io::Result<u64> {
     Ok(stored.map_or(0, u64::from_be_bytes))
 }
 
-/// Stores how many of the cluster's erasures the log has been scrubbed of, as 8 bytes in big-endian order.
+/// Stores how many of the cluster's erasures have been scrubbed from the log, as 8 bytes in big-endian order.
 pub fn set_scrubbed_erasures(rows: &dyn RowStore, count: u64) -> io::Result<()> {
     let mut batch = RowBatch::default();
     batch.put(SCRUBBED_ERASURES.to_vec(), count.to_be_bytes().into());

@@ -1,6 +1,6 @@
 //! Counts what an erasure would remove besides the rollups of requests: calls, exemplars, retained events and quarantined entries.
 //!
-//! Only the leader counts, outside the log. Inside a checkpoint, reading gigabytes of events would hold up every replica.
+//! Only the leader counts, and it does so outside the log. Reading gigabytes of events during a checkpoint would delay every replica.
 
 use super::command::ScopedCommand;
 use super::rehearsal::rehearse;
@@ -14,7 +14,7 @@ use hourmark_model::segment::{Bucket, Chunk, Entries, Merger, SeriesKey};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
 
-/// Counts as of `consumed`. At the deadline, it returns what it has found so far as incomplete.
+/// Counts as of `consumed`. When the deadline passes, returns the counts so far, marked as incomplete.
 pub async fn survey(
     state: &PartitionState,
     selection: Selection,
@@ -31,8 +31,10 @@ pub async fn survey(
 }
 
 async fn count(state: &PartitionState, scoped: &Arc<ScopedCommand>, details: &mut ErasedDetails) -> Result<(), Error> {
+    // A rehearsal finds the calls and the quarantined entries.
     *details += rehearse(state, Arc::clone(scoped)).await?.unreported();
 
+    // Count the exemplars one hour at a time, so that the deadline can interrupt the work and keep a partial result.
     let tasks = &state.shared.environment.tasks;
     let buckets = Vec::from_iter(state.shared.lock().segments.buckets().keys().copied());
     for bucket in buckets {
@@ -42,6 +44,7 @@ async fn count(state: &PartitionState, scoped: &Arc<ScopedCommand>, details: &mu
         }
     }
 
+    // Count the retained events one page at a time, for the same reason.
     let end = state.applied().map_or(0, |applied| applied.next().0);
     let mut from = 0;
     while from < end {
@@ -74,7 +77,7 @@ fn count_exemplars(state: &PartitionState, bucket: Bucket, scoped: &ScopedComman
         })?;
     }
 
-    // Segments that are not merged yet have more exemplars than a query would return.
+    // Merge before counting, because unmerged segments have more exemplars than a query would return.
     let mut details = ErasedDetails::default();
     let mut decoded = Ok(());
     let mut add = |key: SeriesKey<'_>, chunk: Chunk<'_>| {

@@ -1,6 +1,6 @@
-//! Removes erased rollups from the segments and the row store, in the background, and then their tombstone.
+//! Removes erased rollups from the segments and the row store in the background, and then removes their tombstone.
 //!
-//! It changes nothing that a reader sees and keeps no state: each step is one batch, and after a crash it begins again.
+//! The sweep changes nothing that a reader sees, and stores no progress. Each step is one batch, and after a crash the sweep starts again.
 
 use super::remains;
 use super::tombstones::Tombstone;
@@ -14,11 +14,11 @@ use cluster_base::Offset;
 use hourmark_model::domain::{Hour, Selection};
 use std::sync::Arc;
 
-/// Blocks that one step looks at.
+/// How many blocks one step examines.
 const STEP_BLOCKS: usize = 512;
 
 impl PartitionState {
-    /// Whether the retention of this revision of the settings has been applied, and no erased or expired rows are left.
+    /// Returns whether the retention settings of this revision have been applied, and no erased or expired rows are left.
     pub fn is_swept(&self, revision: u64) -> bool {
         let inner = self.shared.lock();
         inner.summary.erasures.expiry.revision >= revision && inner.tombstones.0.is_empty()
@@ -29,16 +29,18 @@ impl PartitionState {
         self.shared.lock().tombstones.0.iter().any(|tombstone| tombstone.is_explicit())
     }
 
-    /// Sweeps all that may be swept now. Returns what explicit erasures have selected among that.
+    /// Sweeps all tombstones that can be swept now. Returns the selections of the explicit erasures among them.
     pub(crate) async fn sweep(&self) -> Result<Vec<Selection>, Error> {
         let mut erased = Vec::new();
         while let Some((generation, tombstone)) = self.next_to_sweep() {
-            // A scrub may follow, so no other copy may be left: in rows that were converted, or in segments that have expired.
+            // A scrub may follow, so all other copies of the data must be removed too. Converted rows and expired segments may have some.
             self.remove_converted_rows().await?;
             self.sweep_events(&tombstone).await?;
             if !self.sweep_segments(tombstone.offset).await? {
                 break;
             }
+
+            // Sweep the row store last, because its final batch removes the stored tombstone, which the files need until they are clean.
             let mut left = Some(Walk::default());
             while let Some(walk) = left {
                 let tombstone = Arc::clone(&tombstone);
@@ -59,7 +61,8 @@ impl PartitionState {
         Ok(erased)
     }
 
-    /// The oldest tombstone, unless what it hides is still needed: by a snapshot, or after a crash to count it again.
+    /// Returns the oldest tombstone, unless the hidden rollups are still needed. A snapshot may be reading these rollups, and until the
+    /// tombstone is durable, a restart has to count them again.
     fn next_to_sweep(&self) -> Option<(keys::Generation, Arc<Tombstone>)> {
         let inner = self.shared.lock();
         let tombstone = inner.tombstones.0.first()?;
@@ -72,7 +75,7 @@ fn is_read(inner: &Inner) -> bool {
     inner.snapshots.iter().any(|overlay| overlay.strong_count() > 0)
 }
 
-/// One step. Returns where to go on, `None` at the end.
+/// Does one step of the sweep. Returns the position for the next step; `None` at the end.
 fn sweep_some(packing: &mut Packing<'_>, tombstone: &Tombstone, mut walk: Walk) -> Result<Option<Walk>, Error> {
     let blocks = packing.blocks;
     for _ in 0..STEP_BLOCKS {
@@ -82,7 +85,7 @@ fn sweep_some(packing: &mut Packing<'_>, tombstone: &Tombstone, mut walk: Walk) 
         });
         let Some((app, hours)) = next? else {
             packing.batch.remove(blocks.key(&keys::tombstone(tombstone.offset)));
-            // A scrub copies the whole store, which would be far too much work for the hour that expires every hour.
+            // An expiry triggers no scrub. Data expires every hour, and a scrub copies the whole store, which would be far too costly.
             if tombstone.is_explicit() {
                 remains::note(packing.batch);
             }

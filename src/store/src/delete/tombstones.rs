@@ -1,11 +1,11 @@
 //! Tombstones hide erased rollups from the moment of the erasure until they are [swept](super::sweep) out of the row store. Pure.
 //!
-//! Rollups that begin after an erasure have higher revisions than all that it has removed. So a tombstone tells them apart, and no cache
-//! takes a new rollup for an old one. Segments have no revisions, and [list](crate::segments::list) their tombstones instead.
-//! Tombstones are a replica's own matter: they are in no snapshot and no digest.
+//! A rollup that is created after an erasure has a higher revision than every rollup that the erasure removed. A tombstone can therefore
+//! tell new rollups from erased rollups, and no cache confuses the two. Segments have no revisions, and [list](crate::segments::list) their
+//! tombstones instead. Tombstones are local to a replica: snapshots and digests do not include them.
 //!
-//! A tombstone's row is a sealed layout (version 1, CRC32C) of a [`Tombstone`] in postcard. In version 2, a route follows, and in
-//! version 3 its [`ErasedSeries`].
+//! A tombstone's row is a sealed layout (version 1, CRC32C) of a [`Tombstone`] in postcard. Version 2 appends a route, and version 3
+//! appends an [`ErasedSeries`].
 
 use crate::rows::series::Series;
 use hourmark_model::domain::{ErasedSeries, Hour, Route, Selection};
@@ -19,19 +19,20 @@ const VERSION: u8 = 1;
 const VERSION_WITH_ROUTE: u8 = 2;
 const VERSION_WITH_SERIES: u8 = 3;
 
-/// What one erasure has removed.
+/// Describes the data that one erasure has removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tombstone {
-    /// The offset of its command.
+    /// The offset of the erasure's command.
     pub offset: u64,
-    /// The hours.
+    /// The erased apps and hours.
     pub selection: Selection,
-    /// Rollups with this revision or a higher one came later.
+    /// Rollups with at least this revision were created after the erasure.
     pub revision_floor: u64,
-    /// The only series that it hides. The hours of apps then stay, because `revision_floor` is 0.
+    /// If set, the tombstone hides only these series. The hours of apps then stay visible, because `revision_floor` is 0.
     #[serde(skip)]
     pub series: Option<ErasedSeries>,
-    /// Whether the hidden minutes still count in their app. They do if it has `series`, except in version 2, where their copies do.
+    /// Whether the hidden minutes still count in their app. This is true for a tombstone with `series`, except in version 2, where the
+    /// copies of the minutes count instead.
     #[serde(skip)]
     pub keeps_app_minutes: bool,
 }
@@ -47,14 +48,15 @@ impl Tombstone {
         stored.revision < self.revision_floor && self.selection.contains(app, hour)
     }
 
-    /// Whether it has selected this hour.
+    /// Returns whether the tombstone's selection contains this hour.
     pub fn covers(&self, series: &Series, hour: Hour) -> bool {
         self.selection.contains(series.app_name(), hour)
     }
 
-    /// Returns the windows that it hides of a series in a segment.
+    /// Returns the windows of a segment's series that the tombstone hides.
     pub fn hidden_windows(&self, bucket: Bucket, key: SeriesKey<'_>) -> WindowSet {
-        // Erasing a series hides all exemplars of its app. If single ones went, the rest would depend on when a replica has merged.
+        // Erasing a series hides all exemplars of its app. If only the matching exemplars were removed, the remaining exemplars would
+        // depend on when a replica has merged its segments.
         if !bucket.has_exemplars() && self.series.as_ref().is_some_and(|series| key.after_erasing(series).is_none()) {
             return 0;
         }
@@ -62,13 +64,13 @@ impl Tombstone {
         bucket.windows_of(|hour| self.selection.contains(app, hour))
     }
 
-    /// Whether somebody requested the erasure, as opposed to hours or instances that have expired.
+    /// Returns whether a user requested the erasure, as opposed to an expiry of hours or instances.
     pub fn is_explicit(&self) -> bool {
         !matches!(self.selection, Selection::Expired(_))
             && !matches!(self.series, Some(ErasedSeries::ExpiredInstances { .. }))
     }
 
-    /// The value of its row.
+    /// Encodes the tombstone as the value of its row.
     pub fn encode(&self) -> Vec<u8> {
         match &self.series {
             Some(series) => codec::seal_value(VERSION_WITH_SERIES, &(self, series)).into(),
@@ -76,7 +78,7 @@ impl Tombstone {
         }
     }
 
-    /// Reads it.
+    /// Decodes a tombstone of any version.
     pub fn decode(bytes: &[u8]) -> Result<Tombstone, Error> {
         match bytes.first() {
             Some(&VERSION_WITH_ROUTE) => {
@@ -94,7 +96,7 @@ impl Tombstone {
     }
 }
 
-/// The tombstones of a partition, oldest first. There are none most of the time.
+/// The tombstones of a partition, oldest first. The list is usually empty.
 #[derive(Debug, Clone, Default)]
 pub struct Tombstones(pub Vec<Arc<Tombstone>>);
 

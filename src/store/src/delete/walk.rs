@@ -1,21 +1,23 @@
-//! Goes through the hours of a selection, app by app, in steps between which the rows may change.
+//! Iterates over the hours of a selection, app by app. The rows may change between two steps.
 
 use crate::error::Error;
 use hourmark_model::domain::{AppId, Hour, Selection, is_companion};
 use std::ops::{Bound, Range};
 
-/// How far it has come.
+/// The position of an iteration.
 #[derive(Debug, Default)]
 pub struct Walk {
     app: Option<AppId>,
-    /// The app's hours before this one are done.
+    /// The app's hours before this hour have been processed.
     from: Hour,
 }
 
 impl Walk {
-    /// An app and its next selected hours, which may be none; `None` at the end. [`Walk::reach`] says how many of them are done.
+    /// Returns an app and its next range of selected hours, which may be empty; `None` at the end. The caller reports its progress within
+    /// the range through [`Walk::reach`].
     ///
-    /// `next_stored`: the first app that has rollups and a prefix, after a name or of all.
+    /// `next_stored(prefix, after)` must return the first app that has rollups and whose name starts with `prefix`. If `after` is given,
+    /// the name must also sort after `after`.
     pub fn next(
         &mut self,
         selection: &Selection,
@@ -26,6 +28,8 @@ impl Walk {
         {
             return Ok(Some((app.clone(), hours)));
         }
+
+        // The current app is finished, so choose the next app. Selecting an app by name also selects its companion.
         let after = self.app.as_ref().map(AppId::as_str);
         let next = match selection {
             Selection::Named(_) if after.is_some_and(|app| !is_companion(app)) => {
@@ -45,7 +49,7 @@ impl Walk {
         }))
     }
 
-    /// Notes that the app's hours before `hour` are done.
+    /// Records that the app's hours before `hour` have been processed.
     pub fn reach(&mut self, hour: Hour) {
         self.from = hour;
     }

@@ -1,7 +1,7 @@
-//! Lets an expiry drop a damaged bucket without reading it, if no app keeps any of its hours.
+//! Lets an expiry drop a damaged bucket without reading it, if all hours of the bucket have expired for all apps.
 //!
-//! The digest must still lose exactly the bucket's cells, as it does on the replicas that can read them. The minutes of an hour have a
-//! checksum of their own. All days share one, so the share of a damaged day is what remains after the other days have been read.
+//! The digest must still lose exactly the bucket's cells, as on the replicas that can read the bucket. The minutes of each hour have their
+//! own checksum. All days share one checksum, so the part of a damaged day is computed by subtracting all other days.
 
 use crate::error::Error;
 use crate::segments::cursor::Cursors;
@@ -14,12 +14,12 @@ use std::sync::Arc;
 
 /// The damaged buckets that one expiry drops.
 pub struct WriteOff {
-    /// No app keeps an earlier hour.
+    /// All hours before this hour have expired for all apps.
     horizon: Hour,
     /// The totals and the segments at the checkpoint's base.
     totals: BreakdownTotals,
     cursors: Cursors,
-    /// What the totals lose with each bucket. The first damaged day stands for all damaged days.
+    /// The checksum to subtract from the totals for each bucket. The first damaged day carries the checksum of all damaged days.
     buckets: BTreeMap<Bucket, Checksum>,
     /// The first damaged day, and the days that are still to be subtracted from its checksum.
     unread: Option<(Bucket, Vec<Bucket>)>,
@@ -36,7 +36,8 @@ impl WriteOff {
         }
     }
 
-    /// Returns the buckets, each with what the totals lose. It is complete once [`WriteOff::step`] has returned false.
+    /// Returns the buckets, each with the checksum to subtract from the totals. The checksums are final once [`WriteOff::step`] has
+    /// returned false.
     pub fn buckets(&self) -> &BTreeMap<Bucket, Checksum> {
         &self.buckets
     }
@@ -55,7 +56,8 @@ impl WriteOff {
         true
     }
 
-    /// Reads one of the other days, after all damaged buckets have been added. Returns whether there was one. An error changes nothing.
+    /// Subtracts one of the other days. Returns false if no day was left. All damaged buckets must have been added before. An error
+    /// changes nothing.
     pub fn step(&mut self, shared: &Shared) -> Result<bool, Error> {
         let Some((damaged, days)) = &mut self.unread else { return Ok(false) };
         let Some(&day) = days.last() else { return Ok(false) };

@@ -1,8 +1,8 @@
 //! Corrects the arrival times of retained events after the log's clock has shifted. Pure.
 //!
-//! Files of events never change, so their times are corrected whenever they are read. An event that seems to have arrived after the clock
-//! went back counts as having arrived at that moment. Arrival times thus still never decrease within a partition. If the clock then jumps
-//! forward by as much, the nodes' clocks were behind, and the stored times hold again.
+//! Files of events never change, so their times are corrected whenever they are read. When the clock is set back, the arrival times of the
+//! existing events are capped at the new time. Arrival times thus still never decrease within a partition. If the clock later jumps forward
+//! by the same amount, the nodes' clocks were behind, and the stored times are valid again.
 
 use super::page::Span;
 use crate::dedup::lead_after_repair;
@@ -11,18 +11,19 @@ use serde::{Deserialize, Serialize};
 /// The corrections that concern the retained entries of a partition. All times are in ms since the epoch.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Arrivals {
-    /// The corrections that cannot be undone, each with its offset and its time. Both ascend. Only logs of 0.6.0 add to them.
+    /// The corrections that cannot be undone, each with its offset and its time. Offsets and times both ascend. Only logs of release 0.6.0
+    /// add such corrections.
     pub limits: Vec<(u64, u64)>,
     /// The later corrections, oldest first.
     pub corrections: Vec<Correction>,
-    /// The latest time to which a repair has moved any arrival; 0 if none has. Cursors with earlier times may be out of date.
+    /// The latest time to which a repair has moved any arrival; 0 if no repair has. Cursors with earlier times may be out of date.
     pub raised_to_ms: u64,
 }
 
-/// What a clock mark at `offset` has done to the entries before it. `to_ms` is the time of the mark.
+/// The effect of a clock mark at `offset` on the earlier entries. `to_ms` is the time of the mark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Correction {
-    /// No entry has arrived after `to_ms`. Repairs of `lead_ms` undo this, and restore `first_ms` of the retention mark.
+    /// Arrival times are capped at `to_ms`. Repairs that add up to `lead_ms` undo the cap, and restore `first_ms` of the retention mark.
     Back { offset: u64, to_ms: u64, lead_ms: u64, first_ms: u64 },
     /// The entries from `start` on arrived while the clocks were behind, and count as having arrived at `to_ms`.
     Undone { offset: u64, to_ms: u64, start: u64 },
@@ -31,21 +32,22 @@ pub enum Correction {
 }
 
 impl Arrivals {
-    /// Notes for good that no entry before `offset` has arrived after `time_ms`.
+    /// Records permanently that no entry before `offset` has arrived after `time_ms`.
     pub fn limit(&mut self, offset: u64, time_ms: u64) {
         self.limits.retain(|(_, limit_ms)| *limit_ms < time_ms);
         self.limits.push((offset, time_ms));
     }
 
-    /// Notes that the mark at `offset` has set the clock back by `lead_ms`, to `to_ms`. `first_ms` is that of the retention mark.
+    /// Records that the mark at `offset` has set the clock back by `lead_ms`, to `to_ms`. `first_ms` comes from the retention mark.
     pub fn set_back(&mut self, offset: u64, lead_ms: u64, to_ms: u64, first_ms: u64) {
         self.raised_to_ms = self.raised_to_ms.min(to_ms + 1);
         self.corrections.push(Correction::Back { offset, to_ms, lead_ms, first_ms });
     }
 
-    /// Notes that the mark at `offset` has repaired the clock by `by_ms`, to `to_ms`. If that undoes corrections, returns the `first_ms`
-    /// from before them.
+    /// Records that the mark at `offset` has repaired the clock by `by_ms`, to `to_ms`. If the repair undoes corrections, returns the
+    /// `first_ms` from before these corrections.
     pub fn repair(&mut self, offset: u64, by_ms: u64, to_ms: u64) -> Option<u64> {
+        // Offset the jump against the earlier steps back, newest first. A step is undone only if the jump cancels its lead.
         let mut left_ms = by_ms;
         let mut undone = None;
         for (index, correction) in self.corrections.iter_mut().enumerate().rev() {
@@ -63,6 +65,8 @@ impl Arrivals {
             self.corrections.truncate(index);
             self.corrections.push(Correction::Undone { offset, to_ms, start });
         }
+
+        // The rest of the jump must not make any entry older.
         self.corrections.push(Correction::Skipped { offset, to_ms, by_ms: left_ms });
         undone.map(|(.., first_ms)| first_ms.min(to_ms))
     }
@@ -85,7 +89,7 @@ impl Arrivals {
         Span { start_ms: self.time(span.start, span.start_ms), end_ms, ..span }
     }
 
-    /// Returns the time from which a page ages. It is later than the end of the page by the jumps that were skipped.
+    /// Returns the time from which a page ages: the end of the page, plus the clock jumps that were skipped.
     pub(super) fn aging_from_ms(&self, span: Span) -> u64 {
         self.corrected(span.end - 1, span.end_ms - 1, self.corrections.iter()) + 1
     }

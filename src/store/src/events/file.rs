@@ -1,7 +1,7 @@
 //! A file of events. All calls block.
 //!
-//! The file `events/<partition>-<number>.events` is a sequence of [pages](super::page). Its index is in the row that lists it, so a
-//! partition opens without touching the file.
+//! The file `events/<partition>-<number>.events` is a sequence of [pages](super::page). The index is stored in the file's row, so a
+//! partition opens without reading the file.
 
 use super::page::{EventPage, Span};
 use crate::error::Error;
@@ -14,24 +14,26 @@ use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
-/// A file ends once it has this many bytes. Expiry frees whole files, and an erasure holds one in memory.
+/// A file ends once it has this many bytes. Expiry frees only whole files, and an erasure holds a whole file in memory.
 const FULL_BYTES: u64 = if cfg!(test) { 1024 } else { 8 << 20 };
 const LOST: &str = "some of its events were lost with a damaged file";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct EventFile {
     pub number: u64,
-    /// Each page, and where it is in the file.
+    /// The span of each page, and the page's byte range in the file.
     pub index: Vec<(Span, Range<u64>)>,
-    /// A range with the hours of all its events. The first sweep finds it, so that a flush need not decode them.
+    /// A range that contains the hours of all events in the file. The first sweep computes the range, so that a flush need not
+    /// decode events.
     #[serde(skip)]
     pub hours: OnceLock<Range<Hour>>,
-    /// Whether a full disk has made the node remove it, although it is still listed. Changes under the lock for compacting.
+    /// Whether the node has removed the file because of a full disk, although the file is still listed. Changes only under the
+    /// `compacting` lock.
     #[serde(skip)]
     pub is_given_up: AtomicBool,
 }
 
-/// Writes pages to new files. If it is dropped before [`Writer::keep`], they are removed.
+/// Writes pages to new files. Dropping the writer before [`Writer::keep`] removes the files.
 pub struct Writer {
     files: Files,
     written: Vec<Arc<EventFile>>,
@@ -39,7 +41,7 @@ pub struct Writer {
 }
 
 impl EventFile {
-    /// Returns the offset after its last entry.
+    /// Returns the offset after the file's last entry.
     pub fn end(&self) -> u64 {
         self.index.last().map_or(0, |(span, _)| span.end)
     }
@@ -48,7 +50,7 @@ impl EventFile {
         self.index.last().map_or(0, |(_, place)| place.end)
     }
 
-    /// Reads and checks a page. Damage is not an error: it is noted in `files`, and the page is lost.
+    /// Reads and checks a page. Damage is not an error: the damage is recorded in `files`, and a lost page is returned.
     pub fn read(&self, files: &Files, page: usize) -> Result<EventPage, Error> {
         let (span, place) = &self.index[page];
         let read = files.read(self.number, place.start, place.end).and_then(|bytes| match EventPage::decode(&bytes) {
@@ -71,7 +73,7 @@ impl Writer {
         Writer { files: files.clone(), written: Vec::new(), open: None }
     }
 
-    /// Writes pages to new files, and returns these; durable on return.
+    /// Writes pages to new files, and returns the files; durable on return.
     pub fn write_all<'a>(
         files: &Files,
         pages: impl IntoIterator<Item = &'a EventPage>,
@@ -107,7 +109,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns the synced files, which are no longer removed.
+    /// Returns the synced files, and prevents their removal when the writer is dropped.
     pub fn keep(mut self) -> Vec<Arc<EventFile>> {
         std::mem::take(&mut self.written)
     }

@@ -1,4 +1,4 @@
-//! Which pages and files of events a partition has.
+//! Tracks the pages and files of events that a partition has.
 
 use super::file::EventFile;
 use super::page::{EventPage, FULL_BYTES, Span};
@@ -9,7 +9,7 @@ use hourmark_model::format::RetainedEntry;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The pages at one moment, oldest first. Their files are not removed while it exists.
+/// The pages at one moment, oldest first. Their files are not removed while this value exists.
 #[derive(Clone, Default)]
 pub struct Pages {
     pub files: Arc<Vec<Arc<EventFile>>>,
@@ -28,12 +28,12 @@ pub struct EventList {
     pages: Pages,
     /// The size of the entries that no flush has taken yet.
     queued_bytes: usize,
-    /// How many more bytes the last page takes. It takes none once a flush has it.
+    /// How many more bytes fit into the last page. This is 0 once a flush has taken the page.
     room: usize,
     /// The outdated rows, by the number of their file.
     changed: BTreeMap<u64, Option<Arc<EventFile>>>,
     pub retirement: Retirement<EventFile>,
-    /// The last page that this node has [given up](super::shortage). The list keeps such pages until a mark expires them.
+    /// The last page that this node has [dropped for lack of space](super::shortage). The list keeps such pages until a mark expires them.
     pub given_up: Option<Span>,
 }
 
@@ -51,7 +51,7 @@ impl Numbered for EventFile {
 }
 
 impl Pages {
-    /// Returns the pages after those for which `is_passed` holds.
+    /// Returns the pages in order, skipping the leading pages for which `is_passed` is true.
     pub fn after(&self, is_passed: impl Fn(Span) -> bool) -> impl DoubleEndedIterator<Item = Place<'_>> {
         let passed = self.files.partition_point(|file| file.index.last().is_none_or(|(span, _)| is_passed(*span)));
         let stored =
@@ -85,7 +85,7 @@ impl Place<'_> {
 }
 
 impl EventList {
-    /// Returns the list that the row store has. `others`: further files, which the next flush makes unnecessary.
+    /// Returns the list as it is stored in the row store. `others` are unlisted files, which can be removed after the next flush.
     pub fn new(mut files: Vec<Arc<EventFile>>, others: impl IntoIterator<Item = u64>) -> EventList {
         files.sort_by_key(|file| file.end());
         let mut list =
@@ -126,7 +126,7 @@ impl EventList {
         self.splice(0..self.pages.files.partition_point(|file| file.end() <= first), Vec::new());
     }
 
-    /// Replaces pages in memory by the files to which a flush has written them. Those before `first` have expired meanwhile.
+    /// Replaces pages in memory with the files to which a flush has written them. The entries before `first` have expired in the meantime.
     pub fn add_flushed(&mut self, files: Vec<Arc<EventFile>>, first: u64) {
         let end = files.last().map_or(0, |file| file.end());
         self.pages.queued.retain(|page| page.span.end > end);
@@ -134,7 +134,7 @@ impl EventList {
         self.expire(first);
     }
 
-    /// Replaces a file by its new version. Returns false, and discards that version, if the list no longer has the file.
+    /// Replaces a file with its new version. If the list no longer has the file, discards the new version and returns false.
     pub fn replace(&mut self, old: &Arc<EventFile>, new: Vec<Arc<EventFile>>) -> bool {
         let place = self.pages.files.iter().position(|file| Arc::ptr_eq(file, old));
         match place {
@@ -144,7 +144,7 @@ impl EventList {
         place.is_some()
     }
 
-    /// Replaces everything by the files of a snapshot, which is durable.
+    /// Replaces all pages and files with the files of a durable snapshot.
     pub fn install(&mut self, files: Vec<Arc<EventFile>>) {
         let old = std::mem::replace(self, EventList::new(files, []));
         self.retirement = old.retirement;

@@ -1,6 +1,6 @@
 //! A page: consecutive entries that are read and checked together. Pure.
 //!
-//! It is a sealed layout (version 1, CRC32C) of a [`EventPage`] in postcard.
+//! A page is stored as a sealed layout (version 1, CRC32C) of an [`EventPage`] in postcard.
 
 use crate::delete::tombstones::Tombstone;
 use bytes::Bytes;
@@ -15,11 +15,11 @@ pub const FULL_BYTES: usize = if cfg!(test) { 512 } else { 128 << 10 };
 /// The part of the log that a page covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span {
-    /// The offset of its first entry.
+    /// The offset of the page's first entry.
     pub start: u64,
-    /// The offset after its last entry.
+    /// The offset after the page's last entry.
     pub end: u64,
-    /// The same as arrival times.
+    /// `start_ms` and `end_ms` give the same half-open range in arrival times.
     pub start_ms: u64,
     pub end_ms: u64,
 }
@@ -65,7 +65,7 @@ impl EventPage {
     }
 }
 
-/// Applies to each entry the erasures that came after it. Returns whether that has changed any.
+/// Applies each tombstone to the entries before its offset. Returns whether any entry has changed.
 pub fn erase(entries: &mut [RetainedEntry], tombstones: &[Arc<Tombstone>]) -> bool {
     let mut is_changed = false;
     for tombstone in tombstones {

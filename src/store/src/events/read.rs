@@ -16,23 +16,23 @@ use hourmark_scan::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 /// The least space that a file takes on a disk.
 const BLOCK_BYTES: u64 = 4096;
 
-/// Returns what holds after the marks up to `consumed`.
+/// Returns the combined effect of the retention marks up to `consumed`.
 pub fn mark(state: &PartitionState) -> RetentionMark {
     state.shared.lock().summary.retained.mark
 }
 
-/// Returns how many events a replica keeps; `None` if retention is off.
+/// Returns the disk usage and the start time of a replica's retained events; `None` if retention is off.
 pub fn usage(state: &PartitionState) -> Option<EventUsage> {
     let inner = state.shared.lock();
     let mark = readable(&inner);
     mark.is_on.then(|| usage_of(mark, inner.events.pages()))
 }
 
-/// Returns a mark that expires the pages that are older than `period_ms` at `now_ms`, and those beyond `bytes_max`; `None` if there are
-/// none.
+/// Returns a mark that expires the pages that are older than `period_ms` at `now_ms`, and the oldest pages that do not fit into
+/// `bytes_max`. Returns `None` if no page has to expire.
 pub fn expiry(state: &PartitionState, now_ms: u64, period_ms: u64, bytes_max: u64) -> Option<RetentionMark> {
     let inner = state.shared.lock();
-    // After a repair of the clocks, nothing gets older until its mark has corrected the arrival times.
+    // After a repair of the clocks, events must not age until the repair's mark has corrected the arrival times.
     let clock = inner.summary.clock();
     let now_ms = if clock.is_repair(now_ms) { clock.marked_ms() } else { now_ms };
     let since_ms = now_ms.saturating_sub(period_ms);
@@ -41,6 +41,7 @@ pub fn expiry(state: &PartitionState, now_ms: u64, period_ms: u64, bytes_max: u6
     let arrivals = inner.summary.arrivals.clone();
     drop(inner);
 
+    // Search from the newest page backwards. The first page that exceeds a limit expires, together with all older pages.
     let mut bytes = 0;
     let newest = pages.after(|span| span.end <= mark.first).rfind(|place| {
         bytes += place.disk_bytes().next_multiple_of(BLOCK_BYTES);
@@ -52,8 +53,8 @@ pub fn expiry(state: &PartitionState, now_ms: u64, period_ms: u64, bytes_max: u6
 
 /// Reads consecutive entries as of `applied`. Blocks.
 ///
-/// Fails with [`Error::Busy`] while an erasure or a change of the setting waits for its checkpoint, because an earlier leader may have
-/// confirmed it already.
+/// Fails with [`Error::Busy`] while an erasure or a change of the retention setting waits for its checkpoint, because an earlier leader may
+/// already have confirmed the operation.
 pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<EventRun, EventGap>, Error> {
     let inner = state.shared.lock();
     let mark = readable(&inner);
@@ -68,7 +69,7 @@ pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<
         Ok(from) => from,
         Err(gap) => return Ok(Err(gap)),
     };
-    // An entry arrives no earlier than those before it, whatever its own stamp is.
+    // An entry arrives no earlier than the preceding entries, whatever its own stamp is.
     let stamp_ms = if inner.summary.clock_ms < from.time_ms { from.time_ms } else { 0 };
     let next = inner.tail.first_accepted(from.offset, stamp_ms).unwrap_or(end);
     let pages = inner.events.pages().clone();
@@ -76,6 +77,7 @@ pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<
     let arrivals = inner.summary.arrivals.clone();
     drop(inner);
 
+    // Read the files without the lock. The cloned list of pages keeps the files from being removed.
     let mut run = EventRun { next, end, usage: usage_of(mark, &pages), ..EventRun::default() };
     if let Some(gap) = fill(&mut run, &pages, &arrivals, &state.shared.event_files, from, selection.bytes_max)? {
         return Ok(Err(gap));
@@ -86,8 +88,8 @@ pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<
     Ok(Ok(run))
 }
 
-/// Counts the events that an erasure would remove or change in the first page at the offset `from` or later. Also returns the offset
-/// after that page, or `None` if there is no page. Blocks.
+/// Counts the events that an erasure would remove or change in the first page at the offset `from` or later. Also returns the offset after
+/// that page. Returns `None` if there is no such page. Blocks.
 pub fn count_erased(
     state: &PartitionState,
     from: u64,
@@ -101,7 +103,7 @@ pub fn count_erased(
 
     let Some(place) = pages.after(|span| span.end <= from).next() else { return Ok(None) };
     let mut page = place.read(&state.shared.event_files)?;
-    // A repair may bring these events back.
+    // A lost page makes the count incomplete, because a repair may bring its events back.
     let incomplete = page.is_lost();
     page.entries.retain(|entry| entry.offset >= from);
     erase(&mut page.entries, &tombstones.0);
@@ -138,7 +140,7 @@ impl Bound {
     }
 }
 
-/// Adds entries to a run. If it cannot take all of them, it ends at the first one that is left.
+/// Adds entries to a run. If the run cannot include all entries, its `next` position is set to the first entry that is left out.
 fn fill(
     run: &mut EventRun,
     pages: &Pages,
@@ -150,8 +152,10 @@ fn fill(
     let mut bytes = 0;
     for place in pages.after(|span| span.end <= from.offset || arrivals.span(span).end_ms <= from.time_ms) {
         let span = arrivals.span(place.span());
+        // A full run needs no further page, unless the page starts before `from`. Only its entries then give the next position.
         let is_needed = bytes < bytes_max || span.start < from.offset || span.start_ms < from.time_ms;
         let Some(page) = is_needed.then(|| place.read(files)).transpose()?.filter(|page| !page.is_lost()) else {
+            // Report a lost page as a gap only if the run is empty, so that the caller first gets the entries before the gap.
             (run.next, run.next_ms) = (span.start, Some(span.start_ms));
             return Ok((is_needed && run.entries.is_empty()).then_some(EventGap::Damaged(span.end_ms)));
         };

@@ -1,6 +1,7 @@
-//! Checks the files of events, and replaces those that have erased events or lost pages.
+//! Checks the files of events, and replaces the files that have erased events or lost pages.
 //!
-//! A rewrite changes only the list in memory. The next flush makes that durable; after a crash before it, the old file still counts.
+//! A rewrite changes only the list in memory, and the next flush makes the change durable. After a crash before that flush, the old file is
+//! still used.
 
 use super::file::{EventFile, Writer};
 use super::page::{self, EventPage};
@@ -17,13 +18,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
-/// A sweep flushes after it has copied this much, which bounds the disk space that it needs.
+/// A sweep flushes after copying this many bytes, which bounds the disk space that the sweep needs.
 const COPIED_BYTES_MAX: u64 = 64 << 20;
 
 /// The other replicas of a partition.
 #[async_trait]
 pub trait Peers: Sync {
-    /// Reads from a replica whose log reaches at least the position `end`. Returns `None` if none has the entries.
+    /// Reads from a replica whose log reaches at least the position `end`. Returns `None` if no replica has the entries.
     async fn read(&self, selection: EventSelection, end: u64) -> Option<EventRun>;
 }
 
@@ -32,10 +33,11 @@ pub fn damage(state: &PartitionState) -> Vec<String> {
     damaged_files(state).into_iter().map(|(_, what)| what).collect()
 }
 
-/// Copies the lost pages from other replicas, as far as these have them.
+/// Copies the lost pages that other replicas still have.
 pub async fn repair(state: &PartitionState, peers: &impl Peers) -> Result<(), Error> {
     for (file, what) in damaged_files(state) {
-        // The copies must lack all that was erased so far. The sweep of a later erasure replaces the file, or finds its new version.
+        // The copies must contain no erased events, so the peer must have applied as much as this replica. The sweep of a later erasure
+        // either replaces the file first, or finds the file's new version.
         let end = state.applied().map_or(0, |applied| applied.next().0);
         let mut pages = state.read_events(&file).await?;
         let lost = pages.iter().filter(|page| page.is_lost()).count();
@@ -78,7 +80,7 @@ fn damaged_files(state: &PartitionState) -> Vec<(Arc<EventFile>, String)> {
         let inner = state.shared.lock();
         (Arc::clone(&inner.events.pages().files), readable(&inner).first)
     };
-    // A file that was given up is missing on purpose.
+    // A file that was dropped for lack of space is missing on purpose.
     listed
         .iter()
         .filter(|file| file.end() > first)
@@ -89,7 +91,7 @@ fn damaged_files(state: &PartitionState) -> Vec<(Arc<EventFile>, String)> {
 impl PartitionState {
     /// Reads all files from the disk, so that [`damage`] is complete.
     pub(crate) async fn check_events(&self) -> Result<(), Error> {
-        // The files that were given up are missing on purpose.
+        // Skip the files that were dropped for lack of space, which are missing on purpose.
         let first = readable(&self.shared.lock()).first;
         let mut offsets = first..self.applied().map_or(0, |applied| applied.next().0);
         while let Some(file) = self.next_event_file(&offsets)? {
@@ -104,7 +106,7 @@ impl PartitionState {
         Ok(())
     }
 
-    /// Rewrites the files with events that a durable tombstone hides. Nobody knows what damaged bytes have, so they go too.
+    /// Rewrites the files with events that a durable tombstone hides. Damaged pages might contain such events, so they are removed too.
     pub(crate) async fn sweep_events(&self, tombstone: &Arc<Tombstone>) -> Result<(), Error> {
         let mut offsets = 0..tombstone.offset;
         let mut copied_bytes = 0;
@@ -126,13 +128,14 @@ impl PartitionState {
         Ok(())
     }
 
-    /// Returns the pages of a file after an erasure; `None` if the file can stay.
+    /// Returns the pages of a file after an erasure; `None` if the file needs no rewrite.
     async fn pages_after(
         &self,
         file: &Arc<EventFile>,
         tombstone: &Arc<Tombstone>,
     ) -> Result<Option<Vec<EventPage>>, Error> {
-        // A file that was given up is missing on purpose, and its erased events are gone with it. The lock keeps it from going during the read.
+        // A file that was dropped for lack of space is missing on purpose, and its erased events are gone too. The lock prevents the file
+        // from being dropped during the read.
         let _turn = self.shared.compacting.lock().await;
         if file.is_given_up.load(Ordering::Relaxed) {
             return Ok(None);
@@ -141,7 +144,7 @@ impl PartitionState {
         let files = self.shared.event_files.clone();
         let first = mark(self).first;
         let erase = move || {
-            // The expired pages are still on the disk, so they matter too.
+            // Read the expired pages too, because their bytes are still on the disk.
             let mut pages = file.read_from(&files, 0)?;
             let mut is_changed = pages.iter().any(EventPage::is_lost);
             if !is_changed {
@@ -156,7 +159,7 @@ impl PartitionState {
         self.shared.environment.tasks.background(erase).await
     }
 
-    /// Returns the first file that overlaps these offsets. Callers hold one at a time, so that the others can expire.
+    /// Returns the first file that overlaps these offsets. Callers hold one file at a time, so that the other files can expire.
     fn next_event_file(&self, offsets: &Range<u64>) -> Result<Option<Arc<EventFile>>, Error> {
         let inner = self.shared.lock();
         let file = inner.events.file_from(offsets.start).filter(|file| file.index[0].0.start < offsets.end);
@@ -172,7 +175,7 @@ impl PartitionState {
             .await
     }
 
-    /// Replaces a file by these pages. Returns false if it has left the list meanwhile.
+    /// Replaces a file with these pages. Returns false if the file has left the list in the meantime.
     async fn replace_events(&self, old: &Arc<EventFile>, pages: Vec<EventPage>) -> Result<bool, Error> {
         let _turn = self.shared.compacting.lock().await;
         if self.shared.lock().condition != Condition::Sound {

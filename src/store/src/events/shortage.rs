@@ -1,7 +1,8 @@
-//! Gives up the oldest retained events of a replica whose disk is running full.
+//! Drops the oldest retained events of a replica whose disk is almost full.
 //!
-//! An ordinary expiry needs space first: for its mark in the log, and for a flush. So the node removes the files immediately, and asks for
-//! the mark afterwards. The files stay listed until then, so that a restart finds them missing and no consumer skips events silently.
+//! An ordinary expiry needs space first, for its mark in the log and for a flush. The node therefore removes the files immediately, and
+//! requests the mark afterwards. The files stay listed until the mark is applied, so that a restart finds them missing and no consumer
+//! skips events silently.
 
 use super::file::EventFile;
 use crate::state::{Condition, Inner, PartitionState};
@@ -10,15 +11,15 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Returns when the events of the oldest file that is left arrived, in ms since the epoch.
+/// Returns the time at which the oldest remaining file ends, as an arrival time in ms since the epoch.
 pub fn oldest_file_ms(state: &PartitionState) -> Option<u64> {
     let inner = state.shared.lock();
     Some(inner.summary.arrivals.span(oldest_file(&inner)?.index.last()?.0).end_ms)
 }
 
-/// Removes the oldest file that is left, and returns its size. Returns 0 if there is none.
+/// Removes the oldest remaining file, and returns its size. Returns 0 if no file is left.
 pub async fn give_up_oldest_file(state: &PartitionState) -> io::Result<u64> {
-    // A partition cannot be opened again meanwhile, which could give the file's number to another file.
+    // The lock prevents a reopening of the partition, which could give the file's number to another file.
     let _turn = state.shared.compacting.lock().await;
     let file = {
         let mut inner = state.shared.lock();
@@ -32,8 +33,8 @@ pub async fn give_up_oldest_file(state: &PartitionState) -> io::Result<u64> {
     Ok(file.bytes())
 }
 
-/// Gives up the events that wait for a flush, so that the flush needs no space for them once the mark is applied. Does nothing while a
-/// file is left, because the oldest events go first. Returns whether there were any.
+/// Drops the events that wait for a flush, so that the flush needs no space for them once the mark is applied. Does nothing while a file is
+/// left, because the oldest events are dropped first. Returns whether any events were dropped.
 pub fn give_up_queued(state: &PartitionState) -> bool {
     let mut inner = state.shared.lock();
     let first = readable(&inner).first;
@@ -43,13 +44,14 @@ pub fn give_up_queued(state: &PartitionState) -> bool {
     last.is_some()
 }
 
-/// Returns the mark that would expire on all replicas what this one has given up; `None` if they have it.
+/// Returns the mark that would make all replicas expire the events that this replica has dropped; `None` if the partition's mark already
+/// covers these events.
 pub fn missing_mark(state: &PartitionState) -> Option<RetentionMark> {
     let inner = state.shared.lock();
     Some(readable(&inner)).filter(|mark| *mark != inner.summary.retained.mark)
 }
 
-/// Returns the partition's mark, advanced past what this replica has given up.
+/// Returns the partition's mark, advanced past the events that this replica has dropped.
 pub(super) fn readable(inner: &Inner) -> RetentionMark {
     let mark = inner.summary.retained.mark;
     match inner.events.given_up.filter(|span| mark.is_on && span.end > mark.first) {

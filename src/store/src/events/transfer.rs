@@ -1,7 +1,7 @@
 //! Retained events in a snapshot. All calls block.
 //!
-//! A page can be larger than a chunk, so it is sent in pieces. Each is a row whose suffix is the kind, and then 1 for the last piece or
-//! 0 for any other. A lost page is sent as lost, so that damage never keeps the rollups from being copied.
+//! A page can be larger than a chunk, so pages are sent in pieces. Each piece is a row whose suffix is the row kind, followed by 1 for the
+//! last piece or 0 for any other piece. A lost page is sent as lost, so that damage never prevents the rollups from being copied.
 
 use super::file::Writer;
 use super::list::Pages;
@@ -20,7 +20,7 @@ const PIECE_BYTES: usize = if cfg!(test) { 100 } else { SNAPSHOT_CHUNK_BYTES_MAX
 #[derive(Default)]
 pub struct Sender {
     pub pages: Pages,
-    /// The first offset that is left.
+    /// The first offset that has not been sent yet.
     pub next: u64,
 }
 
@@ -33,7 +33,7 @@ pub struct Receiver {
 }
 
 impl Sender {
-    /// Returns the rows of the next page, without what is erased; `None` after the last page.
+    /// Returns the rows of the next page, without the erased events; `None` after the last page.
     pub fn next_rows(&mut self, files: &Files, tombstones: &Tombstones) -> Result<Option<Vec<Row>>, Error> {
         let next = self
             .pages
@@ -56,7 +56,7 @@ impl Receiver {
         Receiver { writer: Writer::new(files), pieces: Vec::new(), end: 0 }
     }
 
-    /// Takes the next row of events.
+    /// Adds the next piece of a page, and writes the page after its last piece.
     pub fn add(&mut self, suffix: &[u8], piece: &[u8]) -> Result<(), Error> {
         self.pieces.extend_from_slice(piece);
         if suffix.last() == Some(&0) && self.pieces.len() <= ENTRY_BYTES_MAX {

@@ -1,4 +1,4 @@
-//! Reads the minutes of apps as a whole in one hour. All calls block.
+//! Reads the per-minute totals of apps in one hour. All calls block.
 
 use crate::error::Error;
 use crate::segments::cursor::{Cursor, Visit};
@@ -7,14 +7,16 @@ use hourmark_model::domain::{AppId, Hour, SketchConfig};
 use hourmark_model::segment::{ALL_WINDOWS, Chunk, Merger, SeriesKey, WindowSet};
 use xxhash_rust::xxh3::Xxh3;
 
-/// The sum of fewer apps, or of a smaller segment, would save too little for its memory. Tests have only a few of both.
+/// Caching the sum of fewer apps, or of a smaller segment, would not be worth the memory. Tests use lower values, because they have
+/// little data.
 const CACHED_APPS_MIN: usize = if cfg!(test) { 2 } else { 8 };
 const CACHED_SEGMENT_BYTES_MIN: u64 = if cfg!(test) { 1 } else { 64 << 10 };
 
 /// An hour of an app, and which of its minutes are needed.
 pub type Wanted = (Hour, AppId, WindowSet);
 
-/// Calls `each` with chunks that add up to the wanted minutes. The apps are ascending, and `cursors` are those of their hour.
+/// Calls `each` with chunks that add up to the wanted minutes. `apps` must be sorted and have the same hour, and `cursors` must belong to
+/// that hour.
 pub fn visit(
     cursors: &mut [Cursor],
     apps: &[Wanted],

@@ -7,13 +7,14 @@ use hourmark_model::segment::{Bucket, Merger, SeriesKey};
 use hourmark_scan::{ExemplarList, ExemplarSelection, OpenExemplars, StoredAt};
 use std::collections::BTreeSet;
 
-/// Returns the selected exemplars among the stored ones and `open`, which may repeat some of them. Holds one hour at a time. Blocks.
+/// Returns the selected exemplars from the segments and from `open`, which may repeat stored exemplars. Holds one hour in memory at a
+/// time. Blocks.
 pub fn exemplars(
     reader: &Reader,
     selection: &ExemplarSelection,
     mut open: OpenExemplars,
 ) -> Result<(ExemplarList, StoredAt), Error> {
-    // Segments are immutable, so only getting their list may have to be repeated.
+    // Segments are immutable, so a retry only has to get their list again.
     let (at, mut cursors) = reader.consistently(|_| reader.segments().0, |_, cursors| Ok(cursors))?;
     let stored = cursors.buckets().filter(|bucket| bucket.has_exemplars()).map(|bucket| bucket.hours().start);
     let hours: BTreeSet<Hour> =
@@ -33,7 +34,7 @@ pub fn exemplars(
     Ok((list, at))
 }
 
-/// Returns the newest hour whose exemplars must expire, with all earlier ones, for the rest to fit into `bytes_max`.
+/// Returns the newest hour whose exemplars must expire, together with all earlier hours, so that the rest fits into `bytes_max`.
 pub fn exemplars_beyond(reader: &Reader, bytes_max: u64) -> Option<Hour> {
     let segments = &reader.shared.lock().segments;
     // Unless exemplars are turned off, the newest hour stays, because it has the current incidents.

@@ -1,6 +1,6 @@
-//! Where the series of a scan are among the [keys](SeriesKey) of an app. Pure.
+//! Locates the series of a scan among the [keys](SeriesKey) of an app. Pure.
 //!
-//! Each function returns a prefix that all wanted keys have. Other keys may have it too.
+//! Each function returns a prefix of all wanted keys. Other keys may have the same prefix.
 
 use hourmark_model::domain::{AppId, LabelName, LabelValue, Route};
 use hourmark_model::segment::SeriesKey;

@@ -10,10 +10,10 @@ use hourmark_scan::{LinkPage, LinkSelection, OpenExemplars};
 /// A page ends with the app that brings it to this size.
 const PAGE_BYTES: usize = 512 << 10;
 
-/// Skipping an app counts as so many bytes.
+/// Visiting an app counts as this many bytes, so that a page also ends if its apps are skipped.
 const APP_BYTES: usize = 128;
 
-/// Returns a page of stored links, and all links of that hour in `open`. Blocks.
+/// Returns a page of the stored links of an hour, together with all links of that hour in `open`. Blocks.
 pub fn links(reader: &Reader, selection: &LinkSelection, mut open: OpenExemplars) -> Result<LinkPage, Error> {
     let LinkSelection { apps, hour, after } = selection;
     let (_, mut cursors) = reader.consistently(|_| reader.segments().0, |_, cursors| Ok(cursors))?;
@@ -28,7 +28,7 @@ pub fn links(reader: &Reader, selection: &LinkSelection, mut open: OpenExemplars
         .map_err(|error| damaged(reader.shared.id, &[], error))?;
 
     let bucket = Bucket::Exemplars(*hour);
-    // A zero byte ends the app in a key.
+    // In a key, a zero byte follows the app's name. The name followed by the byte 1 therefore sorts after all keys of the app.
     let end_of = |app: &AppId| format!("{app}\u{1}");
     let mut from = after.as_ref().map_or_else(|| apps.text.clone(), end_of);
     while page.through.is_none()

@@ -1,12 +1,11 @@
-//! Reads of stored rollups. A row in memory replaces the one in the store, and all rows of a response are as of one
-//! `consumed`.
+//! Reads stored rollups. A row in memory overrides the row in the row store, and all rows of a response are as of one `consumed`.
 //!
-//! Memory is read under the lock of `recent`, the store without it. Rows of the store can be newer than what was read from memory
-//! only if a flush, an erasure or a snapshot came in between. The read then starts again, and after a few attempts
-//! reads the store under the lock too.
+//! Memory is read under the lock of `recent`, and the row store is read without that lock. The stored rows can be newer than the rows from
+//! memory only if a flush, an erasure or a snapshot happened between the two reads. The read is then retried. After a few attempts, the row
+//! store is read under the lock too.
 //!
-//! Reads block: for microseconds if one row is read from the store, and for as long as a flush applies a batch if one does,
-//! because sled lets nobody read meanwhile. Reads of ranges and lists belong on a thread for blocking work.
+//! Reads block. Reading one row from the row store takes microseconds. While a flush applies a batch, reads have to wait, because sled
+//! allows no concurrent reads. Reads of ranges and lists belong on a thread for blocking work.
 
 mod app_minutes;
 pub mod exemplars;
@@ -34,7 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;
 
-/// Attempts to read without keeping the lock.
+/// How many times a read is attempted without holding the lock of `recent` throughout.
 const ATTEMPTS_MAX: u32 = 3;
 
 /// Reads of one partition's stored rollups. Cheap to clone.
@@ -51,7 +50,7 @@ impl PartitionState {
 }
 
 impl Reader {
-    /// The rollup of an app and hour. Keeps it in memory, so that hours that are read often need no access to the store.
+    /// Returns the rollup of an app and hour. The rollup is cached, so that frequently read hours need no access to the row store.
     pub fn get(&self, app: &AppId, hour: Hour) -> Result<(StoredAt, Option<Arc<StoredRollup>>), Error> {
         let app = &Series::of_app(app);
         let (at, epoch, (row, is_in_memory)) = self.consistently_in_epoch(
@@ -69,7 +68,7 @@ impl Reader {
         let stored = row.as_ref().map(|row| Arc::clone(row.stored()));
         if let Some(row) = row.filter(|_| !is_in_memory) {
             let mut recent = self.shared.lock_recent();
-            // Only if no flush may have changed the row in the store since.
+            // Cache the row only if no flush can have changed it in the row store since the read.
             if self.shared.lock().epoch == epoch {
                 recent.keep_read(app, hour, row);
             }
@@ -77,7 +76,7 @@ impl Reader {
         Ok((at, stored))
     }
 
-    /// An app's hours in a range, oldest first, at most `limit`.
+    /// Returns at most `limit` of an app's hours in a range, oldest first.
     pub fn range(&self, app: &AppId, hours: Range<Hour>, limit: usize) -> Result<StoredHours, Error> {
         let add = |rows: &mut Vec<_>, hour, row| rows.push((hour, row));
         let Collected { at, content: rows, has_more, is_known } =
@@ -85,7 +84,7 @@ impl Reader {
         Ok(StoredHours { at, rows, has_more, is_known })
     }
 
-    /// An app's hours in a range, merged, the oldest `limit` at most.
+    /// Returns an app's hours in a range, merged into one rollup. Only the oldest `limit` hours are included.
     pub fn summary(&self, app: &AppId, hours: Range<Hour>, limit: usize) -> Result<StoredSummary, Error> {
         let add = |(hours, rollup): &mut (Vec<Hour>, Rollup), hour, row: Arc<StoredRollup>| {
             hours.push(hour);
@@ -127,7 +126,7 @@ impl Reader {
         Ok(Collected { at, content, has_more, is_known })
     }
 
-    /// Apps whose names begin with `prefix` and come after `after`, at most `limit`.
+    /// Returns at most `limit` apps whose names begin with `prefix` and sort after `after`.
     pub fn apps(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<StoredApps, Error> {
         self.apps_where(prefix, after, limit, |name| !is_companion(name))
     }
@@ -162,7 +161,7 @@ impl Reader {
         Ok(StoredApps { at, apps, has_more })
     }
 
-    /// Which hours of the app have a rollup, in a span that contains `hour` and takes one block to read.
+    /// Returns which hours of the app have a rollup, within a span around `hour`. The span is chosen so that only one block is unpacked.
     pub fn hours_near(&self, app: &AppId, hour: Hour) -> Result<FilledHours, Error> {
         let app = &Series::of_app(app);
         let (_, near) = self.consistently(
@@ -185,7 +184,7 @@ impl Reader {
         Ok(near)
     }
 
-    /// Quarantined entries from an offset on, oldest first, at most `limit`.
+    /// Returns at most `limit` quarantined entries from the offset `from` on, oldest first.
     pub fn quarantined(&self, from: Offset, limit: usize) -> Result<Vec<Quarantined>, Error> {
         let (_, entries) = self.consistently(
             |recent| recent.quarantined(from.0).take(limit).cloned().collect::<Vec<_>>(),
@@ -233,7 +232,7 @@ impl Reader {
                 return Ok((at, epoch, self.checked(generation, read)?));
             }
         }
-        // Each attempt met a flush. With the lock held none can be captured.
+        // Every attempt overlapped with a change. Hold the lock of `recent` throughout, so that no flush can be captured.
         let _long_hold = self.shared.begin_long_hold();
         let recent = self.shared.lock_recent();
         let (at, generation, epoch) = {
@@ -245,20 +244,20 @@ impl Reader {
         Ok((at, epoch, self.checked(generation, read)?))
     }
 
-    /// Reports damage that a read has found. Only for reads that are known to be consistent: others may miss rows that were
-    /// removed meanwhile.
+    /// Reports damage that a read has found. Use this only for reads that are known to be consistent, because other reads may miss rows
+    /// that were removed concurrently.
     fn checked<T>(&self, generation: Generation, read: Result<T, Error>) -> Result<T, Error> {
         read.inspect_err(|error| self.shared.report(generation, error))
     }
 
-    /// Whether the epoch is the same as before the read. `Closed` if the rows may have been removed meanwhile.
+    /// Returns whether the epoch is the same as before the read. Fails with `Closed` if the rows may have been removed in the meantime.
     fn is_still(&self, epoch: u64) -> Result<bool, Error> {
         let inner = self.shared.lock();
         if inner.condition == Condition::Closed { Err(Error::Closed) } else { Ok(inner.epoch == epoch) }
     }
 
-    /// Calls `each` for the rows of a range in order; a row in memory replaces the one in the store. Returns whether `each` ended
-    /// it early.
+    /// Calls `each` for the rows of a range in order. A row in memory overrides the stored row. Returns whether `each` stopped the
+    /// iteration early.
     fn merged(
         &self,
         generation: Generation,
@@ -293,7 +292,7 @@ impl Reader {
         Ok(first)
     }
 
-    /// The first apps of a range. Seeks from one app to the next instead of reading all of their rows.
+    /// Returns the first `wanted` apps of a range. Seeks from one app to the next instead of reading all of their rows.
     fn merged_apps(
         &self,
         generation: Generation,
@@ -313,6 +312,8 @@ impl Reader {
             if !is_listed(app.app_name()) {
                 continue;
             }
+
+            // The blocks give the first and last hour without decoding. Only if a tombstone covers such an hour are rollups read.
             let (mut first, mut last) = (block.first(), blocks.before(&app, None)?.unwrap_or(block).last());
             if tombstones.cover(&app, first) {
                 let Some(kept) = self.first_stored(generation, &app)? else { continue };
@@ -332,8 +333,8 @@ impl Reader {
         Ok(apps.into_values().take(wanted).collect())
     }
 
-    /// The first `limit` entries in the store, without those that are `known` from memory: a full disk may have lost some of
-    /// their pieces.
+    /// Returns the first `limit` quarantined entries in the row store. Entries that are `known` from memory are left out, because a full
+    /// disk may have lost some of their pieces.
     fn stored_quarantined(
         &self,
         generation: Generation,

@@ -23,20 +23,21 @@ const READ_EVENTS: u64 = 400;
 /// With more events in an hour, the minutes of an app are sketches and hardly grow.
 const HOUR_EVENTS_MAX: u64 = 4000;
 
-/// Each page opens all buckets of its app again, so it gets one more budget of reads for this many buckets, up to a limit.
+/// Each page has to reopen all buckets of its app. To amortize that cost, a page gets one budget of reads for every this many buckets, up
+/// to `BUDGETS_MAX`.
 const BUCKETS_PER_BUDGET: usize = 32;
 const BUDGETS_MAX: usize = 8;
 
-/// Whether a page keeps its apps apart.
+/// How a page groups its series.
 #[derive(Debug, Clone, Copy)]
 pub enum Grouping<'a> {
     /// Each series has its own rollups.
     BySeries,
-    /// The same, except for the groups that cannot be among the first of a ranking.
+    /// Like `BySeries`, but leaves out the groups that cannot be at the top of a ranking.
     Ranked(&'a Shortlist),
     /// Only the groups are needed, so the rollups of apps as a whole may lack hours.
     OnlyGroups,
-    /// All apps are merged, under the name of the first one. Only for apps as a whole.
+    /// All apps are merged under the name of the first app. Only valid for scans of apps as a whole.
     Total,
 }
 
@@ -46,21 +47,22 @@ pub struct PageBuilder<'a> {
     sketch: &'a SketchConfig,
     /// Whether all apps are [merged](Grouping::Total).
     is_total: bool,
-    /// Whether the page has the rollups of apps' hours, as opposed to only those of their routes or labels.
+    /// Whether the page has the rollups of apps' hours, as opposed to only the rollups of their routes or labels.
     has_app_hours: bool,
     shortlist: Option<Shortlist>,
     minutes_from: Hour,
     collector: Collector<'a>,
     cursors: Cursors,
-    /// Reading an app's minutes passes all its routes. With the same cursors, its groups would seek back and read their pages again.
+    /// Separate cursors for the minutes of apps. Reading these minutes moves past all routes of the app, so shared cursors would have to
+    /// seek back and reread pages for the app's groups.
     app_cursors: Cursors,
-    /// The current sum: the slices of its minutes, and those of its hours. Allocated on first use, because many scans need none.
+    /// The current sum, with one set of slices for minutes and one for hours. Allocated on first use, because many scans need no slices.
     slices: Option<Box<[Slices; 2]>>,
     /// With [`Grouping::Total`], the first app.
     first_app: Option<AppId>,
     /// The minutes to read for apps as a whole: for the current app, or with [`Grouping::Total`] for all apps so far.
     app_minutes: Vec<app_minutes::Wanted>,
-    /// What to read of the current app's routes and labels.
+    /// The windows to read from the current app's routes and labels, by bucket.
     series_windows: BTreeMap<Bucket, WindowSet>,
     /// The current app's hours that overlap a period, by day.
     days: BTreeMap<Bucket, WindowSet>,
@@ -95,8 +97,8 @@ impl<'a> PageBuilder<'a> {
         }
     }
 
-    /// Adds an hour of the current app without its rollup, which then need not be decoded. Returns false, and adds nothing, if the page
-    /// needs the rollup.
+    /// Adds an hour of the current app without its rollup, so that the rollup need not be decoded. If the page needs the rollup, adds
+    /// nothing and returns false.
     pub fn add_bare_hour(&mut self, hour: Hour) -> bool {
         // Only the rollup tells whether the hour has the minutes that a period needs.
         if self.has_app_hours || self.selection.series.periods.cut(hour) {
@@ -107,7 +109,7 @@ impl<'a> PageBuilder<'a> {
         true
     }
 
-    /// Adds an hour of an app that overlaps a period, and notes what has to be read of its routes and minutes.
+    /// Adds an app's hour that overlaps a period, and notes which windows of its routes and minutes have to be read.
     pub fn add_hour(&mut self, app: &AppId, hour: Hour, rollup: Cow<'_, Rollup>) {
         if self.selection.needs_breakdowns() {
             self.note_series_windows(hour, rollup.has_minutes() && hour >= self.minutes_from);
@@ -123,7 +125,8 @@ impl<'a> PageBuilder<'a> {
         }
     }
 
-    /// Adds the minutes and groups of the app whose hours were added last. Returns the last group if the page is full before the end.
+    /// Adds the minutes and groups of the app whose hours were added last. If the page fills up before the app's last group, returns the
+    /// last group that was added.
     pub fn end_app(&mut self, app: &AppId) -> Result<Option<LabelValue>, Error> {
         self.collector.count_reads(1);
         if !self.is_total {
@@ -132,15 +135,19 @@ impl<'a> PageBuilder<'a> {
         if self.days.is_empty() {
             return Ok(None);
         }
+
+        // Check whether the app has an overflow series in the scanned hours.
         let selection = self.selection;
         let ordered = key_ranges::of_ordered_groups(app, selection);
         if ordered.is_none() {
-            // The pass over scattered groups sees these hours anyway.
+            // Skip the hours that the pass over scattered groups reads anyway, because that pass also detects overflows.
             for (day, windows) in &mut self.days {
                 *windows &= !self.series_windows.get(day).unwrap_or(&0);
             }
         }
         self.find_overflow(app)?;
+
+        // Add the total of a filtered scan, unless an earlier page has already started this app. The groups follow the total.
         if selection.is_filtered() && selection.series.last_route(app).is_none() {
             self.read_selected(app)?;
             self.collect(app, None);
@@ -161,7 +168,7 @@ impl<'a> PageBuilder<'a> {
         self.collector.is_full()
     }
 
-    /// Returns the page, which ends at `through`, and what it has left out.
+    /// Returns the page, which ends at `through`, and the counts of the groups that were left out.
     pub fn finish(mut self, through: Option<Cursor>) -> Result<(SeriesPage, LeftOut), Error> {
         if let Some(name) = self.first_app.take() {
             self.add_app_minutes(&name)?;
@@ -173,6 +180,8 @@ impl<'a> PageBuilder<'a> {
         let (day, all) = (Bucket::Day(hour.day()), Minute::all_of(hour));
         let window = 1 << (hour.0 - hour.day().0);
         *self.days.entry(day).or_default() |= window;
+
+        // A period that covers the whole hour needs the hour's window in the day bucket. Any other period needs single minutes.
         let periods = &self.selection.series.periods.0;
         let periods = &periods[periods.partition_point(|period| period.end <= all.start)..];
         let (mut needs_hour, mut minutes) = (false, 0);
@@ -183,7 +192,7 @@ impl<'a> PageBuilder<'a> {
             }
         }
         if minutes != 0 && !has_minutes {
-            // Only counting tells whether a series has all its minutes.
+            // The app lacks some minutes. Read the hour and all its minutes, because only their counts show whether a series is complete.
             (needs_hour, minutes) = (true, Bucket::Minutes(hour).windows());
             self.incomplete.push(hour);
         }
@@ -222,11 +231,12 @@ impl<'a> PageBuilder<'a> {
         Ok(())
     }
 
-    /// Adds the groups that follow `prefix` in the keys of an app. Returns the last one if the page is full before the end.
+    /// Adds the groups whose names follow `prefix` in the keys of an app. If the page fills up before the app's last group, returns the
+    /// last group that was added.
     fn add_ordered_groups(&mut self, app: &AppId, prefix: &[u8]) -> Result<Option<LabelValue>, Error> {
         let selection = self.selection;
-        // Each bucket waits at its next group, so a short-lived instance costs only the days that have it. A group is named by the
-        // start of its keys, which ends with a zero byte and so sorts before any longer name.
+        // Merge the buckets through a heap that holds the next group of each bucket, so that a short-lived instance costs work only on its
+        // own days. A group is identified by the prefix of its keys. The prefix ends with a zero byte, and so sorts before any longer name.
         let mut waiting = BinaryHeap::new();
         let after = selection.series.last_route(app).map_or("", LabelValue::as_str);
         let from = [prefix, after.as_bytes(), &[1]].concat();
@@ -238,6 +248,8 @@ impl<'a> PageBuilder<'a> {
                 waiting.push(Reverse((start, bucket, windows)));
             }
         }
+
+        // Read the groups in order. Each group is summed over all buckets that have it, and then moved into the page.
         let budgets = (self.series_windows.len() / BUCKETS_PER_BUDGET).clamp(1, BUDGETS_MAX);
         let (mut reads, mut rollups, mut current) = (0, 0, Vec::new());
         while let Some(Reverse((start, ..))) = waiting.peek() {
@@ -254,7 +266,7 @@ impl<'a> PageBuilder<'a> {
             self.collector.count_reads(1 + bytes / READ_BYTES);
             reads += 1 + bytes / READ_BYTES;
             rollups += self.collect_group(app, name);
-            // A page ends between apps unless one is large, because an export cannot read other partitions in the middle of an app.
+            // Only a large app is split across pages, because an export cannot read other partitions in the middle of an app.
             if self.collector.is_full()
                 && reads / budgets + rollups >= selection.series.reads_max
                 && !waiting.is_empty()
@@ -265,13 +277,13 @@ impl<'a> PageBuilder<'a> {
         Ok(None)
     }
 
-    /// Adds a group to the current sum. The bucket's cursors are at the keys that begin with `start`. Returns the bytes visited.
+    /// Adds a group to the current sum. The bucket's cursors must be at the keys that begin with `start`. Returns the bytes visited.
     fn read_group(&mut self, bucket: Bucket, windows: WindowSet, start: &[u8], name: &[u8]) -> Result<usize, Error> {
         let (selection, mut bytes) = (self.selection, 0);
         for cursor in self.cursors.of(bucket) {
             cursor.visit_from_here(windows, |key, _| key.0.starts_with(start), &mut |key, chunk, windows| {
                 bytes += chunk.0.len();
-                // A shorter key is that of the app, to which an erased series has left its events.
+                // A shorter key is the app's own key. It carries the events that an erased series has left to the app.
                 let is_own = key.0.len() >= start.len()
                     && (!selection.is_filtered() || selection.group_of(key.parts()) == Some(name));
                 if is_own {
@@ -284,9 +296,9 @@ impl<'a> PageBuilder<'a> {
         Ok(bytes)
     }
 
-    /// Like [`PageBuilder::collect`] for a group, unless the shortlist rules it out.
+    /// Like [`PageBuilder::collect`] for a group, unless the shortlist rules the group out.
     fn collect_group(&mut self, app: &AppId, name: &[u8]) -> usize {
-        // Only the rollups of a group tell whether it lacks the minutes of an incomplete hour.
+        // With incomplete hours, no group is ruled out early, because only its rollups show whether the group lacks minutes.
         if let (Some(shortlist), Some(slices), true) =
             (&mut self.shortlist, &mut self.slices, self.incomplete.is_empty())
         {
@@ -312,12 +324,13 @@ impl<'a> PageBuilder<'a> {
         rollups
     }
 
-    /// Adds the groups of an app in one pass over all of its keys. Returns the last one if the page has no room for all.
+    /// Adds the groups of an app in one pass over all its keys. If the page has no room for all groups, returns the last group that
+    /// was added.
     fn add_scattered_groups(&mut self, app: &AppId) -> Result<Option<LabelValue>, Error> {
         let selection = self.selection;
         let after = selection.series.last_route(app).map(|after| after.as_str().as_bytes());
         let prefix = SeriesKey::encode(app, None);
-        // Periods may overlap, so that one slice becomes many rollups.
+        // Periods may overlap, and one slice then becomes many rollups. Reduce the limit for slices accordingly.
         let periods = &selection.series.periods;
         let overlap = periods.0.iter().take_while(|period| period.start < periods.0[0].end).count().max(1);
         let mut groups = ScatteredGroups::new(periods, selection.series.reads_max / overlap, self.sketch);
@@ -360,7 +373,7 @@ impl<'a> PageBuilder<'a> {
         Ok(())
     }
 
-    /// Moves the current sum into the page, as a group of an app or as its total. Returns the number of its rollups.
+    /// Moves the current sum into the page, as a group of an app or as the app's total. Returns the number of added rollups.
     fn collect(&mut self, app: &AppId, group: Option<&LabelValue>) -> usize {
         let Some(mut slices) = self.slices.take() else { return 0 };
         let [minutes, hours] = &mut *slices;
@@ -377,6 +390,7 @@ impl<'a> PageBuilder<'a> {
         minutes: impl IntoIterator<Item = (Minute, Rollup)>,
         hours: impl IntoIterator<Item = (Minute, Rollup)>,
     ) {
+        // In an incomplete hour, a series has all its minutes only if they add up to the hour's count.
         let mut in_minutes: BTreeMap<Hour, u64> = self.incomplete.iter().map(|hour| (*hour, 0)).collect();
         for (start, rollup) in minutes {
             in_minutes.entry(start.hour()).and_modify(|count| *count += rollup.count());
@@ -389,9 +403,9 @@ impl<'a> PageBuilder<'a> {
     }
 }
 
-/// Replaces `start` by the start of the keys of the next group, and moves the cursors there. Returns false if there is none.
+/// Replaces `start` with the key prefix of the next group, and moves the cursors to that group. Returns false if no group is left.
 ///
-/// The cursors must have passed the group in `start`. The next one may have no wanted events.
+/// The cursors must have passed the group in `start`. The next group may have no wanted events.
 fn next_group(
     cursors: &mut [SegmentCursor],
     selection: &PageSelection,
@@ -422,7 +436,7 @@ fn slices_of<'s>(sum: &'s mut Option<Box<[Slices; 2]>>, selection: &PageSelectio
     &mut both[usize::from(matches!(bucket, Bucket::Day(_)))]
 }
 
-/// Returns those of `minutes` that lie in an hour, as its windows.
+/// Returns the part of `minutes` that lies in an hour, as a set of the hour's windows.
 fn minute_windows(hour: Hour, minutes: &Range<Minute>) -> WindowSet {
     let all = Minute::all_of(hour);
     let [start, end] = [minutes.start, minutes.end].map(|minute| minute.clamp(all.start, all.end).0 - all.start.0);

@@ -1,6 +1,6 @@
-//! Reads the stored rollups of many series, a page at a time. As all reads, it is of one `consumed`, and blocks.
+//! Reads the stored rollups of many series, a page at a time. Like all reads, a page is as of one `consumed`, and reading it blocks.
 //!
-//! The hours of the apps lead the way: an app has rollups by route or minute only for the hours that it has itself.
+//! The hours of the apps drive the scan, because an app has rollups by route or minute only in the hours for which it has an hourly rollup.
 
 use super::Reader;
 use super::page::{Grouping, PageBuilder};
@@ -24,7 +24,7 @@ type Rows = Vec<(Hour, Arc<StoredRollup>)>;
 struct InMemory {
     /// The hours of the apps, ascending by app and hour.
     apps: Vec<(Series, Rows)>,
-    /// As [`SeriesPage::through`].
+    /// See [`SeriesPage::through`].
     through: Option<AppId>,
 }
 
@@ -39,7 +39,8 @@ impl Reader {
         Ok(self.names_in_day(&SeriesKey::routes_prefix(app), day, |key| key.route())?.into_keys().collect())
     }
 
-    /// Returns what `name_of` finds in the keys with a prefix, each with the hours of the day in which it has events.
+    /// Returns the names that `name_of` extracts from the keys with a prefix. Each name comes with the hours of the day in which it
+    /// has events.
     fn names_in_day<T: Ord>(
         &self,
         prefix: &[u8],
@@ -88,8 +89,8 @@ impl Reader {
         (Cursors::new(Arc::clone(inner.segments.buckets())), inner.summary.minutes_from())
     }
 
-    /// Goes through the apps of the store and of memory together. A lookup behind an app's last wanted block finds the next app's first
-    /// one, so most apps take one to three.
+    /// Iterates over the apps of the row store and of memory together. The lookup after an app's last wanted block finds the first block of
+    /// the next app, so most apps need one to three lookups.
     fn scan_store(
         &self,
         generation: Generation,
@@ -108,6 +109,8 @@ impl Reader {
             && through.as_ref().is_none_or(|through| app <= *through)
         {
             let rows = recent.next_if(|(other, _)| *other == series).map(|(_, rows)| rows).unwrap_or_default();
+
+            // Add the stored hours. Each lookup seeks to the next wanted hour, so blocks between the periods are not unpacked.
             let mut wanted = periods.next_hour(Hour(0)).filter(|_| apps.has(app.as_str()));
             while let Some((_, block)) = next.take_if(|(other, _)| *other == series) {
                 wanted = wanted.and_then(|hour| periods.next_hour(hour.max(block.first())));
@@ -128,11 +131,15 @@ impl Reader {
                 }
                 next = lookup(wanted.map_or_else(|| series.end(), |hour| series.suffix(hour)))?;
             }
+
+            // Add the rows from memory, which override the stored hours that were skipped above.
             for (hour, row) in &rows {
                 if !page.add_bare_hour(*hour) {
                     page.add_hour(&app, *hour, Cow::Borrowed(&row.rollup));
                 }
             }
+
+            // The page ends within the app if not all groups fit. Otherwise a full page ends after the app.
             if let Some(route) = page.end_app(&app)? {
                 return page.finish(Some(Cursor { app, route: Some(route) }));
             }
@@ -156,8 +163,8 @@ pub fn scan_series(reader: &Reader, selection: &PageSelection) -> Result<StoredS
 
 /// Returns a page of a scan of groups, for a ranking or for a list.
 ///
-/// A ranking passes a `shortlist`, and the page lacks the groups that it rules out. A list passes none, and the rollups of apps as a whole
-/// may lack hours. Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
+/// A ranking passes a `shortlist`, and the page omits the groups that the shortlist rules out. A list passes `None`, and the rollups of
+/// apps as a whole may then lack hours. Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
 pub fn scan_groups(
     reader: &Reader,
     selection: &PageSelection,
@@ -167,7 +174,8 @@ pub fn scan_groups(
     reader.page(selection, shortlist.map_or(Grouping::OnlyGroups, Grouping::Ranked), last)
 }
 
-/// Returns a page of a scan in which the apps may be merged under the name of the first one, which saves a rollup for each app and period.
+/// Returns a page of a scan in which the apps may be merged under the name of the first app. Merging saves a rollup for each app
+/// and period.
 ///
 /// Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
 pub fn scan_totals(reader: &Reader, selection: &PageSelection, last: Option<&AppId>) -> Result<StoredSeries, Error> {
@@ -178,7 +186,7 @@ pub fn scan_totals(reader: &Reader, selection: &PageSelection, last: Option<&App
     }
 }
 
-/// Runs under the lock of `recent`, so apps that are not wanted count towards the limit too.
+/// Returns the selected rows in memory. This runs under the lock of `recent`, so skipped apps count towards the limit too.
 fn in_memory(recent: &Recent, selection: &SeriesSelection) -> InMemory {
     let SeriesSelection { apps: filter, periods, reads_max, .. } = selection;
     let (mut apps, mut reads, span) = (Vec::new(), 0, periods.hours());

@@ -1,7 +1,7 @@
 //! Adds up groups whose series are scattered among the keys of an app, such as its versions, in one pass over the segments. Pure.
 //!
-//! An old app has thousands of versions, each with events on a few days. So groups have only the rollups that they need, and share one
-//! set of accumulators. If the rollups exceed a page, the last groups are left to the next page.
+//! An old app has thousands of versions, each with events on a few days. Each group therefore has only the rollups that it needs, and all
+//! groups share one set of accumulators. If the rollups exceed a page, the last groups are left to the next page.
 
 use super::slices::Slices;
 use hourmark_model::domain::{Minute, Rollup, SketchConfig};
@@ -12,15 +12,15 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Range;
 
-/// Chunks wait until their bucket ends or they have this size, so that those of one group are added up together.
+/// Chunks are buffered until their bucket ends or the buffer has this size, so that the chunks of one group are added up together.
 const WAITING_BYTES_MAX: usize = if cfg!(test) { 256 } else { 1 << 20 };
 
-/// The rollups from a group's minutes and those from its hours, by the start of their slice.
+/// The rollups from a group's minutes and the rollups from its hours, each by the start of their slice.
 type Sums = [BTreeMap<Minute, Rollup>; 2];
 
 /// The first groups of an app.
 pub struct ScatteredGroups<'a> {
-    /// Their rollups so far.
+    /// The rollups so far, by group.
     pub sums: BTreeMap<Vec<u8>, Sums>,
     /// The first group that is left to the next page.
     pub end: Option<Vec<u8>>,
@@ -34,7 +34,7 @@ pub struct ScatteredGroups<'a> {
 }
 
 impl<'a> ScatteredGroups<'a> {
-    /// Begins without groups. It keeps at least one, however many rollups that has.
+    /// Begins without groups. At least one group is always kept, even if it has more than `rollups_max` rollups.
     pub fn new(periods: &Spans, rollups_max: usize, sketch: &'a SketchConfig) -> ScatteredGroups<'a> {
         ScatteredGroups {
             sums: BTreeMap::new(),
@@ -59,7 +59,7 @@ impl<'a> ScatteredGroups<'a> {
         if self.waiting_bytes.len() >= WAITING_BYTES_MAX { self.flush(bucket) } else { Ok(()) }
     }
 
-    /// Adds up the waiting chunks, which are all of this bucket.
+    /// Adds up the buffered chunks, which must all belong to this bucket.
     pub fn flush(&mut self, bucket: Bucket) -> Result<(), Error> {
         for (group, chunks) in std::mem::take(&mut self.waiting) {
             if !self.is_on_page(&group) {

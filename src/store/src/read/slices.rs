@@ -1,7 +1,8 @@
 //! Accumulates the cells of a scan. Pure.
 //!
-//! The starts and ends of the periods, and the borders of the hours that they cut, divide time into *slices*. All windows of a slice count
-//! in the same periods. So cells are added to one accumulator for each slice, and only its sum becomes a rollup.
+//! Time is divided into *slices* at the start and end of each period, and at the borders of the hours that contain these points. All
+//! windows of a slice count in the same periods. Cells are therefore added to one accumulator for each slice, and only the sum of a slice
+//! becomes a rollup.
 
 use hourmark_model::domain::{MINUTES, Minute, Rollup, SketchConfig};
 use hourmark_model::format::Error;
@@ -21,9 +22,9 @@ pub struct Slices {
     decoder: Decoder,
 }
 
-/// The accumulators. Few are in use at a time, and those stay in the cache.
+/// The accumulators. Few are in use at a time, so they stay in the CPU cache.
 struct Sums {
-    /// For each slice, the number of its sum, from 1; 0 if it has no events.
+    /// For each slice, the position of its sum in `all`, counted from 1; 0 if the slice has no events.
     numbers: Vec<u32>,
     all: Vec<CellSum>,
     /// The slices that have a sum.
@@ -31,7 +32,7 @@ struct Sums {
 }
 
 impl Slices {
-    /// Returns empty ones.
+    /// Returns empty accumulators for the slices of these periods.
     pub fn new(periods: &Spans) -> Slices {
         let ends = periods.0.iter().flat_map(|period| [period.start, period.end]);
         let borders = ends.flat_map(|end| [Minute::of(end.hour()), end, Minute::of(end.next_hour())]);
@@ -52,6 +53,7 @@ impl Slices {
         sketch: &SketchConfig,
     ) -> Result<(), Error> {
         let places = self.places.entry(bucket).or_insert_with(|| places(&self.starts, bucket));
+        // Fast path: if all windows fall into one slice, the decoder need not tell them apart.
         let [first, last] =
             [windows.trailing_zeros(), windows.checked_ilog2().unwrap_or(0)].map(|end| places.get(end as usize));
         if let Some(&slice) = first.filter(|_| first == last) {
@@ -65,7 +67,7 @@ impl Slices {
         )
     }
 
-    /// Returns an outline with the slices added whose start `is_wanted`.
+    /// Returns `outline` with the sums of some slices added. `is_wanted` selects the slices by their start.
     pub fn add_to(&self, outline: Outline, is_wanted: impl Fn(Minute) -> bool) -> Outline {
         let sums = self.sums.filled.iter().zip(&self.sums.all);
         sums.filter(|(slice, _)| is_wanted(self.starts[**slice as usize]))
@@ -81,7 +83,7 @@ impl Slices {
         }
     }
 
-    /// Returns the start and the rollup of each slice that has events, ascending, and empties them.
+    /// Returns the start and the rollup of each slice that has events, in ascending order, and empties the slices.
     pub fn drain<'a>(&'a mut self, sketch: &'a SketchConfig) -> impl Iterator<Item = (Minute, Rollup)> + 'a {
         let Sums { numbers, all, filled } = &mut self.sums;
         filled.sort_unstable();

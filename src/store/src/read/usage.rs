@@ -7,10 +7,10 @@ use hourmark_model::segment::Bucket;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// The newest hours are read until they have this many bytes. They show who is filling the budget now.
+/// The newest hours are read until their size reaches this many bytes. These hours show which apps are filling the budget now.
 const SAMPLE_BYTES: usize = 32 << 20;
 
-/// As many as fit into a warning.
+/// The number of apps that fit into a warning.
 const APPS_MAX: usize = 3;
 
 /// Returns the first hour whose minutes have not expired.

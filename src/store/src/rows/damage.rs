@@ -1,8 +1,8 @@
 //! Markers in the data directory which say that stored rows are damaged.
 //!
-//! A node that finds damage leaves a marker, and stops if the partition is in use. When the partition is opened next, it is checked
-//! again. If it is still damaged, it is rebuilt in a new generation, from the log or from another replica, and its old rows stay until
-//! something of the new ones is durable. If the engine's own files are damaged, all partitions are checked in this way.
+//! A node that finds damage leaves a marker, and stops if the partition is in use. The next opening of the partition checks the rows again.
+//! If they are still damaged, the partition is rebuilt in a new generation, from the log or from another replica. The old rows stay until
+//! some data of the new generation is durable. If the engine's own files are damaged, all partitions are checked in this way.
 
 use super::keys::Generation;
 use crate::error::Error;
@@ -11,14 +11,14 @@ use cluster_base::environment::{Access, Environment};
 use std::io;
 use std::path::Path;
 
-/// The marker of the whole store; those of partitions begin with it.
+/// The name of the marker for the whole store. The markers of partitions have this name as their prefix.
 const MARKER: &str = "rollups.damaged";
 
 /// Damage of the whole store, or of one generation of a partition's rows.
 #[derive(Clone)]
 pub struct Damage {
     environment: Environment,
-    /// A file in the data directory.
+    /// The name of the marker file in the data directory.
     marker: String,
 }
 
@@ -28,12 +28,12 @@ impl Damage {
         Damage { environment: environment.clone(), marker: MARKER.to_owned() }
     }
 
-    /// Damage of one generation of a partition's rows; generation 0 if the row that names the current one cannot be read.
+    /// Damage of one generation of a partition's rows. Pass generation 0 if the row that names the current generation cannot be read.
     pub fn of_rows(environment: &Environment, partition: PartitionId, generation: Generation) -> Damage {
         Damage { environment: environment.clone(), marker: markers_of(partition) + &generation.to_string() }
     }
 
-    /// Whether its marker is there.
+    /// Returns whether the marker exists.
     pub fn is_known(&self) -> io::Result<bool> {
         Ok(self.environment.disk.list(Path::new(""))?.contains(&self.marker))
     }
@@ -60,7 +60,7 @@ impl Damage {
 
     /// Leaves the marker.
     pub fn mark(&self) {
-        // If the marker cannot be written, the damage is found again.
+        // If the marker cannot be written, a later read or check finds the damage again.
         let _ = self.try_mark();
     }
 
@@ -74,8 +74,8 @@ impl Damage {
     }
 }
 
-/// Removes the markers of a partition's other generations. Otherwise they would mark sound rows later: a new store counts
-/// generations from 1 again.
+/// Removes the markers of a partition's other generations. Otherwise these markers could later refer to intact rows, because a new store
+/// numbers its generations from 1 again.
 pub fn forget_old(environment: &Environment, partition: PartitionId, current: Generation) -> io::Result<()> {
     let (of_partition, newest) = (markers_of(partition), Damage::of_rows(environment, partition, current));
     let names = environment.disk.list(Path::new(""))?.into_iter();

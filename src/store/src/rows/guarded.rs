@@ -1,4 +1,4 @@
-//! A row store that stops the node when its engine finds damaged files. The next start checks all its partitions.
+//! A row store that stops the node when the engine finds damaged files. The next start then checks all partitions.
 
 use super::damage::Damage;
 use super::{Parts, Row, RowBatch, RowStore, Visit};
@@ -7,11 +7,11 @@ use cluster_base::environment::with_path;
 use std::io;
 use std::path::PathBuf;
 
-/// Passes all calls on, and reports damage if one fails with [`io::ErrorKind::InvalidData`].
+/// Forwards all calls, and reports damage if a call fails with [`io::ErrorKind::InvalidData`].
 pub struct GuardedRows<S> {
     /// The store.
     pub rows: S,
-    /// Its directory, which is added to errors that name no path.
+    /// The store's directory, which is added to errors that name no path.
     pub directory: PathBuf,
     /// Leaves the marker for the next start.
     pub damage: Damage,

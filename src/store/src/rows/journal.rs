@@ -1,7 +1,7 @@
 //! A row store for the simulator: all rows in memory, with a journal in one file.
 //!
-//! sled has files of its own, which the simulator could not damage. This store goes through the environment's disk, which loses
-//! data that was not synced, tears writes and flips bits.
+//! sled accesses its files directly, so the simulator could not damage them. This store uses the environment's disk, which loses unsynced
+//! data, tears writes and flips bits.
 //!
 //! ```text
 //!   file:    magic and version (8)  record*
@@ -9,9 +9,9 @@
 //!   body:    change*      as `rows` encodes them
 //! ```
 //!
-//! A record is one batch. Opening keeps the records before the first damaged one, and cuts off the rest. The map is then that of
-//! an earlier batch, and the replica applies the log from there. When the file is much larger than its rows, they are written to
-//! a new file, which replaces the old one.
+//! A record is one batch. Opening keeps the records before the first damaged record, and truncates the rest. The map is then as of an
+//! earlier batch, and the replica replays the log from there. When the file is much larger than its rows, the rows are written to a new
+//! file, which replaces the old file.
 
 use super::{ASIDE_MAX, CHANGE_HEADER_BYTES, Row, RowBatch, RowStore, Syncs, Visit, decode, encode};
 use cluster_base::environment::{Access, Disk, File, is_exhausted, lock};
@@ -22,14 +22,14 @@ use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// The file begins with this; the last byte is its version.
+/// The first bytes of the file. The last of these bytes is the version.
 const MAGIC: &[u8; 8] = b"hmrows\0\x01";
 const NAME: &str = "rows.journal";
 const NAME_NEW: &str = "rows.journal.new";
 
 /// Length and checksum before each body.
 const RECORD_HEADER_BYTES: u64 = 8;
-/// The most bytes of a record, far more than a flush has (100,000 rows of 2 KB). A greater length means damage.
+/// The maximum size of a record, which is far more than a flush writes (100,000 rows of 2 KB). A greater length means damage.
 const RECORD_BYTES_MAX: u64 = 1 << 30;
 /// About how many bytes a record of a rewritten file has.
 const REWRITE_RECORD_BYTES: usize = 256 * 1024;
@@ -118,7 +118,7 @@ impl RowStore for JournalRows {
             return Ok(());
         }
         self.with(|journal| {
-            // It breaks only if `each` does.
+            // The iteration breaks only if `each` breaks, so the result carries no information.
             let _ = journal.range(from, to).try_for_each(|(key, value)| each(key, value));
             Ok(())
         })
@@ -139,6 +139,7 @@ impl RowStore for JournalRows {
     fn flush(&self) -> io::Result<()> {
         self.syncs.check()?;
         self.with(|journal| {
+            // Rewrite a journal that is mostly outdated records. On a full disk, skip the rewrite and sync the old file instead.
             if journal.end > REWRITE_FILE_BYTES_MIN && journal.end / 2 > journal.row_bytes {
                 match journal.rewrite(&*self.disk, &self.directory) {
                     Err(error) if is_exhausted(&error) => match self.disk.remove(&self.directory.join(NAME_NEW)) {
@@ -193,8 +194,8 @@ impl Journal {
         match write_record(&*self.file, self.end, &body) {
             Ok(end) => self.end = end,
             Err(error) => {
-                // The next record overwrites what this one left. If cutting that off fails, a rest may stay behind it, which does
-                // not check out.
+                // The next record overwrites the remains of this record. If the truncation fails, some bytes may stay behind the next
+                // record, but they fail the checksum.
                 let _ = self.file.set_len(self.end);
                 return Err(error);
             }
@@ -215,7 +216,7 @@ impl Journal {
         self.row_bytes = self.row_bytes + added - old.map_or(0, |old| change_bytes(key_bytes, &old));
     }
 
-    /// Writes all rows to a new file, which replaces the old one; durable on return.
+    /// Writes all rows to a new file, which replaces the old file; durable on return.
     fn rewrite(&mut self, disk: &dyn Disk, directory: &Path) -> io::Result<()> {
         let path = directory.join(NAME_NEW);
         let file = disk.create(&path, Access::Cached)?;
@@ -267,7 +268,7 @@ fn write_magic(file: &dyn File) -> io::Result<()> {
     file.write_at(&mut [IoSlice::new(MAGIC)], 0)
 }
 
-/// Whether the file is a journal of this version. One whose creation was interrupted is completed.
+/// Returns whether the file is a journal of this version. If the creation of the file was interrupted, completes it.
 fn is_ours(file: &dyn File) -> io::Result<bool> {
     if file.len()? < MAGIC.len() as u64 {
         write_magic(file)?;
@@ -276,7 +277,7 @@ fn is_ours(file: &dyn File) -> io::Result<bool> {
     let mut magic = [0; MAGIC.len()];
     file.read_at(&mut magic, 0)?;
     if magic == [0; MAGIC.len()] {
-        // A power cut kept the file's length but not its bytes. It was never synced, so it holds nothing that was promised.
+        // A power cut kept the file's length but not its bytes. The file was never synced, so no durable data is lost.
         file.set_len(0)?;
         write_magic(file)?;
         return Ok(true);
@@ -309,7 +310,7 @@ fn write_record(file: &dyn File, position: u64, body: &[u8]) -> io::Result<u64> 
     Ok(position + RECORD_HEADER_BYTES + length)
 }
 
-/// The body of the record at `position`, `None` if there is no complete and sound one.
+/// Returns the body of the record at `position`; `None` if the record is incomplete or damaged.
 fn read_record(file: &dyn File, position: u64, file_bytes: u64) -> io::Result<Option<Vec<u8>>> {
     if position + RECORD_HEADER_BYTES > file_bytes {
         return Ok(None);

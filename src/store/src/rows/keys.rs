@@ -23,8 +23,8 @@
 //! | 12, 13 | as for 3 and 4, with the name of a generation of bodies | its head, and one of its pages |
 //! | 14 | number of a file of events (8, big endian) | its index. A snapshot has [its pages](crate::events::transfer) instead |
 //!
-//! A *generation* is one complete set of a partition's rows. A snapshot is installed into a new one; then the row that names the
-//! current generation is changed, which replaces the whole state at once.
+//! A *generation* is one complete set of a partition's rows. A snapshot is installed into a new generation. Changing the row that names the
+//! current generation then replaces the whole state atomically.
 //!
 //! A *suffix* is a key without partition and generation. Suffixes are the same on every replica.
 
@@ -51,7 +51,7 @@ pub enum RowKind {
     IngestNodeChunk = 6,
     /// Piece of a quarantined entry.
     Quarantined = 7,
-    /// What hides erased rollups.
+    /// A tombstone, which hides erased rollups.
     Tombstone = 8,
     /// Hours of a route, in format version 3.
     LabelHours = 9,
@@ -81,7 +81,7 @@ pub fn current(partition: PartitionId) -> Vec<u8> {
     [&prefix(partition, 0)[..], &[0]].concat()
 }
 
-/// What all keys of a generation begin with.
+/// Returns the prefix of all keys of a generation.
 pub fn prefix(partition: PartitionId, generation: Generation) -> [u8; PREFIX_BYTES] {
     let ([a, b], [c, d, e, f]) = (partition.0.to_be_bytes(), generation.to_be_bytes());
     [a, b, c, d, e, f]
@@ -89,7 +89,7 @@ pub fn prefix(partition: PartitionId, generation: Generation) -> [u8; PREFIX_BYT
 
 /// The first key after all keys of a generation.
 pub fn generation_end(partition: PartitionId, generation: Generation) -> Vec<u8> {
-    // Each installed snapshot takes the next number, so the largest is never reached.
+    // Each installed snapshot uses only one more number, so the largest number is never reached.
     prefix(partition, generation.saturating_add(1)).to_vec()
 }
 
@@ -117,17 +117,17 @@ pub fn state() -> Vec<u8> {
     vec![RowKind::State as u8]
 }
 
-/// Makes the suffix of a rollup that of another hour of its series, which saves an allocation.
+/// Replaces the hour in the suffix of a rollup. Reusing the suffix saves an allocation.
 pub fn set_hour(suffix: &mut [u8], hour: Hour) {
     *suffix.last_chunk_mut().expect("the suffix of a rollup ends with its hour") = hour.0.to_be_bytes();
 }
 
-/// What the suffixes of an app's rollups begin with.
+/// Returns the prefix of the suffixes of an app's rollups.
 pub fn app_prefix(app: &str) -> Vec<u8> {
     [&[RowKind::Rollup as u8], app.as_bytes(), &[0]].concat()
 }
 
-/// The first suffix of the apps whose names are `name` or come after it.
+/// Returns the first suffix of the apps whose names sort at or after `name`.
 pub fn app_from(name: &str) -> Vec<u8> {
     [&[RowKind::Rollup as u8], name.as_bytes()].concat()
 }
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn a_suffix_of_a_rollup_names_an_app() {
-        // This one lies within the range of the hours of "a".
+        // This suffix lies within the range of the hours of "a".
         let two_hours = [&app_prefix("a")[..], &[0, 7, 122, 0], &[0, 7, 122, 16]].concat();
         for suffix in
             [&two_hours[..], &app_prefix("a"), &rollup(&AppId::new("a").unwrap(), Hour(1))[1..], &[2, 0, 0, 0, 0, 1]]

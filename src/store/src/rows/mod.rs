@@ -1,13 +1,13 @@
-//! What this module needs of a storage engine: an ordered map of rows on disk.
+//! The interface to a storage engine: an ordered map of rows on disk.
 //!
 //! There are two engines: [`crate::rows::sled`] in production, and [`crate::rows::journal`] for the simulator. Both pass the same
-//! tests (`rows_conformance.rs`). All calls block.
+//! tests (`conformance.rs`). All calls block.
 //!
 //! What an engine promises:
-//! - After a crash, a batch is in the map as a whole or not at all. Readers may see a first part of it while it is applied, unless it
-//!   is [indivisible](RowBatch::make_indivisible).
-//! - The first or last row of a range is found as of one moment. Further rows of a range may be of later moments.
-//! - Batches survive a crash in the order in which they were applied: if one is there, so are all before it.
+//! - After a crash, a batch is in the map completely or not at all. While a batch is being applied, readers may see a prefix of its
+//!   changes, unless the batch is [indivisible](RowBatch::make_indivisible).
+//! - The first or last row of a range is found as of one moment. Further rows of the range may reflect later changes.
+//! - Batches survive a crash in the order in which they were applied: if a batch survives, so do all earlier batches.
 //! - What was applied before a successful [`RowStore::flush`] survives a power cut.
 
 pub(crate) mod damage;
@@ -23,7 +23,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// How many stores that were moved aside are kept for inspection: the newest ones.
+/// How many of the stores that were moved aside are kept for inspection. The newest stores are kept.
 pub const ASIDE_MAX: usize = 2;
 
 /// A key and its value.
@@ -32,10 +32,10 @@ pub type Row = (Vec<u8>, Vec<u8>);
 /// A key and its new value; `None` removes the key.
 pub type Change = (Vec<u8>, Option<Vec<u8>>);
 
-/// Makes the parts of one batch, which may read the store.
+/// An iterator that builds the parts of one batch. It may read the store.
 pub type Parts<'a> = dyn Iterator<Item = Result<RowBatch, Error>> + 'a;
 
-/// Is called with a key and its value, and returns whether to continue.
+/// A callback that gets a key and its value, and returns whether to continue.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
 /// Rows of one node, ordered by their keys' bytes.
@@ -43,12 +43,12 @@ pub trait RowStore: Send + Sync + 'static {
     /// The value of a key.
     fn get(&self, key: &[u8]) -> io::Result<Option<Vec<u8>>>;
 
-    /// Whether a read may block for long now.
+    /// Returns whether a read may block for a long time now.
     fn may_wait(&self) -> bool {
         false
     }
 
-    /// Calls `each` for the rows with `from <= key < to`, in order, until it breaks. `each` must not call the store.
+    /// Calls `each` for the rows with `from <= key < to`, in order, until `each` breaks. `each` must not call the store.
     fn visit(&self, from: &[u8], to: &[u8], each: &mut Visit<'_>) -> io::Result<()>;
 
     /// The first `limit` rows with `from <= key < to`, in order.
@@ -68,12 +68,12 @@ pub trait RowStore: Send + Sync + 'static {
 
     /// Applies a batch. Readable on return, durable after the next [`RowStore::flush`].
     ///
-    /// `StorageFull`: this batch, and all that were applied since the last flush, may be lost, and have to be applied again once
-    /// there is room. Reads still work. After any other error the process must stop.
+    /// After `StorageFull`, this batch and all batches since the last flush may be lost, and have to be applied again once there is room.
+    /// Reads still work. After any other error the process must stop.
     fn apply(&self, batch: RowBatch) -> io::Result<()>;
 
-    /// Like [`RowStore::apply`], for a batch that may not fit into memory. Nothing is applied before the last part is made, nor at all
-    /// if making one fails. Only a batch of one part can be indivisible.
+    /// Like [`RowStore::apply`], for a batch that may not fit into memory. Nothing is applied until the last part has been built. If
+    /// building a part fails, nothing is applied at all. Only a batch with a single part can be indivisible.
     fn apply_parts(&self, parts: &mut Parts<'_>) -> Result<(), Error> {
         let mut batch = parts.next().transpose()?.unwrap_or_default();
         for part in parts {
@@ -82,32 +82,32 @@ pub trait RowStore: Send + Sync + 'static {
         Ok(self.apply(batch)?)
     }
 
-    /// How many times a full disk has lost all batches that were not flushed. The caller that gets the error may be another one
-    /// than those whose batches are lost, so writers compare this number before and after, see [`flush_since`].
+    /// Returns how many times a full disk has caused the loss of all unflushed batches. The caller that gets the error is not necessarily a
+    /// writer whose batch was lost. Writers therefore compare this number before and after their work, see [`flush_since`].
     fn losses(&self) -> u64 {
         0
     }
 
-    /// Finishes a batch that a full disk has interrupted, so that the map holds whole batches only. To be called before reading
-    /// rows that an unknown writer may have been changing.
+    /// Finishes a batch that a full disk has interrupted, so that the map holds only whole batches. Call this before reading rows that an
+    /// unknown writer may have been changing.
     fn finish_interrupted(&self) -> io::Result<()> {
         Ok(())
     }
 
     /// Makes all applied batches durable.
     ///
-    /// `StorageFull`: as for [`RowStore::apply`]. After any other error the process must stop: a repeated fsync may succeed
-    /// although data was lost.
+    /// `StorageFull` has the same meaning as for [`RowStore::apply`]. After any other error the process must stop, because a repeated fsync
+    /// may succeed although data was lost.
     fn flush(&self) -> io::Result<()>;
 
-    /// Gives back the space and memory that removed rows still take, if that is most of it and `free_bytes` on the disk are enough
-    /// for the work. Writers wait meanwhile. Errors are those of [`RowStore::flush`].
+    /// Releases the disk space and memory that removed rows still occupy, if these rows make up most of the store and `free_bytes` on the
+    /// disk are enough for the work. Writers wait meanwhile. The errors are the same as for [`RowStore::flush`].
     fn compact(&self, _free_bytes: u64) -> io::Result<()> {
         Ok(())
     }
 
-    /// Like [`RowStore::compact`], however little that gives back, so that no file has bytes of removed rows. `false` if it could
-    /// not be done now.
+    /// Like [`RowStore::compact`], but runs even if little space is released, so that no file contains bytes of removed rows. Returns
+    /// `false` if the scrub is not possible now.
     fn scrub(&self, _free_bytes: u64) -> io::Result<bool> {
         Ok(true)
     }
@@ -121,7 +121,7 @@ pub trait RowStore: Send + Sync + 'static {
     fn close(&self) -> io::Result<()>;
 }
 
-/// Flushes what the caller has applied since it read [`RowStore::losses`]. `StorageFull` if some of it may be lost.
+/// Flushes the batches that the caller has applied since reading [`RowStore::losses`]. Fails with `StorageFull` if any batch may be lost.
 pub fn flush_since(rows: &dyn RowStore, losses: u64) -> io::Result<()> {
     rows.flush()?;
     if rows.losses() == losses {
@@ -131,11 +131,11 @@ pub fn flush_since(rows: &dyn RowStore, losses: u64) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::StorageFull, reason))
 }
 
-/// Changes that are applied together. A later change of a key replaces an earlier one.
+/// Changes that are applied together. A later change of a key replaces an earlier change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RowBatch {
     changes: Vec<Change>,
-    /// Of keys and values.
+    /// The total size of the keys and values.
     bytes: usize,
     is_indivisible: bool,
 }
@@ -146,32 +146,32 @@ impl RowBatch {
         self.extend([(key, Some(value))]);
     }
 
-    /// Removes a key; no error if it is not there.
+    /// Removes a key. A missing key is not an error.
     pub fn remove(&mut self, key: Vec<u8>) {
         self.extend([(key, None)]);
     }
 
-    /// Makes readers see all of it or nothing. Applying a large batch then takes much memory.
+    /// Makes readers see either the whole batch or none of it. Applying a large batch then needs a lot of memory.
     pub fn make_indivisible(&mut self) {
         self.is_indivisible = true;
     }
 
-    /// Whether readers must see all of it or nothing.
+    /// Returns whether readers must see either the whole batch or none of it.
     pub fn is_indivisible(&self) -> bool {
         self.is_indivisible
     }
 
-    /// How many changes it holds.
+    /// Returns the number of changes.
     pub fn len(&self) -> usize {
         self.changes.len()
     }
 
-    /// How many bytes its keys and values have.
+    /// Returns the total size of the keys and values.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether it changes nothing.
+    /// Returns whether the batch has no changes.
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
     }
@@ -203,7 +203,7 @@ impl IntoIterator for RowBatch {
 /// Kind, key length and value length before each key.
 pub(crate) const CHANGE_HEADER_BYTES: usize = 7;
 
-/// Changes as bytes, each: 1 put, 0 remove (u8) | key length u16 LE | value length u32 LE | key | value.
+/// Encodes changes. The layout of each change is: 1 put, 0 remove (u8) | key length u16 LE | value length u32 LE | key | value.
 pub(crate) fn encode<'a>(changes: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone) -> Vec<u8> {
     let bytes = |(key, value): (&[u8], Option<&[u8]>)| CHANGE_HEADER_BYTES + key.len() + value.map_or(0, <[u8]>::len);
     let mut body = Vec::with_capacity(changes.clone().map(bytes).sum());
@@ -219,7 +219,7 @@ pub(crate) fn encode<'a>(changes: impl Iterator<Item = (&'a [u8], Option<&'a [u8
     body
 }
 
-/// Reads what [`encode`] wrote; `None` if the bytes are anything else.
+/// Decodes the output of [`encode`]; `None` if the bytes are invalid.
 pub(crate) fn decode(mut body: &[u8]) -> Option<RowBatch> {
     let mut batch = RowBatch::default();
     while !body.is_empty() {
@@ -247,15 +247,15 @@ pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     end
 }
 
-/// Remembers whether an fsync has failed. After that nothing more may be written: the operating system may have dropped the data,
-/// and the next fsync would succeed all the same.
+/// Remembers whether an fsync has failed. After a failure nothing more may be written, because the operating system may have dropped the
+/// data, and the next fsync would still succeed.
 #[derive(Debug, Default)]
 pub struct Syncs {
     has_failed: AtomicBool,
 }
 
 impl Syncs {
-    /// An error if an fsync has failed before.
+    /// Fails if an earlier fsync has failed.
     pub fn check(&self) -> io::Result<()> {
         match self.has_failed.load(Relaxed) {
             false => Ok(()),
@@ -263,7 +263,7 @@ impl Syncs {
         }
     }
 
-    /// Notes the outcome of an fsync. Its error is returned as fatal, even if it says that the disk is full.
+    /// Records the result of an fsync. Any error is returned as fatal, even if the cause is a full disk.
     pub fn note(&self, outcome: io::Result<()>) -> io::Result<()> {
         self.has_failed.fetch_or(outcome.is_err(), Relaxed);
         outcome.map_err(io::Error::other)

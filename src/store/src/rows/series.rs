@@ -1,7 +1,7 @@
 //! The key of an app's hours.
 //!
 //! The [suffix](super::keys) of a row is this key, followed by the row's last hour (4 bytes, big endian). Names contain no control
-//! characters, so no key is a prefix of another, and apps are ordered like their rows.
+//! characters, so no key is a prefix of another key, and apps are ordered like their rows.
 
 use super::keys;
 use hourmark_model::domain::{AppId, Hour};
@@ -22,7 +22,7 @@ impl Series {
         Series(keys::app_prefix(app.as_str()).into())
     }
 
-    /// Splits the suffix of a row into its series and hour; `None` if it is not the valid suffix of a rollup.
+    /// Splits the suffix of a row into its series and hour; `None` if the suffix is not a valid suffix of a rollup.
     pub fn split(suffix: &[u8]) -> Option<(Series, Hour)> {
         let (_, hour) = keys::split_rollup(suffix)?;
         Some((Series(suffix.split_last_chunk::<4>()?.0.into()), hour))
@@ -33,12 +33,12 @@ impl Series {
         [&self.0[..], &hour.0.to_be_bytes()].concat()
     }
 
-    /// Returns the first suffix after all its rows.
+    /// Returns the first suffix after all rows of the series.
     pub fn end(&self) -> Vec<u8> {
         [&self.0[..self.0.len() - 1], &[1]].concat()
     }
 
-    /// Returns what the suffixes of its rows begin with.
+    /// Returns the prefix of the suffixes of the series' rows.
     pub fn key(&self) -> &[u8] {
         &self.0
     }

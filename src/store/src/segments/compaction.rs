@@ -1,6 +1,7 @@
-//! Merges the files of a bucket in the background, so that reads open few of them, and rewrites files that have erased data.
+//! Merges the files of a bucket in the background, so that reads have to open few files. Also rewrites files that contain erased data.
 //!
-//! A compaction only changes the list in memory. The next flush makes that durable; after a crash before it, the old files still count.
+//! A compaction only changes the list in memory, and the next flush makes the change durable. After a crash before that flush, the old
+//! files are still used.
 
 use super::list::{Buckets, Listed};
 use super::merge::MergeToFile;
@@ -13,15 +14,15 @@ use std::io;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// While a bucket gets events, this many files are merged at least, the largest of them no larger than the others together. An event is then
-/// rewritten about three times in an hour of flushes every minute.
+/// While a bucket is receiving events, a merge needs at least this many files, and the largest file must be no larger than the others
+/// together. With one flush per minute, an event is then rewritten about three times in an hour.
 const ACTIVE_FILES_MIN: usize = 4;
 
-/// Afterwards, all files are merged, except one that is this many times as large as the smaller ones together. So a few late events do not
-/// cause a large file to be rewritten.
+/// Once a bucket receives no more events, all its files are merged, except a file that is more than this many times as large as all smaller
+/// files together. A few late events therefore do not cause a large file to be rewritten.
 const SETTLED_RATIO: u64 = 4;
 
-/// During an import, a bucket that is over waits until it has this many files. Each further run would otherwise rewrite it.
+/// During an import, a bucket in the past is not merged until it has this many files. Otherwise each further run would rewrite the bucket.
 const IMPORTING_FILES_MIN: usize = 16;
 
 /// Segments of one bucket that are to be merged.
@@ -42,9 +43,10 @@ impl PartitionState {
         Ok(())
     }
 
-    /// Removes what the tombstone at `offset` hides from all files; durable on return. Returns false if old files are still being read.
+    /// Removes the data that the tombstone at `offset` hides from all files; durable on return. Returns false if old files are still
+    /// being read.
     pub(crate) async fn sweep_segments(&self, offset: u64) -> Result<bool, Error> {
-        // The flush that made the tombstone durable has applied it to all segments that are not files.
+        // Only files need a rewrite. The flush that made the tombstone durable has already applied it to all other segments.
         let is_affected =
             |listed: &&Listed| listed.is_file() && listed.tombstones.iter().any(|tombstone| tombstone.offset == offset);
         let next = |buckets: &Buckets, _| {
@@ -52,7 +54,7 @@ impl PartitionState {
         };
         self.merge_while(next).await?;
         let has_retired = {
-            // A flush in progress may have taken retired files, and can still fail.
+            // Wait for a flush in flight, because it may have taken retired files and can still fail.
             let _flushed = self.shared.writing.lock().await;
             let inner = self.shared.lock();
             inner.segments.retirement.has_retired() || inner.events.retirement.has_retired()
@@ -72,11 +74,11 @@ impl PartitionState {
         Ok(self.shared.environment.tasks.blocking(remove).await?)
     }
 
-    /// Merges segments as long as `next` chooses some. It gets the list and the current hour.
+    /// Merges segments as long as `next` returns a job. `next` gets the list of segments and the current hour.
     async fn merge_while(&self, next: impl Fn(&Buckets, Hour) -> Option<Job>) -> Result<(), Error> {
         let mut replaced_bytes = 0;
         loop {
-            // Replaced files stay until the next flush. Without an early one, a long series of merges would fill the disk.
+            // Replaced files stay until the next flush. Without an early flush, a long series of merges would fill the disk.
             if replaced_bytes > 0 && 2 * replaced_bytes > self.free_bytes().await? {
                 self.flush().await?;
                 replaced_bytes = 0;
@@ -101,7 +103,7 @@ impl PartitionState {
     async fn merge(&self, (bucket, inputs): Job) -> Result<(), Error> {
         let (shared, tasks) = (&self.shared, &self.shared.environment.tasks);
         let bytes: u64 = inputs.iter().map(|input| input.segment.bytes()).sum();
-        // The log needs the last free bytes more.
+        // Leave the last free space to the log, which needs it more than a merge does.
         if self.free_bytes().await? < 2 * bytes {
             return Err(Error::Rows(io::ErrorKind::StorageFull.into()));
         }
@@ -126,7 +128,7 @@ impl PartitionState {
     }
 }
 
-/// Chooses the smallest merge that is due. A large one must not delay it, because reads pay for each file.
+/// Chooses the smallest merge that is due. A large merge must not delay a small merge, because each additional file slows reads down.
 fn next_compaction(buckets: &Buckets, running: Hour, is_importing: bool) -> Option<Job> {
     let due = buckets.iter().filter(|(_, all)| all.len() > 1).filter_map(|(bucket, all)| {
         let is_active = bucket.hours().end > running || all.iter().any(Listed::is_run);
@@ -135,6 +137,8 @@ fn next_compaction(buckets: &Buckets, running: Hour, is_importing: bool) -> Opti
             () if is_active => (1, ACTIVE_FILES_MIN),
             () => (SETTLED_RATIO, 2),
         };
+
+        // Skip the files that are too large compared with all smaller files together, and merge the rest.
         let mut files: Vec<&Listed> =
             all.iter().filter(|listed| listed.is_file() && !listed.segment.is_damaged()).collect();
         files.sort_by_key(|file| Reverse(file.segment.bytes()));

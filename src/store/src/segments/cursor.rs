@@ -1,4 +1,4 @@
-//! Positions in segments. All calls block.
+//! Cursors that read the entries of segments in key order. All calls block.
 
 use super::list::{Buckets, Listed};
 use crate::error::Error;
@@ -19,22 +19,22 @@ pub struct Cursor {
     passed: Option<Vec<u8>>,
 }
 
-/// Cursors in all segments of one version of the list. They are opened when their bucket is first needed.
+/// Cursors in all segments of one version of the list. The cursors of a bucket are opened when the bucket is first needed.
 pub struct Cursors {
     buckets: Arc<Buckets>,
     open: BTreeMap<Bucket, Vec<Cursor>>,
 }
 
-/// Is called with the key and the chunk of an entry, and with those of the wanted windows that are not erased.
+/// A callback that gets the key and the chunk of an entry, and the wanted windows that are not erased.
 pub type Visit<'a> = dyn FnMut(SeriesKey<'_>, Chunk<'_>, WindowSet) -> Result<(), format::Error> + 'a;
 
 impl Cursor {
-    /// Returns one that has no position yet.
+    /// Returns a cursor that has no position yet.
     pub fn new(bucket: Bucket, listed: Listed) -> Cursor {
         Cursor { bucket, listed, page: 0, reader: None, passed: None }
     }
 
-    /// Returns the entry at its position; `None` at the end.
+    /// Returns the entry at the cursor's position; `None` at the end.
     #[inline]
     pub fn entry(&self) -> Option<(SeriesKey<'_>, Chunk<'_>)> {
         self.reader.as_ref().map(|reader| (reader.key(), reader.chunk()))
@@ -46,7 +46,8 @@ impl Cursor {
         self.listed.erased(self.bucket, key)
     }
 
-    /// Returns a chunk for the app as a whole, and those of its windows that are erased in the series but still count in the app.
+    /// Returns the windows of a chunk that are erased in its series but still count in the app, together with a copy of the chunk to use
+    /// under the app's key. Returns `None` if there are no such windows.
     #[inline]
     pub fn left_to_app(&self, key: SeriesKey<'_>, chunk: Chunk<'_>) -> Option<(Vec<u8>, WindowSet)> {
         if self.listed.tombstones.is_empty() || !chunk.counts_in_app() {
@@ -64,6 +65,7 @@ impl Cursor {
     /// Moves to the first entry whose key is not below `key`.
     pub fn seek(&mut self, key: &[u8]) -> Result<(), Error> {
         let segment = &self.listed.segment;
+        // Use the index for a backward seek, or if the key is in a later page. Otherwise scan forward, to avoid rereading the page.
         let is_ahead = self.passed.as_deref().is_some_and(|passed| passed < key);
         if !is_ahead || (self.reader.is_some() && segment.first_key(self.page + 1).is_some_and(|next| next <= key)) {
             self.open_page(segment.page_of(key))?;
@@ -101,7 +103,7 @@ impl Cursor {
         self.visit_from_here(windows, is_wanted, each)
     }
 
-    /// Like [`Cursor::visit`], from its position on.
+    /// Like [`Cursor::visit`], but starts at the current position.
     #[inline]
     pub fn visit_from_here(
         &mut self,
@@ -122,12 +124,12 @@ impl Cursor {
         Ok(())
     }
 
-    /// Returns its segment.
+    /// Returns the cursor's segment.
     pub fn listed(&self) -> &Listed {
         &self.listed
     }
 
-    /// Returns the error for a chunk of its segment that cannot be read.
+    /// Returns the error for an unreadable chunk of the cursor's segment.
     pub fn damaged(&self, error: impl Display) -> Error {
         self.listed.segment.damaged(error)
     }
@@ -138,7 +140,7 @@ impl Cursor {
 
     fn open_page(&mut self, page: usize) -> Result<(), Error> {
         let segment = &self.listed.segment;
-        // After an error, the next seek has to begin again.
+        // After an error the position is unknown, so the next seek has to start from the index.
         let reader = (page < segment.pages()).then(|| segment.read(page)).transpose();
         self.reader = reader.inspect_err(|_| self.passed = None)?;
         self.page = page;
@@ -193,7 +195,7 @@ impl Cursors {
 
     /// Visits the entries from the key `from` on, in each segment of a bucket, as long as `is_wanted` holds.
     ///
-    /// What an erased series has [left to its app](Cursor::left_to_app) comes with the app's key.
+    /// The windows that an erased series has [left to its app](Cursor::left_to_app) are visited with the app's key.
     pub fn visit(
         &mut self,
         (bucket, windows): (Bucket, WindowSet),

@@ -1,7 +1,7 @@
 //! A segment: the pages of one bucket, in a file, in a row or in memory. All calls block.
 //!
-//! The file `segments/<partition>-<number>.segment` has the pages, an index, and the length of the index (4 bytes, little endian). The index
-//! is a sealed layout (version 1, CRC32C) of:
+//! The file `segments/<partition>-<number>.segment` has the pages, an index, and the length of the index (4 bytes, little endian). The
+//! index is a sealed layout (version 1, CRC32C) of:
 //!
 //! | field | size | meaning |
 //! |---|---|---|
@@ -31,11 +31,11 @@ const LAYOUT: &str = "index of a segment";
 const VERSION: u8 = 1;
 const TRAILER_BYTES: u64 = 4;
 
-/// The error number of a bad sector, on Linux and macOS. `io::ErrorKind` has no variant for it.
+/// The error number of a bad sector, on Linux and macOS. `io::ErrorKind` has no variant for this error.
 const EIO: i32 = 5;
 
-/// Up to this size, one block of a disk, a flush keeps the routes of a day in the row that lists them. An import of a sparse history would
-/// otherwise create and sync a file for each of thousands of days. Minutes need no such rule, because they reach back only a few days.
+/// Up to this size, which is one disk block, a flush stores the routes of a day in the day's row. An import of a sparse history would
+/// otherwise create and sync a file for each of thousands of days. Minutes need no such rule, because they are kept for only a few days.
 const ROW_BYTES_MAX: usize = 4 << 10;
 
 /// The first key of each page, and where the page ends.
@@ -71,7 +71,7 @@ pub struct Files {
     partition: PartitionId,
     content: Content,
     next_number: Arc<AtomicU64>,
-    /// What reads have found wrong, by the number of the file.
+    /// The damage that reads have found, by the number of the file.
     damage: Arc<Mutex<BTreeMap<u64, String>>>,
     totals: Arc<Totals>,
 }
@@ -79,27 +79,27 @@ pub struct Files {
 /// The pages of one bucket, with ascending keys.
 pub struct Segment {
     files: Files,
-    /// Identifies it in [`Totals`].
+    /// Identifies the segment in [`Totals`].
     id: u64,
     index: Index,
     location: Location,
-    /// Whether it is known to have no instances that could expire.
+    /// Whether the segment is known to have no instances that could expire.
     pub lacks_instances: AtomicBool,
-    /// The checksum of its cells, once all of them have been read.
+    /// The checksum of the segment's cells. It is set once all cells have been read.
     pub checksum: OnceLock<Checksum>,
 }
 
 /// Where the pages of a segment are.
 pub enum Location {
-    /// In memory, as a checkpoint has brought them.
+    /// In memory, in the form in which a checkpoint delivered the pages.
     Run(Vec<Bytes>),
     /// In memory, and in the row of their bucket.
     Row(Vec<Bytes>),
-    /// A file is opened for each read, because a long history has more files than a process may keep open.
+    /// In the file with this number. The file is opened for each read, because a long history has more files than a process may keep open.
     File(u64),
 }
 
-/// Writes a file. If it is dropped before it has finished, the file is removed.
+/// Writes a segment file. Dropping an unfinished writer removes the file.
 pub struct SegmentWriter {
     files: Files,
     bucket: Bucket,
@@ -110,7 +110,7 @@ pub struct SegmentWriter {
 }
 
 impl Files {
-    /// Returns those of a partition, and the numbers of the files that exist.
+    /// Returns the file set of a partition, and the numbers of the files that exist.
     pub fn open(disk: &Arc<dyn Disk>, partition: PartitionId, content: Content) -> io::Result<(Files, Vec<u64>)> {
         let prefix = format!("{}-", partition.0);
         let number_of =
@@ -143,7 +143,7 @@ impl Files {
         Ok(self.segment(index, Location::File(number)))
     }
 
-    /// Like [`Files::load`], and checks every page. It reads from the disk, because the page cache could hide damage.
+    /// Like [`Files::load`], but also checks every page. Reads from the disk, because the page cache could hide damage.
     pub fn check(&self, bucket: Bucket, number: u64) -> Result<Segment, Error> {
         self.bypass_cache(number)?;
         let segment = self.load(bucket, number)?;
@@ -172,12 +172,12 @@ impl Files {
         self.reading(number, |file| file.reread())
     }
 
-    /// Keeps new files from getting the number of a listed file, which may be missing.
+    /// Prevents new files from reusing the number of a listed file, even if that file is missing.
     pub fn reserve(&self, number: u64) {
         self.next_number.fetch_max(number + 1, Ordering::Relaxed);
     }
 
-    /// Creates their directory if it is missing; durable on return.
+    /// Creates the directory of the files if it is missing; durable on return.
     pub fn create_directory(&self) -> io::Result<()> {
         self.disk.create_directory(self.content.directory())?;
         self.disk.sync_directory(Path::new("")).map_err(fatal)
@@ -205,7 +205,7 @@ impl Files {
         self.segment(index_of(&pages), Location::Row(pages))
     }
 
-    /// Returns a file that no list has, so that it can be removed like any other.
+    /// Returns a placeholder segment for an unlisted file, so that the file can be removed like any other.
     pub fn unlisted(&self, number: u64) -> Segment {
         self.segment(Vec::new(), Location::File(number))
     }
@@ -270,7 +270,7 @@ impl Files {
         })
     }
 
-    /// Notes that a file is damaged, and returns the error. Its message is the first one for that file.
+    /// Notes that a file is damaged, and returns the error. The error has the first message that was recorded for the file.
     pub fn damaged(&self, number: u64, source: impl Display) -> Error {
         let describe = || {
             let damage = format!("file {}: {source}", self.path(number).display());
@@ -296,32 +296,32 @@ pub fn create_directory(disk: &dyn Disk) -> io::Result<()> {
 }
 
 impl Segment {
-    /// Returns where its pages are.
+    /// Returns where the segment's pages are.
     pub fn location(&self) -> &Location {
         &self.location
     }
 
-    /// Returns the number of its file, if it has one.
+    /// Returns the number of the segment's file, if there is a file.
     pub fn number(&self) -> Option<u64> {
         if let Location::File(number) = self.location { Some(number) } else { None }
     }
 
-    /// Returns whether a read has found damage in its file.
+    /// Returns whether a read has found damage in the segment's file.
     pub fn is_damaged(&self) -> bool {
         self.number().is_some_and(|number| lock(&self.files.damage).contains_key(&number))
     }
 
-    /// Returns the cache for the sums of its apps, and its key there.
+    /// Returns the cache for the sums of apps, and the segment's ID in that cache.
     pub fn totals(&self) -> (&Totals, u64) {
         (&self.files.totals, self.id)
     }
 
-    /// Returns the size of its pages.
+    /// Returns the total size of the pages.
     pub fn bytes(&self) -> u64 {
         self.index.last().map_or(0, |(_, end)| *end)
     }
 
-    /// Returns the number of its pages.
+    /// Returns the number of pages.
     pub fn pages(&self) -> usize {
         self.index.len()
     }
@@ -332,7 +332,7 @@ impl Segment {
         self.index.get(page).map(|(key, _)| &**key)
     }
 
-    /// Returns the page that has a key, if any has it.
+    /// Returns the only page that can contain a key.
     pub fn page_of(&self, key: &[u8]) -> usize {
         self.index.partition_point(|(first, _)| **first <= *key).saturating_sub(1)
     }
@@ -348,7 +348,7 @@ impl Segment {
         if Some(reader.key().0) == self.first_key(page) { Ok(reader) } else { Err(self.damaged("a page is misplaced")) }
     }
 
-    /// Returns the error for bytes of it that cannot be read.
+    /// Returns the error for unreadable bytes in the segment.
     pub fn damaged(&self, source: impl Display) -> Error {
         match self.location {
             Location::File(number) => self.files.damaged(number, source),
@@ -370,7 +370,7 @@ impl SegmentWriter {
         self.write(&pages)
     }
 
-    /// Like [`SegmentWriter::finish`], but the routes of a small day get no file.
+    /// Like [`SegmentWriter::finish`], but keeps the routes of a small day for the day's row instead of creating a file.
     pub fn finish_in_row_if_small(mut self) -> io::Result<Option<Segment>> {
         let pages = self.pages.take_all();
         let is_small = self.file.is_none() && (1..=ROW_BYTES_MAX).contains(&pages.iter().map(Bytes::len).sum());
@@ -459,7 +459,8 @@ fn decode_index(bytes: &[u8], bucket: Bucket, number: u64, pages_end: u64) -> Re
     if end == pages_end { Ok(index) } else { Err(reader.invalid("length")) }
 }
 
-/// A repeated sync may succeed although data was lost, so its error must not look like one that passes.
+/// Makes the error of a sync fatal, unless too many files were open. A repeated sync may succeed although data was lost, so the error must
+/// not look temporary.
 pub fn fatal(error: io::Error) -> io::Error {
     if cluster_base::environment::has_too_many_files(&error) { error } else { io::Error::other(error) }
 }

@@ -1,4 +1,4 @@
-//! Which segments a partition has, and which files it no longer needs. Pure.
+//! Tracks the segments of a partition, and the files that are no longer needed. Pure.
 
 use super::file::{Location, Segment};
 use crate::delete::tombstones::Tombstone;
@@ -9,10 +9,10 @@ use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A run of this size is worth a file of its own. Tests have only a few events.
+/// A run of this size is worth its own file. Tests use a lower value, because they have only a few events.
 const LARGE_RUN_BYTES: u64 = if cfg!(test) { 200 } else { 64 << 10 };
 
-/// The segments of each bucket that has any.
+/// The segments of each non-empty bucket.
 pub type Buckets = BTreeMap<Bucket, Vec<Listed>>;
 
 /// A segment, with the erasures that came after its events.
@@ -20,14 +20,14 @@ pub type Buckets = BTreeMap<Bucket, Vec<Listed>>;
 pub struct Listed {
     /// The segment.
     pub segment: Arc<Segment>,
-    /// What they hide is still in it.
+    /// The tombstones whose erased data is still in the segment.
     pub tombstones: Vec<Arc<Tombstone>>,
 }
 
 /// The segments as of `consumed`.
 #[derive(Default)]
 pub struct SegmentList {
-    /// Readers keep a version for as long as they need it.
+    /// Copied on write, so that a reader can keep its version for as long as needed.
     buckets: Arc<Buckets>,
     /// The buckets whose row is outdated.
     changed: BTreeSet<Bucket>,
@@ -51,22 +51,23 @@ impl Numbered for Segment {
 }
 
 impl Listed {
-    /// Returns a segment of which nothing is erased.
+    /// Returns a listed segment without tombstones.
     pub fn new(segment: Segment) -> Listed {
         Listed { segment: Arc::new(segment), tombstones: Vec::new() }
     }
 
-    /// Returns whether no flush has merged it yet.
+    /// Returns whether the segment is a run, which no flush has merged yet.
     pub fn is_run(&self) -> bool {
         matches!(self.segment.location(), Location::Run(_))
     }
 
-    /// Returns whether it is a large run of hours before `running`. Unlike the runs of live traffic, it would hardly shrink in a merge.
+    /// Returns whether the segment is a large run of hours before `running`. Unlike the runs of live traffic, such a run would hardly
+    /// shrink in a merge.
     pub fn is_imported_run(&self, bucket: Bucket, running: Hour) -> bool {
         self.is_run() && self.segment.bytes() >= LARGE_RUN_BYTES && bucket.hours().end <= running
     }
 
-    /// Returns whether it has a file of its own.
+    /// Returns whether the segment has its own file.
     pub fn is_file(&self) -> bool {
         matches!(self.segment.location(), Location::File(_))
     }
@@ -79,7 +80,7 @@ impl Listed {
 }
 
 impl SegmentList {
-    /// Returns the list that the row store has. `others`: further files, which the next flush makes unnecessary.
+    /// Returns the list as it is stored in the row store. `others` are unlisted files, which can be removed after the next flush.
     pub fn new(buckets: Buckets, others: Vec<Segment>) -> SegmentList {
         let mut list = SegmentList { buckets: Arc::new(buckets), ..SegmentList::default() };
         list.retirement.retire(others.into_iter().map(Arc::new));
@@ -91,8 +92,8 @@ impl SegmentList {
         &self.buckets
     }
 
-    /// Returns the size of a bucket's segments. Of its runs only the largest counts, because a flush merges them, and minutes must not
-    /// expire for bytes that never reach the disk.
+    /// Returns the size of a bucket's segments. Only the largest of the runs counts, because a flush merges the runs, and minutes must not
+    /// expire because of bytes that never reach the disk.
     pub fn bytes(&self, bucket: Bucket) -> u64 {
         let all = self.buckets.get(&bucket).into_iter().flatten();
         let largest_run = all.clone().filter(|listed| listed.is_run()).map(|run| run.segment.bytes()).max();
@@ -138,13 +139,14 @@ impl SegmentList {
         self.retirement.retire(files_of(removed));
     }
 
-    /// Replaces some segments by the result of merging them. It gets the tombstones that have been attached to them since.
+    /// Replaces some segments with their merged result. The result inherits the tombstones that were attached to the inputs during
+    /// the merge.
     pub fn replace(&mut self, bucket: Bucket, inputs: &[Listed], merged: Option<Arc<Segment>>) {
         let input_of = |listed: &Listed| inputs.iter().find(|input| Arc::ptr_eq(&input.segment, &listed.segment));
         let mut replaced: Vec<Listed> =
             self.change(bucket, |all| all.extract_if(.., |listed| input_of(listed).is_some()).collect());
         let Some(first) = replaced.first() else {
-            // They have expired, or a snapshot has replaced them.
+            // The inputs have expired, or a snapshot has replaced them.
             return self.retirement.retire(merged.filter(|segment| segment.number().is_some()));
         };
         assert_eq!(replaced.len(), inputs.len(), "the segments of {bucket:?} are merged by one task at a time");
@@ -160,7 +162,7 @@ impl SegmentList {
         self.retirement.retire(files_of(replaced));
     }
 
-    /// Replaces all segments by those of a snapshot, which is durable.
+    /// Replaces all segments with the segments of a durable snapshot.
     pub fn install(&mut self, buckets: Buckets) {
         let old = std::mem::replace(self, SegmentList::new(buckets, Vec::new()));
         self.retirement = old.retirement;

@@ -7,21 +7,21 @@ use crate::state::breakdowns::BreakdownTotals;
 use hourmark_model::domain::{Rollup, SketchConfig};
 use hourmark_model::segment::{Bucket, Checksummer, Chunk, Entries, Merger, SeriesKey};
 
-/// Takes checked entries that are ascending by bucket and key. If it is dropped before it has finished, its files are removed.
+/// Accepts checked entries in ascending order of bucket and key. Dropping an unfinished loader removes its files.
 pub struct Loader {
     files: Files,
     merger: Merger,
     checksummer: Checksummer,
-    /// Those of the last app.
+    /// The entries of the current app.
     entries: Entries,
     writer: Option<(Bucket, SegmentWriter)>,
     written: Buckets,
-    /// The totals of what was added as rollups.
+    /// The totals of the data that was added as rollups.
     converted: BreakdownTotals,
 }
 
 impl Loader {
-    /// Returns one that has no entries yet.
+    /// Returns an empty loader.
     pub fn new(files: &Files, sketch: &SketchConfig) -> Loader {
         Loader {
             files: files.clone(),
@@ -41,7 +41,7 @@ impl Loader {
         Ok(())
     }
 
-    /// Adds the rollup of one window. [`Error::Snapshot`] if it contradicts itself.
+    /// Adds the rollup of one window. Fails with [`Error::Snapshot`] if the rollup is inconsistent.
     pub fn add_rollup(
         &mut self,
         bucket: Bucket,
@@ -56,7 +56,7 @@ impl Loader {
         Ok(())
     }
 
-    /// Makes the files durable, and returns them with the totals of what was added as rollups.
+    /// Makes the files durable, and returns them with the totals of the data that was added as rollups.
     pub fn finish(mut self) -> Result<(Buckets, BreakdownTotals), Error> {
         self.end_bucket()?;
         if !self.written.is_empty() {

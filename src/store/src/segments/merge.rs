@@ -1,4 +1,4 @@
-//! Reads several segments as one, without what is erased. All calls block.
+//! Reads several segments as one merged segment, without the erased data. All calls block.
 
 use super::cursor::{Cursor, damage_among};
 use super::file::{Files, SegmentWriter};
@@ -8,10 +8,10 @@ use crate::error::Error;
 use hourmark_model::domain::SketchConfig;
 use hourmark_model::segment::{Bucket, Checksum, Chunk, Entries, Merger, SeriesKey};
 
-/// A step merges whole apps, until they have this many bytes: about a millisecond of work.
+/// A step merges whole apps until it has read this many bytes, which takes about a millisecond.
 const STEP_BYTES: usize = 128 << 10;
 
-/// Merges segments of one bucket, step by step. After an error it must be dropped.
+/// Merges segments of one bucket, step by step. A merge must not be used after an error.
 pub struct Merge {
     cursors: Vec<Cursor>,
     has_begun: bool,
@@ -28,7 +28,7 @@ pub struct MergeToFile {
 /// Reads all buckets of a list, each as one segment.
 pub struct AllEntries {
     sketch: SketchConfig,
-    /// Those that are not begun yet. The others are released, so that their files can be removed.
+    /// The buckets that have not been started yet. Finished buckets are released, so that their files can be removed.
     buckets: Buckets,
     begun: Option<(Bucket, Merge)>,
     splitter: Merger,
@@ -50,6 +50,7 @@ impl Merge {
         while bytes < STEP_BYTES
             && let Some(first) = self.cursors.iter().filter_map(|cursor| Some(cursor.entry()?.0)).min()
         {
+            // Merge one whole app at a time, because the minutes of its routes may also count in the app's own series.
             app.clear();
             app.extend_from_slice(first.whole_app().0);
             for cursor in &mut self.cursors {
@@ -94,12 +95,12 @@ impl AllEntries {
         AllEntries { sketch: sketch.clone(), buckets, begun: None, splitter: Merger::new(sketch) }
     }
 
-    /// Returns the buckets that are not begun yet.
+    /// Returns the buckets that have not been started yet.
     pub fn buckets(&self) -> &Buckets {
         &self.buckets
     }
 
-    /// Calls `is_skipped` for each of those buckets whose checksum is known, and leaves the bucket out if that returns true.
+    /// Calls `is_skipped` for each remaining bucket whose checksum is known, and leaves the bucket out if the call returns true.
     pub fn skip_known(&mut self, mut is_skipped: impl FnMut(Bucket, Checksum) -> bool) {
         self.buckets.retain(|bucket, all| !known_checksum(all).is_some_and(|checksum| is_skipped(*bucket, checksum)));
     }
@@ -111,7 +112,7 @@ impl AllEntries {
 
     /// Calls `out` for the next entries, ascending by bucket and key. Returns false if there were none left.
     ///
-    /// A chunk above `bytes_max` is divided by its windows, so that a key can repeat.
+    /// A chunk larger than `bytes_max` is split by its windows, so a key can occur several times.
     pub fn step(
         &mut self,
         bytes_max: usize,

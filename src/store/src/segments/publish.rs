@@ -1,8 +1,8 @@
-//! The list of segments in the row store, and the removal of the files that it no longer has. All calls block.
+//! Stores the list of segments in the row store, and removes the files that are no longer listed. All calls block.
 //!
-//! Each bucket has a row: a sealed layout (version 1, CRC32C) in postcard, with the number of each file and the offsets of its tombstones,
-//! and then the pages of a small day, which has no file.
-//! A row is always written as a whole, so it does not matter whether an earlier, failed attempt has reached the store.
+//! Each bucket has a row, which is a sealed layout (version 1, CRC32C) in postcard. The row has the number of each file and the offsets of
+//! its tombstones, followed by the pages of a small day, which has no file. A row is always written as a whole, so it does not matter
+//! whether an earlier, failed attempt has reached the store.
 
 use super::file::{Files, Location, Segment};
 use super::list::{Buckets, ListChanges, Listed};
@@ -28,7 +28,7 @@ const VERSION: u8 = 1;
 pub struct Row {
     /// The number of each file, and the offsets of its tombstones.
     pub files: Vec<(u64, Vec<u64>)>,
-    /// A flush has removed what was erased from them.
+    /// The pages of a small day. They need no tombstones, because the flush has removed their erased data.
     pub pages: Vec<Bytes>,
 }
 
@@ -38,7 +38,7 @@ impl Row {
     }
 }
 
-/// Opens a listed file by its number, or returns `None` to leave it out.
+/// Opens a listed file by its number, or returns `None` to leave the file out.
 pub type LoadFile<'a> = dyn FnMut(&Files, Bucket, u64) -> Result<Option<Segment>, Error> + 'a;
 
 /// Reads the list of a generation, and opens each file.
@@ -71,7 +71,7 @@ pub fn load(
     Ok(buckets)
 }
 
-/// Adds the rows of these buckets, which have no runs, to a batch.
+/// Adds the rows of these buckets to a batch. The buckets must have no runs.
 pub fn put_rows(batch: &mut RowBatch, (partition, generation): (PartitionId, Generation), buckets: &Buckets) {
     for (bucket, all) in buckets {
         let key = keys::key(partition, generation, &keys::segments(*bucket));
@@ -90,7 +90,8 @@ pub fn put_rows(batch: &mut RowBatch, (partition, generation): (PartitionId, Gen
 }
 
 impl Shared {
-    /// Merges the runs of each changed bucket into one segment, except those of an import. Adds the rows of these buckets to the batch of a flush.
+    /// Merges the runs of each changed bucket into one segment, except the runs of an import. Adds the rows of these buckets to the batch
+    /// of a flush.
     pub(crate) fn write_segments(
         &self,
         changes: &ListChanges,
@@ -102,6 +103,8 @@ impl Shared {
         for (bucket, all) in &changes.buckets {
             let (mut stored, mut in_memory): (Vec<Listed>, Vec<Listed>) =
                 all.iter().cloned().partition(Listed::is_file);
+
+            // The large runs of an import would hardly shrink in a merge, so each is written unchanged to its own file.
             let is_unmerged = |run: &mut Listed| run.is_imported_run(*bucket, running) && run.tombstones.is_empty();
             for run in in_memory.extract_if(.., is_unmerged).collect::<Vec<_>>() {
                 let Location::Run(pages) = run.segment.location() else { unreachable!("it is a run") };
@@ -109,6 +112,8 @@ impl Shared {
                 self.lock().segments.replace(*bucket, &[run], file.as_ref().map(|new| Arc::clone(&new.segment)));
                 stored.extend(file);
             }
+
+            // Merge the other segments in memory, because a row can hold only one such segment, and no runs or erased data.
             if in_memory.iter().any(|listed| listed.is_run() || !listed.tombstones.is_empty()) {
                 let writer = MergeToFile::new(&self.files, *bucket, &in_memory, &self.sketch).complete()?;
                 let merged = writer.finish_in_row_if_small()?.map(Listed::new);
@@ -119,6 +124,8 @@ impl Shared {
             }
             written.insert(*bucket, stored);
         }
+
+        // The names of the new files must be durable before any row lists them.
         if !written.is_empty() {
             self.files.sync()?;
         }
@@ -126,7 +133,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Removes the files that no row lists and nobody reads; durable on return. Returns whether no unlisted file is left.
+    /// Removes the files that no row lists and no reader uses; durable on return. Returns true if no unlisted file is left.
     ///
     /// The caller holds the lock for writing, so the partition cannot be opened again meanwhile.
     pub(crate) fn remove_unlisted(&self) -> io::Result<bool> {

@@ -14,7 +14,7 @@ use hourmark_model::segment::{
 #[derive(Default)]
 pub struct NewRuns {
     runs: Vec<(Bucket, Listed)>,
-    /// The change of the partition's totals.
+    /// The change to the partition's totals.
     totals: BreakdownTotals,
     /// The exemplars of earlier hours expire.
     pub exemplars_from: Hour,
@@ -33,6 +33,7 @@ impl NewRuns {
         let (mut last_key, mut routes_count_in_app) = (Vec::new(), None);
         for_each_entry(&pages, |key, chunk| {
             checksum += checksummer.check(bucket, key, chunk)?;
+            // Keys must ascend, and within one app either all routes or no routes count in the app.
             if !last_key.starts_with(key.whole_app().0) {
                 routes_count_in_app = None;
             }
@@ -51,12 +52,12 @@ impl NewRuns {
         Ok(())
     }
 
-    /// Returns whether any of them is [from an import](Listed::is_imported_run).
+    /// Returns whether any of the runs is [from an import](Listed::is_imported_run).
     pub fn has_imported(&self, running: Hour) -> bool {
         self.runs.iter().any(|(bucket, run)| run.is_imported_run(*bucket, running))
     }
 
-    /// Adds them to a partition.
+    /// Adds the runs to a partition.
     pub fn add_to(self, list: &mut SegmentList, totals: &mut BreakdownTotals) {
         totals.apply(&self.totals);
         self.runs.into_iter().for_each(|(bucket, run)| list.add(bucket, run));

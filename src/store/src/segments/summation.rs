@@ -1,4 +1,4 @@
-//! Computes the checksum of a segment's cells. A segment never changes, so it keeps the result for later checks and backups.
+//! Computes the checksum of a segment's cells. A segment never changes, so the result is cached for later checks and backups.
 
 use super::file::Segment;
 use super::list::Listed;
@@ -7,10 +7,10 @@ use hourmark_model::domain::SketchConfig;
 use hourmark_model::segment::{Bucket, Checksum, Checksummer};
 use std::sync::Arc;
 
-/// A step takes a few milliseconds.
+/// The number of pages in one step, which takes a few milliseconds.
 const STEP_PAGES: usize = 16;
 
-/// Reads and checks all pages of a segment, step by step. After an error it must be dropped.
+/// Reads and checks all pages of a segment, step by step. A summation must not be used after an error.
 pub struct Summation {
     bucket: Bucket,
     segment: Arc<Segment>,
@@ -47,7 +47,7 @@ impl Summation {
     }
 }
 
-/// Returns the checksum of a bucket, if each of its segments has been summed and nothing in them is erased.
+/// Returns the checksum of a bucket, if the checksum of each segment is known and no segment has a tombstone.
 pub fn known_checksum(segments: &[Listed]) -> Option<Checksum> {
     segments.iter().try_fold(Checksum::default(), |mut sum, listed| {
         sum += *listed.segment.checksum.get().filter(|_| listed.tombstones.is_empty())?;

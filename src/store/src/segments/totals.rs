@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The limit for one partition. The sum of a busy hour takes about 30 KB, so this holds the segments of two days.
+/// The limit for one partition. The sum of a busy hour takes about 30 KB, so the limit is enough for the segments of two days.
 const BYTES_MAX: usize = 4 << 20;
 
 /// The memory of an entry besides its chunk.
@@ -18,7 +18,7 @@ const ENTRY_BYTES: usize = 128;
 /// The ID of a segment, and a hash of the names of the apps.
 pub type Key = (u64, u128);
 
-/// The sums of one partition, each a chunk. The oldest ones are dropped first.
+/// The cached sums of one partition, each encoded as a chunk. The oldest sums are evicted first.
 #[derive(Default)]
 pub struct Totals {
     next_id: AtomicU64,

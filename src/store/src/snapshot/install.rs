@@ -1,7 +1,7 @@
-//! Replaces a partition's state by a snapshot. A crash at any moment leaves the old state or the new one.
+//! Replaces a partition's state with a snapshot. A crash at any moment leaves either the old state or the new state.
 //!
-//! 1. The snapshot's rows are written into a new generation and new segments, which nobody reads yet, and are checked on the way.
-//! 2. When all of them are there and durable, one row makes that generation the current one.
+//! 1. The snapshot's rows are checked, and are written into a new generation and new segments, which no reader uses yet.
+//! 2. When all rows are written and durable, a change of one row makes the new generation current.
 //! 3. The rows of other generations are removed in the background, and again whenever the partition is opened.
 
 use super::totals::Totals;
@@ -48,10 +48,11 @@ pub struct Checker {
     /// The summary, and whether its digest of the rows uses the current hash, see [`StateSummary::decode_any`].
     header: Option<(StateSummary, bool)>,
     identities: Identities,
-    /// The digest of the producers' chunks, if these are only hashed. A check of this node's own state needs no copy of them.
+    /// The digest of the producers' chunks, if the chunks are only hashed and not kept. A check of this node's own state needs no copy of
+    /// the chunks.
     chunks_digest: Option<u64>,
     totals: Totals,
-    /// The suffix of the last rollup, and that of the last piece of a quarantined entry.
+    /// The suffix of the last rollup, and the suffix of the last piece of a quarantined entry.
     last: [Vec<u8>; 2],
     rows: u64,
     is_over: bool,
@@ -77,7 +78,7 @@ impl Checker {
         self.read_chunk(chunk).map_err(Error::Snapshot)
     }
 
-    /// Reads the next part of a captured state of this node; false after the last.
+    /// Reads the next part of a state that was captured on this node. Returns false if nothing was left.
     pub fn read_next(&mut self, capture: &mut Capture) -> Result<bool, Error> {
         capture.skip_events();
         self.chunks_digest.get_or_insert(0);
@@ -133,7 +134,7 @@ impl Checker {
         match keys::kind(suffix) {
             Some(RowKind::Segments) if !is_unconverted => {
                 let (bucket, key) = Bucket::split(&suffix[1..]).ok_or("the key of a chunk is malformed")?;
-                // The pieces of a large chunk have the same key. One that is repeated changes the digest.
+                // The pieces of a large chunk have the same key, so equal keys are allowed. A duplicated piece is detected by the digest.
                 if suffix != self.last[0] {
                     self.follows(suffix)?;
                 }
@@ -176,7 +177,7 @@ impl Checker {
         }
     }
 
-    /// Refuses a row that is repeated or out of order. A repeated one would be counted twice, but stored once.
+    /// Rejects a row that is repeated or out of order. A repeated row would be counted twice, but stored only once.
     fn follows(&mut self, suffix: &[u8]) -> Result<(), String> {
         let last = &mut self.last[usize::from(keys::kind(suffix) == Some(RowKind::Quarantined))];
         if suffix <= &last[..] {
@@ -206,7 +207,7 @@ impl Checker {
 }
 
 impl PartitionState {
-    /// Replaces the state by a snapshot, which must be at the position of `durable`. After an error the old state is still there.
+    /// Replaces the state with a snapshot, which must be at the position of `durable`. After an error, the old state is unchanged.
     pub(crate) async fn install_snapshot(
         &self,
         durable: Durable,
@@ -219,10 +220,12 @@ impl PartitionState {
             (inner.generation, inner.identities_at_consumed.limits().clone())
         };
         let generation = old + 1;
-        // Rows that an interrupted installation left there must not become part of this one.
+        // Clear the new generation first. Rows from an interrupted installation must not become part of this installation.
         let losses = shared.rows.losses();
         let clearing = Arc::clone(shared);
         shared.environment.tasks.blocking(move || clearing.clear(generation..generation + 1)).await?;
+
+        // Check and write each chunk as it arrives, because the snapshot may be larger than the memory.
         let (mut checker, mut loader) =
             (Checker::new(limits, &shared.sketch), Loader::new(&shared.files, &shared.sketch));
         let mut events = Receiver::new(&shared.event_files);
@@ -235,6 +238,8 @@ impl PartitionState {
             };
             (checker, loader, events) = shared.environment.tasks.blocking(put).await?;
         }
+
+        // Verify the digests and the position while the old generation is still current.
         let (mut summary, identities) = checker.finish()?;
         if summary.consumed != durable.position {
             let what = "its log position differs from the announced position".to_owned();
@@ -243,7 +248,7 @@ impl PartitionState {
         let (buckets, converted) = shared.environment.tasks.blocking(move || loader.finish()).await?;
         summary.set_converted(&converted);
 
-        // From here on the new generation counts, first on disk, then in memory.
+        // Switch to the new generation, first on disk and then in memory.
         let summary = StateSummary { membership: durable.membership, ..summary };
         let (writer, mut batch) = (Arc::clone(shared), RowBatch::default());
         publish::put_rows(&mut batch, (shared.id, generation), &buckets);
@@ -256,8 +261,8 @@ impl PartitionState {
         Ok(())
     }
 
-    /// Removes rows of other generations, a few at a time so that flushes need not wait long. The rows of a damaged generation
-    /// are kept until something of the new one is durable: until then they may be the only copy.
+    /// Removes the rows of other generations, a few at a time so that flushes need not wait long. The rows of a damaged generation are kept
+    /// until some data of the new generation is durable, because until then they may be the only copy.
     pub(crate) async fn remove_old_generations(self) {
         self.shared.remove_old().await;
         if self.shared.damaged_generation.is_some() {
@@ -281,7 +286,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Writes checked rows of a snapshot into a generation that does not count yet.
+    /// Writes checked rows of a snapshot into a generation that is not current yet.
     fn put_rows(
         &self,
         generation: keys::Generation,
@@ -306,22 +311,25 @@ impl Shared {
                 batch.put(self.key(generation, suffix), value.clone());
             }
         }
+
+        // A snapshot has one row for each hour, so pack the hours of each series into blocks.
         let mut packing = Packing { blocks: self.blocks(generation), running: None, batch: &mut batch };
         for of_series in rollups.chunk_by(|one, next| one.0 == next.0) {
             let hours: Vec<_> = of_series.iter().map(|(_, hour, stored)| (*hour, stored)).collect();
             packing.replace(&of_series[0].0, &[], &hours)?;
         }
         if !batch.is_empty() {
-            // Applied in one step, which needs no redo file: after a crash the generation is discarded anyway.
+            // Apply the batch in one step, without a redo file, because a crash discards the generation anyway.
             batch.make_indivisible();
             self.rows.apply(batch)?;
         }
         Ok(())
     }
 
-    /// Applies the last batch of a generation, makes it the current one, and returns its files; durable on return.
+    /// Applies the last batch of a generation, makes the generation current, and returns its files; durable on return.
     ///
-    /// `losses`: [`RowStore::losses`] from before its first row was written, so that it fails if a full disk has lost any.
+    /// `losses` is the value of [`RowStore::losses`] from before the generation's first row was written. The call fails if a full disk has
+    /// lost any rows since then.
     fn make_current(
         &self,
         generation: keys::Generation,
@@ -339,8 +347,8 @@ impl Shared {
         batch.put(keys::current(self.id), encode_current(generation));
         let made = self.rows.apply(batch).and_then(|()| flush_since(&*self.rows, losses));
         made.map(|()| NewFiles { buckets, events }).map_err(|error| {
-            // Which generation counts is unknown until the next start. Another attempt might remove the rows of the one that
-            // does.
+            // Stop the node, because the current generation is unknown until the next start. Another attempt might remove the rows of the
+            // current generation.
             self.environment
                 .tasks
                 .fail(format!("partition {}: cannot tell whether a snapshot was installed: {error}", self.id));
@@ -348,7 +356,7 @@ impl Shared {
         })
     }
 
-    /// Replaces the state in memory by the installed one.
+    /// Replaces the state in memory with the installed state.
     fn replace(&self, generation: keys::Generation, summary: StateSummary, identities: Identities, files: NewFiles) {
         let mut recent = self.lock_recent();
         let mut inner = self.lock();
@@ -382,7 +390,7 @@ impl Shared {
         self.durable.send_replace(durable);
     }
 
-    /// Removes old rows until there are none, or it fails.
+    /// Removes old rows until none are left or an error occurs.
     async fn remove_old(self: &Arc<Self>) {
         loop {
             let exclusive = Arc::clone(&self.writing).lock_owned().await;
@@ -393,7 +401,7 @@ impl Shared {
                 Ok(0) => return,
                 Ok(_) => {}
                 Err(error) => {
-                    // They only take space. The next start tries again.
+                    // The old rows only waste space, so the node continues. The next start retries.
                     tracing::warn!(partition = %self.id, %error, "cannot delete old rollups");
                     return;
                 }
@@ -401,7 +409,7 @@ impl Shared {
         }
     }
 
-    /// Removes some rows of generations that are no longer needed. Returns how many; zero if there are none.
+    /// Removes some rows of generations that are no longer needed. Returns the number of removed rows, which is zero at the end.
     fn remove_some_old(&self) -> Result<usize, Error> {
         let kept = {
             let inner = self.lock();
@@ -427,7 +435,7 @@ impl Shared {
     }
 }
 
-/// Removes the first [`REMOVE_ROWS`] rows of a range. Returns how many there were.
+/// Removes the first [`REMOVE_ROWS`] rows of a range. Returns the number of removed rows.
 pub(crate) fn remove_some(rows: &dyn RowStore, from: &[u8], to: &[u8]) -> Result<usize, Error> {
     let found = rows.scan(from, to, REMOVE_ROWS)?;
     let mut batch = RowBatch::default();
@@ -436,7 +444,8 @@ pub(crate) fn remove_some(rows: &dyn RowStore, from: &[u8], to: &[u8]) -> Result
     }
     let removed = batch.len();
     if removed > 0 {
-        // An erasure that is in a snapshot, or comes after the replica has gone, would not reach their bytes.
+        // Request a scrub, because these rows may contain erased data. An erasure that arrives within a snapshot, or after the replica was
+        // removed, would not scrub their bytes.
         remains::note(&mut batch);
         rows.apply(batch)?;
     }

@@ -1,4 +1,4 @@
-//! Streams a partition's whole state to another replica, as of one moment, while this replica continues to apply and write out.
+//! Streams a partition's whole state, as of one moment, to another replica. The sending replica continues to apply entries and to flush.
 //!
 //! A snapshot is a sequence of chunks. Each is a sealed layout (version 1, CRC32C) that begins with its type:
 //!
@@ -8,14 +8,18 @@
 //! | 1 rows | number of rows (varint), then per row the suffix of its key ([`crate::rows::keys`]) and its value (length, bytes each) |
 //! | 2 end, the last chunk | number of rows in all (varint) |
 //!
-//! The rows are, in this order: windows of producers, of ingest nodes and of bodies (the head of each before its chunks),
-//! hours of apps, chunks of routes and minutes, quarantined entries. Each group is in the order of its suffixes. The
-//! digests in the header cover these rows. Each hour is a row of its own here, and each bucket is one segment: how a
-//! replica divides them is its own matter. [Retained events](crate::events::transfer) come before the quarantined entries, and have
-//! checksums instead of a digest.
+//! The rows are sent in this order:
+//! 1. The windows of producers, of ingest nodes and of bodies. The head of each window precedes its chunks.
+//! 2. The hours of apps.
+//! 3. The chunks of routes and minutes.
+//! 4. The [retained events](crate::events::transfer).
+//! 5. The quarantined entries.
 //!
-//! Capturing copies no rollups: they are read from the row store page by page, as the receiver takes them. If a flush
-//! overwrites a row before that, it keeps the old value in the snapshot's [`Overlay`].
+//! Retained events have checksums instead of a digest. Every other group is sorted by suffix, and is covered by the digests in the header.
+//! In a snapshot, each hour is a separate row and each bucket is one segment. Each replica chooses its own blocks and segments.
+//!
+//! Capturing copies no rollups. The rollups are read from the row store page by page, as the receiver requests them. If a flush overwrites
+//! a row that has not been sent yet, the flush saves the old value in the snapshot's [`Overlay`].
 
 pub mod install;
 pub mod overlay;
@@ -60,7 +64,7 @@ const CHUNK_OVERHEAD_BYTES: usize = 32;
 /// Rows that are read from the store at a time.
 const PAGE_ROWS: usize = 256;
 
-/// A state that was captured, and how much of it has been sent.
+/// A captured state, and the progress of sending it.
 pub struct Capture {
     shared: Arc<Shared>,
     generation: Generation,
@@ -71,7 +75,7 @@ pub struct Capture {
     bodies: BTreeMap<Owner, Arc<SequenceWindow<BodyPage>>>,
     /// Rows of quarantined entries that may not be in the row store.
     quarantined: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// Their offsets. The row store may have them as they were before an erasure.
+    /// The offsets of the entries in `quarantined`. The row store may still have their versions from before an erasure.
     unwritten_entries: BTreeSet<u64>,
     quarantine_changes: usize,
     tombstones: Tombstones,
@@ -84,7 +88,7 @@ pub struct Capture {
     rows_sent: u64,
 }
 
-/// What is read next. The suffix is where the next page begins.
+/// The part of the state that is read next. The suffix in `Quarantined` is the start of the next page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Stage {
     Header,
@@ -113,7 +117,7 @@ impl PartitionState {
             }
             Condition::Closed => return Err(Error::Closed),
         }
-        // From now on flushes keep old values here.
+        // Register the overlay under the locks, so that every later flush saves the old values in it.
         let overlay = Arc::new(Mutex::new(Overlay::new(&unwritten.series)));
         inner.snapshots.retain(|overlay| overlay.strong_count() > 0);
         inner.snapshots.push(Arc::downgrade(&overlay));
@@ -139,12 +143,12 @@ impl PartitionState {
 }
 
 impl Capture {
-    /// The head of the captured state.
+    /// Returns the summary of the captured state.
     pub fn summary(&self) -> &StateSummary {
         &self.summary
     }
 
-    /// The generation whose rows it reads.
+    /// Returns the generation whose rows are read.
     pub fn generation(&self) -> Generation {
         self.generation
     }
@@ -187,7 +191,7 @@ impl Capture {
         }
     }
 
-    /// The next rollups, `None` after the last. Those that are taken here are in no chunk. Blocks.
+    /// Returns the next rollups; `None` after the last. Rollups that are returned here do not appear in any chunk. Blocks.
     pub fn next_rollups(&mut self) -> Result<Option<Vec<(SeriesHour, StoredRollup)>>, Error> {
         if self.lock_overlay().is_over() {
             return Ok(None);
@@ -206,8 +210,8 @@ impl Capture {
         Ok(Some(page))
     }
 
-    /// Calls `out` for the next chunks of routes and minutes, which are then in no chunk of the snapshot. Those above `bytes_max` are
-    /// divided. Returns false after the last. Blocks.
+    /// Calls `out` for the next chunks of routes and minutes, which then do not appear in any chunk of the snapshot. Chunks larger than
+    /// `bytes_max` are split. Returns false if none were left. Blocks.
     pub fn next_series(
         &mut self,
         bytes_max: usize,
@@ -228,7 +232,7 @@ impl Capture {
         self.events = transfer::Sender::default();
     }
 
-    /// Takes the windows of the producers, which are then in no chunk.
+    /// Takes the windows of the producers, which then do not appear in any chunk.
     pub fn take_producers(&mut self) -> BTreeMap<Owner, Arc<SequenceWindow<ProducerSlot>>> {
         std::mem::take(&mut self.producers)
     }
@@ -238,7 +242,7 @@ impl Capture {
         self.bodies.pop_first()
     }
 
-    /// Returns the XOR of the hashes of the rows of quarantined entries, in place of reading any chunk. Blocks.
+    /// Returns the XOR of the hashes of the rows of quarantined entries. This skips all chunks that have not been read yet. Blocks.
     pub fn quarantine_digest(&mut self) -> Result<u64, Error> {
         self.stage = Stage::Quarantined(vec![RowKind::Quarantined as u8]);
         let mut digest = 0;
@@ -249,12 +253,13 @@ impl Capture {
         Ok(digest)
     }
 
-    /// Limits the bytes of the old values that flushes keep for it. Once they exceed it, reading rollups fails with [`Error::Busy`].
+    /// Limits the size of the old values that flushes save for this capture. Once the limit is exceeded, reading rollups fails
+    /// with [`Error::Busy`].
     pub fn limit_kept_bytes(&self, bytes_max: usize) {
         self.lock_overlay().limit(bytes_max);
     }
 
-    /// An error if rows of its generation may have been removed.
+    /// Fails if rows of the captured generation may have been removed, or if an erasure has changed a quarantined entry.
     fn check_current(&self) -> Result<(), Error> {
         let inner = self.shared.lock();
         match inner.condition {
@@ -265,7 +270,7 @@ impl Capture {
         }
     }
 
-    /// Reads the next rows into `pending`, and goes to the next stage after the last ones.
+    /// Reads the next rows into `pending`, and moves to the next stage after the last rows of a stage.
     fn read_on(&mut self) -> Result<(), Error> {
         let (rows, next) = match self.stage.clone() {
             Stage::Producers => match self.producers.pop_first() {
@@ -315,7 +320,7 @@ impl Capture {
         Ok(())
     }
 
-    /// A page of the row store from a suffix on, and the suffix at which the next page begins.
+    /// Returns a page of the row store that starts at the suffix `from`, and the suffix at which the next page starts.
     fn page(&self, from: &[u8], kind: RowKind) -> Result<(Vec<Row>, Vec<u8>), Error> {
         let end = kind_end(kind);
         let (from, to) = (self.shared.key(self.generation, from), self.shared.key(self.generation, &end));
@@ -333,8 +338,8 @@ impl Capture {
         Ok((rows, next))
     }
 
-    /// Completes a page of quarantined entries with those in memory, and leaves out entries after the captured `consumed`. They
-    /// change so seldom that they have no overlay.
+    /// Completes a page of quarantined entries with the entries from memory, and leaves out entries after the captured `consumed`.
+    /// Quarantined entries change so rarely that they have no overlay.
     fn quarantined_page(&mut self, page: Vec<Row>, end: &[u8]) -> Vec<Row> {
         let consumed = self.summary.offset().map(|offset| offset.0);
         let later = self.quarantined.split_off(end);
@@ -358,7 +363,7 @@ struct Chunks(Option<Capture>);
 impl SnapshotChunks for Chunks {
     async fn next(&mut self) -> io::Result<Option<Bytes>> {
         let mut capture = self.0.take().ok_or_else(|| io::Error::other("the snapshot has already failed"))?;
-        // The snapshot would fail at that file, so the receiver should turn to another replica now.
+        // Fail early. The snapshot would fail at the damaged file anyway, and the receiver can use another replica.
         if let Some(damage) = capture.shared.files.damage().first() {
             return Err(damaged(capture.shared.id, &[], damage).into());
         }

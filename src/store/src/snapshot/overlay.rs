@@ -1,4 +1,4 @@
-//! The rollups that a snapshot needs as they were when it was captured, although flushes change them in the row store. Pure.
+//! Preserves rollups as of a snapshot's capture, while flushes change them in the row store. Pure.
 
 use crate::blocks::SeriesHour;
 use crate::rows::series::Series;
@@ -8,26 +8,26 @@ use hourmark_model::format::StoredRollup;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Bytes of an entry of the map, whose nodes are half empty.
+/// The size of an entry of the map, assuming that the map's nodes are half empty.
 const ENTRY_BYTES: usize = 64;
 
-/// The values that rollups had when a snapshot was captured, for those that may have changed in the store since.
+/// The captured values of the rollups that may have changed in the row store since the capture.
 #[derive(Debug, Default)]
 pub struct Overlay {
     /// `None` for an hour that had no rollup.
     rollups: BTreeMap<SeriesHour, Option<Arc<StoredRollup>>>,
-    /// Rollups up to this one have been taken, and are not needed any more.
+    /// The last rollup that has been taken. The rollups up to this position are no longer needed.
     taken: Option<SeriesHour>,
-    /// Whether all have been taken.
+    /// Whether all rollups have been taken.
     is_over: bool,
     kept_bytes: usize,
     kept_bytes_max: Option<usize>,
-    /// Whether it has exceeded that limit, and has dropped its rollups.
+    /// Whether the overlay has exceeded `kept_bytes_max`, and has dropped its rollups.
     is_abandoned: bool,
 }
 
 impl Overlay {
-    /// The overlay of a snapshot that is being captured. `unwritten`: rows that are not in the store yet, or older there.
+    /// Creates the overlay of a snapshot that is being captured. `unwritten` has the rows that are missing or outdated in the row store.
     pub fn new(unwritten: &[SeriesRows]) -> Overlay {
         let rollups = unwritten.iter().flat_map(|(series, rows)| {
             rows.iter().map(|(hour, row)| ((series.clone(), *hour), Some(Arc::clone(row.stored()))))
@@ -35,13 +35,13 @@ impl Overlay {
         Overlay { rollups: rollups.collect(), ..Overlay::default() }
     }
 
-    /// Whether the rollup in the store has to be kept before it is overwritten.
+    /// Returns whether the stored rollup has to be saved before it is overwritten.
     pub fn needs(&self, series: &Series, hour: Hour) -> bool {
         let place = (series.clone(), hour);
         !self.is_over && !self.is_abandoned && self.taken.as_ref() < Some(&place) && !self.rollups.contains_key(&place)
     }
 
-    /// Keeps the rollup that the store has, `None` if it has none.
+    /// Saves the stored value of a rollup. `old` is `None` if the row store has no such rollup.
     pub fn keep(&mut self, series: &Series, hour: Hour, old: Option<StoredRollup>) {
         if self.needs(series, hour) {
             self.kept_bytes += bytes(old.as_ref());
@@ -53,7 +53,7 @@ impl Overlay {
         }
     }
 
-    /// Limits the bytes that flushes may add. The flush that exceeds the limit frees them, because the reader may be idle.
+    /// Limits the bytes that flushes may add. The flush that exceeds the limit frees the saved rollups, because the reader may be idle.
     pub fn limit(&mut self, kept_bytes_max: usize) {
         self.kept_bytes_max = Some(kept_bytes_max);
     }
@@ -73,10 +73,11 @@ impl Overlay {
         self.is_over
     }
 
-    /// The next rollups as of the capture, made of the store's next ones (`page`, empty at the end) and those kept here.
+    /// Returns the next rollups as of the capture, by combining the saved rollups with the row store's next `page`. An empty `page` marks
+    /// the end.
     ///
-    /// The page must be read before this call. A flush keeps the old values here before it changes the store, so the values
-    /// of all changes that the page may show are here by now.
+    /// The page must be read before this call. A flush saves the old values here before changing the row store, so the overlay already has
+    /// the old value of every change that the page may show.
     pub fn take_page(&mut self, mut page: Vec<(SeriesHour, StoredRollup)>) -> Vec<(SeriesHour, StoredRollup)> {
         self.taken = page.last().map(|(place, _)| place.clone());
         self.is_over = page.is_empty();

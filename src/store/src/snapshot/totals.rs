@@ -11,19 +11,19 @@ use hourmark_model::segment::{Bucket, Checksum, Checksummer, Chunk, SeriesKey};
 /// The totals of the rollups that were read so far.
 #[derive(Debug)]
 pub struct Totals {
-    /// XOR of the hashes of the apps' hours. The caller adds those of the quarantined entries.
+    /// XOR of the hashes of the apps' hours. The caller adds the hashes of the quarantined entries.
     pub digest: u64,
-    /// The same for routes and minutes in rows of [format version 3](crate::compat::convert).
+    /// XOR of the hashes of the routes and minutes that are in rows of [format version 3](crate::compat::convert).
     pub unconverted: u64,
     hours: u64,
-    /// In these hours.
+    /// The number of events in the counted hours.
     events: u128,
     breakdowns: BreakdownTotals,
     checksummer: Checksummer,
 }
 
 impl Totals {
-    /// Returns the totals of nothing.
+    /// Returns empty totals.
     pub fn new(sketch: &SketchConfig) -> Totals {
         let (digest, unconverted, hours, events, breakdowns) = Default::default();
         Totals { digest, unconverted, hours, events, breakdowns, checksummer: Checksummer::new(sketch) }

@@ -25,7 +25,7 @@ use hourmark_model::format::{
 use std::io;
 use std::sync::Arc;
 
-/// A checkpoint of more than this many bytes, which are some hundred rows, is merged in the background.
+/// A checkpoint of more than this many bytes, which is a few hundred rows, is merged in the background.
 const LONG_BYTES: usize = 16 << 10;
 
 #[async_trait]
@@ -34,12 +34,14 @@ impl StateMachine for PartitionState {
         self.shared.lock().durable.clone()
     }
 
-    /// The response is [`hourmark_model::domain::DedupResults`] in postcard for events and commands, a
-    /// [`CheckpointResult`] for a checkpoint, the resulting phase for a restore step, and empty for anything else.
-    /// During a restore, events and commands get [`RESTORING_RESPONSE`].
+    /// The response depends on the kind of entry:
+    /// - Events and commands get [`hourmark_model::domain::DedupResults`] in postcard, or [`RESTORING_RESPONSE`] during a restore.
+    /// - A checkpoint gets a [`CheckpointResult`].
+    /// - A restore step gets the resulting phase.
+    /// - Any other entry gets an empty response.
     ///
-    /// An entry that only a newer build could read is an error. A damaged entry of events or a damaged checkpoint is not: every replica
-    /// and build sees the same bytes, so all of them skip the entry, and the aggregator quarantines it.
+    /// An entry that only a newer build could read is an error. A damaged entry of events or a damaged checkpoint is not an error. Every
+    /// replica and build sees the same bytes, so all replicas skip the entry, and the aggregator quarantines it.
     ///
     /// [`CheckpointResult`]: format::CheckpointResult
     fn apply(&self, entry: Committed) -> io::Result<Bytes> {
@@ -77,7 +79,7 @@ impl StateMachine for PartitionState {
         Ok(self.shared.begin(entry)?)
     }
 
-    /// Rejects entries whose stamp is far ahead of the time.
+    /// Rejects entries whose stamp is far ahead of the current time.
     fn admits(&self, payload: &Bytes) -> bool {
         Entry::stamp_of(payload).is_none_or(|stamp_ms| self.shared.admits_stamp(stamp_ms))
     }
@@ -113,7 +115,7 @@ impl Shared {
             return Ok(Begun::Done(Bytes::new()));
         };
         let bytes = payload.len() as u64;
-        // Skipping a command, a step or a mark would change the results of later entries, so they must be readable.
+        // Skipping a command, a restore step or a mark would change the results of later entries, so failing to decode one is an error.
         let begun = match EntryKind::of(&payload).map_err(Error::UnknownEntry)? {
             EntryKind::Events => EventsEntry::decode(&payload).map(|entry| self.decide_events(position, bytes, &entry)),
             EntryKind::Checkpoint => CheckpointReader::new(payload.slice(1..))
@@ -155,8 +157,8 @@ impl Shared {
         })
     }
 
-    /// Returns the batches of an entry if retention may be on at its offset. They are copies, because a slice would keep a whole buffer of
-    /// the log or the network in memory until the next flush.
+    /// Returns the batches of an entry if retention may be on at its offset. The batches are copied, because a slice would keep a whole
+    /// buffer of the log or the network in memory until the next flush.
     fn batches_to_retain(&self, entry: &EventsEntry) -> Vec<Bytes> {
         let may_be_on = {
             let inner = self.lock();
@@ -172,7 +174,7 @@ impl Shared {
         Begun::Done(Bytes::new())
     }
 
-    /// Skips an entry that cannot be decoded. Fails if it has a newer format, because replicas with a newer build would apply it.
+    /// Skips an entry that cannot be decoded. Fails if the entry has a newer format, because replicas with a newer build would apply it.
     fn skip_if_damaged(&self, position: LogPosition, bytes: u64, error: format::Error) -> Result<Begun, Error> {
         if matches!(error, format::Error::Version(..)) {
             return Err(Error::UnknownEntry(error));
@@ -182,7 +184,7 @@ impl Shared {
         Ok(Begun::Done(self.unreadable(position, &error)))
     }
 
-    /// Logs that an entry cannot be decoded, and returns the response to it.
+    /// Logs that an entry cannot be decoded, and returns the entry's response.
     fn unreadable(&self, position: LogPosition, error: &format::Error) -> Bytes {
         tracing::error!(partition = %self.id, %position, %error, "cannot decode a log entry");
         Bytes::new()
@@ -197,7 +199,7 @@ impl Shared {
         Err(self.broken(format!("entry {position} was applied, but offset {expected} was expected")))
     }
 
-    /// Decides which parts of an entry count, and adds it to the tail.
+    /// Decides which parts of an entry count, and adds the entry to the tail.
     fn decide(
         &self,
         position: LogPosition,
@@ -229,7 +231,8 @@ impl Shared {
     }
 }
 
-/// Decodes only the batches of new producers in a table that is nearly full.
+/// Returns the hash of the first app of each part that may need the reserve. Only batches of new producers in a nearly full table
+/// are decoded.
 fn part_apps(identities: &Identities, parts: &[Part]) -> PartApps {
     let first_app = |(index, part): (usize, &Part)| {
         part.identity.as_ref().filter(|identity| identities.may_need_reserve(identity))?;

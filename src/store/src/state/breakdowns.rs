@@ -1,6 +1,6 @@
-//! What a partition's state knows about its rollups by route and by minute, and the expiry of minutes. Pure.
+//! The checksums of a partition's rollups by route and by minute, and the expiry of minutes. Pure.
 //!
-//! The minutes of each hour have a checksum of their own, so nothing has to be read to take an expired hour out of the digest.
+//! The minutes of each hour have their own checksum, so an expired hour can be removed from the digest without reading any data.
 
 use hourmark_model::domain::Hour;
 use hourmark_model::format::MinuteLimits;
@@ -8,19 +8,21 @@ use hourmark_model::segment::{Bucket, Checksum};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The disk budget leaves the minutes of this many hours, the newest ones. Otherwise one busy app could blind the alerts of all others.
+/// The minutes of this many newest hours are exempt from the disk budget. Otherwise one busy app could disable the alerts of all
+/// other apps.
 const HOURS_BEYOND_BUDGET: usize = 2;
 
-/// The checksums of a partition's routes and minutes, or a change of them.
+/// The checksums of a partition's routes and minutes, or a change to these checksums.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BreakdownTotals {
     routes: Checksum,
     minutes: BTreeMap<Hour, Checksum>,
-    /// The minutes of earlier hours have expired. It never goes back.
+    /// The minutes of earlier hours have expired. This hour never decreases.
     pub minutes_from: Hour,
     /// Replicas do not compare the minutes of earlier hours. `None` before the first checkpoint with runs.
     ///
-    /// Below feature level 8, older replicas expire minutes by an estimate of their own, so they can lack hours that newer ones have.
+    /// Below feature level 8, replicas of older releases expire minutes by their own estimate, so they can lack hours that newer
+    /// replicas have.
     compared_from: Option<Hour>,
 }
 
@@ -32,16 +34,16 @@ pub struct RowTotals([u64; 3], BTreeMap<Hour, [u64; 3]>, Hour);
 /// The minutes that a replica has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StoredMinutes {
-    /// The oldest hour that has any.
+    /// The oldest hour that has minutes.
     pub first: Option<Hour>,
-    /// The number of hours that have any.
+    /// The number of hours that have minutes.
     pub hours: usize,
-    /// The bytes that they take on disk, or in memory until the next flush.
+    /// The size of the minutes on disk, or in memory until the next flush.
     pub bytes: u64,
 }
 
 impl BreakdownTotals {
-    /// Counts cells.
+    /// Adds the checksum of some cells of a bucket.
     pub fn add(&mut self, bucket: Bucket, checksum: Checksum) {
         if let Some(total) = self.of(bucket) {
             *total += checksum;
@@ -55,7 +57,7 @@ impl BreakdownTotals {
         }
     }
 
-    /// Returns the checksum that a bucket is part of. All days share one.
+    /// Returns the checksum that a bucket is part of. All days share one checksum.
     pub fn total(&self, bucket: Bucket) -> Checksum {
         match bucket {
             Bucket::Day(_) => self.routes,
@@ -71,32 +73,33 @@ impl BreakdownTotals {
         self.minutes.retain(|_, checksum| *checksum != Checksum::default());
     }
 
-    /// Notes a checkpoint with runs. If it is the first one, replicas compare the minutes from the hour `first` on.
+    /// Notes a checkpoint with runs. After the first such checkpoint, replicas compare the minutes of the hour `first` and of later hours.
     pub fn begin_comparing(&mut self, first: Hour) {
         self.compared_from.get_or_insert(first);
     }
 
     /// Expires the minutes of the hours before `first`.
     ///
-    /// `minutes_from` only passes hours that had minutes. So a leader whose clock is far ahead costs the minutes so far, not future ones.
+    /// `minutes_from` advances only to the end of an hour that had minutes. A leader whose clock is far ahead therefore expires the
+    /// existing minutes, but no future minutes.
     pub fn expire(&mut self, first: Hour) {
         if let Some((last, _)) = self.minutes.range(..first).next_back() {
             self.expire_before(Hour(last.0 + 1));
         }
     }
 
-    /// Expires the minutes of the hours before `first`, whether there are any or not.
+    /// Expires the minutes of the hours before `first`, and advances `minutes_from` even if these hours have no minutes.
     pub fn expire_before(&mut self, first: Hour) {
         self.minutes = self.minutes.split_off(&first);
         self.minutes_from = self.minutes_from.max(first);
     }
 
-    /// Returns whether it has the same cells.
+    /// Returns whether both totals describe the same cells.
     pub fn has_same_cells(&self, other: &BreakdownTotals) -> bool {
         (self.routes, &self.minutes) == (other.routes, &other.minutes)
     }
 
-    /// Returns whether it has the same cells in a bucket. All days share one checksum, so they match or differ together.
+    /// Returns whether both totals describe the same cells in a bucket. All days share one checksum, so all days match or differ together.
     pub fn agrees_on(&self, other: &BreakdownTotals, bucket: Bucket) -> bool {
         match bucket {
             Bucket::Day(_) => self.routes == other.routes,
@@ -110,7 +113,7 @@ impl BreakdownTotals {
         BreakdownTotals { routes: Checksum::default(), minutes: BTreeMap::new(), ..*self }
     }
 
-    /// Returns what all replicas must agree on.
+    /// Returns the part of the totals that all replicas must agree on.
     pub fn compared(&self) -> BreakdownTotals {
         let mut compared = self.clone();
         compared.expire_before(self.compared_from.unwrap_or_default());
@@ -122,7 +125,7 @@ impl BreakdownTotals {
         self.minutes.values().fold(self.routes.hash, |digest, checksum| digest.wrapping_add(checksum.hash))
     }
 
-    /// Returns how many minutes there are. `bytes_of`: the size of a bucket on this replica.
+    /// Returns statistics of the stored minutes. `bytes_of` returns the size of a bucket on this replica.
     pub fn stored_minutes(&self, bytes_of: impl Fn(Bucket) -> u64) -> StoredMinutes {
         StoredMinutes {
             first: self.minutes.keys().next().copied(),
@@ -161,7 +164,7 @@ impl RowTotals {
 }
 
 impl StoredMinutes {
-    /// Returns whether a checkpoint with these limits would expire some of them.
+    /// Returns whether a checkpoint with these limits would expire some of the stored minutes.
     pub fn exceed(self, limits: MinuteLimits) -> bool {
         self.first.is_some_and(|first| first < limits.first_hour)
             || (self.hours > HOURS_BEYOND_BUDGET && self.bytes > limits.bytes_max)

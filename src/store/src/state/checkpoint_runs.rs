@@ -7,7 +7,7 @@ use hourmark_model::domain::{AppId, Expiry, Hour, Rollup};
 use hourmark_model::format::{Cell, CheckpointReader, Error};
 use hourmark_model::segment::{self, Runs};
 
-/// A step checks whole runs, until they have this many bytes: about a millisecond of work.
+/// A step checks whole runs until it has checked this many bytes, which takes about a millisecond.
 const STEP_BYTES: usize = 128 << 10;
 
 /// The runs that have not been checked yet.
@@ -19,7 +19,7 @@ pub struct CheckpointRuns {
 }
 
 impl CheckpointRuns {
-    /// Takes those of a checkpoint.
+    /// Extracts the runs of a checkpoint.
     pub fn new(checkpoint: &CheckpointReader<Bytes>) -> Result<CheckpointRuns, Error> {
         let runs = segment::checkpoint_runs(checkpoint)?;
         let cells = checkpoint.has_breakdowns().then(Vec::new);
@@ -31,7 +31,7 @@ impl CheckpointRuns {
         self.are_encoded || self.cells.is_some()
     }
 
-    /// Returns whether the checkpoint has them as runs.
+    /// Returns whether the checkpoint encodes its routes and minutes as runs.
     pub fn are_encoded(&self) -> bool {
         self.are_encoded
     }
@@ -41,7 +41,7 @@ impl CheckpointRuns {
         self.unchecked.values().flatten().map(Bytes::len).sum()
     }
 
-    /// Takes the cells of a delta. Without runs, they decide whether the delta has minutes.
+    /// Collects the cells of a delta. In a checkpoint without runs, the cells determine whether the delta has minutes.
     pub fn add_cells(&mut self, app: &AppId, hour: Hour, delta: &mut Rollup, cells: Vec<Cell>) {
         if !self.are_encoded {
             let in_minutes = cells.iter().filter(|cell| cell.minute.is_some()).map(|cell| cell.rollup.count());
@@ -52,9 +52,9 @@ impl CheckpointRuns {
         }
     }
 
-    /// Checks some runs, after the last delta, and moves them to `checked`. Returns whether any are left.
+    /// Checks some runs and moves them to `checked`. Returns whether any runs are left. Call this after the last delta.
     ///
-    /// It leaves out the minutes before `minutes_from`, and the hours that have expired by `expiry`.
+    /// The minutes before `minutes_from` are left out, and so are the hours that have expired according to `expiry`.
     pub fn check_some(
         &mut self,
         shared: &Shared,

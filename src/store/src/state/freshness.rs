@@ -9,15 +9,16 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Moments that are remembered until the rollups reach them. With more, the newest replace each other, and the age is overstated.
+/// How many observations are remembered until the rollups reach their offsets. At the limit, each new observation replaces the newest one,
+/// so the age is overstated.
 const WAITING_MAX: usize = 64;
 
-/// What a replica knows of its age.
+/// The data from which a replica computes its age.
 #[derive(Debug)]
 pub struct Freshness {
-    /// A moment, and the age then.
+    /// A point in time, and the age at that time.
     known: (Instant, Duration),
-    /// Moments, oldest first, each with the offset that was committed by then, which the rollups have not reached yet.
+    /// The observations that the rollups have not reached yet, oldest first. Each is a time and the commit offset at that time.
     waiting: VecDeque<(Instant, Offset)>,
 }
 
@@ -27,7 +28,8 @@ impl Freshness {
         Freshness { known: (Instant::now(), age), waiting: VecDeque::new() }
     }
 
-    /// Notes that nothing after `committed` was acked `at` a moment. The rollups have all events and erasures up to `complete`.
+    /// Records that no entry after `committed` had been acknowledged at the time `at`. The rollups contain all events and erasures up
+    /// to `complete`.
     pub fn note(&mut self, at: Instant, committed: Offset, complete: Option<Offset>) {
         if self.waiting.len() == WAITING_MAX || self.waiting.back().is_some_and(|(_, last)| *last == committed) {
             self.waiting.pop_back();
@@ -55,7 +57,7 @@ mod tests {
     async fn the_age_is_that_of_the_newest_moment_which_the_rollups_have_reached() {
         let mut freshness = Freshness::new(100 * SECOND);
         let mut ages = Vec::new();
-        // It catches up, is quiet, gets an event, and has its checkpoint.
+        // The replica catches up, is idle, gets an event, and applies the event's checkpoint.
         for (committed, complete) in [(5, 1), (6, 2), (7, 5), (7, 7), (7, 7), (8, 7), (9, 9)] {
             freshness.note(Instant::now(), Offset(committed), Some(Offset(complete)));
             ages.push(freshness.age().as_secs());

@@ -1,4 +1,4 @@
-//! Reads a partition's state, all but the rollups, from its rows, and checks that it is consistent.
+//! Reads a partition's state, except for the rollups, from its rows, and checks that the state is consistent.
 
 use super::recent_row::rollup_hash;
 use super::summary::{StateSummary, row_hash};
@@ -20,21 +20,21 @@ use hourmark_model::domain::SketchConfig;
 use hourmark_model::format::codec;
 use std::collections::BTreeSet;
 
-/// Version 2 has the same fields as 1, and says that the rows may be blocks of several hours. A build that knows no blocks reads
-/// this row first, and so leaves the store alone instead of taking it for damaged.
+/// Version 2 has the same fields as version 1, and signals that the rows may be blocks of several hours. A build that does not know blocks
+/// reads this row first, and so leaves the store unchanged instead of treating it as damaged.
 const CURRENT_VERSION: u8 = 2;
 
 /// A partition's state without its rollups.
 pub struct Loaded {
-    /// The generation that counts.
+    /// The generation that the state uses.
     pub generation: Generation,
-    /// The head of the state.
+    /// The log position, counters and digests.
     pub summary: StateSummary,
-    /// What is remembered of producers and ingest nodes as of `consumed`.
+    /// The deduplication records of producers and ingest nodes, as of `consumed`.
     pub identities: Identities,
-    /// What hides erased rollups.
+    /// The tombstones that hide erased rollups.
     pub tombstones: Tombstones,
-    /// The state has to be flushed again, for example because its row has an older layout.
+    /// Whether the state has to be flushed again, for example because its row has an older layout.
     pub is_outdated: bool,
 }
 
@@ -51,11 +51,11 @@ pub fn consumed(id: PartitionId, rows: &dyn RowStore) -> Result<Option<Offset>, 
     Ok(StateSummary::decode_any(&state).map_err(|error| unreadable(id, &keys::state(), error))?.0.offset())
 }
 
-/// The empty state, in a generation after `current` and after all that have rows: if a crash interrupted the removal of a
-/// replica, some of its rows are still there.
+/// Returns an empty state. Its generation is higher than `current` and than every generation that has rows, because a crash during the
+/// removal of a replica can leave rows behind.
 pub fn empty(id: PartitionId, rows: &dyn RowStore, current: Generation, limits: Limits) -> Result<Loaded, Error> {
     if current > 0 {
-        // After a power cut, rows could come back whose removal is not durable.
+        // Make earlier removals durable. Otherwise the removed rows could reappear after a power cut.
         rows.flush()?;
     }
     let last = rows.last(&keys::current(id), &keys::partition_end(id))?;
@@ -127,7 +127,7 @@ pub fn identities(
 
 /// Opens the segments of a state, after converting its routes and minutes if they are still rows.
 ///
-/// Files that it does not list are removed by its next flush. Until the state is verified, the list itself may be what is wrong.
+/// Files that the state does not list are not removed until its next flush. Before the state is verified, the list itself may be wrong.
 pub fn segments(
     id: PartitionId,
     rows: &dyn RowStore,
@@ -140,7 +140,7 @@ pub fn segments(
     let mut buckets = publish::load(rows, (id, loaded.generation), &files, &loaded.tombstones, load_file)?;
     let listed: BTreeSet<u64> = buckets.values().flatten().filter_map(|listed| listed.segment.number()).collect();
     others.retain(|number| !listed.contains(number));
-    // An empty state may replace a damaged one, whose files are kept until something new is durable.
+    // An empty state may replace a damaged state, whose files must be kept until some new data is durable.
     loaded.is_outdated |= !others.is_empty() && loaded.summary.consumed.is_some();
     if loaded.summary.unconverted.is_some() {
         buckets =
@@ -214,7 +214,7 @@ fn decode_current(bytes: &[u8]) -> Result<Generation, hourmark_model::format::Er
     Ok(generation)
 }
 
-/// The error for a row that is read first of all: an unknown version means that a newer build has written the state.
+/// Converts the decoding error of a row that is read before all others. An unknown version means that a newer build has written the state.
 fn unreadable(partition: PartitionId, suffix: &[u8], source: hourmark_model::format::Error) -> Error {
     match source {
         hourmark_model::format::Error::Version(..) => Error::Newer { partition, source },

@@ -8,17 +8,17 @@
 //! ```
 //!
 //! Invariants:
-//! - `summary`, `identities_at_consumed`, the hours of apps (the rows of `generation`, replaced by those in `recent`) and `segments` are
-//!   all as of `consumed`.
-//! - `identities_at_applied` is `identities_at_consumed` after the entries of the tail, which has all from `consumed` to `applied`.
+//! - `summary`, `identities_at_consumed`, the hours of apps and `segments` are all as of `consumed`. The hours of apps are the rows of
+//!   `generation`, overridden by the rows in `recent`.
+//! - The tail has all entries after `consumed`, up to `applied`. Applying them to `identities_at_consumed` gives `identities_at_applied`.
 //! - A flush is one batch, as of one `consumed`.
 //! - Only [`crate::state::apply`] and [`crate::snapshot::install`] change the state, and the log calls them one at a
 //!   time. Flushes, snapshots and reads run at the same time.
 //! - `consumed` and `generation` change only under both locks. So neither changes while the lock of `recent` is held.
 //!
-//! The locks are mutexes. They are never held across an `.await` or while rows are written. If both are needed, that of `recent`
-//! is locked first. A checkpoint may hold it for milliseconds, so applying events never needs it, and reads that may have to wait
-//! for it ([`Shared::may_wait`]) run on a thread for blocking work.
+//! Both locks are mutexes, and are never held across an `.await` or while rows are written. Code that needs both locks `recent` before
+//! `inner`. A checkpoint may hold the lock of `recent` for milliseconds. Applying events therefore never needs that lock, and reads that
+//! may have to wait ([`Shared::may_wait`]) run on a thread for blocking work.
 
 pub mod apply;
 pub mod breakdowns;
@@ -64,10 +64,10 @@ use tail::{Tail, TailKind};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// The bytes of runs count this many times towards a partition's share of memory. A read has to go through each run, and a flush is cheap.
+/// The bytes of runs count this many times towards a partition's share of memory, because each run slows reads down and a flush is cheap.
 const RUN_WEIGHT: usize = 3;
 
-/// An import has paused if it has brought no checkpoint for this long. That is more than the default interval between two.
+/// An import counts as paused after this long without a checkpoint of imported data. This exceeds the default checkpoint interval.
 const IMPORT_PAUSE_MIN: Duration = Duration::from_secs(3);
 
 /// A partition's state machine on this node. Cheap to clone.
@@ -76,7 +76,7 @@ pub struct PartitionState {
     pub(crate) shared: Arc<Shared>,
 }
 
-/// What all clones share.
+/// The data that all clones of a partition's state share.
 pub(crate) struct Shared {
     pub id: PartitionId,
     pub rows: Arc<dyn RowStore>,
@@ -84,17 +84,17 @@ pub(crate) struct Shared {
     pub event_files: Files,
     pub environment: Environment,
     pub sketch: SketchConfig,
-    /// The generation that was found damaged, and is being replaced by a new one. Zero if its number is unknown.
+    /// The generation that was found damaged and is being replaced. Zero if its number is unknown.
     pub damaged_generation: Option<Generation>,
-    /// Whether the state is only being checked while it opens. Nothing has used it then, so damage need not stop the node.
+    /// Whether the state is being verified during its opening. Nothing has used the state yet, so damage need not stop the node.
     is_on_trial: AtomicBool,
     /// Rollups in memory, as of `consumed`.
     pub recent: Mutex<Recent>,
     pub inner: Mutex<Inner>,
     /// How many [`LongHold`]s there are.
     long_holds: AtomicUsize,
-    /// Locked by flushes, installations of snapshots, joining of blocks and removals of old rows, so that only one of them
-    /// changes the rows at a time.
+    /// Ensures that only one task changes the rows at a time: a flush, the installation of a snapshot, the joining of blocks, or the
+    /// removal of old rows.
     pub writing: Arc<tokio::sync::Mutex<()>>,
     /// Locked while segments are merged, or a file of events is rewritten.
     pub compacting: tokio::sync::Mutex<()>,
@@ -111,14 +111,14 @@ pub(crate) struct Shared {
 pub(crate) enum Condition {
     /// The state is complete and may be used.
     Sound,
-    /// Applying an entry failed, maybe after half of its changes, and nobody may use the state. The node stops, unless the cause was a
-    /// damaged file.
+    /// Applying an entry failed, possibly halfway through its changes, so the state must not be used. The node stops, unless the cause was
+    /// a damaged file.
     Broken,
     /// The partition was removed or opened again: the rows no longer belong to this state.
     Closed,
 }
 
-/// While there is one, `recent` may stay locked for milliseconds: read it on a thread for blocking work.
+/// While this guard exists, `recent` may stay locked for milliseconds, so readers should use a thread for blocking work.
 pub(crate) struct LongHold<'a>(&'a AtomicUsize);
 
 impl Drop for LongHold<'_> {
@@ -135,58 +135,60 @@ pub(crate) struct Share {
     pub used_up: Arc<Notify>,
 }
 
-/// What the lock of `inner` guards: everything but the rollups in memory.
+/// The data that the lock of `inner` guards: everything except the rollups in memory.
 pub(crate) struct Inner {
     pub generation: Generation,
-    /// How far the state reaches, its counters and its digests, as of `consumed`.
+    /// The log position, counters and digests of the state, as of `consumed`.
     pub summary: StateSummary,
-    /// What is remembered of producers and ingest nodes as of `consumed`.
+    /// The deduplication records of producers and ingest nodes, as of `consumed`.
     pub identities_at_consumed: Identities,
-    /// The same as of `applied`.
+    /// The deduplication records as of `applied`.
     pub identities_at_applied: Identities,
     pub tail: Tail,
-    /// They hide rows of the store, as of `consumed`.
+    /// The tombstones that hide erased rows in the row store, as of `consumed`.
     pub tombstones: Tombstones,
     /// The routes and minutes, as of `consumed`.
     pub segments: SegmentList,
     /// The retained events, as of `consumed`.
     pub events: EventList,
-    /// In a [salvaged](crate::salvage) state, the buckets that lack events, each with the damage that caused this.
+    /// In a [salvaged](crate::salvage) state, the buckets that lack events, each with a description of the damage.
     pub lost: BTreeMap<Bucket, String>,
-    /// How often an erasure has changed a quarantined entry, which ends the snapshots that are being read.
+    /// Counts the changes that erasures have made to quarantined entries. Any such change aborts the snapshots that are being read.
     pub quarantine_changes: usize,
-    /// [`Recent::dirty`], to be read without its lock.
+    /// A copy of [`Recent::dirty`], which can be read without the lock of `recent`.
     pub recent_dirty: Amount,
-    /// What the running flush has taken of [`Inner::dirty`].
+    /// The part of [`Inner::dirty`] that the running flush has captured.
     pub flushing: Amount,
-    /// How much of that there may be; `None` until the store has said so.
+    /// The limit for unflushed changes; `None` until the store has assigned it.
     pub share: Option<Share>,
-    /// The last batch for this partition failed. It may be in the row store in part, or be there and still get lost.
+    /// Whether the last batch for this partition failed. The row store may have only a part of the batch, and may still lose even a
+    /// complete batch.
     pub has_failed_write: bool,
     /// The position of the last flush or installation.
     pub durable: Durable,
-    /// Incremented by every erasure, installation and capture for a flush. Compared before and after reading the store: if it
-    /// has changed, the rows may be newer than what was read from memory, and both are read again.
+    /// Incremented by every erasure, installation and capture for a flush. A reader compares the epoch before and after reading the row
+    /// store. If the epoch has changed, the rows may be newer than the data from memory, so the reader reads both again.
     pub epoch: u64,
     /// The overlays of snapshots that are being sent.
     pub snapshots: Vec<Weak<Mutex<Overlay>>>,
     pub condition: Condition,
-    /// A checkpoint is being put in place, under the lock of `recent`. If that panics, this stays set, and nobody may use the state.
+    /// Set while a checkpoint changes the state under the lock of `recent`. After a panic the flag stays set, and the state must not
+    /// be used.
     pub is_changing: bool,
     /// The age of local responses.
     pub freshness: Freshness,
-    /// When `consumed` first moved after the last flush; `None` if it has not.
+    /// When `consumed` first advanced after the last flush; `None` if it has not advanced.
     pub behind_since: Option<Instant>,
-    /// When a checkpoint last brought the large runs of an import.
+    /// When a checkpoint last contained the large runs of an import.
     pub imported_at: Option<Instant>,
-    /// Bytes of all entries that were applied here, those that are consumed, and those that are durable. Only their differences
-    /// matter.
+    /// The total size of the entries that this replica has applied, consumed and made durable. Only the differences between the three
+    /// numbers matter.
     pub applied_bytes: u64,
     pub consumed_bytes: u64,
     pub durable_bytes: u64,
 }
 
-/// The digest of a replica, and what became of the events of its log: `events` = `tally.counted` + `tally.duplicate` +
+/// The digest of a replica, and the accounting of the events in its log: `events` = `tally.counted` + `tally.duplicate` +
 /// `tally.quarantined` + `pending`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Account {
@@ -194,7 +196,7 @@ pub struct Account {
     pub digest: Digest,
     /// Events of the log up to `applied`.
     pub events: u64,
-    /// What became of those up to `consumed`.
+    /// How many events up to `consumed` were counted, duplicate or quarantined.
     pub tally: Tally,
     /// Events after `consumed`.
     pub pending: u64,
@@ -213,7 +215,7 @@ pub struct Gauges {
     pub applied: Option<Offset>,
     /// Events applied and not in the stored rollups yet.
     pub lag_events: u64,
-    /// How long the oldest of them has been waiting.
+    /// How long the oldest of the `lag_events` has been waiting.
     pub lag: Duration,
     /// Rows that changed since the last flush.
     pub dirty_rows: usize,
@@ -221,12 +223,12 @@ pub struct Gauges {
     pub log_bytes: u64,
     /// How many rollups there are.
     pub rollups: u64,
-    /// Entries that were set aside.
+    /// The number of quarantined entries.
     pub quarantined_entries: u64,
 }
 
 impl PartitionState {
-    /// Which partition it is.
+    /// Returns the ID of the partition.
     pub fn id(&self) -> PartitionId {
         self.shared.id
     }
@@ -240,17 +242,17 @@ impl PartitionState {
         inner.freshness.note(at, committed, complete);
     }
 
-    /// How far applied checkpoints have aggregated the log.
+    /// Returns how far the applied checkpoints have aggregated the log.
     pub fn consumed(&self) -> Consumed {
         self.shared.lock().summary.reached()
     }
 
-    /// Follows [`PartitionState::consumed`].
+    /// Subscribes to changes of [`PartitionState::consumed`].
     pub fn watch_consumed(&self) -> watch::Receiver<Consumed> {
         self.shared.consumed.subscribe()
     }
 
-    /// Follows the position that survives a power cut. The log may be purged up to there.
+    /// Subscribes to the position that survives a power cut. The log may be purged up to that position.
     pub fn watch_durable(&self) -> watch::Receiver<Option<LogPosition>> {
         self.shared.durable.subscribe()
     }
@@ -272,7 +274,7 @@ impl PartitionState {
         self.shared.lock().identities_at_applied.source_offsets(source)
     }
 
-    /// Which parts of the entry at `offset` count; `None` if it is not between `consumed` and `applied`.
+    /// Returns which parts of the entry at `offset` count; `None` if the entry is not between `consumed` and `applied`.
     pub fn acceptance(&self, offset: Offset) -> Option<Acceptance> {
         let inner = self.shared.lock();
         Some(match &inner.tail.get(offset)?.kind {
@@ -286,9 +288,11 @@ impl PartitionState {
         })
     }
 
-    /// Checks that a checkpoint could be applied now: that it builds on `consumed`, reaches further but not beyond `applied`, and
-    /// accounts for every event in between. To be called before proposing one, because a committed checkpoint that builds on
-    /// `consumed` but miscounts its events stops every replica.
+    /// Checks that a checkpoint could be applied now. The checkpoint must start at `consumed`, end after `consumed` but not after
+    /// `applied`, and account for every event in between.
+    ///
+    /// Call this before proposing a checkpoint, because a committed checkpoint that starts at `consumed` but miscounts its events stops
+    /// every replica.
     pub fn check(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
         let mut counts = DeltaCounts::default();
         checkpoint.deltas.iter().for_each(|(app, hour, delta)| counts.add(app, *hour, delta));
@@ -306,7 +310,7 @@ impl PartitionState {
         inner.check_tally(checkpoint, &counts).map_err(|what| self.shared.broken(what))
     }
 
-    /// Whether a command or a restore step waits to be carried out.
+    /// Returns whether a command or a restore step waits to be executed.
     pub fn has_commands(&self) -> bool {
         self.shared.lock().tail.has_commands()
     }
@@ -328,9 +332,10 @@ impl PartitionState {
         totals.map(|totals| totals.stored_minutes(|bucket| inner.segments.bytes(bucket))).unwrap_or_default()
     }
 
-    /// Returns limits whose first hour alone keeps this replica's minutes within `limits`. Not part of the stable interface.
+    /// Converts `limits` into a first hour that keeps this replica's minutes within them. The result has no limit in bytes. Not part of the
+    /// stable interface.
     ///
-    /// The size of segments differs between replicas, so the leader decides by its own, and its checkpoint tells the others.
+    /// Segment sizes differ between replicas. The leader therefore decides by its own sizes, and its checkpoint tells the other replicas.
     #[doc(hidden)]
     pub fn minutes_within(&self, limits: MinuteLimits) -> MinuteLimits {
         let inner = self.shared.lock();
@@ -340,7 +345,8 @@ impl PartitionState {
         MinuteLimits { first_hour: limits.first_hour.max(first.unwrap_or_default()), bytes_max: u64::MAX }
     }
 
-    /// What the command at `offset` has found; `None` before `consumed` has passed it, and after some hundred further ones.
+    /// Returns the outcome of the command at `offset`. Returns `None` until `consumed` has passed the command, and again after a few
+    /// hundred later commands.
     pub fn outcome(&self, offset: Offset) -> Option<Erased> {
         self.shared.lock().summary.erasures.outcomes.get(&offset.0).copied()
     }
@@ -350,7 +356,7 @@ impl PartitionState {
         self.shared.lock().summary.digest()
     }
 
-    /// The digest, and what became of the events of the log, all as of one moment.
+    /// Returns the digest and the accounting of the log's events, both as of the same moment.
     pub fn account(&self) -> Account {
         let inner = self.shared.lock();
         let pending = inner.tail.events();
@@ -387,7 +393,7 @@ impl Shared {
         lock(&self.recent)
     }
 
-    /// Whether a read may block for long now, because of the lock of `recent` or of the row store.
+    /// Returns whether a read may block for a long time now, on the lock of `recent` or in the row store.
     pub fn may_wait(&self) -> bool {
         self.long_holds.load(Ordering::Relaxed) > 0 || self.rows.may_wait()
     }
@@ -412,13 +418,13 @@ impl Shared {
         Blocks { rows: &*self.rows, partition: self.id, generation }
     }
 
-    /// What hides erased rollups among these. To be called before they are read: a tombstone goes after its rollups.
+    /// Returns the tombstones that hide erased rollups. Call this before reading the rollups, because a sweep removes the rollups first and
+    /// their tombstone afterwards.
     pub fn tombstones(&self) -> Tombstones {
         self.lock().tombstones.clone()
     }
 
-    /// Completes what a failed batch has left and makes it durable, so that the next batch can build on the stored
-    /// blocks. Blocks.
+    /// Completes a batch that failed earlier and makes it durable, so that the next batch can rely on the stored blocks. Blocks.
     pub fn settle(&self) -> io::Result<()> {
         if self.lock().has_failed_write {
             let losses = self.rows.losses();
@@ -433,8 +439,8 @@ impl Shared {
         Error::Broken { partition: self.id, what }
     }
 
-    /// Stops the node if an error says that a row of `generation` is damaged. A damaged segment file only fails the work that needs it,
-    /// until the node has repaired it.
+    /// Stops the node if an error says that a row of `generation` is damaged. A damaged segment file only fails the work that needs the
+    /// file, until the node has repaired the file.
     pub fn report(&self, generation: Generation, error: &Error) {
         if !self.is_file_damage(error) {
             self.stop_if_damaged(generation, error);
@@ -460,7 +466,7 @@ impl Inner {
         self.tail.last().map(|last| last.position.offset).or(self.summary.offset())
     }
 
-    /// Returns whether an import is running. Work that can wait should then leave the processor to it.
+    /// Returns whether an import is running. Work that can wait should then leave the CPU to the import.
     pub fn is_importing(&self) -> bool {
         self.imported_at.is_some_and(|at| at.elapsed() < IMPORT_PAUSE_MIN)
     }
@@ -478,13 +484,13 @@ impl Inner {
         }
     }
 
-    /// The share of memory for changed rows, if it is used up.
+    /// Returns the partition's share of memory for changed rows if the share is used up.
     pub fn used_up_share(&self) -> Option<&Share> {
         self.share.as_ref().filter(|share| self.dirty().reaches(share.amount))
     }
 
-    /// Checks that a checkpoint accounts for every event of its stretch. `deltas`: what its deltas count. The error says what is
-    /// wrong.
+    /// Checks that a checkpoint accounts for every event in the log entries that it covers. `deltas` has the counts of the checkpoint's
+    /// deltas. The error describes the mismatch.
     pub fn check_tally(&self, checkpoint: &Checkpoint, deltas: &DeltaCounts) -> Result<(), String> {
         let tally = self.tail.tally(checkpoint)?;
         if tally != checkpoint.tally {
@@ -514,7 +520,7 @@ impl Inner {
 pub(crate) struct DeltaCounts {
     /// The sum over all deltas.
     events: u64,
-    /// A delta without events, if there is one. None may be.
+    /// A delta without events, if any was found. Such a delta makes the checkpoint invalid.
     empty: Option<(AppId, Hour)>,
 }
 

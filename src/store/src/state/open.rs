@@ -38,7 +38,8 @@ pub struct StoredPartition {
 impl StoredPartition {
     /// Opens the state as of the last durable flush. After [`Error::Damaged`], the partition is marked.
     ///
-    /// A marked partition is read completely, because a file may have been put back. If it is still damaged, the state is empty.
+    /// A marked partition is read completely, because an operator may have restored a file. If the partition is still damaged, an empty
+    /// state is returned.
     pub fn open(&self) -> Result<PartitionState, Error> {
         // Zero if the row that names the current generation is damaged itself.
         let current = match load::current(self.id, &*self.rows) {
@@ -59,9 +60,9 @@ impl StoredPartition {
         })
     }
 
-    /// Like [`StoredPartition::open`], but returns an empty state if the stored one lacks entries up to `purged`.
+    /// Like [`StoredPartition::open`], but returns an empty state if the stored state ends before the offset `purged`.
     ///
-    /// Such a state is consistent, but must not be used: it would delete all newer files, because it does not list them.
+    /// Such a stored state is consistent, but must not be used. The newer files are missing from its list, and so would all be deleted.
     pub fn open_before_log(&self, purged: Option<Offset>) -> Result<PartitionState, Error> {
         if !load::consumed(self.id, &*self.rows).is_ok_and(|consumed| consumed < purged) {
             return self.open();
@@ -102,7 +103,7 @@ impl StoredPartition {
         self.build(load::partition(self.id, &*self.rows, self.limits.clone())?, None, load_file)
     }
 
-    /// Completes a loaded state. The rows of `damaged_generation` are kept until something of this state is durable.
+    /// Completes a loaded state. The rows of `damaged_generation` are kept until some data of the new state is durable.
     pub fn build(
         &self,
         mut loaded: Loaded,
@@ -115,7 +116,7 @@ impl StoredPartition {
         loaded.is_outdated |= events.retirement.has_retired() && loaded.summary.consumed.is_some();
         let durable = loaded.summary.durable();
         let (consumed, durable_position) = (loaded.summary.reached(), durable.position);
-        // All that the rows say of their age.
+        // The watermark is the only stored hint of how old the rollups are.
         let age = environment.clock.since_epoch().saturating_sub(Duration::from_millis(loaded.summary.watermark_ms));
         let inner = Inner {
             generation: loaded.generation,
@@ -185,7 +186,7 @@ impl PartitionState {
     }
 }
 
-/// Marks a partition, so that its stored data is read completely when it is opened next, and is replaced if it is damaged.
+/// Marks a partition as suspect. The next opening then reads all stored data, and replaces the data if it is damaged.
 pub async fn mark_suspect(state: &PartitionState) {
     let shared = &state.shared;
     let damage = Damage::of_rows(&shared.environment, shared.id, shared.lock().generation);

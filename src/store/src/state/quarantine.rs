@@ -1,8 +1,8 @@
 //! Rows of quarantined entries: log entries that could not be aggregated, kept whole so that operators can inspect
 //! them.
 //!
-//! A sealed layout (version 1, CRC32C) of events (varint), reason and payload (length, bytes). It is cut into pieces of at most
-//! [`PIECE_BYTES`], each in a row of its own, because the row store is slow with large values.
+//! An entry is stored as a sealed layout (version 1, CRC32C) of events (varint), reason and payload (length, bytes). The layout is split
+//! into pieces of at most [`PIECE_BYTES`], each in its own row, because the row store is slow with large values.
 
 use super::summary::row_hash;
 use crate::rows::{Row, keys};
@@ -14,7 +14,7 @@ use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Error, EventsEntry, Quarant
 const LAYOUT: &str = "quarantined entry";
 const VERSION: u8 = 1;
 
-/// The most bytes of a piece.
+/// The maximum size of a piece.
 pub const PIECE_BYTES: usize = 8 * 1024;
 
 // The pieces of the largest entry are numbered by a `u16`. Reason and head take less than one more piece.
@@ -31,13 +31,14 @@ pub fn rows(entry: &Quarantined) -> Vec<Row> {
     pieces.map(|(piece, number)| (keys::quarantined(entry.offset, number), piece.to_vec())).collect()
 }
 
-/// What an entry adds to the digest.
+/// Returns an entry's contribution to the digest.
 pub fn hash(entry: &Quarantined) -> u64 {
     rows(entry).iter().fold(0, |hash, (suffix, value)| hash ^ row_hash(suffix, value))
 }
 
-/// The entry without the selected events, and how many these are; `None` if it has none. Bytes that cannot be read go if they name an
-/// app of which all hours are selected.
+/// Returns the entry without the selected events, and the number of removed events; `None` if nothing is removed.
+///
+/// Bytes that cannot be decoded are removed if they contain the name of an app whose hours are all selected.
 pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantined, u64)> {
     let Ok(mut events) = EventsEntry::decode(&entry.payload) else {
         return names(&entry.payload, selection).then(|| (Quarantined { payload: Bytes::new(), ..entry.clone() }, 0));
@@ -55,9 +56,10 @@ pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantine
     (gone > 0).then(|| (Quarantined { payload: events.encode(), ..entry.clone() }, gone))
 }
 
-/// The entry with `(other)` in place of erased series, in each batch that has selected events; `None` if that changes nothing.
+/// Returns the entry with `(other)` in place of the erased series, in each batch that has selected events; `None` if nothing changes.
 ///
-/// [`Batch::after_erasing`] is more exact, but these bytes are in the digest, so they must equal those of released versions.
+/// [`Batch::after_erasing`] is more exact, but the resulting bytes are part of the digest, so they must be the same as in
+/// released versions.
 pub fn without_series(entry: &Quarantined, selection: &Selection, series: &ErasedSeries) -> Option<Quarantined> {
     let mut events = EventsEntry::decode(&entry.payload).ok()?;
     for part in &mut events.parts {
@@ -84,7 +86,7 @@ fn names(bytes: &[u8], selection: &Selection) -> bool {
     }
 }
 
-/// The entry at `offset`, from the values of all its rows in order.
+/// Decodes the entry at `offset` from the values of all its rows, which must be in order.
 pub fn entry(offset: u64, pieces: &[Vec<u8>]) -> Result<Quarantined, Error> {
     let bytes = pieces.concat();
     let mut reader = codec::open(LAYOUT, VERSION, &bytes)?;

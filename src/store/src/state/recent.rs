@@ -1,5 +1,5 @@
-//! The rollups in memory, which take precedence over those in the row store: rows that changed since they were written, rows of
-//! the last flush, and rows that were read lately. Pure.
+//! The rollups in memory, which take precedence over the rollups in the row store. Memory holds the rows that changed since they were
+//! written, the rows of the last flush, and recently read rows. Pure.
 
 use super::recent_row::RecentRow;
 use crate::rows::keys;
@@ -10,7 +10,7 @@ use hourmark_scan::AppHours;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 
-/// Rows in each of the two halves of the read cache: together some 2 MB for each partition, with sketches of 300 bins.
+/// Rows in each of the two halves of the read cache. Both halves together take about 2 MB for each partition, with sketches of 300 bins.
 const READ_ROWS_MAX: usize = 1024;
 
 /// More rows than this per series indicate imported history. Such rows seldom change again, so keeping them in memory
@@ -27,7 +27,7 @@ pub type SeriesRows = (Series, Vec<(Hour, RecentRow)>);
 pub struct Amount {
     /// The number of rows.
     pub rows: usize,
-    /// About how many bytes they take.
+    /// The approximate size of the rows.
     pub bytes: usize,
 }
 
@@ -51,7 +51,7 @@ impl Amount {
 /// The rollups in memory.
 #[derive(Debug, Default)]
 pub struct Recent {
-    /// Each series has at least one row, and they are ascending by hour.
+    /// Each series has at least one row. The rows of a series are sorted by hour.
     series: BTreeMap<Series, Vec<CachedRow>>,
     /// The rows that changed since the last [`Recent::take`].
     dirty: Amount,
@@ -72,8 +72,8 @@ struct CachedRow {
     is_writing: bool,
 }
 
-/// A cache of rows that were read from the store since the last flush. When the younger half is full it becomes the older
-/// one, whose rows are forgotten.
+/// A cache of rows that were read from the store since the last flush. When the younger half is full, it replaces the older half, whose
+/// rows are evicted.
 #[derive(Debug, Default)]
 struct ReadRows {
     younger: BTreeMap<(Series, Hour), RecentRow>,
@@ -90,7 +90,7 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// How many rollups it has.
+    /// Returns the number of changed rollups.
     pub fn rows(&self) -> usize {
         self.series.iter().map(|(_, rows)| rows.len()).sum()
     }
@@ -105,7 +105,7 @@ impl Recent {
         })
     }
 
-    /// Finds those rows of a series that changed or were written lately.
+    /// Returns a function that looks up an hour among the changed and recently written rows of a series.
     pub fn of_series<'a>(&'a self, series: &Series) -> impl Fn(Hour) -> Option<&'a RecentRow> + use<'a> {
         let rows = self.rows(series);
         move |hour| rows.binary_search_by_key(&hour, |kept| kept.hour).ok().map(|place| &rows[place].row)
@@ -130,7 +130,7 @@ impl Recent {
         rows[..rows.partition_point(|kept| kept.hour < hours.end)].iter().map(|kept| (kept.hour, &kept.row))
     }
 
-    /// Whether it has rows of the series.
+    /// Returns whether memory has changed or recently written rows of the series.
     pub fn knows(&self, series: &Series) -> bool {
         self.series.contains_key(series)
     }
@@ -140,7 +140,7 @@ impl Recent {
         self.series.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to))).map(|(series, _)| series)
     }
 
-    /// The apps from a name on, in order, with their first and last hours here.
+    /// Returns the apps from the name `from` on, in order, each with its first and last hour in memory.
     pub fn apps(&self, from: Bound<&str>) -> impl Iterator<Item = AppHours> {
         self.series(&keys::first_app(from), &keys::APPS_END).map(|series| {
             let rows = self.rows(series);
@@ -148,7 +148,7 @@ impl Recent {
         })
     }
 
-    /// Puts changed rows in place. There must be at least one (asserted).
+    /// Inserts changed rows. There must be at least one row (asserted).
     pub fn put(&mut self, (series, changed): SeriesRows) {
         assert!(!changed.is_empty(), "no row of {series:?} has changed");
         let rows = self.series.entry(series).or_insert_with(|| Vec::with_capacity(changed.len()));
@@ -167,12 +167,12 @@ impl Recent {
             }
         }
         if rows.len() > known {
-            // Two sorted runs, which this merges in one pass.
+            // The known rows and the new rows are each sorted, so the sort merges them in one pass.
             rows.sort_by_key(|kept| kept.hour);
         }
     }
 
-    /// Forgets the selected rows. Those that are being written still reach the store, where a tombstone hides them.
+    /// Removes the selected rows from memory. Rows that are being flushed still reach the row store, where a tombstone hides them.
     pub fn erase(&mut self, selection: &Selection) {
         self.series.retain(|series, rows| {
             let erased = rows.extract_if(.., |kept| selection.contains(series.app_name(), kept.hour));
@@ -223,8 +223,8 @@ impl Recent {
         self.unwritten()
     }
 
-    /// Notes that the taken rows are in the row store, and evicts all rows that have not changed since. The rows of
-    /// this flush stay if they take less than `share`, because they are likely to change again soon.
+    /// Notes that the taken rows are in the row store, and evicts the rows that have not changed since they were taken. The rows of this
+    /// flush stay in memory if they need less than `share`, because they are likely to change again soon.
     pub fn written(&mut self, taken: &Changes, share: Option<Amount>) {
         let written = std::mem::take(&mut self.writing);
         let keeps_written = share.is_none_or(|share| !self.weighted(written).reaches(share));
@@ -236,7 +236,7 @@ impl Recent {
             rows.shrink_to(4 * rows.len());
             !rows.is_empty()
         });
-        // Some of them were hidden by newer rows, which are forgotten now.
+        // The read cache may have outdated rows, which were hidden by the newer rows that have just been evicted.
         self.read = ReadRows::default();
         for entry in &taken.quarantined {
             if self.quarantined.get(&entry.offset) == Some(entry) {
@@ -245,7 +245,7 @@ impl Recent {
         }
     }
 
-    /// The taken rows could not be written. The next [`Recent::take`] returns them again.
+    /// Notes that the taken rows could not be written. The next [`Recent::take`] returns them again.
     pub fn not_written(&mut self) {
         self.writing = Amount::default();
         for kept in self.series.values_mut().flatten().filter(|kept| kept.is_writing) {

@@ -1,24 +1,24 @@
-//! A rollup in memory with its hash, which is updated with every merge instead of computed again. Pure.
+//! A rollup in memory with its hash. Each merge updates the hash incrementally instead of computing it again. Pure.
 
 use hourmark_model::domain::{OutcomeKind, ResponseTime, Rollup, SketchConfig, Values};
 use hourmark_model::format::StoredRollup;
 use std::sync::Arc;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// The sums of the hashes of all values, of the successes, and of the failures. The hashes of further values can be added to them.
+/// Three sums of hashes: of all values, of the successes, and of the failures. The hashes of further values can be added to each sum.
 type ValuesHashes = [u64; 3];
 
-/// A rollup with its hash for the digest. Cheap to clone. It never changes: a checkpoint puts another one in its place.
+/// A rollup with its hash for the digest. Cheap to clone. A row is immutable: a checkpoint replaces it with a new row.
 #[derive(Debug, Clone)]
 pub struct RecentRow {
     values_hashes: ValuesHashes,
-    /// Hash of all its numbers and its suffix.
+    /// The hash of all numbers in the rollup, and of its suffix.
     hash: u64,
     stored: Arc<StoredRollup>,
 }
 
 impl RecentRow {
-    /// The row of a rollup, whose key has this suffix.
+    /// Creates the row for a rollup whose key has this suffix.
     pub fn new(suffix: &[u8], stored: StoredRollup) -> RecentRow {
         RecentRow::hashed(suffix, values_hashes(&stored.rollup), stored)
     }
@@ -27,7 +27,7 @@ impl RecentRow {
         RecentRow { values_hashes, hash: hash(suffix, &stored, values_hashes), stored: Arc::new(stored) }
     }
 
-    /// The row after a delta of a checkpoint was merged into it, with the next revision. The delta must not be empty.
+    /// Returns a row with a checkpoint's delta merged in, and with the next revision. The delta must not be empty.
     pub fn with(&self, suffix: &[u8], mut delta: Rollup, config: &SketchConfig) -> RecentRow {
         let StoredRollup { revision, rollup } = &*self.stored;
         let revision = revision + 1;
@@ -38,6 +38,8 @@ impl RecentRow {
         }
         let mut merged = rollup.clone();
         merged.merge(&delta, config);
+
+        // For a part that was already a sketch, hash only the added values. Any other part may have changed its form, so hash it again.
         let (before, added, after) = (parts(rollup), parts(&delta), parts(&merged));
         let values_hashes = std::array::from_fn(|part| match before[part].map(Rollup::values) {
             Some(Values::Sketch(_)) => self.values_hashes[part]
@@ -47,12 +49,12 @@ impl RecentRow {
         RecentRow::hashed(suffix, values_hashes, StoredRollup { revision, rollup: merged })
     }
 
-    /// Its hash for the digest.
+    /// Returns the row's hash for the digest.
     pub fn hash(&self) -> u64 {
         self.hash
     }
 
-    /// About how many bytes it takes in memory, with its place in a list and what the allocator adds.
+    /// Returns the approximate memory size of the row, including its slot in a list and the allocator's overhead.
     pub fn memory_bytes(&self) -> usize {
         self.stored.rollup.memory_bytes() + 112
     }
@@ -70,12 +72,13 @@ pub fn rollup_hash(suffix: &[u8], stored: &StoredRollup) -> u64 {
 
 fn hash(suffix: &[u8], StoredRollup { revision, rollup }: &StoredRollup, hashes: ValuesHashes) -> u64 {
     let whole = window_hash(*revision, rollup, hashes);
-    // Each quarter takes the hash so far for its revision, so their order matters.
+    // Each 15-minute window is hashed with the previous hash in place of a revision, so the order of the windows matters.
     let with = |hash, quarter: &Rollup| window_hash(hash, quarter, values_hashes(quarter));
     xxh3_64_with_seed(suffix, rollup.quarters().into_iter().flatten().fold(whole, with))
 }
 
-/// Hashes a rollup without its quarters. Details add to the hash only if there are any, so that released rollups keep theirs.
+/// Hashes a rollup without its 15-minute windows. Optional details are hashed only if they are present, so that rollups from released
+/// versions keep their hashes.
 fn window_hash(revision: u64, rollup: &Rollup, hashes: ValuesHashes) -> u64 {
     let with = |hash, number: u64| xxh3_64_with_seed(&number.to_le_bytes(), hash);
     let mut hash = numbers_hash(revision, rollup, hashes[0]);
@@ -110,7 +113,7 @@ fn numbers_hash(revision: u64, rollup: &Rollup, values_hash: u64) -> u64 {
     xxh3_64(numbers.as_flattened())
 }
 
-/// Sum of the hashes of all values, each hashed as it is kept: as the value, or as its bin.
+/// Returns the sum of the hashes of all values. An exact value is hashed as itself, and a value in a sketch is hashed as its bin.
 fn values_hash(values: &Values) -> u64 {
     match values {
         Values::Exact(values) => sum(values.iter().map(|value| xxh3_64(&value.to_le_bytes()))),
@@ -121,7 +124,7 @@ fn values_hash(values: &Values) -> u64 {
     }
 }
 
-/// Sum of the hashes of values that go into a sketch: all are hashed as bins.
+/// Returns the sum of the hashes of values that are added to a sketch. Each value is hashed as its bin.
 fn binned_hash(values: &Values, config: &SketchConfig) -> u64 {
     match values {
         Values::Exact(values) => sum(values.iter().map(|value| bin_hash(config.bin(ResponseTime(*value))))),
@@ -129,7 +132,7 @@ fn binned_hash(values: &Values, config: &SketchConfig) -> u64 {
     }
 }
 
-/// Hash of a value in the bin with this key; `None` for a value of zero.
+/// Returns the hash of a value in the bin with this key. The key is `None` for a value of zero.
 fn bin_hash(key: Option<i32>) -> u64 {
     xxh3_64(&key.map_or(i64::MIN, i64::from).to_le_bytes())
 }

@@ -1,7 +1,8 @@
-//! Carries out a restore step, as the first part of the checkpoint that passes it. The state changes with the checkpoint's last step.
+//! Executes a restore step. This is the first phase of applying the checkpoint that covers the step's log entry. The state does not change
+//! until the checkpoint's last step.
 //!
-//! A step comes from a file. A record that the partition cannot hold is skipped and not counted, so that the restore misses the backup's
-//! totals and never finishes.
+//! The records of a restore step come from a file, and may be invalid. A record that the partition cannot store is skipped and not counted.
+//! The restore then does not reach the backup's totals, and never finishes.
 
 use super::recent::Recent;
 use super::recent_row::RecentRow;
@@ -20,26 +21,26 @@ use std::sync::Arc;
 
 /// Rollups that are decoded at a time.
 const ROLLUPS_AT_A_TIME: u64 = 1024;
-/// Looking a series up takes as long as decoding so many.
+/// Looking up a series takes as long as decoding this many rollups.
 const RECORD_ROLLUPS: u64 = 16;
-/// No real counter or revision is this high, and sums of a few of them do not overflow.
+/// No real counter or revision is this high, and the sum of a few such numbers does not overflow.
 const COUNTER_MAX: u64 = 1 << 60;
 
-/// A restore step that is being carried out.
+/// A restore step that is being executed.
 pub struct Restoring {
     step: Arc<RestoreStep>,
     records_read: usize,
-    /// A step is ordered by period, and can have a series several times.
+    /// The restored hours by series. A step is ordered by period, and can contain a series several times.
     rows: BTreeMap<Series, BTreeMap<Hour, RecentRow>>,
     /// The totals of this and all earlier steps.
     totals: RecordTotals,
     /// The number of new hours of apps.
     hours: u64,
-    /// The change of their digest, to XOR with it.
+    /// The value to XOR into the digest of the apps' hours.
     digest: u64,
     /// The routes and minutes so far.
     entries: BTreeMap<Bucket, Entries>,
-    /// The same once all records are read, if there are any.
+    /// The `entries` as runs, after all records have been read; `None` if there are no routes or minutes.
     runs: Option<NewRuns>,
 }
 
@@ -60,14 +61,15 @@ impl PartitionState {
         self.shared.lock().summary.restore.totals
     }
 
-    /// Returns whether the partition has never decided on events or a command, as of `applied`. That stays so until a restore finishes.
+    /// Returns whether the partition has never deduplicated events or a command, as of `applied`. A partition that is being restored counts
+    /// as unused until the restore finishes.
     pub fn is_unused(&self) -> bool {
         self.shared.lock().identities_at_applied.is_unused()
     }
 }
 
 impl Restoring {
-    /// Begins a step. `totals`: what the earlier ones have added.
+    /// Begins a step. `totals` is what the earlier steps have added.
     pub fn new(step: Arc<RestoreStep>, totals: RecordTotals) -> Restoring {
         let (records_read, rows, hours, digest, entries, runs) = Default::default();
         Restoring { step, records_read, rows, totals, hours, digest, entries, runs }
@@ -111,7 +113,7 @@ impl Restoring {
         Ok(true)
     }
 
-    /// Adds all cells of a record with routes or minutes, and returns their number; `None` if it is invalid.
+    /// Adds all cells of a record with routes or minutes, and returns their number; `None` if the record is invalid.
     ///
     /// A repeated record is added again, and makes the restore exceed the backup's totals.
     fn read_series(&mut self, record: &RollupsRecord, bucket: Bucket, merger: &mut Merger) -> Option<u64> {
@@ -137,7 +139,7 @@ impl Restoring {
             let added = pages
                 .and_then(|pages| self.runs.get_or_insert_default().add(&shared.files, bucket, pages, &shared.sketch));
             if let Err(error) = added {
-                // Only sums beyond any real count get here.
+                // This fails only for sums that exceed any real count.
                 tracing::error!(partition = %shared.id, ?bucket, %error, "skipped invalid records of a backup; the restore cannot finish");
                 self.totals.rollups = u64::MAX;
             }
@@ -145,7 +147,7 @@ impl Restoring {
         Ok(())
     }
 
-    /// Adds all rollups of a record with an app's hours or none, and returns their number.
+    /// Adds the rollups of a record with an app's hours, and returns their number. An invalid or repeated record adds nothing.
     fn read_hours(&mut self, record: &RollupsRecord, shared: &Shared, generation: Generation) -> Result<u64, Error> {
         let Ok(rollups) = record.decode() else { return Ok(0) };
         let series = Series::of_app(&record.app);
@@ -185,7 +187,7 @@ impl Restoring {
             let find = recent.of_series(series);
             windows.iter().any(|window| find(*window).is_some())
         };
-        // The store is read after memory: a row leaves memory only when the store has it.
+        // Read the row store after memory, because a row leaves memory only when the row store has it.
         Ok(in_step || in_memory || !shared.blocks(generation).find(series, windows)?.is_empty())
     }
 
@@ -196,7 +198,7 @@ impl Restoring {
         }
     }
 
-    /// Changes the rest of the state, under the same lock of `recent`.
+    /// Updates the rest of the state. The caller must have held the lock of `recent` since `add_to`.
     pub(crate) fn finish(self, inner: &mut Inner) {
         let (baseline, summary) = (self.baseline(), &mut inner.summary);
         let events = self.totals.events - summary.restore.totals.events;
@@ -208,6 +210,8 @@ impl Restoring {
         if let Some(runs) = self.runs {
             runs.add_to(&mut inner.segments, summary.breakdowns.get_or_insert_default());
         }
+
+        // The last step adds the backup's baseline, which accounts for the events that are in no rollup.
         let Some(baseline) = baseline else { return };
         summary.watermark_ms = summary.watermark_ms.max(baseline.watermark_ms);
         summary.events += baseline.duplicate + baseline.quarantined + baseline.erased;

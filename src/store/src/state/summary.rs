@@ -1,4 +1,4 @@
-//! The head of a partition's state: how far it reaches, its counters and its digests. Stored in a row, and sent with snapshots.
+//! The summary of a partition's state: its log position, counters and digests. The summary is stored in a row, and sent with snapshots.
 //!
 //! A sealed layout (version 2, CRC32C) of:
 //!
@@ -9,21 +9,21 @@
 //! | membership | 1, then length and bytes | 0 = none; 1 = the newest at or before `consumed` |
 //! | watermark | varint | event time reached, ms since the epoch |
 //! | events | varint | in the log's entries up to `consumed` |
-//! | counted, duplicate, quarantined | varints | what became of them; their sum is `events` |
+//! | counted, duplicate, quarantined | varints | the events by result; their sum is `events` |
 //! | quarantined entries | varint | how many |
 //! | clock | varint | largest stamp of any entry up to `consumed`, ms since the epoch |
 //! | rollups | varint | how many rows |
 //! | digest of the rows | 8 | XOR of the hashes of all rollups and of the rows of quarantined entries |
-//! | digest of the identities | 8 | XOR of the hashes of all that is remembered of producers and ingest nodes |
+//! | digest of the identities | 8 | XOR of the hashes of the deduplication records of producers and ingest nodes |
 //!
-//! Version 3 has [`Erasures`] in postcard after these, and is written only once a command was carried out.
+//! Version 3 appends [`Erasures`] in postcard to these fields, and is written only once a command has been executed.
 //! Version 5 has [`Erasures`], optional [`RowTotals`] and [`RestoreProgress`], and is written without totals once a restore has begun.
 //! Version 6 has [`Erasures`], [`BreakdownTotals`] and [`RestoreProgress`], and is written once a checkpoint had routes or minutes.
 //! Version 7 has [`Erasures`], optional [`BreakdownTotals`], [`RestoreProgress`] and [`Retained`], and is written after a retention mark.
 //! Version 8 has the fields of version 7, [`MarkedTime`] and [`Arrivals::limits`], and is written after a clock mark.
 //! Version 9 has the fields of version 8, an optional [`Lead`] and the other fields of [`Arrivals`], and is written while any is set.
 //! Version 4 has [`Erasures`] and [`RowTotals`]. A state with these totals has to be [converted](crate::compat::convert).
-//! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
+//! Version 1 has the same fields as version 2, but the digest of the rows uses a different hash of rollups.
 
 use super::breakdowns::{BreakdownTotals, RowTotals};
 use crate::dedup::{Lead, LogClock, MarkedTime};
@@ -49,12 +49,12 @@ const VERSION_WITH_LEAD: u8 = 9;
 /// The version whose digest uses another hash of rollups.
 const VERSION_OTHER_HASH: u8 = 1;
 
-/// How far a partition's state reaches, with its counters and digests.
+/// The log position of a partition's state, with its counters and digests.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StateSummary {
     /// Everything up to and including this entry is in the state.
     pub consumed: Option<LogPosition>,
-    /// Offset of the checkpoint that moved `consumed` there.
+    /// The offset of the checkpoint that set `consumed`.
     pub checkpoint: Option<u64>,
     /// The newest membership entry at or before `consumed`.
     pub membership: Option<Bytes>,
@@ -62,9 +62,9 @@ pub struct StateSummary {
     pub watermark_ms: u64,
     /// Events in the log up to `consumed`.
     pub events: u64,
-    /// What became of these events; the sum is `events`.
+    /// How many of these events were counted, duplicate or quarantined. The sum is `events`.
     pub tally: Tally,
-    /// Entries that were set aside.
+    /// The number of quarantined entries.
     pub quarantined_entries: u64,
     /// The log's clock: the largest stamp of any entry up to `consumed`, ms since the epoch.
     pub clock_ms: u64,
@@ -72,30 +72,30 @@ pub struct StateSummary {
     pub rollups: u64,
     /// XOR of the hashes of these rollups and of the rows of quarantined entries.
     pub rows_digest: u64,
-    /// XOR of the hashes of all that is remembered of producers and ingest nodes.
+    /// XOR of the hashes of the deduplication records of producers and ingest nodes.
     pub identities_digest: u64,
-    /// What commands have done.
+    /// The effects of commands.
     pub erasures: Erasures,
-    /// The rollups by route and minute; `None` as long as released versions can read the state.
+    /// The checksums of the rollups by route and minute. `None` until the state has such rollups, so that older releases can still read it.
     pub breakdowns: Option<BreakdownTotals>,
-    /// If its routes and minutes are still rows, the XOR of their hashes. `breakdowns` has no cells then.
+    /// If the routes and minutes are still stored as rows, the XOR of their hashes. `breakdowns` then has no cells.
     pub unconverted: Option<u64>,
-    /// What restore steps have done.
+    /// The effects of restore steps.
     pub restore: RestoreProgress,
     /// Which events are kept.
     pub retained: Retained,
-    /// What the clock marks up to `consumed` say; `None` before the first one.
+    /// The bounds of the time according to the clock marks up to `consumed`; `None` before the first mark.
     pub marked_time: Option<MarkedTime>,
     /// See [`LogClock::lead`].
     pub lead: Option<Lead>,
-    /// Corrects the retained events that arrived before the log's clock shifted.
+    /// Corrects the arrival times of the retained events that arrived before the log's clock shifted.
     pub arrivals: Arrivals,
 }
 
-/// What all replicas agree on about their retained events.
+/// The facts about retained events that all replicas agree on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retained {
-    /// What holds after all marks so far.
+    /// The combined effect of all retention marks so far.
     pub mark: RetentionMark,
     /// A running hash of the offset and the number of events of each entry that was ever retained.
     pub hash: u64,
@@ -106,20 +106,20 @@ pub struct Retained {
 pub struct RestoreProgress {
     /// The phase.
     pub phase: RestorePhase,
-    /// The rollups that they have added.
+    /// The rollups that the restore steps have added.
     pub totals: RecordTotals,
 }
 
 /// What commands have done to a partition's state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Erasures {
-    /// Counted events that were erased or have expired. All others are in the rollups.
+    /// Counted events that were erased or have expired. All other counted events are in the rollups.
     pub events: u64,
-    /// Above the revisions of all erased rollups. New ones begin above it.
+    /// A revision that is higher than the revisions of all erased rollups. New rollups start above this revision.
     pub revision_floor: u64,
-    /// Hours that have expired by this get no rollup.
+    /// The current expiry. Events in expired hours get no rollup.
     pub expiry: Expiry,
-    /// What the newest commands have found, by their offsets.
+    /// The outcomes of the newest commands, by offset.
     pub outcomes: BTreeMap<u64, Erased>,
 }
 
@@ -130,7 +130,7 @@ pub struct Digest {
     pub consumed: Option<Offset>,
     /// Hash of all rollups and quarantined entries.
     pub rollups: u64,
-    /// Hash of all that is remembered of producers and ingest nodes.
+    /// Hash of the deduplication records of producers and ingest nodes.
     pub identities: u64,
     /// Hash of counters, watermark and `consumed`.
     pub counters: u64,
@@ -156,12 +156,12 @@ impl StateSummary {
         Consumed { through: self.offset(), watermark_ms: self.watermark_ms }
     }
 
-    /// Returns whether its log had a retention mark, which older versions cannot read.
+    /// Returns whether the partition's log has had a retention mark, which older versions cannot read.
     pub fn has_marks(&self) -> bool {
         self.retained != Retained::default()
     }
 
-    /// Returns whether it has the effects of a revocable clock mark, which older versions cannot read.
+    /// Returns whether the summary has the effects of a revocable clock mark, which older versions cannot read.
     pub fn has_shifts(&self) -> bool {
         self.lead.is_some() || !self.arrivals.corrections.is_empty() || self.arrivals.raised_to_ms > 0
     }
@@ -198,15 +198,16 @@ impl StateSummary {
         }
     }
 
-    /// Notes that its routes and minutes have been converted into segments with these totals.
+    /// Notes that the state's routes and minutes have been converted into segments with these totals.
     pub fn set_converted(&mut self, totals: &BreakdownTotals) {
         self.unconverted = None;
         self.breakdowns.iter_mut().for_each(|own| own.apply(totals));
     }
 
-    /// Writes it. It must be converted (asserted).
+    /// Encodes the summary. The state must have been converted (asserted).
     pub fn encode(&self) -> Vec<u8> {
         assert_eq!(self.unconverted, None, "a state is converted before it is used");
+        // Choose the oldest version that can hold the state, so that older releases can read it for as long as possible.
         let has_erasures = self.erasures != Erasures::default();
         let has_restore = self.restore != RestoreProgress::default();
         let mut out = codec::begin(match self.breakdowns {
@@ -218,6 +219,8 @@ impl StateSummary {
             None if has_erasures => VERSION_WITH_ERASURES,
             None => VERSION,
         });
+
+        // Write the fields that all versions have.
         out.push(u8::from(self.consumed.is_some()));
         if let Some(consumed) = self.consumed {
             for number in [consumed.term.0, consumed.leader.0, consumed.offset.0] {
@@ -244,6 +247,8 @@ impl StateSummary {
         }
         out.extend_from_slice(&self.rows_digest.to_le_bytes());
         out.extend_from_slice(&self.identities_digest.to_le_bytes());
+
+        // Append the fields of the chosen version. These cases must match the choice above.
         let with_events = (&self.erasures, &self.breakdowns, self.restore, self.retained);
         let out = match (self.marked_time, &self.breakdowns) {
             (Some(time), _) if self.has_shifts() => {
@@ -261,7 +266,7 @@ impl StateSummary {
         codec::seal(out).into()
     }
 
-    /// Reads it.
+    /// Decodes a summary of version 2 or later.
     pub fn decode(bytes: &[u8]) -> Result<StateSummary, Error> {
         let Some(&version @ VERSION_WITH_ERASURES..=VERSION_WITH_LEAD) = bytes.first() else {
             return StateSummary::take_all(codec::open(LAYOUT, VERSION, bytes)?);
@@ -302,7 +307,8 @@ impl StateSummary {
         Ok(summary)
     }
 
-    /// Reads any version. Also returns whether the digest of the rows uses the current hash; if not, it has to be computed again.
+    /// Decodes a summary of any version. Also returns whether the digest of the rows uses the current hash. If not, the digest has to be
+    /// computed again.
     pub fn decode_any(bytes: &[u8]) -> Result<(StateSummary, bool), Error> {
         match codec::open(LAYOUT, VERSION_OTHER_HASH, bytes) {
             Ok(reader) => Ok((StateSummary::take_all(reader)?, false)),

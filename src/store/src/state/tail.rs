@@ -1,6 +1,6 @@
-//! The tail: the envelopes of the entries after `consumed`, up to `applied`, and what became of their parts. Pure.
+//! The tail: the envelopes and deduplication results of the entries after `consumed`, up to `applied`. Pure.
 //!
-//! It is only in memory. After a restart the log gives the entries again.
+//! The tail exists only in memory. After a restart, the log replays these entries.
 
 use crate::dedup::{Decision, PartApps};
 use crate::delete::command::ScopedCommand;
@@ -14,41 +14,41 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// What kind of entry it was.
+/// The kind of a tail entry.
 #[derive(Debug, Clone)]
 pub enum TailKind {
     /// Events, or a command.
     Enveloped(Enveloped),
     /// A change of the partition's replicas.
     Membership(Bytes),
-    /// An accepted restore step. Like a command, it is carried out by the checkpoint that passes it.
+    /// An accepted restore step. Like a command, the step is executed by the checkpoint that covers its entry.
     RestoreStep(Arc<RestoreStep>),
     /// A change of which events are retained.
     Mark(RetentionMark),
     /// A capacity for the table of producers.
     Capacity(ProducerCapacity),
-    /// A new time.
+    /// A clock mark.
     Clock(ClockMark),
-    /// Anything else: a checkpoint, a rejected restore step, a blank entry, or one that cannot be read.
+    /// Anything else: a checkpoint, a rejected restore step, a blank entry, or an entry that cannot be decoded.
     Other,
 }
 
 /// An entry that has an envelope.
 #[derive(Debug, Clone)]
 pub struct Enveloped {
-    /// Its envelope, to decide about it again when `consumed` passes it.
+    /// The envelope, which is needed to deduplicate the entry again when `consumed` passes it.
     pub envelope: Envelope,
-    /// The apps that the decision has depended on.
+    /// The apps on which the deduplication result depended.
     pub apps: PartApps,
     /// Which parts count.
     pub acceptance: Acceptance,
-    /// How many events it has.
+    /// The number of events in the entry.
     pub events: u64,
-    /// How many of them are in parts that count.
+    /// The number of events in the parts that count.
     pub accepted: u64,
-    /// When it was applied here, for metrics only.
+    /// When this replica applied the entry. Used only for metrics.
     pub applied_at: Instant,
-    /// Its command, unless that is a repeat.
+    /// The entry's command, unless the entry is a duplicate.
     pub command: Option<Arc<ScopedCommand>>,
     /// The batches of the parts that count, if they may have to be retained.
     pub batches: Vec<Bytes>,
@@ -57,11 +57,11 @@ pub struct Enveloped {
 /// An entry of the tail.
 #[derive(Debug, Clone)]
 pub struct TailEntry {
-    /// Where it stands in the log.
+    /// The position of the entry in the log.
     pub position: LogPosition,
-    /// Bytes of its payload.
+    /// The size of the entry's payload.
     pub bytes: u64,
-    /// What it was.
+    /// The kind of entry, with the data that is needed to consume it.
     pub kind: TailKind,
 }
 
@@ -76,7 +76,7 @@ pub struct Tail {
 }
 
 impl Enveloped {
-    /// An entry of events with the decision about it. `batches`: those of all its parts, or none.
+    /// Combines an entry of events with its deduplication result. `batches` has the batch of every part, or is empty.
     pub fn of(entry: &EventsEntry, batches: Vec<Bytes>, envelope: Envelope, decision: &Decision) -> Enveloped {
         let acceptance = decision.acceptance();
         let counting = entry.parts.iter().enumerate().filter(|(index, _)| acceptance.counts(*index));
@@ -98,7 +98,7 @@ impl Enveloped {
         }
     }
 
-    /// A command with the decision about it.
+    /// Combines a command with its deduplication result.
     pub fn of_command(command: ScopedCommand, envelope: Envelope, decision: &Decision) -> Enveloped {
         let acceptance = decision.acceptance();
         let command = acceptance.counts(0).then(|| Arc::new(command));
@@ -157,7 +157,7 @@ impl Tail {
         self.events
     }
 
-    /// The size of the entries that a checkpoint will turn into rows and segments. The last checkpoint itself is not one of them.
+    /// Returns the size of the entries that a checkpoint will turn into rows and segments. Checkpoint entries are not included.
     pub fn input_bytes(&self) -> u64 {
         self.input_bytes
     }
@@ -170,7 +170,8 @@ impl Tail {
         })
     }
 
-    /// Returns the offset of the first entry with events that count, from `offset` and from the first stamp of at least `stamp_ms` on.
+    /// Returns the offset of the first entry that has events that count. The search starts at the first entry whose offset is at least
+    /// `offset` and whose stamp is at least `stamp_ms`.
     pub fn first_accepted(&self, offset: u64, stamp_ms: u64) -> Option<u64> {
         let enveloped = self.entries.iter().filter_map(|entry| match &entry.kind {
             TailKind::Enveloped(events) => Some((entry.position.offset.0, events)),
@@ -180,23 +181,25 @@ impl Tail {
         later.find_map(|(at, events)| (events.accepted > 0).then_some(at))
     }
 
-    /// Returns its retention marks, oldest first.
+    /// Returns the retention marks in the tail, oldest first.
     pub fn marks(&self) -> impl Iterator<Item = RetentionMark> {
         self.marks.iter().copied()
     }
 
-    /// Whether any command or restore step waits to be carried out.
+    /// Returns whether any command or restore step waits to be executed.
     pub fn has_commands(&self) -> bool {
         self.commands > 0
     }
 
-    /// The command or restore step that the next checkpoint carries out if it reaches that far: one that no events stand before.
+    /// Returns the first command or restore step, unless events precede it in the tail. The next checkpoint executes this entry if the
+    /// checkpoint covers it.
     pub fn next_command(&self) -> Option<&TailEntry> {
         self.entries.iter().take_while(|entry| entry.events() == 0).find(|entry| entry.is_command())
     }
 
-    /// Counts the events of the checkpoint's stretch. This must be the checkpoint's own tally. An error if it sets entries aside
-    /// that do not match those here, or passes a command that it cannot carry out.
+    /// Counts the events in the entries that a checkpoint covers. The result must equal the checkpoint's own tally.
+    ///
+    /// Fails if the checkpoint's quarantined entries do not match the tail, or if the checkpoint covers a command that it cannot execute.
     pub fn tally(&self, checkpoint: &Checkpoint) -> Result<Tally, String> {
         let quarantined: BTreeMap<u64, u64> =
             checkpoint.quarantined.iter().map(|entry| (entry.offset, entry.events)).collect();
@@ -235,7 +238,7 @@ impl TailEntry {
         self.command().is_some() || self.restore_step().is_some()
     }
 
-    /// Returns its restore step, if that was accepted.
+    /// Returns the entry's restore step, if the step was accepted.
     pub fn restore_step(&self) -> Option<&Arc<RestoreStep>> {
         match &self.kind {
             TailKind::RestoreStep(step) => Some(step),
@@ -243,7 +246,7 @@ impl TailEntry {
         }
     }
 
-    /// Returns its command, unless that is a repeat.
+    /// Returns the entry's command, unless the entry is a duplicate.
     pub fn command(&self) -> Option<&Arc<ScopedCommand>> {
         match &self.kind {
             TailKind::Enveloped(enveloped) => enveloped.command.as_ref(),
@@ -251,7 +254,7 @@ impl TailEntry {
         }
     }
 
-    /// How many events it has.
+    /// Returns the number of events in the entry.
     pub fn events(&self) -> u64 {
         match &self.kind {
             TailKind::Enveloped(events) => events.events,

@@ -1,4 +1,4 @@
-//! Compares the times in a partition with the node's clock: which stamps a leader admits, and which clock mark it has to append.
+//! Compares the times in a partition with the node's clock, to decide which stamps a leader admits and which clock mark it has to append.
 
 use super::{Inner, PartitionState, Shared};
 use crate::dedup::Shift;
@@ -6,13 +6,17 @@ use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, MS_PER_HOUR};
 use hourmark_model::format::ClockMark;
 
-/// How far the stamps in a log without clock marks may be beyond the confirmed time. Such a log forgets requests by its stamps.
+/// How far the stamps in a log without clock marks may be ahead of the confirmed time. Such a log uses its stamps to decide when to
+/// forget requests.
 const UNMARKED_LEAD_MAX_MS: u64 = 24 * MS_PER_HOUR;
 
-/// Returns the mark that a partition lacks: its first one, one for a new hour, one that corrects times in the future, or one that keeps the
-/// steps of a clock with a lead small.
+/// Returns the clock mark that a partition needs now, if any. A mark is due in these cases:
+/// - The partition has no mark yet.
+/// - A new hour has begun.
+/// - Times in the partition lie in the future and need a correction.
+/// - The log's clock has a lead, so the steps between its marks must stay small.
 ///
-/// `feature_level` is that of the cluster. Until all nodes can undo a correction, no mark makes one.
+/// `feature_level` is the cluster's feature level. Marks make no corrections until all nodes can undo a correction.
 pub fn due_clock_mark(state: &PartitionState, feature_level: u16) -> Option<ClockMark> {
     let range = state.shared.environment.clock.range();
     let is_revocable = feature_level.supports(Feature::RevocableCorrections);
@@ -39,7 +43,7 @@ pub fn due_clock_mark(state: &PartitionState, feature_level: u16) -> Option<Cloc
     is_due.then_some(mark)
 }
 
-/// Returns the latest time in a partition if it lies in the future, in ms since the epoch.
+/// Returns the latest time in a partition, in ms since the epoch, if that time lies in the future.
 pub fn future_time(state: &PartitionState) -> Option<u64> {
     let limit_ms = state.shared.environment.clock.range().latest_ms.saturating_add(CLOCK_AHEAD_MAX_MS);
     Some(state.shared.lock().latest_ms()).filter(|latest_ms| *latest_ms > limit_ms)

@@ -1,29 +1,31 @@
 //! The disk space that a store needs in order to free space.
 //!
-//! Deleting writes first: a flush must make the tombstone durable, files with other data are rewritten, and sled shrinks only by a copy.
+//! A deletion has to write before it frees anything. A flush must make the tombstone durable, files that also contain other data are
+//! rewritten, and sled shrinks only by being copied.
 
 use super::{Store, StoreShared};
 use crate::state::PartitionState;
 use std::io;
 use std::sync::atomic::Ordering;
 
-/// The disk space that one byte of an entry with events may come to need, for its checkpoint and its flush. Of the measured inputs, new apps
-/// with short names and one event each need the most, 31 times their size. Long, distinct routes need 9 times their size.
+/// The disk space that one byte of an entry with events may eventually need, for its checkpoint and its flush. Of the measured inputs, new
+/// apps with short names and one event each need the most: 31 times their size. Long, distinct routes need 9 times their size.
 pub const GROWTH_FACTOR_MAX: u64 = 32;
 
-/// What sled may write for one changed row, because it rewrites whole pages. Rows of new apps with names of 200 bytes take 2.2 KiB.
+/// The bytes that sled may write for one changed row, because sled rewrites whole pages. Rows of new apps with names of 200 bytes take
+/// 2.2 KiB.
 const ROW_BYTES_MAX: u64 = 4 << 10;
 
-/// What a store may write before it has freed anything, in bytes.
+/// How many bytes a store may have to write before it frees any space.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Needs {
-    /// For flushing all that was accepted.
+    /// The space for flushing all accepted data.
     pub flush: u64,
-    /// What the same data may need beyond `flush` in the worst case. A checkpoint and a flush bring this to zero.
+    /// The additional space that the same data may need in the worst case. A checkpoint and a flush reduce this to zero.
     pub uncertain: u64,
-    /// For rewriting the largest segment.
+    /// The space for rewriting the largest segment.
     pub segment: u64,
-    /// For a copy of sled.
+    /// The space for a copy of sled.
     pub rows: u64,
     /// The approximate size of the largest replica, and so of its snapshot.
     pub replica: u64,
@@ -44,7 +46,7 @@ pub fn needs(store: &Store) -> io::Result<Needs> {
             inner.segments.buckets().clone()
         };
         let largest = buckets.values().flatten().map(|listed| listed.segment.bytes()).max();
-        // A merge begins only with twice the size of its input free.
+        // A merge starts only if the free space is at least twice the size of its input.
         needs.segment = needs.segment.max(2 * largest.unwrap_or(0));
         let segments: u64 = buckets.values().flatten().map(|listed| listed.segment.bytes()).sum();
         let events = crate::events::usage(state).map_or(0, |usage| usage.bytes);
@@ -63,12 +65,13 @@ pub fn waits_for_checkpoint(state: &PartitionState) -> bool {
 pub struct Reclaimer {
     /// The size of sled after the last attempt.
     rows_bytes: u64,
-    /// The free space that was too little for the last attempt.
+    /// The free space at the last attempt, if that space was insufficient.
     insufficient_bytes: Option<u64>,
 }
 
 impl Reclaimer {
-    /// Returns the space of swept and replaced rows to the file system. `StorageFull`: the remaining rows are too large for a copy.
+    /// Returns the space of swept and replaced rows to the file system. Fails with `StorageFull` if there is no room for a copy of the
+    /// remaining rows.
     pub async fn reclaim(&mut self, store: &Store) -> io::Result<()> {
         let _turn = store.shared.upkeep.lock().await;
         let (rows_bytes, free_bytes) = measure(store).await?;

@@ -1,4 +1,4 @@
-//! Applies batches to sled. A large batch is applied in steps from the [redo file](super::redo), and again if it was interrupted.
+//! Applies batches to sled. A large batch is applied in steps from the [redo file](super::redo), and is replayed after an interruption.
 
 use super::digest::row_hash;
 use super::redo::{Changes, Draft};
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 impl SledRows {
-    /// Makes the batch in the redo file durable, and all batches before it. Returns whether there was one.
+    /// Makes the batch in the redo file durable, together with all earlier batches. Returns whether the redo file had a batch.
     pub(super) fn finish(&self, state: &mut RedoState) -> io::Result<bool> {
         if *state == RedoState::Partial {
             self.reserved.grow(&self.directory)?;
@@ -22,13 +22,13 @@ impl SledRows {
         Ok(is_applied)
     }
 
-    /// Begins the next redo file once the last one is gone: the disk may have room for only one.
+    /// Begins the next redo file after removing the previous file, because the disk may have room for only one of them.
     pub(super) fn draft(&self) -> io::Result<Draft<'_>> {
         self.finish_interrupted()?;
         self.redo.draft()
     }
 
-    /// Makes a draft the redo file, and applies it.
+    /// Commits a draft as the redo file, and applies its batch.
     pub(super) fn apply_draft(&self, draft: Draft<'_>) -> io::Result<()> {
         self.write(|state| {
             self.reserved.grow(&self.directory)?;
@@ -41,7 +41,7 @@ impl SledRows {
         })
     }
 
-    /// Applies the batch in the redo file, which must be there.
+    /// Applies the batch in the redo file, which must exist.
     fn apply_redo(&self, state: &mut RedoState) -> io::Result<()> {
         *state = RedoState::Partial;
         let gone = || io::Error::other("the record of the interrupted write is missing");
@@ -68,6 +68,8 @@ impl SledRows {
     pub(super) fn apply_step(&self, step: impl IntoIterator<Item = Change>) -> io::Result<()> {
         // Of several changes to one row, the last one counts.
         let step = BTreeMap::from_iter(step);
+
+        // Record the new digest before the rows change, because a crash can leave either state.
         if let Some(before) = self.digests.current() {
             let after = self.with_db(|db| {
                 step.iter().try_fold(before, |digest, (key, new)| {
@@ -83,7 +85,7 @@ impl SledRows {
                 None => changes.remove(key),
             }
         }
-        // A full disk leaves any part of the changes in sled's cache. Readers are kept out until they can know that.
+        // A full disk can leave any subset of the changes in sled's cache. The lock keeps readers out until the failure is recorded.
         let db = write_lock(&self.db);
         self.noting_full(db.as_ref().ok_or_else(|| self.closed())?.apply_batch(changes).map_err(io_error))
     }

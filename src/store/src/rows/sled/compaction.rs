@@ -9,9 +9,10 @@ use std::io;
 const KEYS_END: [u8; 8] = [u8::MAX; 8];
 
 impl SledRows {
-    /// Replaces the files by a copy, unless the rows take `row_bytes_max` or the copy fails. Returns whether it has.
+    /// Replaces the files with a copy, unless the rows take at least `row_bytes_max` or the copy fails. Returns whether the files
+    /// were replaced.
     pub(super) fn replace_by_copy(&self, row_bytes_max: u64) -> io::Result<bool> {
-        // Page by page, because writers wait for a read.
+        // Measure the rows page by page, because writers have to wait for each read.
         let (mut row_bytes, mut from) = (0, Vec::new());
         while row_bytes < row_bytes_max
             && let page @ [.., (last, _)] = &self.scan(&from, &KEYS_END, STEP_ROWS / 8)?[..]
@@ -26,7 +27,7 @@ impl SledRows {
         self.rewrite()
     }
 
-    /// Replaces the files by a copy, unless the copy fails. Returns whether it has.
+    /// Replaces the files with a copy, unless the copy fails. Returns whether the files were replaced.
     pub(super) fn rewrite(&self) -> io::Result<bool> {
         self.write(|state| {
             self.finish(state)?;
@@ -41,7 +42,7 @@ impl SledRows {
         })
     }
 
-    /// Makes a durable copy of all rows. Nobody may write meanwhile.
+    /// Makes a durable copy of all rows. The caller must keep all writers out.
     fn copy(&self) -> io::Result<()> {
         let directory = copy::unfinished(&self.directory);
         copy::recover(&self.directory)?;
@@ -52,7 +53,7 @@ impl SledRows {
             copy.flush()
         })?;
         drop(copy);
-        // The first opening reads all that was written. It is done now, while readers still have the old store.
+        // The first opening of the copy reads everything that was written. Do that now, while readers can still use the old store.
         let copy = open()?;
         // The old files are deleted next, so the copy must provably have all rows.
         if digest::measure(&copy)? != self.digest()? {

@@ -1,8 +1,8 @@
-//! Replaces sled's files by a copy that has nothing but their rows. sled itself gives back neither the space of removed rows, nor
-//! the memory that it keeps for each page that it ever had.
+//! Replaces sled's files with a copy that contains only the current rows. sled itself releases neither the disk space of removed rows, nor
+//! the memory that it keeps for every page that ever existed.
 //!
-//! The copy is made in `rollups.copy`. When it is whole and durable it is renamed to `rollups.new`, and from then on it is the
-//! store, wherever a crash comes.
+//! The copy is made in `rollups.copy`, and is renamed to `rollups.new` when it is complete and durable. After this rename the copy is the
+//! store, even if the node crashes.
 
 use super::files::remove_store;
 use super::opening::sync_path;
@@ -19,13 +19,13 @@ fn finished(directory: &Path) -> PathBuf {
     directory.with_extension("new")
 }
 
-/// Makes the copy, which must be durable, the store. Both must be closed.
+/// Replaces the store with the copy. The copy must be durable, and both databases must be closed.
 pub fn commit(directory: &Path) -> io::Result<()> {
     fs::rename(unfinished(directory), finished(directory))?;
     recover(directory)
 }
 
-/// Removes an unfinished copy, and puts a finished one in the place of the store. Durable on return.
+/// Removes an unfinished copy, and replaces the store with a finished copy. Durable on return.
 pub fn recover(directory: &Path) -> io::Result<()> {
     remove_store(&unfinished(directory))?;
     if finished(directory).try_exists()? {

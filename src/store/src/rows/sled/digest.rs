@@ -1,8 +1,8 @@
-//! A digest of all rows, kept outside of sled. sled skips a damaged part of its log without an error, and cannot tell what it has lost.
+//! A digest of all rows, kept outside of sled. sled skips a damaged part of its log without an error, and cannot tell which rows are lost.
 //!
-//! The file `rollups.digest` lists the digest as of the last flush and after each later step (8 bytes each, little endian), because a
-//! crash can leave any of these states. A listed digest proves that the rows are whole. Any other digest is only a suspicion: the file
-//! itself may be damaged, or an older release may have changed the rows.
+//! The file `rollups.digest` lists the digest as of the last flush and after each later step (8 bytes each, little endian), because a crash
+//! can leave any of these states. If the rows have a listed digest, they are intact. Any other digest only makes the rows suspect, because
+//! the file itself may be damaged, or an older release may have changed the rows.
 
 use super::opening::panic_text;
 use super::{io_error, weigh_in_cache};
@@ -17,11 +17,11 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 /// The digests that the rows can have after a crash.
 pub struct Digests {
     path: PathBuf,
-    /// The last one is that of the current rows. Empty if that is not known.
+    /// The last element is the digest of the current rows. Empty if the current digest is unknown.
     possible: Mutex<Vec<u64>>,
 }
 
-/// Returns the hash of a row, or 0 if there is none. A digest is the XOR of these.
+/// Returns the hash of a row, or 0 for a missing row. A digest is the XOR of the hashes of all rows.
 pub fn row_hash(key: &[u8], value: Option<&[u8]>) -> u64 {
     value.map_or(0, |value| xxh3_64_with_seed(value, xxh3_64(key)))
 }
@@ -36,7 +36,7 @@ pub fn measure(db: &sled::Db) -> io::Result<u64> {
     Ok(digest)
 }
 
-/// Calls `each` for these rows. `InvalidData`: sled has panicked, which it does if a page is damaged or missing.
+/// Calls `each` for these rows. Fails with `InvalidData` if sled panics, which happens when a page is damaged or missing.
 pub fn visit(
     db: &sled::Db,
     mut rows: impl Iterator<Item = sled::Result<(sled::IVec, sled::IVec)>>,
@@ -56,12 +56,12 @@ pub fn visit(
 }
 
 impl Digests {
-    /// Returns those of the store in `directory`. The current one is not known yet.
+    /// Returns the digests of the store in `directory`. The current digest is not known yet.
     pub fn beside(directory: &Path) -> Digests {
         Digests { path: directory.with_extension("digest"), possible: Mutex::default() }
     }
 
-    /// Returns whether the file lists a digest; `None` if there is no file to tell.
+    /// Returns whether the file lists a digest; `None` if the file is missing, unreadable or empty.
     pub fn is_recorded(&self, digest: u64) -> Option<bool> {
         let bytes = fs::read(&self.path).ok().filter(|bytes| !bytes.is_empty())?;
         Some(bytes.as_chunks().0.contains(&digest.to_le_bytes()))
@@ -78,14 +78,14 @@ impl Digests {
         self.write(|_| Ok(()));
     }
 
-    /// Makes the record durable. This precedes a flush, so that a power cut raises no suspicion.
+    /// Makes the file durable. Call this before a flush, so that the rows do not become suspect after a power cut.
     pub fn sync(&self) {
         if lock(&self.possible).len() > 1 {
             self.write(fs::File::sync_data);
         }
     }
 
-    /// Notes that the current rows are durable, so that the earlier digests have become wrong.
+    /// Notes that the current rows are durable, so a crash can no longer lead to the earlier digests.
     pub fn flushed(&self) {
         let mut possible = lock(&self.possible);
         if let [_, .., current] = possible[..] {
@@ -95,10 +95,10 @@ impl Digests {
         }
     }
 
-    /// Notes that the rows have changed in an unknown way. The next start or check measures them again.
+    /// Notes that the rows have changed in an unknown way. The next start or check computes their digest again.
     pub fn forget(&self) {
         lock(&self.possible).clear();
-        // A file that stays costs only a slower start.
+        // If the removal fails, the only cost is a slower start.
         let _ = fs::remove_file(&self.path);
     }
 

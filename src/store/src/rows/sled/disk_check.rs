@@ -1,4 +1,4 @@
-//! Finds out whether a restart would have all rows, while the open database can still repair its files.
+//! Checks whether a restart would find all rows. The check runs while the database is open and can still repair its files.
 //!
 //! Reading the rows is not enough. The cache hides damage, and a restart also needs parts of the files that no read touches. So the
 //! check rehearses a restart on a copy.
@@ -11,9 +11,10 @@ use std::path::PathBuf;
 impl SledRows {
     /// Checks the files, and rewrites them if they are damaged. Returns a damaged file that could not be repaired.
     ///
-    /// Writes wait while the files are copied. Must not run beside a compaction. `StorageFull`: there is no room for the copy.
+    /// Writes wait while the files are copied. Must not run concurrently with a compaction. Fails with `StorageFull` if there is no room
+    /// for the copy.
     pub(crate) fn check_files(&self) -> io::Result<Option<PathBuf>> {
-        // sled may move pages during a read, which can spoil one copy of sound files.
+        // sled may move pages during a read, which can corrupt a copy of intact files. Damage therefore has to show in two copies.
         if self.rehearse_restart()?.is_none() {
             return Ok(None);
         }
@@ -26,21 +27,21 @@ impl SledRows {
         Ok(None)
     }
 
-    /// Returns how much more space a copy of the store can take than the temporary copies have taken already.
+    /// Returns the space that a copy of the store may need, minus the space that temporary copies already occupy.
     pub(crate) fn copy_bytes(&self) -> io::Result<u64> {
         let taken = files::bytes(&copy::unfinished(&self.directory))?
             + files::bytes(&inspection::safety_copy(&self.directory))?;
         Ok(files::bytes(&self.directory)?.saturating_sub(taken))
     }
 
-    /// Removes the copy that a start has left, and returns whether there was one. All partitions must be verified or rebuilt.
+    /// Removes the safety copy from the node's start, and returns whether it existed. All partitions must have been verified or rebuilt.
     pub(crate) fn remove_safety_copy(&self) -> io::Result<bool> {
         let copy = inspection::safety_copy(&self.directory);
         let existed = copy.try_exists()?;
         files::remove_store(&copy).map(|()| existed)
     }
 
-    /// Returns the damaged file, if there is one.
+    /// Opens a copy of the files, and compares its digest with the expected digest. Returns the damaged file, if there is one.
     fn rehearse_restart(&self) -> io::Result<Option<PathBuf>> {
         let trial = copy::unfinished(&self.directory);
         let (expected, copied) = self.write(|state| {
@@ -60,7 +61,7 @@ impl SledRows {
         }
     }
 
-    /// Returns the digest of the rows, and reads them if it is not known. Nobody may write meanwhile.
+    /// Returns the digest of the rows. If the digest is unknown, computes it by reading all rows. The caller must keep all writers out.
     pub(super) fn digest(&self) -> io::Result<u64> {
         match self.digests.current() {
             Some(digest) => Ok(digest),

@@ -1,4 +1,4 @@
-//! Lists, copies and removes the files that sled has created. Anything else in its directory belongs to someone else, and may not even be readable.
+//! Lists, copies and removes the files that sled has created. Any other entry in sled's directory is foreign, and may not even be readable.
 
 use cluster_base::environment::{Disk as _, File as _, SystemDisk, at_path};
 use std::fs;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 /// The subdirectory for large pages, each of which has a file with a number as its name.
 pub const BLOBS: &str = "blobs";
 
-/// What a copy leaves free, so that sled can still open a store.
+/// The space that a copy leaves free, so that sled can still open a store.
 const SPARE_BYTES: u64 = 1 << 20;
 
 /// Returns the paths of sled's files in `directory`, in ascending order.
@@ -48,7 +48,7 @@ fn named(directory: &Path, is_own: fn(&str) -> bool) -> io::Result<Vec<PathBuf>>
     Ok(entries.iter().filter(|entry| entry.file_name().to_str().is_some_and(is_own)).map(fs::DirEntry::path).collect())
 }
 
-/// Removes the store in `directory`, if there is one. If foreign entries remain, the directory gets another name instead.
+/// Removes the store in `directory`, if there is one. If foreign entries remain, the directory is renamed instead of removed.
 pub fn remove_store(directory: &Path) -> io::Result<()> {
     if !directory.try_exists()? {
         return Ok(());
@@ -56,7 +56,7 @@ pub fn remove_store(directory: &Path) -> io::Result<()> {
     for file in list(directory)? {
         at_path(&file, fs::remove_file)?;
     }
-    // If this fails, the next removal fails too.
+    // An error can be ignored here, because removing the parent directory then fails too.
     let _ = fs::remove_dir(directory.join(BLOBS));
     if fs::remove_dir(directory).is_ok() {
         return Ok(());
@@ -69,7 +69,7 @@ pub fn bytes(directory: &Path) -> io::Result<u64> {
     Ok(list(directory)?.iter().filter_map(|file| fs::metadata(file).ok()).map(|file| file.len()).sum())
 }
 
-/// Replaces the store in `copy` by what the disk has of the store in `directory`. After an error, no copy is left.
+/// Replaces the store in `copy` with the on-disk content of the store in `directory`. After an error, no copy is left.
 pub fn copy_store(directory: &Path, copy: &Path) -> io::Result<()> {
     remove_store(copy)?;
     if SystemDisk::new(directory)?.free_bytes()? < bytes(directory)? + SPARE_BYTES {
@@ -91,13 +91,13 @@ pub fn copy_store(directory: &Path, copy: &Path) -> io::Result<()> {
     copy_all().or_else(|error| remove_store(copy).and(Err(error)))
 }
 
-/// Returns whether a file is the configuration or a snapshot of the page table. sled creates both again if they are missing.
+/// Returns whether a file is the configuration or a snapshot of the page table. sled recreates both if they are missing.
 pub fn is_derived(file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     name == "conf" || (name.starts_with("snap.") && !name.ends_with(".generating"))
 }
 
-/// Returns whether a file contradicts its checksum. The file `db` has no checksum of its whole content.
+/// Returns whether a file fails its checksum. The file `db` has no checksum of its whole content.
 pub fn has_wrong_checksum(file: &Path) -> bool {
     let is_blob = file.parent().is_some_and(|parent| parent.ends_with(BLOBS));
     let Some(Ok(bytes)) = (is_blob || is_derived(file)).then(|| fs::read(file)) else { return false };
@@ -111,7 +111,7 @@ pub fn has_wrong_checksum(file: &Path) -> bool {
     split.is_none_or(|(sum, content)| u32::from_le_bytes(*sum) != crc32fast::hash(content))
 }
 
-/// Returns the file that explains why a store has wrong rows, relative to its directory.
+/// Returns the most likely damaged file of a store that has wrong rows, relative to the store's directory.
 pub fn blame(directory: &Path) -> PathBuf {
     let damaged = list(directory).unwrap_or_default().into_iter().find(|file| has_wrong_checksum(file));
     damaged.and_then(|file| Some(file.strip_prefix(directory).ok()?.to_owned())).unwrap_or_else(|| "db".into())

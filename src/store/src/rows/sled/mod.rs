@@ -1,18 +1,17 @@
-//! A row store in sled. Only this module uses it.
+//! A row store in sled. Only this module uses sled directly.
 //!
-//! What is stored here can be rebuilt from the log or from other replicas. How the weaknesses of sled 0.34.7 are handled:
-//! - Its `flush` does not fsync, so we sync every file and directory of the store after it.
-//! - It may fail or panic while it opens files after a crash. Then the directory is moved aside and an empty store is opened.
-//! - It opens most damaged files without an error, and overwrites them. See [`inspection`] and [`disk_check`].
-//! - Once a write finds the disk full, it rejects all later writes, and reads of rows that were not flushed. Then the
-//!   database is opened again, which keeps at least what was flushed. [`ReservedSpace`] is kept for that.
-//! - `transaction` may panic, so it is not used. Nor is the flusher thread.
-//! - While it applies a batch, it blocks reads, and keeps each page that the batch has replaced in memory, some 4 KB for each
-//!   row. So large batches are applied in steps, unless they are indivisible, and [`Redo`] keeps them until all steps are
-//!   durable.
-//! - It looks at the size of its cache only once in 16,384 accesses, however large the pages are. So a large row is accessed several
-//!   times when it is read.
-//! - It never gives back what removed rows took. So a store that is mostly that is [replaced by a copy](super::sled::copy).
+//! The stored data can be rebuilt from the log or from other replicas. The weaknesses of sled 0.34.7 are handled as follows:
+//! - sled's `flush` does not fsync, so every file and directory of the store is synced after a flush.
+//! - sled may fail or panic while it opens files after a crash. The directory is then moved aside, and an empty store is opened.
+//! - sled opens most damaged files without an error, and overwrites them. See [`inspection`] and [`disk_check`].
+//! - After a write has found the disk full, sled rejects all later writes, and also reads of unflushed rows. The database is then reopened,
+//!   which keeps at least the flushed rows. [`ReservedSpace`] provides the disk space for reopening.
+//! - `transaction` may panic, so it is not used. The flusher thread is not used either.
+//! - While sled applies a batch, reads are blocked, and every replaced page stays in memory, about 4 KB for each row. Large batches are
+//!   therefore applied in steps, unless they are indivisible. [`Redo`] keeps such a batch until all steps are durable.
+//! - sled checks the size of its cache only once in 16,384 accesses, however large the pages are. A read therefore accesses a large row
+//!   several times.
+//! - sled never releases the space of removed rows. A store that consists mostly of such space is [replaced by a copy](super::sled::copy).
 
 mod batches;
 mod compaction;
@@ -43,11 +42,11 @@ use std::sync::{Mutex, MutexGuard, RwLock};
 
 /// Larger batches are applied in steps. This many rows take 16 MiB for replaced pages, and more if their neighbours are large.
 const DIRECT_ROWS_MAX: usize = 4 * STEP_ROWS;
-/// Attempts to read on a full disk.
+/// How many times a read is attempted on a full disk.
 const READ_ATTEMPTS_MAX: u32 = 8;
-/// Rows in each step of a larger batch. A step takes some 40 ms.
+/// Rows in each step of a larger batch. A step takes about 40 ms.
 const STEP_ROWS: usize = 1024;
-/// A row counts as one more for each this many bytes, in the size of a batch and as an access to the cache.
+/// A row counts as one extra row for every this many bytes of its value, both in the size of a batch and in accesses to the cache.
 const ROW_BYTES: usize = 512;
 /// A store is replaced by a copy if its file is this many times as large as its rows. Two to three times is usual.
 const WASTE_FACTOR: u64 = 4;
@@ -60,30 +59,30 @@ const WASTE_BYTES_MIN: u64 = 32 << 20;
 pub struct SledRows {
     directory: PathBuf,
     cache_bytes: u64,
-    /// `None` after [`RowStore::close`], and while it cannot be opened again.
+    /// `None` after [`RowStore::close`], and while the database cannot be reopened.
     db: RwLock<Option<sled::Db>>,
     was_moved_aside: bool,
     reserved: ReservedSpace,
     /// Whether the disk was full, so that the database has to be opened again.
     has_failed: AtomicBool,
-    /// How many times that was so, see [`RowStore::losses`].
+    /// How many times a full disk has forced a reopening, see [`RowStore::losses`].
     losses: AtomicU64,
     syncs: Syncs,
     redo: Redo,
     digests: Digests,
-    /// Locked while writing. Whoever needs a [`Draft`] too begins that first.
+    /// Locked while writing. A writer that also needs a [`Draft`] must create the draft before taking this lock.
     ///
     /// [`Draft`]: redo::Draft
     redo_state: Mutex<RedoState>,
 }
 
-/// How much of the batch in the redo file is applied. No other batch is applied before this one is durable, because after a crash
-/// it is applied again, and must not overwrite newer rows.
+/// How much of the batch in the redo file has been applied. No other batch is applied until this batch is durable. Otherwise the replay of
+/// the redo file after a crash could overwrite newer rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RedoState {
     /// There is no such batch.
     Empty,
-    /// Some steps are missing, or may be lost: all have to be applied again.
+    /// Some steps are missing or may be lost, so all steps have to be applied again.
     Partial,
     /// All steps are applied, but not flushed.
     Applied,
@@ -94,8 +93,8 @@ impl SledRows {
     /// aside, with `now_ms` (wall clock) and the reason in its name, and an empty store is opened. All rows are durable on
     /// return.
     ///
-    /// Fails, and leaves the directory as it is, if the cause lies elsewhere: no permission, a full disk, too many open files, a
-    /// lock of another process.
+    /// Fails without changing the directory if the cause is external: a missing permission, a full disk, too many open files, or a lock of
+    /// another process.
     pub fn open(directory: &Path, now_ms: u64, cache_bytes: u64) -> io::Result<SledRows> {
         SledRows::open_with(directory, now_ms, cache_bytes, |_| Ok(()))
     }
@@ -107,6 +106,7 @@ impl SledRows {
         cache_bytes: u64,
         note_suspicion: impl FnOnce(&SledRows) -> io::Result<()>,
     ) -> io::Result<SledRows> {
+        // First clean up after an interrupted redo file or compaction, because that decides which files are the store.
         let (reserved, redo, syncs) = (ReservedSpace::beside(directory), Redo::beside(directory), Syncs::default());
         redo.reopen(&syncs)?;
         copy::recover(directory)?;
@@ -114,6 +114,8 @@ impl SledRows {
             // The redo file belongs to a store that was removed.
             redo.remove(&syncs)?;
         }
+
+        // Open the database. A damaged redo file also makes the store unusable, because half of its batch may be applied.
         let interrupted = match redo.changes() {
             Err(error) if opening::is_external(&error) => return Err(error),
             read => read.map_err(|error| OpenError::Unreadable(error.to_string())),
@@ -150,6 +152,8 @@ impl SledRows {
             digests: Digests::beside(directory),
             redo_state: Mutex::new(RedoState::Empty),
         };
+
+        // Record the digest before the replay, because each step updates the digest from its previous value.
         digest.inspect(|digest| rows.digests.push(*digest));
         rows.reserved.grow_fully(directory);
         if let Some(changes) = interrupted {
@@ -159,7 +163,7 @@ impl SledRows {
         }
         // Writes of a process that was killed may be in the page cache only.
         rows.flush()?;
-        // In this order, because the next start trusts rows whose digest is recorded.
+        // Record the suspicion before the digest, because the next start trusts rows whose digest is recorded.
         if digest.is_none() {
             note_suspicion(&rows)?;
             rows.digest()?;
@@ -177,8 +181,8 @@ impl SledRows {
         work(db.as_ref().filter(|_| !self.has_failed.load(Relaxed)).ok_or_else(|| self.closed())?).map_err(io_error)
     }
 
-    /// Reads, several times if the disk is full: sled may write even during a read, and reports at any read what it could not
-    /// write. `InvalidData`: sled has panicked, which it does if its files are damaged.
+    /// Runs a read, and retries it if the disk is full. sled may write during a read, and any read may report an earlier failed write.
+    /// Fails with `InvalidData` if sled panics, which happens when its files are damaged.
     fn read<T>(&self, mut work: impl FnMut(&sled::Db) -> sled::Result<T>) -> io::Result<T> {
         let mut attempts = 0;
         loop {
@@ -199,8 +203,8 @@ impl SledRows {
         }
     }
 
-    /// Opens the database again if sled could not write something, because sled then rejects reads of that data. The
-    /// flush finds that out; the thread that wrote may not know yet.
+    /// Reopens the database if a write of sled has failed, because sled then rejects reads of the affected data. A flush is used to detect
+    /// the failure, because the writing thread may not have noticed it yet.
     fn recover_if_full(&self) -> io::Result<()> {
         self.write(|state| match self.flush_with(state) {
             Err(error) if is_exhausted(&error) => Ok(()),
@@ -227,7 +231,7 @@ impl SledRows {
         if let Err(error) = &synced
             && has_too_many_files(error)
         {
-            return synced; // No file was synced in vain: it was not opened.
+            return synced; // Not fatal: the file could not be opened, so no fsync has failed.
         }
         self.syncs.note(synced)?;
         self.digests.flushed();
@@ -247,14 +251,14 @@ impl SledRows {
         })
     }
 
-    /// Notes that the database has to be opened again, which loses what was not flushed.
+    /// Notes that the database has to be reopened, which loses the unflushed changes.
     fn note_full(&self) {
         self.digests.forget();
         let has_failed = self.has_failed.swap(true, Relaxed);
         self.losses.fetch_add(u64::from(!has_failed), Relaxed);
     }
 
-    /// Runs `work` while nobody else writes. If the disk was full, before or during it, opens the database again.
+    /// Runs `work` as the only writer. Reopens the database if the disk was full before or during the work.
     fn write<T>(&self, work: impl FnOnce(&mut RedoState) -> io::Result<T>) -> io::Result<T> {
         self.syncs.check()?;
         let mut state = self.lock_redo_state();
@@ -273,7 +277,7 @@ impl SledRows {
         if !self.has_failed.load(Relaxed) {
             return Ok(());
         }
-        // Keeps readers out until the new database is there.
+        // The write lock keeps readers out until the new database is open.
         let mut db = write_lock(&self.db);
         drop(db.take());
         if *state == RedoState::Applied {
@@ -282,7 +286,7 @@ impl SledRows {
         self.reserved.release()?;
         let opened = opening::open(&self.directory, self.cache_bytes, &self.reserved, reread).map_err(io::Error::from);
         *db = Some(opened.map_err(|error| match opening::is_locked(&error) {
-            // The old database keeps the lock while it still tries to write. The next call tries again.
+            // The old database keeps its file lock while it is still trying to write. The next call retries.
             true => io::Error::new(io::ErrorKind::StorageFull, error),
             false => error,
         })?);
@@ -316,7 +320,7 @@ impl RowStore for SledRows {
             for row in db.range::<&[u8], _>((from, Bound::Excluded(to))) {
                 let (key, value) = row?;
                 weigh_in_cache(db, &key, &value)?;
-                // A panic of `each` says nothing about the rows, so it is passed on.
+                // A panic in `each` does not indicate damaged rows, so it is passed on to the caller.
                 match catch_unwind(AssertUnwindSafe(|| each(&key, &value))) {
                     Ok(ControlFlow::Continue(())) => last = Some(key),
                     Ok(ControlFlow::Break(())) => break,
@@ -401,12 +405,12 @@ impl RowStore for SledRows {
     }
 }
 
-/// For how many small rows one with this value counts.
+/// Returns how many small rows a row with this value counts as.
 fn weight(value: Option<&[u8]>) -> usize {
     1 + value.map_or(0, <[u8]>::len) / ROW_BYTES
 }
 
-/// Accesses a row that was just read as often as it counts.
+/// Accesses a row that was just read until the number of accesses equals its weight, so that sled checks its cache size often enough.
 fn weigh_in_cache(db: &sled::Db, key: &[u8], value: &[u8]) -> sled::Result<()> {
     (1..weight(Some(value))).try_for_each(|_| db.contains_key(key).map(drop))
 }

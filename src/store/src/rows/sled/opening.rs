@@ -1,7 +1,7 @@
 //! Opens sled's files after a crash, or on a full disk.
 //!
-//! sled writes a snapshot of its page table when it opens, which needs space. Without it, a node with a full disk could not
-//! serve reads, and would consider its store damaged. So [`ReservedSpace`] is kept for that.
+//! sled writes a snapshot of its page table when it opens, which needs disk space. Without that space, a node with a full disk could not
+//! serve reads, and would consider its store damaged. [`ReservedSpace`] therefore reserves the space in advance.
 
 use super::files;
 use crate::rows::ASIDE_MAX;
@@ -40,8 +40,8 @@ impl ReservedSpace {
         ReservedSpace { path: directory.with_extension("room") }
     }
 
-    /// Reserves one more step, unless there is enough for opening the store in `directory`. `StorageFull`: nothing is reserved,
-    /// and there is no space for even one step.
+    /// Reserves one more step, unless the reserve is already enough to open the store in `directory`. Fails with `StorageFull` if nothing
+    /// is reserved and there is no space for even one step.
     pub fn grow(&self, directory: &Path) -> io::Result<()> {
         let held = length(&self.path)?;
         if held > length(&directory.join("db"))? / RESERVE_SHARE {
@@ -66,7 +66,7 @@ impl ReservedSpace {
         }
     }
 
-    /// Gives the space back to the disk.
+    /// Releases the reserved space.
     pub fn release(&self) -> io::Result<()> {
         remove_if_there(&self.path)
     }
@@ -75,9 +75,9 @@ impl ReservedSpace {
 /// Why a store did not open.
 #[derive(Debug)]
 pub enum OpenError {
-    /// The files cannot be read. The store has to be replaced by an empty one.
+    /// The files cannot be read. The store has to be replaced by an empty store.
     Unreadable(String),
-    /// The cause lies outside of the files, which may be sound: no permission, a full disk, a lock.
+    /// The cause is external, such as a missing permission, a full disk or a lock. The files may be intact.
     External(io::Error),
 }
 
@@ -96,10 +96,10 @@ impl From<OpenError> for io::Error {
     }
 }
 
-/// Opens the store in `directory`, which is created if it is missing. If that fails and a full disk may be the cause, gives the
-/// reserved space back and tries again.
+/// Opens the store in `directory`, which is created if it is missing. If opening fails and a full disk may be the cause, releases the
+/// reserved space and retries.
 ///
-/// `reread`: what to do with each file before, [`reread`] or [`reread_whole`].
+/// `reread` is called for each file before opening. Pass [`reread`] or [`reread_whole`].
 pub fn open(
     directory: &Path,
     cache_bytes: u64,
@@ -109,20 +109,20 @@ pub fn open(
     match open_unlocked(directory, cache_bytes, reread) {
         Err(OpenError::External(error)) if !is_exhausted(&error) => return Err(OpenError::External(error)),
         Ok(db) => return Ok(db),
-        // On a full disk sled may also fail with other errors, or panic. So any failure is tried again with more space.
+        // On a full disk sled may also fail with other errors, or panic. Such failures are therefore retried with more space too.
         Err(_) => room.release().map_err(OpenError::External)?,
     }
     match open_unlocked(directory, cache_bytes, reread) {
         Err(OpenError::Unreadable(reason)) => match room.grow(directory) {
             Ok(()) => Err(OpenError::Unreadable(reason)),
-            // There is still no space, which explains the failure: the files may be sound.
+            // The disk is still full, which explains the failure, so the files may be intact.
             Err(error) => Err(OpenError::External(error)),
         },
         outcome => outcome,
     }
 }
 
-/// Opens the store, and waits some time for its lock: the threads of a database that was just closed release it late.
+/// Opens the store. Waits a few seconds for the file lock, because the threads of a database that was just closed release the lock late.
 pub fn open_unlocked(
     directory: &Path,
     cache_bytes: u64,
@@ -156,8 +156,8 @@ pub fn open_caught(directory: &Path, cache_bytes: u64) -> Result<sled::Db, OpenE
     }
 }
 
-/// Removes unfinished snapshots, because sled would take the newest of them for complete and fail to open. The snapshot before it
-/// and the log since then are still there: sled removes them only after it has given the new one its final name.
+/// Removes unfinished snapshots, because sled would treat the newest as complete and fail to open. The previous snapshot and the log since
+/// then still exist, because sled removes them only after the new snapshot has its final name.
 fn remove_unfinished_snapshots(directory: &Path) -> io::Result<()> {
     for path in files::list(directory)? {
         if path.extension().is_some_and(|extension| extension == "generating") {
@@ -173,8 +173,8 @@ pub fn reread(path: &Path) -> io::Result<()> {
     cluster_base::environment::File::reread(&fs::File::open(path)?)
 }
 
-/// Reads the whole file from the disk, and fails if a part is unreadable. sled itself would take that part for the end of its
-/// log, and overwrite what follows.
+/// Reads the whole file from the disk, and fails if a part is unreadable. sled itself would treat that part as the end of its log, and
+/// overwrite what follows.
 pub fn reread_whole(path: &Path) -> io::Result<()> {
     let read = || {
         reread(path)?;
@@ -185,7 +185,7 @@ pub fn reread_whole(path: &Path) -> io::Result<()> {
     read().map_err(with_advice)
 }
 
-/// Says what to do about a file that cannot be read.
+/// Adds advice for the operator to the error for an unreadable file.
 pub fn with_advice(error: io::Error) -> io::Error {
     match is_exhausted(&error) {
         true => error,
@@ -217,7 +217,7 @@ pub fn is_bad_sector(error: &io::Error) -> bool {
     os_error(error) == Some(DISK_FAILED)
 }
 
-/// Whether another process, or a database that is still closing, holds the lock. sled has no error kind for it.
+/// Returns whether another process, or a database that is still closing, holds the lock. sled has no error kind for this case.
 pub fn is_locked(error: &io::Error) -> bool {
     error.to_string().contains("could not acquire lock")
 }

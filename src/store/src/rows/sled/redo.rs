@@ -1,12 +1,12 @@
-//! The redo file: a batch that is applied to a row store in steps is first written here as a whole. After a crash between two
+//! The redo file. A batch that is applied to a row store in steps is first written to this file as a whole. After a crash between two
 //! steps, all steps are repeated, so that the store never keeps half of a batch.
 //!
 //! ```text
 //!   file:    magic and version (8) | crc32c u32 LE of the body | body, as `rows` encodes changes
 //! ```
 //!
-//! The file gets its name only once it is complete and durable, and is removed when the store's rows are durable. So a file with
-//! this name and a wrong checksum is damaged, not unfinished.
+//! The file gets its final name only once it is complete and durable, and is removed when the store's rows are durable. A file with the
+//! final name and a wrong checksum is therefore damaged, not unfinished.
 
 use crate::rows::{CHANGE_HEADER_BYTES, Change, RowBatch, Syncs, decode, encode};
 use cluster_base::environment::lock;
@@ -29,7 +29,7 @@ pub struct Redo {
     drafting: Mutex<()>,
 }
 
-/// A redo file that is being written and does not count yet. It is removed if it is dropped.
+/// A redo file that is being written and has no effect yet. Dropping the draft removes its file.
 pub struct Draft<'a> {
     redo: &'a Redo,
     file: File,
@@ -48,7 +48,7 @@ impl Draft<'_> {
         self.file.write_all(&body)
     }
 
-    /// Makes it the redo file; durable on return. `StorageFull`: there is no redo file.
+    /// Makes the draft the redo file; durable on return. After `StorageFull`, no redo file exists.
     pub fn commit(mut self, syncs: &Syncs) -> io::Result<()> {
         self.file.seek(SeekFrom::Start(MAGIC.len() as u64))?;
         self.file.write_all(&self.checksum.to_le_bytes())?;
@@ -103,7 +103,8 @@ impl Redo {
         Ok(draft)
     }
 
-    /// To be called first. Removes an unfinished file of an earlier process, and makes its last renaming or removal durable.
+    /// Removes an unfinished file of an earlier process, and makes the last rename or removal of that process durable. Call this before any
+    /// other method.
     pub fn reopen(&self, syncs: &Syncs) -> io::Result<()> {
         match fs::remove_file(self.unnamed()) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -111,7 +112,7 @@ impl Redo {
         }
     }
 
-    /// Checks the file and returns its changes, if there is one. `InvalidData`: it is damaged.
+    /// Checks the file and returns its changes; `None` if there is no file. Fails with `InvalidData` if the file is damaged.
     pub fn changes(&self) -> io::Result<Option<Changes>> {
         let mut file = match File::open(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -127,7 +128,7 @@ impl Redo {
         Ok(Some(Changes(file)))
     }
 
-    /// Removes the batch, if there is one; durable on return.
+    /// Removes the redo file, if it exists; durable on return.
     pub fn remove(&self, syncs: &Syncs) -> io::Result<()> {
         match fs::remove_file(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

@@ -24,21 +24,21 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 #[derive(Default)]
 pub(super) struct Merged {
     pub(super) series: Vec<SeriesRows>,
-    /// The change of the digest of the apps' hours, to XOR with it.
+    /// The value to XOR into the digest of the apps' hours.
     pub(super) digest: u64,
     /// How many of these hours are new.
     pub(super) new_rows: u64,
     /// The routes and minutes, if the checkpoint's version has any.
     pub(super) runs: Option<NewRuns>,
-    /// Whether they came as runs, which proves that no older replica is left.
+    /// Whether the routes and minutes were encoded as runs, which proves that no replica of an older release is left.
     pub(super) has_encoded_runs: bool,
     /// Which minutes are kept after the checkpoint.
     pub(super) limits: Option<MinuteLimits>,
-    /// Events that got no row.
+    /// The number of events that got no row, because their hours had expired.
     pub(super) expired_events: u64,
-    /// The command before them, which has read what it erases.
+    /// The command that precedes the checkpoint's events. It has finished reading the data to erase.
     pub(super) erasing: Option<Erasing>,
-    /// The restore step before them, which has read its records.
+    /// The restore step that precedes the checkpoint's events. It has finished reading its records.
     pub(super) restoring: Option<Restoring>,
 }
 
@@ -51,7 +51,7 @@ impl Shared {
         counts: &DeltaCounts,
         mut merged: Merged,
     ) -> Result<Bytes, Error> {
-        // Nothing has changed so far, and nothing does unless the checkpoint accounts for every event of its stretch.
+        // Check the tally before any change, so that a checkpoint that miscounts its events leaves the rollups untouched.
         let mut recent = self.lock_recent();
         let checked = {
             let mut inner = self.lock();
@@ -61,11 +61,12 @@ impl Shared {
             inner.check_tally(checkpoint, counts)
         };
 
-        // This can take milliseconds, so it happens without the lock of `inner`, which entries of events need.
+        // Inserting the rows can take milliseconds, so it happens without the lock of `inner`, which entries of events need.
         if checked.is_ok() {
             merged.put_rows(&mut recent);
         }
 
+        // Update the rest of the state while `recent` is still locked, so that reads see the rows and `consumed` change together.
         let mut inner = self.lock();
         let consumed = checked.and_then(|()| {
             inner.add_merged(merged);
@@ -74,7 +75,7 @@ impl Shared {
             inner.consume(checkpoint)
         });
         if let Err(what) = consumed {
-            // Before the locks are released: a snapshot or a flush must not capture the half-changed state.
+            // Mark the state before the locks are released, so that no snapshot or flush captures the half-changed state.
             inner.condition = Condition::Broken;
             return Err(self.broken(what));
         }
@@ -92,7 +93,7 @@ impl Shared {
         Ok(CheckpointResult::Applied.encode())
     }
 
-    /// Tells the simulator's history, and those who wait for `consumed`, that a checkpoint is applied.
+    /// Announces an applied checkpoint to the simulator's history and to the tasks that wait for `consumed`.
     fn announce_checkpoint(&self, position: LogPosition, checkpoint: &Checkpoint, consumed: Consumed) {
         tracing::debug!(
             target: HISTORY,
@@ -111,7 +112,7 @@ impl Shared {
 }
 
 impl Merged {
-    /// Changes the hours of apps in memory. The command or the restore step goes first, because it precedes the events in the log.
+    /// Changes the hours of apps in memory. The command or restore step is applied first, because it precedes the events in the log.
     fn put_rows(&mut self, recent: &mut Recent) {
         self.erasing.iter().for_each(|erasing| erasing.remove_from(recent));
         self.restoring.iter_mut().for_each(|restoring| restoring.add_to(recent));
@@ -138,7 +139,8 @@ impl Inner {
             self.imported_at = Some(Instant::now());
         }
         let Inner { summary, segments, .. } = self;
-        // The minutes that are stored so far may differ between replicas, but the log's clock does not.
+        // The minutes that are stored so far may differ between replicas. The comparison therefore starts at an hour that is derived from
+        // the log's clock, which is the same on all replicas.
         let compared_from = summary.breakdowns.as_ref().map_or(Hour(0), |_| Hour(summary.running_hour().0 + 1));
         let totals = summary.breakdowns.get_or_insert_default();
         if merged.has_encoded_runs {
@@ -149,7 +151,7 @@ impl Inner {
         segments.expire_minutes(totals.minutes_from);
     }
 
-    /// Adds the rows of entries that the checkpoint sets aside.
+    /// Adds the rows of the entries that the checkpoint quarantines.
     fn quarantine(&mut self, checkpoint: &Checkpoint, recent: &mut Recent) {
         for entry in &checkpoint.quarantined {
             self.summary.rows_digest ^= quarantine::hash(entry);
@@ -167,7 +169,7 @@ impl Inner {
         }
     }
 
-    /// Notes the time. Moves everything that is dated in the future to the present, or undoes that after a repair of the clocks.
+    /// Applies a clock mark. Times that lie in the future are moved to the present, and a repair of the clocks undoes such a correction.
     fn consume_clock_mark(&mut self, Offset(offset): Offset, mark: ClockMark) {
         let summary = &mut self.summary;
         let clock = self.identities_at_consumed.clock;
@@ -188,10 +190,10 @@ impl Inner {
         self.identities_at_consumed.mark_time(offset, mark);
     }
 
-    /// Moves `consumed` to the checkpoint's end. The error says which invariant is broken; the state is unusable then.
+    /// Advances `consumed` to the checkpoint's end. An error names the broken invariant, and leaves the state unusable.
     ///
-    /// Takes the stretch's entries out of the tail and decides about them once more, now with the windows as of `consumed`. The
-    /// decisions must be those of the first time, because a replica that restarts has only these windows to decide with.
+    /// Removes the covered entries from the tail and deduplicates them again, now with the windows as of `consumed`. The results must equal
+    /// the original results, because a replica that restarts has only these windows.
     fn consume(&mut self, checkpoint: &Checkpoint) -> Result<(), String> {
         for entry in self.tail.take_through(Offset(checkpoint.through)) {
             self.consumed_bytes += entry.bytes;
@@ -234,6 +236,8 @@ impl Inner {
                 checkpoint.through
             ));
         }
+
+        // Copy the new totals, clock and digest into the summary, which is the part of the state that flushes and snapshots store.
         let summary = &mut self.summary;
         summary.watermark_ms = summary.watermark_ms.max(checkpoint.watermark_ms);
         summary.tally.counted += checkpoint.tally.counted;

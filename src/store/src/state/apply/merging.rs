@@ -22,11 +22,11 @@ use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, Sto
 use std::io;
 use std::sync::Arc;
 
-/// Deltas and cells in one step.
+/// The work limit of one step, measured in deltas and cells.
 const STEP_DELTAS: usize = 256;
 
 impl Shared {
-    /// Skips a checkpoint, or returns the merging of it as the rest of its application.
+    /// Skips a checkpoint, or returns the deferred work that merges it.
     pub(super) fn begin_checkpoint(
         self: &Arc<Self>,
         position: LogPosition,
@@ -40,6 +40,8 @@ impl Shared {
         if !is_applied {
             return Ok(Begun::Done(CheckpointResult::Skipped.encode()));
         }
+
+        // Only a command or restore step that precedes all events can be executed. It may change the limits for the deltas.
         let erasures = &inner.summary.erasures;
         let first = inner.tail.next_command().filter(|entry| entry.position.offset.0 <= checkpoint.head().through);
         let command = first.and_then(|entry| Some((entry.position.offset, entry.command()?)));
@@ -61,7 +63,7 @@ impl Shared {
             merged: Merged {
                 runs: runs.is_expected().then(NewRuns::default),
                 has_encoded_runs: runs.are_encoded(),
-                // Later steps may bring more minutes of the hours that would expire.
+                // Apply no limits during a restore, because later steps may add minutes to the hours that would expire.
                 limits: checkpoint.limits().filter(|_| !restore.phase.is_restoring()),
                 ..Merged::default()
             },
@@ -72,17 +74,17 @@ impl Shared {
     }
 }
 
-/// The merging of a checkpoint, in steps. Entries of events are applied in between, but no other checkpoint, and no snapshot is
+/// Merges a checkpoint in steps. Entries of events are applied between the steps, but no other checkpoint is applied and no snapshot is
 /// installed. The state does not change before the last step.
 struct Merging {
     shared: Arc<Shared>,
     position: LogPosition,
     generation: keys::Generation,
-    /// The command that comes before the deltas, until it has read what it erases.
+    /// The command that precedes the deltas, until it has read the data to erase.
     erasing: Option<Erasing>,
     /// The restore step that comes before the deltas, until it has read its records.
     restoring: Option<Restoring>,
-    /// This and the next two are as that command or step leaves them.
+    /// `expiry`, `revision_floor` and `tombstones` include the effects of the command or restore step.
     expiry: Expiry,
     revision_floor: u64,
     tombstones: Tombstones,
@@ -90,7 +92,7 @@ struct Merging {
     minutes_from: Hour,
     checkpoint: CheckpointReader<Bytes>,
     runs: CheckpointRuns,
-    /// How many events the deltas count so far.
+    /// The number of events in the deltas that were read so far.
     counts: DeltaCounts,
     /// The merged rows so far.
     merged: Merged,
@@ -121,12 +123,13 @@ impl DeferredWork for Merging {
 
 impl Merging {
     fn try_step(&mut self) -> Result<Option<Bytes>, Error> {
+        // Phase 1: execute the command or restore step, because the deltas must be merged into the state that it leaves.
         if let Some(erasing) = &mut self.erasing {
             let read = erasing.step(&PartitionState { shared: Arc::clone(&self.shared) }.reader());
             if let Err(error) = &read
                 && self.shared.is_file_damage(error)
             {
-                // Only this replica's own aggregator gets the response. The checkpoint is applied when the replica has been rebuilt.
+                // Only this replica's own aggregator gets the response. The checkpoint is applied after the replica has been rebuilt.
                 tracing::error!(%error, "cannot apply a command without a damaged file; closing the replica");
                 self.shared.lock().condition = Condition::Broken;
                 return Ok(Some(CheckpointResult::Skipped.encode()));
@@ -147,6 +150,8 @@ impl Merging {
             }
             self.merged.restoring = self.restoring.take();
         }
+
+        // Phase 2: merge the next deltas. They are grouped by app, so that one lookup finds all rows of an app.
         let mut apps: Vec<(AppId, Vec<(Hour, Rollup)>)> = Vec::new();
         let mut read = 0;
         while read < STEP_DELTAS {
@@ -169,6 +174,8 @@ impl Merging {
         if read >= STEP_DELTAS {
             return Ok(None);
         }
+
+        // Phase 3: check the runs. This follows the last delta, because the deltas show whether any expired hours must be left out.
         if let Some(new) = &mut self.merged.runs {
             let expiry = Some(&self.expiry).filter(|_| self.merged.expired_events > 0);
             match self.runs.check_some(&self.shared, self.minutes_from, expiry, new) {
@@ -180,7 +187,7 @@ impl Merging {
         self.finish().map(Some)
     }
 
-    /// Merges the deltas of an app's hours with their rows. Holds the lock of `recent` only to look the rows up.
+    /// Merges the deltas of an app's hours with their rows. Holds the lock of `recent` only to look up the rows.
     fn merge_app(&mut self, app: &AppId, mut deltas: Vec<(Hour, Rollup)>) -> Result<(), Error> {
         // These events were in flight when their hours expired.
         let horizon = self.expiry.horizon(app.as_str().as_bytes());
@@ -195,10 +202,12 @@ impl Merging {
             let find = recent.of_series(&series);
             deltas.iter().map(|(hour, _)| find(*hour).cloned()).collect()
         };
-        // The store is read after memory: a row leaves memory only when the store has it.
+        // Read the row store after memory, because a row leaves memory only when the row store has it.
         let missing = deltas.iter().zip(&in_memory).filter(|(_, row)| row.is_none());
         let missing: Vec<Hour> = missing.map(|((hour, _), _)| *hour).collect();
         let mut stored = self.shared.blocks(self.generation).find(&series, &missing)?.into_iter().peekable();
+
+        // Build the new rows. An erased row counts as missing, and its successor starts above the revision floor to stay visible.
         let (mut suffix, mut rows) = (series.suffix(Hour(0)), Vec::with_capacity(deltas.len()));
         for ((hour, delta), old) in deltas.into_iter().zip(in_memory) {
             keys::set_hour(&mut suffix, hour);
@@ -231,11 +240,11 @@ impl Merging {
 }
 
 impl Inner {
-    /// Whether the checkpoint at `offset` of the log is applied, not skipped.
+    /// Returns whether the checkpoint at `offset` of the log is applied, as opposed to skipped.
     ///
-    /// It must build on `consumed` and reach further. It must also come after the checkpoint that moved `consumed` here. A
-    /// replica that restarts from this state is given all entries after `consumed` again, among them checkpoints that were
-    /// skipped at first. They must be skipped again.
+    /// The checkpoint must start at `consumed` and end later. In the log, it must also follow the checkpoint that set `consumed`. The
+    /// reason is that a restarted replica gets all entries after `consumed` again, including checkpoints that were skipped the first time.
+    /// Such checkpoints must be skipped again.
     fn applies(&self, offset: Offset, checkpoint: &Checkpoint) -> bool {
         let consumed = self.summary.offset().map(|consumed| consumed.0);
         checkpoint.base == consumed
