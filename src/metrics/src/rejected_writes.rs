@@ -33,8 +33,9 @@ struct Series {
     count: u64,
     attempts: u64,
     last_attempt: Instant,
-    /// The time between the last two attempts.
+    /// The longest recent time between two attempts. The last one would be too short for a sender that retries each write.
     pause: Duration,
+    pause_ended: Instant,
     /// The message of the last attempt.
     detail: String,
     senders: RecentSenders,
@@ -48,9 +49,7 @@ impl RejectedWrites {
         all.retain(|_, series| now - series.last_attempt <= PAUSE_MAX);
         let series = all.entry(cause.to_owned()).or_insert_with(|| Series::new(now));
         if series.count == 0 || now - series.last_attempt >= ATTEMPT_TIME {
-            series.attempts += 1;
-            series.pause = now - series.last_attempt;
-            series.last_attempt = now;
+            series.add_attempt(now);
             detail[..detail.floor_char_boundary(DETAIL_BYTES_MAX)].clone_into(&mut series.detail);
         }
         series.count += 1;
@@ -71,15 +70,37 @@ impl Series {
             attempts: 0,
             last_attempt: now,
             pause: Duration::ZERO,
+            pause_ended: now,
             detail: String::new(),
             senders: RecentSenders::default(),
         }
     }
 
+    fn add_attempt(&mut self, now: Instant) {
+        let pause = now - self.last_attempt;
+        // Once a warning has ended, a stray request must not bring it back.
+        if self.has_lasted() && pause > self.reported_for() {
+            *self = Series::new(now);
+        }
+        if pause >= self.pause || now - self.pause_ended > PAUSE_MAX {
+            (self.pause, self.pause_ended) = (pause, now);
+        }
+        self.attempts += 1;
+        self.last_attempt = now;
+    }
+
+    fn has_lasted(&self) -> bool {
+        self.attempts >= ATTEMPTS_MIN && self.last_attempt - self.began >= DURATION_MIN
+    }
+
+    /// Returns how long the series is reported after its last attempt.
+    fn reported_for(&self) -> Duration {
+        (2 * self.pause).clamp(REPORTED_MIN, PAUSE_MAX)
+    }
+
     fn warning(&self, cause: &str) -> Option<String> {
-        let has_lasted = self.attempts >= ATTEMPTS_MIN && self.last_attempt - self.began >= DURATION_MIN;
-        let reported = (2 * self.pause).clamp(REPORTED_MIN, PAUSE_MAX);
-        if !has_lasted || self.last_attempt.elapsed() > reported {
+        let reported = self.reported_for();
+        if !self.has_lasted() || self.last_attempt.elapsed() > reported {
             return None;
         }
         let Series { count, detail, .. } = self;
@@ -126,6 +147,29 @@ mod tests {
             assert!(warning.ends_with("the latest from 10.0.0.7: an API key is required (key_required)"), "{warning}");
             advance(Duration::from_secs(end_seconds - pause_seconds)).await;
             assert_eq!(writes.warnings(), [""; 0], "{pause_seconds} s");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stray_request_does_not_revive_an_ended_warning() {
+        for pause_seconds in [31, 85, 359] {
+            let writes = RejectedWrites::default();
+            reject(&writes, 4, 5).await;
+            reject(&writes, 1, pause_seconds).await;
+            assert_eq!(writes.warnings(), [""; 0], "{pause_seconds} s");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_warning_does_not_flap_for_a_periodic_sender_that_retries() {
+        for (retries, period_seconds) in [(1, 60), (10, 60), (3, 300)] {
+            let writes = RejectedWrites::default();
+            for round in 0..20 {
+                advance(Duration::from_secs(period_seconds)).await;
+                assert!(round < 2 || writes.warnings().len() == 1, "{retries} retries, round {round}");
+                reject(&writes, 1, 0).await;
+                reject(&writes, retries, 2).await;
+            }
         }
     }
 }

@@ -103,7 +103,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Format::Json => json(&status),
         Format::Csv => status.to_csv(),
     })?;
-    if arguments.check && format != Format::Table {
+    // The released fields have no place for these warnings, and a script must not take the cluster for flawless.
+    if format != Format::Table {
         status.unchecked_warnings().for_each(|warning| tell(format_args!("warning: {warning}")));
     }
     let (all, led) = (view.partitions.len(), cluster_view::led(&view));

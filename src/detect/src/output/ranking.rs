@@ -31,6 +31,8 @@ struct Impact {
     has_requests: bool,
     /// Whether all problems are known to be in staging, or to be changes of demand.
     is_harmless: bool,
+    /// Whether the symptoms of all problems have ended.
+    is_recovering: bool,
 }
 
 /// Keeps the worst problem of each app, and orders the problems. Problems with the same origin are listed together, beginning with the
@@ -47,12 +49,14 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
             position: usize::MAX,
             has_requests: false,
             is_harmless: true,
+            is_recovering: true,
         };
         impacts.entry(source(finding)).or_insert(nothing).weight += weight(finding);
     }
     // The other problems of an app that has died are out of date.
     let kind = |finding: &Finding| {
-        (finding.target().is_some(), is_harmless(finding), !finding.is_dead(), finding.problem, finding.is_slow_burn())
+        let relevance = (finding.recovering_since.is_some(), finding.target().is_some(), is_harmless(finding));
+        (relevance, !finding.is_dead(), finding.problem, finding.is_slow_burn())
     };
     let call_weight = |finding: &Finding| finding.target().map_or(0.0, |_| impacts[&source(finding)].weight);
     problems.sort_by(|(one, _), (other, _)| {
@@ -67,6 +71,7 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
         impact.problem = impact.problem.min(if finding.target().is_some() { Problem::Slower } else { finding.problem });
         impact.has_outage |= is_outage(finding);
         impact.is_harmless &= is_harmless(finding);
+        impact.is_recovering &= finding.recovering_since.is_some();
         impact.has_requests |= finding.target().is_none();
         impact.position = impact.position.min(position);
     }
@@ -85,8 +90,9 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
 
 impl Impact {
     fn compare(&self, other: &Impact) -> Ordering {
-        self.is_harmless
-            .cmp(&other.is_harmless)
+        self.is_recovering
+            .cmp(&other.is_recovering)
+            .then(self.is_harmless.cmp(&other.is_harmless))
             .then(self.problem.cmp(&other.problem))
             .then(other.has_outage.cmp(&self.has_outage))
             .then(other.weight.total_cmp(&self.weight))

@@ -2,8 +2,8 @@
 
 use super::{DAY, FAILING, Fault, HEALTHY, SILENT, SLOW, START, Shop};
 use futures::FutureExt as _;
-use hourmark_detect::{FindingView, check};
-use hourmark_model::domain::Minute;
+use hourmark_detect::{Finding, FindingView, check, rank};
+use hourmark_model::domain::{AppId, Minute};
 use hourmark_scan::AppFilter;
 
 const PING_FAILS: Fault = |request| request.respond_if(request.route == "/ping", Some(500));
@@ -77,5 +77,20 @@ fn an_incident_is_recovering_only_while_its_symptom_is_absent() {
         shop.live(START + 11..START + 20, HEALTHY);
         let incident = shop.only_incident();
         assert!(incident.until.is_some() && incident.finding.recovering_since.is_none());
+    }
+}
+
+#[test]
+fn a_recovering_app_is_listed_after_every_current_problem() {
+    let finding = |app: &str, fault: Fault, is_repaired: bool| {
+        let mut shop = Shop::new();
+        shop.live(START..START + 6, fault);
+        shop.live(START + 6..START + 9, if is_repaired { HEALTHY } else { fault });
+        let finding = shop.known.incidents[0].finding.clone();
+        (Finding { app: AppId::new(app).unwrap(), origin: None, ..finding }, None)
+    };
+    for fault in [PING_FAILS, SLOW, SILENT] {
+        let ranked = rank(vec![finding("repaired", FAILING, true), finding("broken", fault, false)]);
+        assert_eq!(ranked[0].0.app.as_str(), "broken");
     }
 }

@@ -103,7 +103,7 @@ fn target(apps: Apps, problem: Option<String>, route: Option<String>) -> Result<
     };
     let invalid = || Problem::bad_parameter("route", "must be the name of a route, such as GET /cart");
     let problem = problem.map(|name| problems.into_iter().find(|known| known.as_str() == name).ok_or_else(unknown));
-    let route = route.map(|name| Route::new(&name).ok_or_else(invalid));
+    let route = route.map(|name| Route::new(&name).filter(|_| !name.trim().is_empty()).ok_or_else(invalid));
     Ok(MuteTarget { apps, problem: problem.transpose()?, route: route.transpose()? })
 }
 

@@ -10,7 +10,7 @@ const USER_ITEM = "hourmark-user";
 const MUTE_DURATIONS = { "1h": "1 hour", "4h": "4 hours", "1d": "1 day", "7d": "7 days" };
 /** An intended change usually stays, so a mute of one problem may have no end. */
 const PROBLEM_MUTE_DURATIONS = { "1d": "For 1 day", "7d": "For 7 days", "": "Until unmuted" };
-const MUTES_SHOWN = 5;
+const MUTES_SHOWN = 2;
 
 let userName = withStorage(() => localStorage.getItem(USER_ITEM)) ?? "";
 
@@ -62,10 +62,16 @@ function covers(mute, app) {
   return mute.prefix === null ? app === mute.app_id : app.startsWith(mute.prefix);
 }
 
-/** @param {Mute} mute @param {Incident} incident */
+/** @param {Mute} mute @param {Finding} finding */
 export function hides(mute, { app_id: app, problem, route, notice }) {
   if (!mute.problem && !mute.route) return covers(mute, app);
   return covers(mute, app) && !notice && (mute.problem ?? problem) === problem && (mute.route ?? route) === route;
+}
+
+/** Marks the problems about which nobody is notified. @param {AttentionResponse | undefined} attention @param {MuteList | undefined} list */
+export function withMutes(attention, list) {
+  const marked = (/** @type {Finding} */ finding) => ({ ...finding, isMuted: list?.mutes.some(mute => hides(mute, finding)) });
+  return attention && { ...attention, apps: attention.apps.map(marked) };
 }
 
 /** Shows the mutes that cover any of some apps, or all mutes. @param {MuteList | undefined} list @param {string[]} [apps] */

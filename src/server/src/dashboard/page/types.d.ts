@@ -121,6 +121,8 @@ interface Finding {
   recovering_since?: string;
   /** Set by the page for the entries of `watching`. */
   isWatched?: boolean;
+  /** Set by the page if a mute covers the problem. */
+  isMuted?: boolean;
   route: string | null;
   of_route: boolean;
   cause?: { label: string; value: string } | null;

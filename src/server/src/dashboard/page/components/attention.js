@@ -104,8 +104,9 @@ export function appAnchors(apps, href) {
 }
 
 /** @param {Finding} finding */
-function acknowledgement({ acknowledged }) {
-  return acknowledged && ["Acknowledged", acknowledged.by !== "anybody" && [" by ", nameText(acknowledged.by)], ". "];
+function acknowledgement({ acknowledged, isMuted }) {
+  const taken = acknowledged && ["Acknowledged", acknowledged.by !== "anybody" && [" by ", nameText(acknowledged.by)], ". "];
+  return isMuted ? [taken, "Muted. "] : taken;
 }
 
 /** @param {Finding[]} others @param {SubjectHref} href */
@@ -253,7 +254,7 @@ export function attentionCard(attention, { href, rows, moreHref, isLive, lacksEv
   const shown = byOrigin(findings).slice(0, rows).flat();
   // An app may have several problems.
   const hidden = Math.max(attention.flagged_count, attention.apps.length) + (attention.watching?.length ?? 0) - shown.length;
-  const counts = attention.apps.length ? `${whole(attention.flagged_count)} of ${counted(attention.app_count, "app")}` : "not confirmed yet";
+  const counts = attention.apps.length ? `${whole(attention.flagged_count)} of ${counted(attention.app_count, "app")}` : "unconfirmed changes";
   return attentionSection(
     h(
       "header",

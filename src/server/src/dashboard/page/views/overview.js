@@ -1,6 +1,6 @@
 // The view of all apps: what needs attention, their combined charts, and a row for each.
 
-import { muteNotices, mutesSource } from "../actions.js";
+import { muteNotices, mutesSource, withMutes } from "../actions.js";
 import { getOptional } from "../api.js";
 import { attentionCard, findingsBy, withWatched } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
@@ -67,10 +67,11 @@ export const overviewView = {
     !state.wall && withoutRequestsNotice(metricsOnly?.apps_with_spans ?? [], ONLY_OTHER_SPANS),
   ],
 
-  content(state, { attention, ranking, series, usual, incidents, matches }) {
+  content(state, { attention, ranking, series, usual, incidents, matches, mutes }) {
     const rows = state.flagged ? Infinity : FINDING_ROWS;
     const moreHref = link({ flagged: "all" });
-    const problems = attentionCard(attention, { href: subjectLink, rows, moreHref, isLive: !state.from, lacksEvents: areWritesRejected() });
+    const marked = state.from ? attention : withMutes(attention, mutes);
+    const problems = attentionCard(marked, { href: subjectLink, rows, moreHref, isLive: !state.from, lacksEvents: areWritesRejected() });
     const routes = h("div.stack", {}, routeMatchesCard(matches));
     const past = pastIncidentsCard(state, incidents);
     if (ranking?.latest) return [routes, Boolean(attention?.apps.length) && problems, emptyRange(state, ranking.latest), past];
