@@ -38,10 +38,11 @@ fn the_first_key_asks_and_then_every_node_reports_the_senders_that_it_has_locked
     let admin = shown.split_whitespace().find(|word| word.starts_with("hm_")).unwrap();
 
     let bearer = format!("Bearer {scoped}");
-    let senders: [(&[(&str, &str)], &str, &str); 3] = [
-        (&[], "cart", "key_required"),
-        (&[("authorization", &bearer)], "cart", "app_not_allowed"),
-        (&[("authorization", &bearer)], "", "all_lines_rejected"),
+    let with_key = [("authorization", bearer.as_str())];
+    let senders = [
+        (&[][..], "cart", "key_required"),
+        (&with_key, "cart", "app_not_allowed"),
+        (&with_key, "", "all_lines_rejected"),
     ];
     let causes = eventually("a warning for each cause", || {
         for (headers, app, code) in senders {

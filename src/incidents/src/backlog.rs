@@ -1,7 +1,8 @@
 //! Notifications that did not fit into the commit that has caused them. No I/O.
 //!
 //! One closing can concern hundreds of receivers. When a commit is full, it only notes who is left, and the next commits fill their
-//! queues. Invariant: a transition starts with an empty backlog, so each receiver gets its notifications in order, and an erasure finds all.
+//! queues. Invariant: a transition starts with an empty backlog, so each receiver gets its notifications in order, and an erasure finds
+//! all.
 
 use crate::row::{PLAIN, Row, open};
 use crate::state::{Backlog, State};

@@ -2,8 +2,8 @@
 //!
 //! A check can take longer than any request, so checks are numbered and callers poll. All who ask during one check share the next one.
 //!
-//! Between nodes, the request and the response are sealed layouts (version 139, CRC32C) of an optional number and a [`Verdict`] in postcard.
-//! Below feature level 21, they have version 132, and the response is a [`FileCheck`].
+//! Between nodes, the request and the response are sealed layouts (version 139, CRC32C) of an optional number and a [`Verdict`] in
+//! postcard. Below feature level 21, they have version 132, and the response is a [`FileCheck`].
 
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};

@@ -227,7 +227,8 @@ impl Commands {
         join_all(checks).await.into_iter().flatten().collect()
     }
 
-    /// If a command applies new settings, waits a little for all nodes, which check events against their own copy. Returns those that lack it.
+    /// If a command applies new settings, waits a little for all nodes, which check events against their own copy. Returns those that lack
+    /// it.
     async fn pending_for_settings(&self, command: &Command) -> Vec<NodeId> {
         let Command::Erase(Selection::Expired(expiry)) = command else { return Vec::new() };
         self.cluster.pending_for_settings(expiry.revision, Instant::now() + REPLICAS_TIMEOUT).await

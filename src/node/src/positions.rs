@@ -1,6 +1,7 @@
 //! Collects the positions of all replicas, for the dashboard.
 //!
-//! Between nodes, the request is a sealed layout (version 141, CRC32C) without content. The response has a list of [`Position`] in postcard.
+//! Between nodes, the request is a sealed layout (version 141, CRC32C) without content. The response has a list of [`Position`] in
+//! postcard.
 
 use super::peers;
 use async_trait::async_trait;

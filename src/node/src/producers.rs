@@ -48,7 +48,8 @@ async fn watch(cluster: Cluster, store: Store, capacity: ProducerCapacity, metri
     }
 }
 
-/// Without a capacity, a table rejects new producers at half of the full one, so a sixteenth leaves ample time. Most tables never get there.
+/// Without a capacity, a table rejects new producers at half of the full one, so a sixteenth leaves ample time. Most tables never get
+/// there.
 fn needs(usage: ProducerUsage, capacity: ProducerCapacity) -> bool {
     usage.capacity < Some(capacity) && usage.size >= capacity.0 / 16
 }

@@ -1,7 +1,7 @@
 //! Keeps a reserve of disk space, because the store must write before it can delete. Writes stop when only the reserve is left.
 //!
-//! What a write costs is known only after its flush, and writes arrive faster than the disk is measured. So the node accepts only as many as
-//! would fit beside the reserve in the worst case. Further writes wait while a checkpoint and a flush show the real cost.
+//! What a write costs is known only after its flush, and writes arrive faster than the disk is measured. So the node accepts only as many
+//! as would fit beside the reserve in the worst case. Further writes wait while a checkpoint and a flush show the real cost.
 //!
 //! Before writes stop, the node gives up its oldest retained events, and tells the evaluator about it.
 //!

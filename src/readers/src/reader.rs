@@ -84,7 +84,7 @@ impl Reader {
         match result {
             Ok(()) => {}
             Err(Unread::Invalid { error, app, .. }) => {
-                sink.needed_option = sink.needed_option.or(error.needs);
+                sink.needed_option = sink.needed_option.or(Some(number).zip(error.needs));
                 sink.rejections.add_explained(number, error.reason, &app, error.message)
             }
             Err(Unread::Message) => sink.leave_out_line(LeftOut::Message, text),

@@ -67,8 +67,8 @@ pub struct Sink<'s> {
     /// The result of [`Sink::push_batch`].
     split: Batches,
     pub(crate) left_out: LeftOutSummary,
-    /// The first option that the message of a rejection has asked for.
-    pub(crate) needed_option: Option<NeededOption>,
+    /// The first record whose rejection asks for an option, and that option.
+    pub(crate) needed_option: Option<(u64, NeededOption)>,
     pub(crate) rejections: Rejections,
 }
 

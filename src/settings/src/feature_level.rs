@@ -1,7 +1,7 @@
 //! Checks the cluster's feature level, and delays the startup of a node while that level is about to be raised.
 //!
-//! Without [`Feature::Breakdowns`], writes lose their routes and outcomes, and their hour gets no minutes. That is unavoidable while a node runs an older
-//! version, but must not happen in the first moments of a new cluster, or after the last node of an upgrade has started.
+//! Without [`Feature::Breakdowns`], writes lose their routes and outcomes, and their hour gets no minutes. That is unavoidable while a node
+//! runs an older version, but must not happen in the first moments of a new cluster, or after the last node of an upgrade has started.
 
 use cluster::Cluster;
 use cluster::label::NodeLabel;

@@ -276,7 +276,7 @@ async fn keyless_senders(client: &Client) -> BTreeSet<String> {
         let others = view.nodes.iter().filter(|node| node.alive && node.id != view.node_id);
         let clients: Vec<Client> =
             others.filter_map(|node| client.of_node(&node.http_addr, &view.security).ok()).collect();
-        lists.extend(join_all(clients.iter().map(|client| list(client))).await.into_iter().flatten());
+        lists.extend(join_all(clients.iter().map(list)).await.into_iter().flatten());
     }
     lists.into_iter().flat_map(|list| list.keyless_senders).collect()
 }

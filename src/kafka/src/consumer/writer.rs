@@ -45,7 +45,8 @@ impl EntryError {
 /// Reaches the schema registries of sources. `hourmark-sources` implements it.
 #[async_trait]
 pub trait SchemaRegistry: Send + Sync + 'static {
-    /// Fetches a schema of the values of `topic` from the registry that the fields of a source name. The error is a message without credentials.
+    /// Fetches a schema of the values of `topic` from the registry that the fields of a source name. The error is a message without
+    /// credentials.
     async fn schema(&self, fields: &BTreeMap<String, String>, topic: &str, id: SchemaId) -> Result<Schema, String>;
 }
 

@@ -1,6 +1,7 @@
 //! The features that older nodes lack, and the level from which a cluster may use each of them.
 //!
-//! A release adds one level for all of its features. Only levels up to 10 belong to smaller steps, and no release has a level from 11 to 18.
+//! A release adds one level for all of its features. Only levels up to 10 belong to smaller steps, and no release has a level from 11 to
+//! 18.
 
 use cluster_base::ClusterFeature;
 

@@ -1,4 +1,5 @@
-//! The keys in a source's `fields` that name no field. Unless noted, they need [`Feature::SourceDetection`](crate::compat::Feature::SourceDetection).
+//! The keys in a source's `fields` that name no field. Unless noted, they need
+//! [`Feature::SourceDetection`](crate::compat::Feature::SourceDetection).
 //!
 //! Released programs construct the definition and the request of a source, so neither type can get another member. Only this module knows
 //! the keys of the [`Credentials`].

@@ -149,8 +149,8 @@ pub struct ResponseRow {
     pub row: Option<Bytes>,
 }
 
-/// A [`ReadError`] as it is sent. Nodes without [`Feature::BehindErrors`] lack the variant `Behind`. They send that error as `Unavailable`, and
-/// recognize it by the start of its message.
+/// A [`ReadError`] as it is sent. Nodes without [`Feature::BehindErrors`] lack the variant `Behind`. They send that error as `Unavailable`,
+/// and recognize it by the start of its message.
 #[derive(Serialize, Deserialize)]
 enum WireError {
     NotLeader,

@@ -79,3 +79,18 @@ fn usage(options: &Options, option: NeededOption) -> String {
     };
     options.mapping.voice.option(flag, values)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn further_options_follow_only_an_error_that_asks_for_one() {
+        let message = |rows: &str| {
+            let input = format!("service,time,duration_ms\n{rows}");
+            Options::default().recognise(input.as_bytes(), true).unwrap_err().message
+        };
+        assert!(message("a,01/02/2026 03:00:00,2\n").contains("also needs --timezone"));
+        assert!(!message("a,soon,abc\na,01/02/2026 03:00:00,2\n").contains("also needs"));
+    }
+}

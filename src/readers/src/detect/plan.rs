@@ -38,7 +38,7 @@ pub struct Plan {
 pub(super) struct FailedTrial {
     /// The end of the message for the user, with the first rejection.
     pub why: String,
-    /// The option that the rejections ask for.
+    /// The option that this rejection asks for.
     pub needs: Option<NeededOption>,
 }
 

@@ -96,6 +96,7 @@ impl Head<'_> {
             None => title,
         };
         let why = encoded.rejections.message(line, reason);
+        let needs = needs.filter(|(record, _)| *record == line).map(|(_, option)| option);
         let line = self.lines_skipped + line;
         let why = format!("its first lines contain no valid event. Line {line}: {why}");
         let message = format!("the input looks like {what}, but {why}");
