@@ -144,7 +144,7 @@ impl DiskWatch {
             allowance.grant(unmeasured, unreserved_bytes.saturating_sub(needs.uncertain) / GROWTH_FACTOR_MAX);
         }
         let returned_by_flush = if needs.uncertain > 0 { needs.flush } else { 0 };
-        let is_write_too_large = wanted_bytes > unreserved_bytes + returned_by_flush;
+        let is_write_too_large = wanted_bytes > unreserved_bytes.saturating_add(returned_by_flush);
         if is_write_too_large && accepts_writes {
             large_writes.note_rejection(wanted_bytes, unreserved_bytes);
         }
