@@ -200,9 +200,14 @@ def every_view_fits_and_is_accessible(page, url, axe):
             page.goto("about:blank")
             page.goto(f"{url}/#{urlencode(state)}")
             expect(page.locator(f"main[aria-busy=false] {landmark}").first).to_be_visible()
-            if menu:
-                page.locator(f"{menu} summary").click()
             faults += faults_of(page, view)
+            if menu:
+                summaries = page.locator(f"{menu} summary")
+                expect(summaries.first).to_be_visible()
+                for summary in summaries.all():
+                    summary.click()
+                    faults += faults_of(page, f"{view} with a menu")
+                    summary.click()
         page.route("**/v1/**", lambda route: route.fulfill(status=401, json={"code": "key_required", "detail": "a key is required"}))
         page.reload()
         loaded(page)

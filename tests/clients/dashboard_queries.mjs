@@ -19,6 +19,7 @@ const WARNINGS = [
 class FakeElement {
   classList = new Set();
   children = [];
+  childNodes = [];
   style = {};
   setAttribute() {}
   append(...children) {
@@ -47,7 +48,12 @@ function openPage(hash, responses) {
     AbortController, AbortSignal, Headers, URL, URLSearchParams,
     HTMLElement: FakeElement,
     customElements: { define() {} },
-    document: { createElement: () => new FakeElement(), createElementNS: () => new FakeElement(), createTextNode: String },
+    document: {
+      createElement: () => new FakeElement(),
+      createElementNS: () => new FakeElement(),
+      createTextNode: String,
+      getElementById: () => new FakeElement(),
+    },
     location: new URL(`http://hourmark.invalid/#${hash}`),
     performance: { now: () => clock.ms },
     async fetch(url) {
