@@ -57,7 +57,8 @@ def eventually(what: str, holds: Callable[[], bool]) -> None:
 
 def documented() -> list[str]:
     """The blocks of commands in the manual: certificates, a node's start, and the first steps with the cluster."""
-    section = Path(ROOT, "docs/operations/cluster.md").read_text().split("## Three machines on a network")[1].split("\n## ")[0]
+    page = Path(ROOT, "docs/operations/cluster.md").read_text()
+    section = page.split("## Three machines with TLS and API keys")[1].split("\n## ")[0]
     return [re.sub(r"^\$ ", "", block, flags=re.MULTILINE) for block in re.findall(r"```console\n(.*?)```", section, re.DOTALL)]
 
 
