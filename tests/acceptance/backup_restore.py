@@ -5,7 +5,7 @@
 
 directory: backs up three nodes, destroys them, and restores into five nodes with eight partitions.
 s3:        the same through SeaweedFS, which needs micromamba. The connections are cut halfway through the backup and the restore.
-majority:  destroys two of three nodes, and recovers by running the commands of docs/operations/backup.md.
+majority:  destroys two of three nodes, and recovers by running the commands of docs/operations/restore-and-recovery.md.
 routine:   runs that page's commands for scheduled backups, a test restore, an upgrade, more partitions and a lost node, without load.
 
 After each restore, every kind of query must return the original's response for a fixed set of apps. Other apps receive numbered requests
@@ -354,7 +354,7 @@ class Runbook(contextlib.ExitStack):
         super().__init__()
         self.directory, self.base_port, self.original = directory, base_port, original
 
-    def run(self, heading, page="backup.md"):
+    def run(self, heading, page="restore-and-recovery.md"):
         """Runs a section. Returns the cluster that it has started, if any."""
         started = None
         for command in commands_of(page, heading):
@@ -427,9 +427,9 @@ def test_routine(directory, base_port):
     with new_cluster(directory / "original", base_port) as original, Runbook(directory, base_port, original) as runbook:
         send_fixed_events(original)
         expected = responses(original)
-        runbook.run("Schedule backups", "../start/backups.md")
-        compare(runbook.run("Test a restore", "../start/backups.md"), expected)
-        runbook.run("Back up before an upgrade", "../start/backups.md")
+        runbook.run("Schedule backups", "../start/backing-up-a-cluster.md")
+        compare(runbook.run("Test a restore", "../start/backing-up-a-cluster.md"), expected)
+        runbook.run("Back up before an upgrade", "../start/backing-up-a-cluster.md")
         grown = runbook.run("Change the number of partitions")
         assert len(grown.result("/v1/cluster")["partitions"]) == 8
         compare(grown, expected)

@@ -6,7 +6,7 @@
 nodes: two nodes are removed with --force, and each is killed when its command returns. The third accepts writes and has every event.
 
 sources: while a producer runs, a source is removed, its events are erased, and it is added again. Every record counts once. Then the steps
-of "After a restore" in docs/operations/backup.md keep erased data erased.
+of "After a restore" in docs/operations/restore-and-recovery.md keep erased data erased.
 """
 
 import argparse

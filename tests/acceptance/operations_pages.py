@@ -63,7 +63,7 @@ class Pages(Runbook):
         super().__init__(directory, base_port, original)
         self.started = None
         self.remaining = {}
-        blocks = [*blocks_of("runbook.md"), *blocks_of("backup.md"), *blocks_of("../start/backups.md")]
+        blocks = [*blocks_of("runbook.md"), *blocks_of("restore-and-recovery.md"), *blocks_of("../start/backing-up-a-cluster.md")]
         for start in NOT_RUN:
             assert any(command.startswith(start) for _, commands in blocks for command in commands), f"no page has {start!r}"
         for heading, commands in blocks:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Sets a secured cluster up by the commands in docs/operations/cluster.md, on three machines (network namespaces). Uses it by curl, requests, a browser
-and through nginx. Then kills and splits nodes while secrets are sent in all the wrong places, and looks for them in all that was said.
+"""Sets a secured cluster up by the commands in docs/start/running-a-cluster.md, on three machines (network namespaces).
+Uses it by curl, requests, a browser and through nginx. Then kills and splits nodes while secrets are sent in all the wrong places, and looks for them in all that was said.
 
     tests/chaos/secured.py [--seconds 20]
 
@@ -57,7 +57,7 @@ def eventually(what: str, holds: Callable[[], bool]) -> None:
 
 def documented() -> list[str]:
     """The blocks of commands in the manual: certificates, a node's start, and the first steps with the cluster."""
-    page = Path(ROOT, "docs/operations/cluster.md").read_text()
+    page = Path(ROOT, "docs/start/running-a-cluster.md").read_text()
     section = page.split("## Three machines with TLS and API keys")[1].split("\n## ")[0]
     return [re.sub(r"^\$ ", "", block, flags=re.MULTILINE) for block in re.findall(r"```console\n(.*?)```", section, re.DOTALL)]
 

@@ -322,7 +322,8 @@ fn an_interrupted_restore_serves_nothing_until_it_is_repeated() {
 
 /// Returns the commands of a section of the runbook.
 fn runbook_commands(heading: &str) -> Vec<String> {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operations/backup.md")).unwrap();
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operations/restore-and-recovery.md");
+    let page = fs::read_to_string(path).unwrap();
     let section = page.split("\n## ").find(|section| section.starts_with(heading)).unwrap().replace("\\\n", "");
     section.lines().filter_map(|line| line.trim_start().strip_prefix("$ ")).map(str::to_owned).collect()
 }
