@@ -1,22 +1,26 @@
 #!/usr/bin/env python3
 """Compares a day of a fleet of services, with routes, errors and minutes, in Hourmark, ClickHouse and DuckDB: load, disk and queries.
 
-    tests/benches/fleet.py [--events 20M] [--apps 500] [--hours 24] [--skew 0.9] [--rounds 2] [--labels | --traces | --routes]
+    tests/benches/fleet.py [--events 20M] [--apps 500] [--hours 24] [--skew 0.9] [--rounds 2]
+                           [--plain | --labels | --traces | --retention | --routes]
 
 Needs `pip install chdb duckdb numpy polars`, and takes the binary from HOURMARK_BINARY. Apps and routes have heavy-tailed rates and a daily
 rhythm, and each route has its own log-normal response times. The events end at the last midnight, so all of them get minutes. Their file
-is cached in the temporary directory, and has about 130 bytes per event.
+is cached in the temporary directory, and has about 270 bytes per event.
+
+Like an OpenTelemetry span, each event has a trace ID and three labels. Each app has one or two rolling deploys a day, which change its
+`version` and replace each `instance`. It has 2 to 30 instances, depending on its traffic, and each instance is in one `region` of three.
 
 `hourmark send` imports the file into three default nodes, and the time ends when a query has every event. Meanwhile, one client runs the
 dashboard's ranking every second, and another sends ten small live writes per second. Disk is one node's directory without its log.
 
 A single node repeats the load. Embedded ClickHouse and DuckDB each load one copy of the raw events, with a thread for each core.
 ClickHouse's parts are merged before the queries, which does not count as load time. Each ratio is against the best peer of its row. A
-query is reported twice: its first run, and the median of repeated runs.
+query is reported twice: its first run, and the median of repeated runs. The peers store the labels and every trace ID, but Hourmark keeps
+only the trace IDs of its exemplars.
 
---labels compares the same events with and without three labels, and needs no peer. Each app has one or two rolling deploys a day,
-which change its `version` and replace each `instance`. It has 2 to 30 instances, depending on its traffic, and each instance is in one of
-three regions. The second file has about 220 bytes per event. --traces does the same with a trace ID on every event.
+--plain runs the same comparison without labels and trace IDs, at about 130 bytes per event. The options below also start from plain events.
+--labels compares the same events with and without the three labels, and needs no peer. --traces does the same with the trace IDs.
 --retention compares loads with and without retained events, and reads them back. It needs GNU time.
 --routes compares the ranking of all routes with that of their apps, and needs no peer. Its defaults are 3,000 apps with 20 routes
 each, and 6 million events in two hours. The rates are even, so that all 60,000 routes have events in each hour.
@@ -68,18 +72,30 @@ DASHBOARD_RANKING = "/v1/top?q=0.95,0.99&by=sum&order=desc&compare=previous&last
 COLUMNS = """app_id LowCardinality(String), timestamp Int64, response_time_ms Float64, method LowCardinality(String),
     route LowCardinality(String), status UInt16"""
 CREATE = """CREATE TABLE fleet (app LowCardinality(String), name LowCardinality(String), time DateTime CODEC(Delta, ZSTD),
-    us UInt32 CODEC(T64, ZSTD), status UInt16 CODEC(ZSTD)) ENGINE = MergeTree ORDER BY (app, name, time)"""
+    us UInt32 CODEC(T64, ZSTD), status UInt16 CODEC(ZSTD){extra.definitions}) ENGINE = MergeTree ORDER BY (app, name, time)"""
 INSERT = """INSERT INTO fleet SELECT app_id, concat(method, ' ', route), intDiv(timestamp, 1000), round(response_time_ms * 1000),
-    status FROM {source}"""
+    status{extra.values} FROM file('{file}', JSONEachRow, '{columns}{extra.fields}')"""
 STATISTICS = "count() n, countIf(status >= 500), avg(us), min(us), max(us), quantilesDD(0.01, 0.5, 0.9, 0.95, 0.99)(us) p"
-DUCKDB_COLUMNS = "{app_id: varchar, timestamp: bigint, response_time_ms: double, method: varchar, route: varchar, status: usmallint}"
+DUCKDB_COLUMNS = "app_id: varchar, timestamp: bigint, response_time_ms: double, method: varchar, route: varchar, status: usmallint"
 DUCKDB_CREATE = """CREATE TABLE fleet AS SELECT app_id AS app, method || ' ' || route AS name, (timestamp // 1000)::integer AS time,
-    round(response_time_ms * 1000)::uinteger AS us, status FROM read_ndjson('{file}', columns = {columns})"""
+    round(response_time_ms * 1000)::uinteger AS us, status{extra.values}
+    FROM read_ndjson('{file}', columns = {{{columns}{extra.fields}}})"""
 DUCKDB_STATISTICS = "count(*) n, count_if(status >= 500), avg(us), min(us), max(us), approx_quantile(us, [0.5, 0.9, 0.95, 0.99]) p"
 PEERS = ["clickhouse", "duckdb"]
-# The ratios of the best peer to Hourmark.
-ONE_NODE_LOAD = Expected(1.2, goal=1.5)
+# The ratios of the best peer to Hourmark. No result with labels and trace IDs is published yet, so these floors follow from the goals.
 RATIOS = {
+    "load_s": Expected(0.7, goal=0.7),
+    "disk_mb": Expected(1.35, goal=1.35),
+    "apps_ms": Expected(2, goal=2),
+    "apps_60m_ms": Expected(2, goal=2),
+    "app_routes_ms": Expected(2, goal=2),
+    "app_by_minute_ms": Expected(2, goal=2),
+    "apps_by_minute_ms": Expected(2, goal=2),
+    "routes_ms": Expected(2, goal=2),
+}
+# The same ratios for --plain.
+PLAIN_ONE_NODE_LOAD = Expected(1.2, goal=1.5)
+PLAIN_RATIOS = {
     "load_s": Expected(0.76, goal=1),
     "disk_mb": Expected(0.85, goal=0.6),
     "apps_ms": Expected(8.2, goal=3),
@@ -89,6 +105,32 @@ RATIOS = {
     "apps_by_minute_ms": Expected(8.6, goal=3),
     "routes_ms": Expected(3.2, goal=3),
 }
+
+
+@dataclasses.dataclass(frozen=True)
+class ExtraColumns:
+    """The SQL that adds labels and trace IDs to a peer's statements. The defaults add nothing, for plain events."""
+
+    fields: str = ""
+    definitions: str = ""
+    values: str = ""
+    # A peer silently stores an empty value for a field that it does not find, which would make its load faster and its table smaller.
+    is_stored: str = "true"
+
+
+# Trace IDs are random, so both peers store them as 16 bytes, and ClickHouse spends no time on compressing them.
+CLICKHOUSE_EXTRA = ExtraColumns(
+    fields=f", labels Tuple({', '.join(f'{name} LowCardinality(String)' for name in LABELS)}), trace_id String",
+    definitions="".join(f", {name} LowCardinality(String) CODEC(ZSTD)" for name in LABELS) + ", trace_id FixedString(16) CODEC(NONE)",
+    values="".join(f", labels.{name}" for name in LABELS) + ", unhex(trace_id)",
+    is_stored=" AND ".join(f"notEmpty({name})" for name in [*LABELS, "trace_id"]),
+)
+# DuckDB chooses dictionary compression for the labels by itself.
+DUCKDB_EXTRA = ExtraColumns(
+    fields=f", labels: 'struct({', '.join(f'{name} varchar' for name in LABELS)})', trace_id: uuid",
+    values=", labels.*, trace_id",
+    is_stored=" AND ".join(f"{name} IS NOT NULL" for name in [*LABELS, "trace_id"]),
+)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -431,6 +473,7 @@ def query_peer(run: Callable[[str], object], day: Day, statistics_sql: str, minu
 
 
 def duckdb(day: Day) -> dict:
+    extra = DUCKDB_EXTRA if day.has_labels else ExtraColumns()
     connect = side_by_side.module("duckdb", "pip install duckdb").connect
     with tempfile.TemporaryDirectory() as directory, connect(f"{directory}/fleet.duckdb") as connection:
 
@@ -439,29 +482,30 @@ def duckdb(day: Day) -> dict:
 
         run("SET enable_progress_bar = false")
         begun = time.monotonic()
-        run(DUCKDB_CREATE.format(file=day.file, columns=DUCKDB_COLUMNS))
+        run(DUCKDB_CREATE.format(file=day.file, columns=DUCKDB_COLUMNS, extra=extra))
         run("CHECKPOINT")
         numbers = {"load_s": time.monotonic() - begun}
-        if (events := run("SELECT count(*) FROM fleet")[0][0]) != day.events:
-            raise SystemExit(f"DuckDB has {events} of {day.events} events")
+        if (events := run(f"SELECT count(*) FROM fleet WHERE {extra.is_stored}")[0][0]) != day.events:
+            raise SystemExit(f"DuckDB has {events} of {day.events} events with all their fields")
         numbers["disk_mb"] = sum(file.stat().st_blocks * 512 for file in pathlib.Path(directory).iterdir()) / 1e6
         return numbers | query_peer(run, day, DUCKDB_STATISTICS, "time // 60")
 
 
 def clickhouse(day: Day) -> dict:
+    extra = CLICKHOUSE_EXTRA if day.has_labels else ExtraColumns()
     with tempfile.TemporaryDirectory() as directory, side_by_side.module("chdb.session", "pip install chdb").Session(directory) as session:
 
         def run(statement: str) -> str:
             return str(session.query(statement, "TSV"))
 
-        run(CREATE)
+        run(CREATE.format(extra=extra))
         run(f"SET max_insert_threads = {len(os.sched_getaffinity(0))}")
         begun = time.monotonic()
-        run(INSERT.format(source=f"file('{day.file}', JSONEachRow, '{COLUMNS}')"))
+        run(INSERT.format(file=day.file, columns=COLUMNS, extra=extra))
         numbers = {"load_s": time.monotonic() - begun}
         run("OPTIMIZE TABLE fleet FINAL")
-        if (events := int(run("SELECT count() FROM fleet").split()[0])) != day.events:
-            raise SystemExit(f"ClickHouse has {events} of {day.events} events")
+        if (events := int(run(f"SELECT count() FROM fleet WHERE {extra.is_stored}").split()[0])) != day.events:
+            raise SystemExit(f"ClickHouse has {events} of {day.events} events with all their fields")
         numbers["disk_mb"] = int(run("SELECT sum(bytes_on_disk) FROM system.parts WHERE active AND table = 'fleet'")) / 1e6
         return numbers | query_peer(run, day, STATISTICS, "toStartOfMinute(time)")
 
@@ -496,12 +540,14 @@ def check_isolation(results: Results, runs: list[dict]) -> None:
 def compare(options: argparse.Namespace, results: Results) -> None:
     side_by_side.module("chdb", "pip install chdb")
     side_by_side.module("duckdb", "pip install duckdb")
-    day = prepare_day(options)
+    day = prepare_day(options, has_labels=not options.plain, has_traces=not options.plain)
     ours = {"hourmark": lambda: hourmark(options, day), "one-node": lambda: one_node(options, day)}
     results.turns(ours | {"clickhouse": lambda: clickhouse(day), "duckdb": lambda: duckdb(day)})
     print_ratios(results)
     check_isolation(results, results.runs["hourmark"] + results.runs["one-node"])
-    rows = [("hourmark", measure, expected) for measure, expected in RATIOS.items()] + [("one-node", "load_s", ONE_NODE_LOAD)]
+    rows = [("hourmark", measure, expected) for measure, expected in (PLAIN_RATIOS if options.plain else RATIOS).items()]
+    if options.plain:
+        rows.append(("one-node", "load_s", PLAIN_ONE_NODE_LOAD))
     for name, measure, expected in rows:
         best = min(PEERS, key=functools.partial(results.median, measure=measure))
         results.check_ratio(f"{measure} of {best} / {name}", results.ratio(best, name, measure)[0], expected)
@@ -590,6 +636,7 @@ def main() -> None:
     parser.add_argument("--seed", type=float, default=0.42)
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--pause", type=float, default=10, help="seconds between the load and the queries")
+    parser.add_argument("--plain", action="store_true", help="compare with the peers on events without labels and trace IDs")
     parser.add_argument("--labels", action="store_true", help="compare events with and without labels, instead of with the peers")
     parser.add_argument("--traces", action="store_true", help="compare events with and without trace IDs")
     parser.add_argument("--retention", action="store_true", help="compare clusters with and without retained events")

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Measures the results of docs/reference/performance.md, in about 35 minutes on two slow cores.
+"""Measures the results of docs/reference/performance.md, in about 50 minutes on two slow cores.
 
-    tests/benches/run.py [--tiny] [fleet] [traces] [live] [files] [otlp] [pods] [span-metrics] [scaling] [failover]
+    tests/benches/run.py [--tiny] [fleet] [fleet-plain] [traces] [live] [files] [otlp] [pods] [span-metrics] [scaling] [failover]
 
-Runs all parts by default. `fleet` also measures query latency. The binary is HOURMARK_BINARY, by default target/release/hourmark.
-Needs Linux, Python 3.11 and about 10 GB of temporary space, and installs its Python packages in ~/.cache/hourmark/benches.
+Runs all parts by default. `fleet` imports and queries events with labels and trace IDs, and `fleet-plain` does so without them.
+The binary is HOURMARK_BINARY, by default target/release/hourmark.
+Needs Linux, Python 3.11 and about 15 GB of temporary space, and installs its Python packages in ~/.cache/hourmark/benches.
 `span-metrics` also needs Go, and `failover` needs root. `scaling` needs root and cgroup v1, and is skipped without them unless it is named.
 
 Progress goes to stderr, and the results to stdout. If a part fails, the others still run, and the exit status is 1.
@@ -114,7 +115,8 @@ class Part:
 
 
 PARTS = {
-    "fleet": Part("benches/fleet.py", "--events 20k --apps 10 --pause 0", 6.5, describe_fleet),
+    "fleet": Part("benches/fleet.py", "--events 20k --apps 10 --pause 0", 13, describe_fleet),
+    "fleet-plain": Part("benches/fleet.py --plain", "--events 20k --apps 10 --pause 0", 6.5, describe_fleet),
     "traces": Part("benches/fleet.py --traces --events 6M --hours 6 --pause 0", "--events 20k --apps 10", 1.5, describe_traces),
     "live": Part("benches/live_routes.py", "--series 500 --rate 500 --seconds 10", 5.5, describe_live),
     "files": Part("benches/files.py", "--events 20k", 3, describe_files),
@@ -136,7 +138,8 @@ def check_requirements(names: list[str]) -> None:
         sys.exit(f"error: scaling needs {cpu_quota.REQUIREMENT}")
     if "failover" in names:
         if os.geteuid() != 0:
-            sys.exit("error: failover needs root: run as root, or name the other parts (fleet traces live files otlp pods span-metrics)")
+            others = "fleet fleet-plain traces live files otlp pods span-metrics"
+            sys.exit(f"error: failover needs root: run as root, or name the other parts ({others})")
         packages |= {"ip": "iproute2", "mkfs.ext4": "e2fsprogs", "mount": "mount", "unshare": "util-linux", "fsfreeze": "util-linux"}
     if missing := {package for program, package in packages.items() if not shutil.which(program)}:
         sys.exit(f"error: programs are missing; on Debian, run: apt-get install {' '.join(sorted(missing))}")
