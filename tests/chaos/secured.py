@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Sets a secured cluster up by the commands in docs/start/running-a-cluster.md, on three machines (network namespaces).
-Uses it by curl, requests, a browser and through nginx. Then kills and splits nodes while secrets are sent in all the wrong places, and looks for them in all that was said.
+Uses it by curl, requests, a browser and through nginx. Then kills and splits nodes while secrets are sent in all the wrong places, and
+looks for them in all that was said.
 
     tests/chaos/secured.py [--seconds 20]
 
