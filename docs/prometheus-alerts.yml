@@ -16,6 +16,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus cannot scrape any running node of {{ $labels.job }}"
+          description: "No node can be scraped, or none has finished starting."
           runbook: docs/operations/runbook.md#prometheus-cannot-scrape-a-node
 
       # A disconnected node sees no leader, so this rule fires only if no node sees one.
@@ -25,6 +26,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} rejects writes: {{ $value }} partition(s) have no leader with a majority"
+          description: "A partition has no leader with a majority."
           runbook: docs/operations/runbook.md#the-cluster-has-no-majority
 
       # Writes and queries continue without the metadata. If partitions have no leader either, HourmarkNoLeader reports the outage.
@@ -37,6 +39,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The metadata of {{ $labels.job }} has no leader with a majority, so backups and the checks for incidents have stopped"
+          description: "The metadata group has no leader with a majority, but all partitions have one."
           runbook: docs/operations/runbook.md#the-metadata-has-no-majority
 
       # A disconnected node reports itself as alive and all others as down, so the majority of the reports decides.
@@ -46,6 +49,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.member }} (node {{ $labels.member_id }}) is down or disconnected from the other nodes"
+          description: "Most of the scraped nodes do not hear from the node."
           runbook: docs/operations/runbook.md#a-node-is-down
 
       # A replica is missing throughout a rolling restart, so this rule waits longer. A count of 0 means that there is no leader.
@@ -59,6 +63,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partition(s) of {{ $labels.job }} have too few replicas in sync"
+          description: "A replica is missing or behind."
           runbook: docs/operations/runbook.md#too-few-replicas-are-in-sync
 
       # Only a leader with a majority aggregates. On a disconnected node, the lag grows although the cluster is up to date.
@@ -73,6 +78,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Aggregation in {{ $labels.job }} is {{ $value | humanizeDuration }} behind"
+          description: "Aggregation is more than a minute behind."
           runbook: docs/operations/runbook.md#aggregation-is-behind
 
       # No command releases a quarantined entry. This rule reports an increase for one day, so that it needs no permanent silence.
@@ -87,15 +93,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has quarantined acknowledged events, so queries do not include them"
+          description: "An entry was quarantined within the last day."
           runbook: docs/operations/runbook.md#entries-are-quarantined
-
-      - alert: HourmarkDamagedFiles
-        expr: hourmark_store_damaged_files{job="hourmark"} > 0
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} has damaged files that it could not repair"
-          runbook: docs/operations/runbook.md#a-file-is-damaged
 
       - alert: HourmarkWritesRejected
         expr: |
@@ -105,6 +104,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} rejects {{ $value | humanizePercentage }} of write requests with 429 or 503"
+          description: "More than 1% of write requests get `429` or `503`."
           runbook: docs/operations/runbook.md#writes-get-429-or-503
 
       - alert: HourmarkInvalidEvents
@@ -115,6 +115,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} rejects more than 1% of events as invalid"
+          description: "More than 1% of events are invalid."
           runbook: docs/operations/runbook.md#events-are-missing
 
       # A series appears with its first rejection, which `increase` does not see.
@@ -128,6 +129,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has rejected OTLP exports with {{ $labels.cause }}, and their senders do not retry"
+          description: "An OTLP export has been rejected in the last 15 minutes, and its sender does not retry."
           runbook: docs/operations/runbook.md#spans-are-lost
 
       # A source moves between nodes, and only its current node reports it.
@@ -137,6 +139,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The source {{ $labels.source }} of {{ $labels.job }} is not reading its Kafka topic"
+          description: "A Kafka source is neither running nor paused. Each source has its own alert."
           runbook: docs/operations/runbook.md#a-source-is-not-running
 
       - alert: HourmarkNotificationsFailing
@@ -145,6 +148,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} cannot deliver notifications to {{ $value }} of its receivers"
+          description: "Deliveries to a receiver fail."
           runbook: docs/operations/runbook.md#notifications-are-not-delivered
 
       # The threshold suits daily backups. A cluster that has never been backed up reports 0; remove "> 0" to alert on that too.
@@ -154,6 +158,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
+          description: "The last successful backup is older than 26 hours. A cluster that has never had one raises no alert."
           runbook: docs/operations/runbook.md#the-last-backup-is-too-old
 
       - alert: HourmarkMixedVersions
@@ -162,6 +167,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The nodes of {{ $labels.job }} run {{ $value }} different versions"
+          description: "The nodes run different versions."
           runbook: docs/operations/runbook.md#nodes-run-different-versions
 
   - name: hourmark-node
@@ -173,6 +179,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
+          description: "Prometheus can scrape other nodes, but not this node."
           runbook: docs/operations/runbook.md#prometheus-cannot-scrape-a-node
 
       # No node is ready while a partition has no leader, and HourmarkNoLeader reports that once.
@@ -184,6 +191,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is running, but is not ready to serve reads and writes"
+          description: "`/readyz` fails, although every partition has a leader."
           runbook: docs/operations/runbook.md#a-node-is-not-ready
 
       # By default, the write-ahead log can grow to 2 GiB. Compaction needs up to twice the size of the store.
@@ -195,6 +203,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space, too little for its log or a compaction"
+          description: "Free space is below 2 GiB, or below twice the size of the store."
           runbook: docs/operations/runbook.md#a-disk-is-full
 
       - alert: HourmarkDiskAlmostFull
@@ -203,7 +212,17 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has only {{ $value | humanize1024 }}B of free disk space"
+          description: "Free space is below 512 MiB."
           runbook: docs/operations/runbook.md#a-disk-is-full
+
+      - alert: HourmarkDamagedFiles
+        expr: hourmark_store_damaged_files{job="hourmark"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has damaged files that it could not repair"
+          description: "A node has damaged files that it could not repair."
+          runbook: docs/operations/runbook.md#a-file-is-damaged
 
       # A port without a certificate reports 0. Automatic renewals usually begin when a third of the lifetime is left, so the rule waits
       # for the last quarter. If a node reports no lifetime, only the 14 days count.
@@ -218,6 +237,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A certificate of {{ $labels.instance }} has expired or expires soon"
+          description: "A certificate of the node is in the last quarter of its lifetime, and expires within 14 days."
           runbook: docs/operations/runbook.md#a-certificate-is-expiring
 
       # Clients retry after a short overload, so only one that lasts is reported.
@@ -227,6 +247,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} rejects or delays requests, because the resource {{ $labels.resource }} is used up"
+          description: "A resource is used up more than once a minute. Each resource has its own alert."
           runbook: docs/operations/runbook.md#a-node-is-overloaded
 
       - alert: HourmarkConnectionsNearLimit
@@ -235,6 +256,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its HTTP connections"
+          description: "More than 80% of the node's HTTP connections are open."
           runbook: docs/operations/runbook.md#connections-are-rejected
 
       # Delete this rule if you trust the network.
@@ -244,4 +266,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has a port that anyone on the network can use"
+          description: "A port is reachable from the network without authentication."
           runbook: docs/operations/runbook.md#a-port-is-unprotected

@@ -56,15 +56,12 @@ def check_tests(rule: Rule, tests: list[Test]) -> Iterator[str]:
 
 
 def check_docs(rule: Rule) -> Iterator[str]:
-    """Requires a runbook section that names the alert, and a row with a link to it in the monitoring page."""
+    """Requires a runbook section that names the alert."""
     name = f"`{rule['alert']}`"
     anchor = rule["annotations"]["runbook"].removeprefix(RUNBOOK)
     sections = (DOCS / "operations/runbook.md").read_text().split("\n## ")[1:]
     if not any(heading_anchor(section) == anchor and name in section for section in sections):
         yield f"runbook.md has no section #{anchor} that names the alert"
-    row = f"| [{name}](runbook.md#{anchor}) | {rule['labels']['severity']} |"
-    if row not in (DOCS / "operations/monitoring.md").read_text():
-        yield f"monitoring.md has no row that starts with {row}"
 
 
 def check_metrics(rule: Rule, tests: list[Test]) -> Iterator[str]:

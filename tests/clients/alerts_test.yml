@@ -160,6 +160,7 @@ tests:
           - exp_labels: {job: hourmark, severity: critical}
             exp_annotations:
               summary: "hourmark rejects writes: 2 partition(s) have no leader with a majority"
+              description: "A partition has no leader with a majority."
               runbook: docs/operations/runbook.md#the-cluster-has-no-majority
 
   - name: a node that only Prometheus cannot reach is not reported as down

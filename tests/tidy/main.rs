@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot read the sources fails")]
 
+mod alerts;
 mod dependencies;
 mod features;
 mod imports;
