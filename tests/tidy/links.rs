@@ -1,6 +1,7 @@
-//! The links of the README and the manual.
+//! The links of the README and the manual, and the names of the pages.
 
 use super::collect;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The lines of a page outside of its code blocks.
@@ -43,4 +44,14 @@ fn every_relative_link_leads_to_a_file_or_heading() {
     }
     assert!(checked > 100, "the links were not understood");
     assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn no_two_pages_have_the_same_name() {
+    let mut pages = Vec::new();
+    collect(&Path::new(env!("CARGO_MANIFEST_DIR")).join("docs"), "md", &mut pages);
+    let mut names = BTreeSet::new();
+    for page in pages.iter().filter(|page| !page.ends_with("README.md")) {
+        assert!(names.insert(page.file_name()), "{} has the name of another page", page.display());
+    }
 }
