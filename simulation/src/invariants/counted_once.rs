@@ -1,6 +1,6 @@
 //! In the end every acked event is counted exactly once, an unknown one at most once, and nothing else is counted.
 //!
-//! Source: docs/reference/guarantees.md, "An ack" and "Exactly once". Every node is asked.
+//! Source: docs/start/guarantees.md, "An ack" and "Exactly once". Every node is asked.
 
 use super::exact::exact;
 use super::fresh_reads::fresh_marked;

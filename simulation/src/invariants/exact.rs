@@ -1,6 +1,6 @@
 //! Count, sum, minimum and maximum are exact: compared with `==`.
 //!
-//! Source: docs/reference/guarantees.md, "Numbers".
+//! Source: docs/start/guarantees.md, "Numbers".
 
 use super::violation::Violation;
 use crate::answer::{Hour, ms};

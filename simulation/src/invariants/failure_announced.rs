@@ -1,6 +1,6 @@
 //! An app that clearly fails is announced within a bound, once its partition and the metadata are available.
 //!
-//! Source: docs/reference/guarantees.md, "Notifications".
+//! Source: docs/start/guarantees.md, "Notifications".
 
 use super::violation::Violation;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! A healthy app whose sender retries is never announced, neither by itself nor as missing telemetry.
 //!
-//! Source: docs/reference/guarantees.md, "Notifications".
+//! Source: docs/start/guarantees.md, "Notifications".
 
 use super::violation::Violation;
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! Each receiver learns the current state of every open incident of its apps, unless that very incident is acknowledged or muted.
 //!
-//! Source: docs/reference/guarantees.md, "Notifications".
+//! Source: docs/start/guarantees.md, "Notifications".
 
 use super::violation::Violation;
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! Each node of a connected majority serves within a stated time, however long the other nodes stay faulty.
 //!
-//! Source: docs/reference/guarantees.md, "Failures".
+//! Source: docs/start/guarantees.md, "Failures".
 
 use super::violation::Violation;
 use std::time::Duration;

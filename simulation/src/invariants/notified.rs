@@ -1,6 +1,6 @@
 //! Each outage has one incident, and a receiver learns of its opening and of its closing, and of no incident that is not recorded.
 //!
-//! Source: docs/reference/guarantees.md, "Notifications".
+//! Source: docs/start/guarantees.md, "Notifications".
 
 use super::violation::Violation;
 use serde::Deserialize;

@@ -1,6 +1,6 @@
 //! A quantile is within the stated relative accuracy of the value at its rank, interpolated between the neighbours.
 //!
-//! Source: docs/reference/guarantees.md, "Numbers"; Masson, Rim and Lee, "DDSketch", VLDB 2019, section 2.
+//! Source: docs/start/guarantees.md, "Numbers"; Masson, Rim and Lee, "DDSketch", VLDB 2019, section 2.
 
 use super::violation::Violation;
 use crate::answer::{Hour, ms};

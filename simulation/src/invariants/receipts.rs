@@ -1,6 +1,6 @@
 //! A repeated request gets the same answer however often it is sent.
 //!
-//! Source: docs/reference/guarantees.md, "Exactly once": the repeat of a request that was counted is a duplicate, and the same
+//! Source: docs/start/guarantees.md, "Exactly once": the repeat of a request that was counted is a duplicate, and the same
 //! sequence with another body is refused.
 
 use super::violation::Violation;

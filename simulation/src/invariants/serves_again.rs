@@ -1,6 +1,6 @@
 //! When all faults are over, everything serves again within a stated time.
 //!
-//! Source: docs/reference/guarantees.md, "Failures".
+//! Source: docs/start/guarantees.md, "Failures".
 
 use super::violation::Violation;
 use crate::client::{Answer, Client};

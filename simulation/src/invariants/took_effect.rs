@@ -1,6 +1,6 @@
 //! An administrative command that has returned has taken effect.
 //!
-//! Source: docs/reference/guarantees.md, "Administrative commands".
+//! Source: docs/start/guarantees.md, "Administrative commands".
 
 use super::violation::Violation;
 use std::ops::RangeInclusive;

@@ -1,6 +1,6 @@
 //! While one node is in trouble, requests through the others are acked within a stated time.
 //!
-//! Source: docs/reference/guarantees.md, "Failures".
+//! Source: docs/start/guarantees.md, "Failures".
 
 use super::violation::Violation;
 use std::time::Duration;
