@@ -1,10 +1,8 @@
 //! Outgoing calls: their counts, the apps behind their targets, and their separation from requests.
 
-use crate::support::{Answer, Node, eventually, request, single, three, three_with};
+use crate::support::{Answer, Node, eventually, is_on_disk, request, single, three, three_with};
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use std::path::Path;
-use std::process::Command;
 
 fn post(node: &Node, path: &str, key: &str, body: &Value) -> Answer {
     let bearer = format!("Bearer {}", key.trim());
@@ -99,10 +97,6 @@ fn calls_are_exact_and_apart_from_requests_after_a_crash_a_retry_a_restore_and_a
     node.run(0, "verify");
 }
 
-fn is_stored(directory: &Path, text: &str) -> bool {
-    Command::new("grep").args(["-rqsF", text]).arg(directory).status().unwrap().success()
-}
-
 /// Returns each target of `shop` with its operations, and their counts.
 fn operations(node: &Node, parameters: &str) -> Value {
     let list = node.query(&format!("/v1/calls?app_id=shop{parameters}"));
@@ -119,7 +113,7 @@ fn operations_have_no_values_stay_within_their_limit_and_leave_every_disk_when_e
     let cluster = three_with(&["--write-out-interval", "1s"]);
     cluster.nodes.iter().for_each(Node::wait_for_breakdowns);
     let node = &cluster.nodes[0];
-    let is_stored = |text| is_stored(cluster.directory.path(), text);
+    let is_stored = |text| is_on_disk(cluster.directory.path(), text);
     let mut export = resource("shop", &[(1, 0, ""), (2, 1, "query")]);
     for span in export["scopeSpans"][0]["spans"].as_array_mut().unwrap().iter_mut().filter(|span| span["kind"] == 3) {
         let pairs = [("db.system", "mysql"), ("db.statement", "SELECT * FROM invoices WHERE name = 'private value'")];
@@ -229,7 +223,7 @@ fn a_route_has_its_calls_and_its_part_of_the_unattributed_ones_until_it_is_erase
     node.run(0, "erase shop --route /confidential --yes");
     assert_eq!(operations(node, "&route=/confidential"), json!({}));
     assert_eq!(["(other)", "/fast"].map(|route| per_request(&cluster.nodes[1], route)), [[35.0, 70.0], [5.0, 10.0]]);
-    eventually("no file has the route", || (!is_stored(cluster.directory.path(), "confidential")).then_some(()));
+    eventually("no file has the route", || (!is_on_disk(cluster.directory.path(), "confidential")).then_some(()));
     node.run(0, "verify");
 }
 

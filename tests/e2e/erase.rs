@@ -1,10 +1,11 @@
 //! Erasing and retention, as people use them after an accident.
 
-use crate::support::{Answer, Node, event, eventually, four, hourmark, request, serve, single, three, three_with};
+use crate::support::{
+    Answer, Node, event, eventually, four, hourmark, is_on_disk, request, serve, single, three, three_with,
+};
 use jiff::{Timestamp, ToSpan as _};
 use serde_json::json;
 use std::path::Path;
-use std::process::Command;
 
 const T: &str = "2026-03-01T10:15:03Z";
 const HOUR: &str = "/v1/apps/shop/hours/2026-03-01T10";
@@ -256,8 +257,7 @@ fn minutes_go_only_after_confirmation_and_their_settings_survive_other_changes()
 fn nothing_of_a_customer_who_has_left_stays_in_any_file() {
     let mut cluster = single(&["--write-out-interval", "1s"]);
     let (directory, node) = (cluster.directory.path(), &mut cluster.nodes[0]);
-    let is_named =
-        |path: &Path| Command::new("grep").args(["-rqsF", "acme-shop"]).arg(path).status().unwrap().success();
+    let is_named = |path: &Path| is_on_disk(path, "acme-shop");
     node.post_surely("p", 1, &(event("acme-shop", T, "1") + &event("other", T, "1")));
     let data =
         std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.is_dir()).unwrap();
@@ -299,7 +299,7 @@ fn an_erased_route_leaves_every_file_but_its_events_still_count() {
     let mut cluster = single(&["--write-out-interval", "1s"]);
     let directory = cluster.directory.path();
     let node = &mut cluster.nodes[0];
-    let is_named = || Command::new("grep").args(["-rqsF", "swordfish"]).arg(directory).status().unwrap().success();
+    let is_named = || is_on_disk(directory, "swordfish");
     let routes = |node: &Node| {
         let top = node.query("/v1/top?app_id=shop&from=2026-03-01&to=2026-03-02&group_by=route&by=name");
         json!(top["routes"].as_array().unwrap().iter().map(|row| [&row["route"], &row["count"]]).collect::<Vec<_>>())
@@ -351,7 +351,7 @@ fn an_erased_name_leaves_the_audit_log_and_nodes_without_a_replica() {
         assert_eq!(run(node, line).0, 0, "{line}");
     }
     let directories = ["n1", "n2", "n3", "n4"].map(|name| cluster.directory.path().join(name));
-    let has_name = |path| Command::new("grep").args(["-rqsF", "acme-shop"]).arg(path).status().unwrap().success();
+    let has_name = |path: &std::path::PathBuf| is_on_disk(path, "acme-shop");
     eventually("every node has the name", || directories.iter().all(has_name).then_some(()));
     assert_eq!(run(node, "erase acme-shop -n").1, "would erase 100 events in 1 hour of 1 app, and 1 incident\n");
     assert_eq!(run(node, "erase acme-shop --yes").0, 0);
@@ -371,10 +371,6 @@ fn an_incident_whose_events_have_expired_is_still_something_to_erase() {
         let told = String::from_utf8(ran.stderr).unwrap();
         assert!(ran.status.code() == Some(code) && told.contains(message), "{told}");
     }
-}
-
-fn is_on_disk(directory: &Path, text: &str) -> bool {
-    Command::new("grep").args(["-rqsF", text]).arg(directory).status().unwrap().success()
 }
 
 #[test]

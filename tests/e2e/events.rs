@@ -1,10 +1,9 @@
 //! Retained events: their lines, cursors and archives, their erasure, and damage to their files.
 
-use crate::support::{Node, Nodes, eventually, hourmark, single, three_with};
+use crate::support::{Node, Nodes, eventually, hourmark, is_on_disk, single, three_with};
 use serde_json::{Value, json};
 use std::fs;
 use std::ops::Range;
-use std::path::Path;
 use std::process::Command;
 
 const QUICK: [&str; 4] = ["--write-out-interval", "1s", "--checkpoint-interval", "100ms"];
@@ -35,10 +34,6 @@ fn numbers(lines: &str) -> Vec<u64> {
 
 fn cursor(node: &Node) -> String {
     eventually("a cursor", || Some(node.get("/v1/events?from=latest")?.header("hourmark-next")?.to_owned()))
-}
-
-fn is_in(path: &Path, text: &str) -> bool {
-    Command::new("grep").args(["-rqsF", text]).arg(path).status().unwrap().success()
 }
 
 #[test]
@@ -211,7 +206,7 @@ fn lost_files_are_repaired_and_erased_events_leave_every_disk() {
     let directories = Vec::from_iter(directories.map(|path| path.join("events")));
     let wait_for_files = || {
         eventually("the files", || {
-            directories.iter().all(|path| is_in(path, "shop") && is_in(path, "mail")).then_some(())
+            directories.iter().all(|path| is_on_disk(path, "shop") && is_on_disk(path, "mail")).then_some(())
         })
     };
     wait_for_files();
@@ -229,7 +224,7 @@ fn lost_files_are_repaired_and_erased_events_leave_every_disk() {
         assert_eq!(node.metric("store_rebuilds_total"), Some(0.0));
     }
     for text in ["mail", "shop-route1", "shop-message1"] {
-        eventually(text, || directories.iter().all(|path| !is_in(path, text)).then_some(()));
+        eventually(text, || directories.iter().all(|path| !is_on_disk(path, text)).then_some(()));
     }
 }
 
@@ -260,7 +255,7 @@ fn the_dry_run_of_an_erasure_admits_that_it_cannot_read_a_damaged_file() {
     let node = &cluster.nodes[0];
     node.post_surely("test", 1, &events("shop", 0..30));
     let directory = cluster.directory.path().join("n1/events");
-    eventually("the file", || is_in(&directory, "shop-route").then_some(()));
+    eventually("the file", || is_on_disk(&directory, "shop-route").then_some(()));
     let is_incomplete = || {
         let dry_run =
             crate::support::request(&node.http, "DELETE", "/v1/apps/shop?route=/other&dry_run=true", &[], b"");

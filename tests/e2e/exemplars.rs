@@ -1,10 +1,8 @@
 //! The slowest and failed requests: their selection, their settings and their erasure.
 
-use crate::support::{Node, eventually, hourmark, single, three_with};
+use crate::support::{Node, eventually, hourmark, is_on_disk, single, three_with};
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use std::path::Path;
-use std::process::Command;
 
 /// Returns events with these response times, which are also their trace IDs. Those with a message have failed.
 fn events(app: &str, hours_ago: i64, requests: &[(u64, &str)]) -> String {
@@ -30,7 +28,6 @@ fn exemplars_are_read_at_any_node_within_scopes_and_leave_every_disk_with_their_
     let cluster = three_with(&["--write-out-interval", "1s"]);
     let nodes = &cluster.nodes;
     nodes.iter().for_each(Node::wait_for_breakdowns);
-    let is_in = |path: &Path, text| Command::new("grep").args(["-rqsF", text]).arg(path).status().unwrap().success();
     let body = events("shop", 1, &[(7, ""), (9, ""), (8, ""), (1, "=private text of a@example.com")])
         + &events("mail", 1, &[(2, "bounced")]);
     nodes[0].post_surely("test", 1, &body);
@@ -48,11 +45,11 @@ fn exemplars_are_read_at_any_node_within_scopes_and_leave_every_disk_with_their_
     nodes[0].run(0, &format!("backup {}", backups.path().display()));
     nodes[0].run(0, "verify");
     let data = cluster.directory.path();
-    assert!(is_in(data, "private text") && !is_in(data, "a@example.com"));
+    assert!(is_on_disk(data, "private text") && !is_on_disk(data, "a@example.com"));
 
     nodes[0].run(0, "erase shop --yes");
     nodes[2].run(3, "exemplars shop");
-    eventually("no file has the message", || (!is_in(data, "private text")).then_some(()));
+    eventually("no file has the message", || (!is_on_disk(data, "private text")).then_some(()));
     let key = nodes[0].run(0, "key create mail --can read --apps mail");
     nodes[0].run(0, "key create operator --can admin");
     assert!(nodes[0].run(0, &format!("exemplars mail -o table --key {}", key.trim())).contains("\n    bounced\n"));

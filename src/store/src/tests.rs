@@ -9,6 +9,7 @@ mod damage;
 pub(crate) mod disk;
 mod erasures;
 mod events;
+mod exemplars;
 mod labels;
 mod reads;
 mod replicas;

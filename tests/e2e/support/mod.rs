@@ -1,10 +1,12 @@
 //! Node processes on reserved ports, which are killed when dropped, and a simple HTTP client for them.
 
+mod disk;
 pub mod openapi;
 #[path = "../../../cluster/tests/replication/ports.rs"]
 mod ports;
 pub mod terminal;
 
+pub use disk::is_on_disk;
 pub use ports::{reserve_address, reserve_ports};
 
 use serde_json::Value;

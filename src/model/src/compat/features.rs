@@ -181,6 +181,10 @@ features! {
     IncidentRecoveries = 23,
     /// Mutes of one problem or route.
     NarrowMutes = 23,
+    /// Compressed pages of exemplars, in checkpoints and in files.
+    ///
+    /// This is version 2 of a page.
+    CompressedExemplars = 23,
 }
 
 impl Feature {

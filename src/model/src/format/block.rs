@@ -20,11 +20,10 @@
 //! | rollup | | as in a stored rollup, but for the scale |
 
 use super::codec::{self, Error, Reader, put_bytes, put_varint};
+use super::compression::{compress, decompress};
 use super::rollup::{self, StoredRollup};
 use crate::domain::Hour;
-use std::cell::RefCell;
 use std::ops::Range;
-use zstd::bulk::{Compressor, Decompressor};
 
 const LAYOUT: &str = "block of rollups";
 const VERSION: u8 = 2;
@@ -36,12 +35,6 @@ const FULL_BYTES: usize = 2560;
 const FULL_HOURS: usize = 64;
 /// A larger body is damage. Far above a block that ends with the largest sketch.
 const BODY_BYTES_MAX: usize = 1 << 20;
-
-thread_local! {
-    // Making one takes longer than using it on a block. Higher levels find nothing more in so few bytes.
-    static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::new(Compressor::new(1).expect("encoding into memory cannot fail"));
-    static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
-}
 
 /// A block as it is stored. Its checksum and head are checked, its body is not read yet.
 #[derive(Debug, Clone)]
@@ -94,8 +87,7 @@ impl Block {
             let bytes = [&[0], &self.content[..]].concat();
             return Ok(Unpacked { hours: vec![(self.last, 0..bytes.len())], bytes });
         }
-        let bytes = DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress(&self.content, self.body_bytes));
-        let bytes = bytes.map_err(|_| Error::Invalid(LAYOUT, "body"))?;
+        let bytes = decompress(&self.content, self.body_bytes).ok_or(Error::Invalid(LAYOUT, "body"))?;
         let (mut reader, mut hours, mut hour) =
             (Reader::new(LAYOUT, &bytes), Vec::with_capacity(self.hours), self.first);
         for place in 0..self.hours {
@@ -197,8 +189,7 @@ impl Unpacked {
             put_bytes(&mut body, &self.bytes[place.clone()]);
             last = *hour;
         }
-        let compressed =
-            COMPRESSOR.with_borrow_mut(|zstd| zstd.compress(&body)).expect("encoding into memory cannot fail");
+        let compressed = compress(&body);
         let mut out = codec::begin_for(VERSION, 16 + compressed.len());
         for number in [(last.0 - first.0) as usize, hours.len(), body.len()] {
             put_varint(&mut out, number as u128);

@@ -11,6 +11,7 @@ mod checkpoint;
 mod clock_mark;
 pub mod codec;
 mod command;
+pub(crate) mod compression;
 mod entry;
 mod entry_kind;
 pub mod golden;

@@ -14,6 +14,7 @@ use crate::error::Error;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Access, Disk, File, lock, os_error, with_path};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format;
 use hourmark_model::format::codec::{self, put_bytes, put_varint};
 use hourmark_model::segment::{Bucket, Checksum, Chunk, PageReader, PageWriter, SeriesKey};
@@ -74,6 +75,8 @@ pub struct Files {
     /// The damage that reads have found, by the number of the file.
     damage: Arc<Mutex<BTreeMap<u64, String>>>,
     totals: Arc<Totals>,
+    /// Whether new pages of exemplars are compressed. Until all nodes support that, an older release must be able to open these files.
+    compresses: Arc<AtomicBool>,
 }
 
 /// The pages of one bucket, with ascending keys.
@@ -125,6 +128,7 @@ impl Files {
                 next_number,
                 damage: Arc::default(),
                 totals: Arc::default(),
+                compresses: Arc::default(),
             },
             numbers,
         ))
@@ -210,9 +214,20 @@ impl Files {
         self.segment(Vec::new(), Location::File(number))
     }
 
+    /// Sets the cluster's feature level, which decides how new pages are written.
+    pub fn set_feature_level(&self, level: u16) {
+        self.compresses.store(level.supports(Feature::CompressedExemplars), Ordering::Relaxed);
+    }
+
+    /// Begins the pages of a bucket.
+    pub fn page_writer(&self, bucket: Bucket) -> PageWriter {
+        let compresses = bucket.has_exemplars() && self.compresses.load(Ordering::Relaxed);
+        if compresses { PageWriter::compressing() } else { PageWriter::default() }
+    }
+
     /// Begins a file.
     pub fn writer(&self, bucket: Bucket) -> SegmentWriter {
-        SegmentWriter { files: self.clone(), bucket, pages: PageWriter::default(), index: Vec::new(), file: None }
+        SegmentWriter { files: self.clone(), bucket, pages: self.page_writer(bucket), index: Vec::new(), file: None }
     }
 
     /// Writes the pages of a run as a file, and syncs the file, but not its name.
@@ -429,8 +444,8 @@ fn index_of(pages: &[Bytes]) -> Index {
 }
 
 fn add_to_index(index: &mut Index, page: &Bytes) {
-    let first = PageReader::new(page.clone()).expect("the page was written or checked here");
-    index.push((first.key().0.into(), index.last().map_or(0, |(_, end)| *end) + page.len() as u64));
+    let first = PageReader::first_key(page).expect("the page was written or checked here");
+    index.push((first.0.into(), index.last().map_or(0, |(_, end)| *end) + page.len() as u64));
 }
 
 fn encode_index(index: &[(Box<[u8]>, u64)], bucket: Bucket, number: u64) -> Bytes {

@@ -65,15 +65,24 @@ impl NewRuns {
     }
 }
 
-/// Returns the pages of a run with these entries.
+/// Returns the pages of a run of cells with these entries.
 pub fn merged_pages(entries: &mut Entries, sketch: &SketchConfig) -> Result<Vec<Bytes>, Error> {
-    let mut pages = PageWriter::default();
+    merge_into(PageWriter::default(), entries, sketch)
+}
+
+fn merge_into(mut pages: PageWriter, entries: &mut Entries, sketch: &SketchConfig) -> Result<Vec<Bytes>, Error> {
     Merger::new(sketch).merge(entries, &mut |key, chunk| pages.push(key, chunk))?;
     Ok(pages.take_all())
 }
 
 /// Returns a run without the hours that have expired.
-pub fn unexpired(bucket: Bucket, pages: &[Bytes], expiry: &Expiry, sketch: &SketchConfig) -> Result<Vec<Bytes>, Error> {
+pub fn unexpired(
+    files: &Files,
+    bucket: Bucket,
+    pages: &[Bytes],
+    expiry: &Expiry,
+    sketch: &SketchConfig,
+) -> Result<Vec<Bytes>, Error> {
     let mut entries = Entries::default();
     for_each_entry(pages, |key, chunk| {
         if !key.is_valid() {
@@ -83,7 +92,7 @@ pub fn unexpired(bucket: Bucket, pages: &[Bytes], expiry: &Expiry, sketch: &Sket
         entries.push(key, chunk, bucket.windows_of(|hour| hour < horizon));
         Ok(())
     })?;
-    merged_pages(&mut entries, sketch)
+    merge_into(files.page_writer(bucket), &mut entries, sketch)
 }
 
 /// Returns the runs for the cells of a checkpoint from a cluster below feature level 8.

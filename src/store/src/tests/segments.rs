@@ -43,7 +43,7 @@ async fn busy_world() -> World {
     world
 }
 
-async fn upkeep(state: &PartitionState) -> Result<(), Error> {
+pub async fn upkeep(state: &PartitionState) -> Result<(), Error> {
     state.flush().await?;
     state.compact_segments().await?;
     state.sweep().await?;
@@ -158,7 +158,7 @@ async fn a_snapshot_keeps_its_files_and_an_erased_name_leaves_them_afterwards() 
     assert!(!has_name() && replica.state.is_swept(0));
 }
 
-fn read(replica: &Replica, name: &str) -> Vec<u8> {
+pub fn read(replica: &Replica, name: &str) -> Vec<u8> {
     let file = replica.disk.open(&Path::new(SEGMENTS_DIRECTORY).join(name), Access::Cached).unwrap();
     let mut bytes = vec![0; file.len().unwrap() as usize];
     file.read_at(&mut bytes, 0).unwrap();
