@@ -81,6 +81,8 @@ impl RawLabels<'_> {
         });
         // PHP and Lua write an empty map as an array.
         if is_malformed || !(is_object || matches!(json, "" | "null" | "[]")) {
+            // Each batch has its own warnings.
+            sets.forget_with_batch();
             on_malformed();
         }
         let fields = self.fields.split('\n').filter_map(|line| line.split_once(':'));
@@ -91,4 +93,38 @@ impl RawLabels<'_> {
 /// Returns the text of a string, a number or a boolean, and an empty text for other JSON.
 fn value_of(json: &str) -> Cow<'_, str> {
     if matches!(json, "true" | "false") { Cow::Borrowed(json) } else { scalar(json) }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Layout;
+    use hourmark_model::format::BatchBuilder;
+
+    #[test]
+    fn sets_that_outlive_a_batch_change_neither_later_batches_nor_their_warnings() {
+        let text = |labels: &[&str]| {
+            let line = |labels| {
+                format!(r#"{{"app_id":"a","timestamp":1700000000000,"response_time_ms":1,"labels":{labels}}}"#)
+            };
+            labels.iter().map(|labels| line(labels) + "\n").collect::<String>().repeat(20)
+        };
+        let [first, second, malformed] =
+            [r#"{"version":"1"}"#, r#"{"version":"2","region":"eu"}"#, r#"{"version":[]}"#];
+        let layout = Layout::default();
+        for (labels, sets) in [
+            (&[first][..], 1),
+            (&[second], 2),
+            (&[second, first], 2),
+            (&[malformed, first], 2),
+            (&[malformed, first], 1),
+        ] {
+            let text = text(labels);
+            let (kept, _) = layout.encode_inspecting(text.as_bytes(), &mut |events| {
+                assert_eq!(events.labels().set_count(), sets, "{labels:?}");
+            });
+            let (fresh, _) = layout.encode_with(&mut BatchBuilder::default(), text.as_bytes());
+            assert_eq!(kept.rejections.warnings.len(), usize::from(labels.contains(&malformed)));
+            assert_eq!((kept.batch, kept.rejections), (fresh.batch, fresh.rejections));
+        }
+    }
 }

@@ -310,17 +310,22 @@ impl Layout {
 
     /// Like [`Layout::encode`], and returns how many records of each kind were left out.
     pub fn encode_counting(&self, text: &[u8]) -> (Encoded, BTreeMap<LeftOut, u64>) {
-        let (encoded, left_out) = self.encode_inspecting(text, &mut |_| {});
+        let (encoded, left_out) = self.encode_with_sink(text, &mut |_| {});
         (encoded, left_out.counts)
     }
 
-    /// Like [`Layout::encode_counting`], and passes the events to `inspect` before it encodes them. Not part of the stable interface.
+    /// Like [`Layout::encode_counting`] for one of many parts of an input, and passes the events to `inspect` before it encodes them. The
+    /// sets of labels are [kept](BatchBuilder::set_keeps_label_sets) for the next parts. Not part of the stable interface.
     #[doc(hidden)]
     pub fn encode_inspecting(&self, text: &[u8], inspect: &mut dyn FnMut(&BatchBuilder)) -> (Encoded, LeftOutSummary) {
-        self.encode_with_sink(text, &mut |sink| inspect(sink.events()))
+        self.pool.with_builder(|builder| {
+            builder.set_retained(self.is_retained);
+            builder.set_keeps_label_sets(true);
+            self.encode_into(text, Sink::unlimited(builder), &mut |sink| inspect(sink.events()))
+        })
     }
 
-    /// Like [`Layout::encode_inspecting`], and passes the whole sink to `inspect`.
+    /// Like [`Layout::encode_counting`], and passes the sink to `inspect` before it encodes the events.
     pub(crate) fn encode_with_sink(
         &self,
         text: &[u8],
@@ -328,6 +333,7 @@ impl Layout {
     ) -> (Encoded, LeftOutSummary) {
         self.pool.with_builder(|builder| {
             builder.set_retained(self.is_retained);
+            builder.set_keeps_label_sets(false);
             self.encode_into(text, Sink::unlimited(builder), inspect)
         })
     }

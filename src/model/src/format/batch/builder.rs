@@ -35,6 +35,7 @@ pub struct BatchBuilder {
     annotation_refs: Vec<AnnotationRef>,
     annotations: Annotations,
     keeps_all_annotations: bool,
+    keeps_label_sets: bool,
     is_retained: bool,
     /// Scratch memory: the events, grouped by app. Like the following fields it is kept only to save allocations.
     grouped: Vec<Grouped>,
@@ -83,6 +84,13 @@ impl BatchBuilder {
     #[doc(hidden)]
     pub fn set_retained(&mut self, is_retained: bool) {
         self.is_retained = is_retained;
+    }
+
+    /// Says whether the sets of labels outlive a batch, so that their texts are parsed only once. [`BatchBuilder::labels`] then also has
+    /// the sets of earlier batches. A node must not keep them, because labels can be erased. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn set_keeps_label_sets(&mut self, keeps_label_sets: bool) {
+        self.keeps_label_sets = keeps_label_sets;
     }
 
     /// Adds an event. `app_id` must be valid ([`crate::domain::AppId::check`]).
@@ -182,7 +190,9 @@ impl BatchBuilder {
         self.details.clear();
         self.routes.clear();
         self.labels.clear();
-        self.label_sets.clear();
+        if !(self.keeps_label_sets && self.label_sets.can_be_kept()) {
+            self.label_sets.clear();
+        }
         self.annotation_refs.clear();
         self.annotations.clear();
     }

@@ -2,12 +2,16 @@
 
 use super::names::Names;
 use crate::domain::{EVENT_LABELS_MAX, Label, LabelName};
+use std::ops::Range;
 
 /// Separates a name from its value. It occurs in no name.
 const SEPARATOR: char = ':';
 
 /// Texts beyond this many bytes are not remembered. If there are so many different ones, they hardly repeat.
 const TEXTS_BYTES_MAX: usize = 1 << 20;
+
+/// Sets that take more than this many bytes are not kept for the next batch. Encoding a batch takes time for each set that is kept.
+const KEPT_BYTES_MAX: usize = 2 << 20;
 
 /// The number of a set of labels within one batch or builder, from 1. The default is the empty set.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -24,6 +28,8 @@ pub struct LabelSets {
     texts: Names,
     /// The set of each of `texts`.
     text_sets: Vec<LabelSet>,
+    /// See [`LabelSets::forget_with_batch`].
+    ends_with_batch: bool,
     /// Scratch memory for one of `labels`.
     label: Vec<u8>,
     /// Scratch memory for one of `sets`.
@@ -44,6 +50,12 @@ pub struct LabelTable<'a> {
 impl LabelSet {
     /// The set of an event without labels.
     pub const EMPTY: LabelSet = LabelSet(0);
+
+    /// Returns its index among the sets of its table; `None` for the empty set.
+    #[inline]
+    pub fn index(self) -> Option<usize> {
+        (self.0 as usize).checked_sub(1)
+    }
 }
 
 impl LabelSets {
@@ -101,6 +113,18 @@ impl LabelSets {
         })
     }
 
+    /// Keeps the sets from outliving the current batch, so that the next batch parses their texts again.
+    pub fn forget_with_batch(&mut self) {
+        self.ends_with_batch = true;
+    }
+
+    /// Returns whether the next batch may use these sets too.
+    pub(super) fn can_be_kept(&self) -> bool {
+        // With no room for further texts, the sets that are now in use might never be remembered.
+        let has_room = self.texts.total_bytes() < TEXTS_BYTES_MAX;
+        has_room && self.labels.total_bytes() + self.sets.total_bytes() < KEPT_BYTES_MAX && !self.ends_with_batch
+    }
+
     /// Returns what the sets so far stand for.
     pub(super) fn table(&self) -> LabelTable<'_> {
         let mut table = LabelTable::default();
@@ -129,6 +153,7 @@ impl LabelSets {
         self.sets.clear();
         self.texts.clear();
         self.text_sets.clear();
+        self.ends_with_batch = false;
     }
 }
 
@@ -141,11 +166,27 @@ impl<'a> LabelTable<'a> {
     /// Returns the labels of a set as indexes into [`LabelTable::labels`], ascending by name. No name repeats.
     #[inline]
     pub fn members(&self, set: LabelSet) -> &[u32] {
-        match set.0 as usize {
-            0 => &[],
-            1 => &self.members[..self.ends[0]],
-            number => &self.members[self.ends[number - 2]..self.ends[number - 1]],
+        &self.members[self.places(set)]
+    }
+
+    /// Returns where the labels of a set are among [those of all sets](LabelTable::member_count).
+    #[inline]
+    pub fn places(&self, set: LabelSet) -> Range<usize> {
+        match set.index() {
+            None => 0..0,
+            Some(0) => 0..self.ends[0],
+            Some(index) => self.ends[index - 1]..self.ends[index],
         }
+    }
+
+    /// Returns the number of sets, without the empty one.
+    pub fn set_count(&self) -> usize {
+        self.ends.len()
+    }
+
+    /// Returns the sum of the sizes of all sets.
+    pub fn member_count(&self) -> usize {
+        self.members.len()
     }
 
     /// Returns whether one of the labels is an `environment`.
