@@ -60,7 +60,8 @@ pub const SITUATIONS: &[Situation] = &[
     required("old_copy_refused", "a node with outdated files, or a clone of a node, is rejected and stops"),
     required("damaged_log_refused", "a node with a damaged log fails to start and is forcibly removed"),
     required("retry_was_duplicate", "a request is counted but not acknowledged, and its retry is a duplicate"),
-    optional("exemplars_dropped", "a checkpoint is too large for its exemplars and links"),
+    required("checkpoint_divided", "a checkpoint is too large for the log, and its entries are aggregated again"),
+    optional("exemplars_dropped", "the checkpoint of a single entry is too large for its exemplars and links"),
     required("replacements_crashed", "a lost node is replaced by nodes that are lost too"),
     required("empty_node_refused", "a node without its disk rejects a request that is meant for the real cluster"),
     required(

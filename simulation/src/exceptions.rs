@@ -1,6 +1,6 @@
 //! Everything that the simulator leaves out of its plans, or does not require of a cluster.
 //!
-//! A plan or a check may be relaxed only through [`EXCEPTIONS`]. Each row names the passage of `docs/reference/guarantees.md` that permits
+//! A plan or a check may be relaxed only through [`EXCEPTIONS`]. Each row names the passage of `docs/start/guarantees.md` that permits
 //! it, or admits that the combination is not built yet. A campaign prints in how many runs each row applied.
 
 use crate::schedule::{Fault, Plan};
@@ -31,7 +31,7 @@ pub struct Exception {
 /// Why an exception exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
-    /// The product does not promise more. The text is an anchor in `docs/reference/guarantees.md`.
+    /// The product does not promise more. The text is an anchor in `docs/start/guarantees.md`.
     Guarantee(&'static str),
     /// The product promises more, but the simulated clients or their checks cannot handle the combination yet.
     NotBuilt,
@@ -191,7 +191,7 @@ pub const EXCEPTIONS: &[Exception] = &[
     running("events_given_up", "a full disk may expire retained events early", Guarantee("details-that-can-be-lost")),
     running(
         "large_checkpoint",
-        "a checkpoint that is too large loses its exemplars and links",
+        "a checkpoint of one entry that is too large loses its exemplars and links",
         Guarantee("details-that-can-be-lost"),
     ),
     running(
@@ -371,7 +371,7 @@ impl Exception {
     /// Describes the exception, and says where it is documented.
     pub fn description(&self) -> String {
         match self.reason {
-            Guarantee(anchor) => format!("{} (docs/reference/guarantees.md#{anchor})", self.about),
+            Guarantee(anchor) => format!("{} (docs/start/guarantees.md#{anchor})", self.about),
             NotBuilt => format!("{} (not built yet)", self.about),
         }
     }
@@ -387,7 +387,7 @@ mod tests {
 
     #[test]
     fn every_cited_guarantee_exists() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/guarantees.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/start/guarantees.md");
         let page = std::fs::read_to_string(page).unwrap();
         let headings = page.lines().filter_map(|line| line.strip_prefix("## "));
         let anchors: Vec<String> = headings.map(|heading| heading.to_lowercase().replace(' ', "-")).collect();

@@ -48,9 +48,12 @@ impl Subscriber for MessageSubscriber {
     fn event(&self, event: &Event<'_>) {
         let mut message = Message::default();
         event.record(&mut message);
-        // `Observation` is released, and has no variant for this.
+        // `Observation` is released, and has no variants for these.
         if event.metadata().fields().field("exemplars_dropped").is_some() {
             observe::exemplars_dropped();
+        }
+        if event.metadata().fields().field("checkpoint_divided").is_some() {
+            crate::coverage::reached("checkpoint_divided");
         }
         if message.text.ends_with("its events will lose labels") {
             observe::labels_dropped();

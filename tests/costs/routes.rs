@@ -1,4 +1,6 @@
 //! The stages of events with routes, errors and minutes. A round has 10,000 events of 25 apps with 20 routes each, in ten minutes.
+//!
+//! The events of the stages `traced-*` also have a version, an instance, a region and a trace ID, as those of spans do.
 
 use super::{EVENTS, START_MS};
 use bytes::Bytes;
@@ -13,26 +15,35 @@ use hourmark::format::{AppFilter, BatchBuilder, Checkpoint, EventsEntry, Part, R
 use hourmark::metrics::Metrics;
 use hourmark::rollup::{Engine, PartitionState, Policy, Store};
 use hourmark_aggregate::checkpoint_entry::{self, Format};
+use hourmark_model::compat::FEATURE_LEVEL;
+use hourmark_model::domain::Annotation;
 use std::hint::black_box;
 use std::sync::Arc;
 
 /// The entries of this many rounds are prepared at least, so that preparing them costs the same in both runs of a count.
 const PREPARED_ROUNDS_MIN: u64 = 8;
 
+/// What events have besides their route and status.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Events {
+    Plain,
+    Traced,
+}
+
 /// Aggregates the events, and encodes their checkpoint, as a leader does.
-pub fn aggregate(rounds: u64) {
-    let entry = entry(0);
+pub fn aggregate(rounds: u64, events: Events) {
+    let entry = entry(0, events);
     (0..rounds).for_each(|_| drop(black_box(checkpoint(black_box(&entry), 0))));
 }
 
 /// Applies the checkpoint, as each replica does.
-pub fn merge(rounds: u64) {
-    with_log(rounds, async |state, log| log.iter().take(rounds as usize).for_each(|round| apply(state, round)));
+pub fn merge(rounds: u64, events: Events) {
+    with_log(rounds, events, async |state, log| log.iter().take(rounds as usize).for_each(|round| apply(state, round)));
 }
 
 /// The same, and flushes after every second checkpoint.
-pub fn flush(rounds: u64) {
-    with_log(rounds, async |state, log| {
+pub fn flush(rounds: u64, events: Events) {
+    with_log(rounds, events, async |state, log| {
         for pair in log[..rounds as usize].chunks(2) {
             pair.iter().for_each(|round| apply(state, round));
             state.flush().await.expect("the disk has room");
@@ -42,7 +53,7 @@ pub fn flush(rounds: u64) {
 
 /// Reads the flushed events twice: by app and minute, and by route.
 pub fn scan(rounds: u64) {
-    with_log(0, async |state, log| {
+    with_log(0, Events::Plain, async |state, log| {
         apply(state, &log[0]);
         state.flush().await.expect("the disk has room");
         let hour = Minute::all_of(EventTime(START_MS).hour());
@@ -57,7 +68,7 @@ pub fn scan(rounds: u64) {
     });
 }
 
-fn entry(round: u64) -> EventsEntry {
+fn entry(round: u64, events: Events) -> EventsEntry {
     let (mut state, mut batch) = (round + 1, BatchBuilder::default());
     let mut next = move || {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -75,6 +86,15 @@ fn entry(round: u64) -> EventsEntry {
             response_time: ResponseTime((1 + spread * spread / 200) * 1000),
             details: Details { method: "GET", route: &route, outcome, weight: Weight::ONE },
         });
+        if events == Events::Traced {
+            let pod = next() % 8;
+            let instance = format!("{app}-7d9f0c-{pod}");
+            let region = ["eu-west-1", "us-east-1", "ap-south-1"][pod as usize % 3];
+            let set = batch.label_sets().number([("version", "1.7.0"), ("instance", &instance), ("region", region)]);
+            batch.label_last(set);
+            let trace_id: String = (0..8).map(|_| format!("{:04x}", next() % 0x1_0000)).collect();
+            batch.annotate_last(Annotation { trace_id: trace_id.as_bytes(), message: "" });
+        }
     }
     let part = Part { identity: None, events: EVENTS as u32, batch: batch.finish() };
     EventsEntry { edge: 1, edge_sequence: round, stamp_ms: START_MS + 600_000, parts: vec![part] }
@@ -94,7 +114,13 @@ fn checkpoint(entry: &EventsEntry, round: u64) -> Bytes {
     checkpoint_entry::encode(
         &head,
         &table,
-        Format { limits: None, expired_exemplars: None, has_runs: true, bytes_max: usize::MAX },
+        Format {
+            limits: None,
+            expired_exemplars: None,
+            has_runs: true,
+            compresses_exemplars: true,
+            bytes_max: usize::MAX,
+        },
         &config,
     )
     .1
@@ -110,8 +136,8 @@ fn apply(state: &PartitionState, round: &[Bytes; 2]) {
 }
 
 /// Runs `work` with an empty partition in a temporary directory, and with the log entries of each round.
-fn with_log(rounds: u64, work: impl AsyncFnOnce(&PartitionState, &[[Bytes; 2]])) {
-    let entries = (0..rounds.max(PREPARED_ROUNDS_MIN)).map(|round| (entry(round), round));
+fn with_log(rounds: u64, events: Events, work: impl AsyncFnOnce(&PartitionState, &[[Bytes; 2]])) {
+    let entries = (0..rounds.max(PREPARED_ROUNDS_MIN)).map(|round| (entry(round, events), round));
     let log: Vec<_> = entries.map(|(entry, round)| [entry.encode(), checkpoint(&entry, round)]).collect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.expect("it needs no thread").block_on(async {
@@ -125,7 +151,9 @@ fn with_log(rounds: u64, work: impl AsyncFnOnce(&PartitionState, &[[Bytes; 2]]))
             Policy::default(),
             Metrics::new().store.clone(),
         );
-        let state = opened.await.expect("the disk is empty").open_partition(PartitionId(0)).await;
+        let store = opened.await.expect("the disk is empty");
+        hourmark_store::set_feature_level(&store, FEATURE_LEVEL);
+        let state = store.open_partition(PartitionId(0)).await;
         work(&state.expect("the store is empty"), &log).await;
     });
 }

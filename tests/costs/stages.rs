@@ -187,10 +187,13 @@ fn main() {
         Some("redact-hostile") => redact_messages(&["-:", "数据库", "a='b' ", "/aB1xQ", "x7Kp2Qw9Lm4Zt8Rb "], rounds),
         Some("otlp-repeated") => spans::read(spans::Attributes::Repeated, rounds),
         Some("otlp-unique") => spans::read(spans::Attributes::Unique, rounds),
-        Some("routes-aggregate") => routes::aggregate(rounds),
-        Some("routes-merge") => routes::merge(rounds),
-        Some("routes-flush") => routes::flush(rounds),
+        Some("routes-aggregate") => routes::aggregate(rounds, routes::Events::Plain),
+        Some("routes-merge") => routes::merge(rounds, routes::Events::Plain),
+        Some("routes-flush") => routes::flush(rounds, routes::Events::Plain),
         Some("routes-scan") => routes::scan(rounds),
+        Some("traced-aggregate") => routes::aggregate(rounds, routes::Events::Traced),
+        Some("traced-merge") => routes::merge(rounds, routes::Events::Traced),
+        Some("traced-flush") => routes::flush(rounds, routes::Events::Traced),
         _ => {
             eprintln!("stages STAGE [ROUNDS], with a stage of tests/costs/budget.txt that does not begin with `read-`");
             return;

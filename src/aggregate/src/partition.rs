@@ -78,6 +78,12 @@ pub trait Partition: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether all nodes can read compressed exemplars. Not part of the stable interface.
+    #[doc(hidden)]
+    fn compresses_exemplars(&self) -> bool {
+        false
+    }
+
     /// Returns the routes of the app that have stored rollups on the UTC day that begins with `day`. May read the disk.
     fn stored_routes(&self, _app: &AppId, _day: Hour) -> io::Result<Vec<Route>> {
         Ok(Vec::new())

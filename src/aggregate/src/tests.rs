@@ -1,6 +1,7 @@
 //! Tests the actors with a log in memory: aggregation, restarts and leader changes.
 
 mod history;
+mod limits;
 mod reads;
 mod restore;
 
@@ -13,7 +14,7 @@ use cluster_base::environment::{
 };
 use cluster_base::{Committed, LogPosition, NodeId, Payload, ReaderPosition};
 use futures::future::BoxFuture;
-use hourmark_model::domain::{Acceptance, AppId, EventTime, Hour, ResponseTime, Rollup, SketchConfig};
+use hourmark_model::domain::{Acceptance, AppId, EventTime, Hour, MinuteRetention, ResponseTime, Rollup, SketchConfig};
 use hourmark_model::format::{
     BatchBuilder, Checkpoint, CheckpointResult, Consumed, ENTRY_BYTES_MAX, Entry, EventsEntry, Part, Tally,
 };
@@ -36,6 +37,7 @@ struct Script {
     proposals_rejected: AtomicU32,
     checks_rejected: AtomicU32,
     entry_bytes_max: AtomicUsize,
+    minutes: Mutex<Option<MinuteRetention>>,
     lag_bound: watch::Sender<ReaderPosition>,
 }
 
@@ -62,6 +64,7 @@ impl Script {
             proposals_rejected: AtomicU32::new(0),
             checks_rejected: AtomicU32::new(0),
             entry_bytes_max: AtomicUsize::new(ENTRY_BYTES_MAX),
+            minutes: Mutex::default(),
             lag_bound: watch::Sender::default(),
         })
     }
@@ -172,6 +175,14 @@ impl Partition for Script {
     fn consumed(&self) -> Consumed {
         let state = self.state.lock().unwrap();
         Consumed { through: state.consumed, watermark_ms: state.watermark_ms }
+    }
+
+    fn minute_retention(&self) -> Option<MinuteRetention> {
+        *lock(&self.minutes)
+    }
+
+    fn has_segments(&self) -> bool {
+        self.minute_retention().is_some()
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> std::io::Result<FilledHours> {
@@ -494,6 +505,8 @@ async fn what_waited_is_checkpointed_in_entries_that_the_log_takes() {
     for turn in 0..100 {
         let values: Vec<u64> = (0..40).map(|i| 1_000_000_007 * (turn * 40 + i)).collect();
         expected += values.iter().map(|value| u128::from(*value)).sum::<u128>();
+        // The values of one app would share a sketch, which fits into one checkpoint.
+        world.script.append_events(&format!("app {turn}"), &values);
         last = world.script.append_events("a", &values);
     }
     world.leaderships.send_replace(BTreeMap::from([(P, Term(2))]));

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{AppendError, Cluster, Committed, Offset, ReaderPosition, Replica, Term};
 use hourmark_aggregate::ProposeError;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits};
 use hourmark_model::segment::WindowSet;
@@ -92,6 +93,10 @@ impl hourmark_aggregate::Partition for LedPartition {
 
     fn has_segments(&self) -> bool {
         self.settings.has_segments()
+    }
+
+    fn compresses_exemplars(&self) -> bool {
+        self.cluster.feature_level().supports(Feature::CompressedExemplars)
     }
 
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {

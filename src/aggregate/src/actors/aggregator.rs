@@ -6,18 +6,15 @@
 //!   full, it stops pulling entries until the log has responded, so its memory is bounded.
 //! - It may die at any time: the next aggregator aggregates everything after `consumed` again. It ends itself when a
 //!   checkpoint was skipped, or its outcome is unknown. A checkpoint that the log rejects for now is proposed again.
+//! - If a checkpoint is too large for the log, it forgets both tables, and aggregates their entries again into smaller tables.
 
 use super::arguments::Arguments;
 use super::messages::{AggregatorMessage, Read, Wanted};
 use crate::partition::{Partition, ProposeError};
 use crate::windows::checkpoint_entry;
 use crate::windows::erasures::Erasures;
-use crate::windows::exemplars::Thresholds;
 use crate::windows::filling::{Filling, Overtaken};
-use crate::windows::imports::Imports;
-use crate::windows::labels::LabelPlaces;
-use crate::windows::routes::RoutePlaces;
-use crate::windows::watermark::Watermark;
+use crate::windows::table_limit::TableLimit;
 use crate::windows::window_table::WindowTable;
 use bytes::Bytes;
 use cluster_base::environment::Backoff;
@@ -26,7 +23,7 @@ use cluster_base::{Committed, Offset, Payload, ReaderPosition, Term};
 use futures::FutureExt;
 use hourmark_metrics::AggregateMetrics;
 use hourmark_model::domain::SketchConfig;
-use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed};
+use hourmark_model::format::{Checkpoint, CheckpointResult};
 use hourmark_scan::{OpenExemplars, OpenSelection, OpenSeries, OpenTable, OpenWindows};
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus};
 use std::collections::VecDeque;
@@ -105,24 +102,15 @@ impl Actor for Aggregator {
         myself: ActorRef<AggregatorMessage>,
         arguments: Arguments,
     ) -> Result<State, ActorProcessingErr> {
-        let Consumed { through, watermark_ms } = arguments.partition.consumed();
+        let filling = Filling::new(&arguments);
         spawn_waker(&myself, &arguments);
         myself.send_interval(arguments.settings.tick, || AggregatorMessage::Tick);
         myself.cast(AggregatorMessage::Wake)?;
         let now = Instant::now();
         let phase = phase(&arguments);
         Ok(State {
-            base: through,
-            filling: Filling {
-                table: arguments.empty_table(through),
-                watermark: Watermark::new(watermark_ms, arguments.settings.lateness_ms),
-                aggregated: through,
-                imports: Imports::default(),
-                places: RoutePlaces::default(),
-                label_places: LabelPlaces::default(),
-                thresholds: Thresholds::default(),
-                erasures: Erasures::new(arguments.partition.expiry()),
-            },
+            base: filling.aggregated,
+            filling,
             in_flight: None,
             before_idleness_ms: None,
             waits_for_room: false,
@@ -144,8 +132,8 @@ impl Actor for Aggregator {
         match message {
             AggregatorMessage::Wake => state.pull(&myself).await?,
             AggregatorMessage::Tick => state.tick(&myself)?,
-            AggregatorMessage::CheckpointDone(result) => {
-                state.checkpoint_done(result)?;
+            AggregatorMessage::CheckpointDone { bytes, result } => {
+                state.checkpoint_done(bytes, result)?;
                 // A command takes effect with its checkpoint, which may have had to wait for the previous one.
                 if state.filling.erasures.has_command() {
                     state.checkpoint(&myself)?;
@@ -228,7 +216,7 @@ impl State {
                 }
             }
             entries = self.aggregate(entries).await?;
-            if self.filling.table.bytes() >= self.arguments.checkpoint_bytes() || self.filling.erasures.has_command() {
+            if self.filling.is_full(&self.arguments) || self.filling.erasures.has_command() {
                 self.checkpoint(myself)?;
             }
         }
@@ -328,12 +316,6 @@ impl State {
             let (checkpoint, entry) = checkpoint_entry::encode(&head, &windows, format, &sketch);
             // Every replica will apply this entry, so an invalid checkpoint must be caught before it is in the log.
             partition.check(&checkpoint).map_err(ProposeError::Unfit)?;
-            let (bytes, bytes_max) = (entry.len(), format.bytes_max);
-            if bytes > bytes_max {
-                return Err(ProposeError::Unfit(format!(
-                    "its size of {bytes} bytes exceeds the log's limit of {bytes_max}"
-                )));
-            }
             Ok(entry)
         };
         self.in_flight = Some(InFlight { base: self.base, through, table, erasures: self.filling.erasures.take() });
@@ -362,24 +344,40 @@ impl State {
         self.arguments.environment.tasks.spawn(history::CHECKPOINT_TASK, async move {
             // Encoding thousands of windows takes long. Entries are aggregated and reads are served meanwhile.
             let encoded = AssertUnwindSafe(tasks.background(encode)).catch_unwind().await;
-            let result = match encoded {
-                Ok(Ok(entry)) => proposal.propose_with_retries(entry, &aggregator).await,
-                Ok(Err(unfit)) => Err(unfit),
-                Err(_) => Err(ProposeError::Unfit("building the checkpoint panicked".to_owned())),
+            let (bytes, result) = match encoded {
+                Ok(Ok(entry)) => (entry.len(), proposal.propose_with_retries(entry, &aggregator).await),
+                Ok(Err(unfit)) => (0, Err(unfit)),
+                Err(_) => (0, Err(ProposeError::Unfit("building the checkpoint panicked".to_owned()))),
             };
             // An error means that the aggregator has ended, and needs no result.
-            let _ = aggregator.cast(AggregatorMessage::CheckpointDone(result));
+            let _ = aggregator.cast(AggregatorMessage::CheckpointDone { bytes, result });
         });
     }
 
-    /// Forgets the table that was checkpointed if it is in the stored rollups now. Any other result ends the
-    /// aggregator.
-    fn checkpoint_done(&mut self, result: Result<CheckpointResult, ProposeError>) -> Result<(), ActorProcessingErr> {
+    /// Forgets the table that was checkpointed if it is in the stored rollups now, or begins again if it was too large. Any other result
+    /// ends the aggregator.
+    fn checkpoint_done(
+        &mut self,
+        bytes: usize,
+        result: Result<CheckpointResult, ProposeError>,
+    ) -> Result<(), ActorProcessingErr> {
         let in_flight = self.in_flight.take().ok_or("received a result, but no checkpoint is in flight")?;
         assert_eq!(self.base, Some(in_flight.through), "the remaining table must begin where the checkpoint ends");
         self.before_idleness_ms = None;
         self.half_full_at = None;
         self.arguments.progress.set_waits_for_log(false);
+        let bytes_max = self.arguments.partition.entry_bytes_max();
+        self.filling.limit = TableLimit::after(&in_flight.table, bytes, bytes_max);
+        if bytes > bytes_max && in_flight.table.can_be_divided() {
+            tracing::info!(
+                through = in_flight.through.0,
+                bytes,
+                checkpoint_divided = true,
+                "a checkpoint is too large for the log; aggregating its events again in smaller parts"
+            );
+            self.begin_again();
+            return Ok(());
+        }
         self.bound_lag();
         let metrics = &self.arguments.metrics;
         if !matches!(result, Ok(CheckpointResult::Applied) | Err(ProposeError::Unfit(_))) {
@@ -401,13 +399,21 @@ impl State {
         }
     }
 
+    /// Forgets all entries that are not in the stored rollups, as a new aggregator would. Reads wait until they are aggregated again.
+    fn begin_again(&mut self) {
+        self.filling = Filling { limit: self.filling.limit, ..Filling::new(&self.arguments) };
+        self.base = self.filling.aggregated;
+        self.arguments.progress.aggregated(self.base);
+        self.bound_lag();
+    }
+
     /// Tells the log how far aggregation has come, so that new events wait if it is far behind.
     ///
     /// A read waits until all earlier events are aggregated. If both tables were full, it would have to wait for a
     /// whole checkpoint. So while reads are expected, the log delays new entries once the second table is half full.
     /// The other half is reserved for the entries that are already in flight.
     fn bound_lag(&mut self) {
-        let is_half_full = self.filling.table.bytes() >= self.arguments.checkpoint_bytes() / 2;
+        let is_half_full = self.filling.limit.is_half_reached(&self.filling.table, self.arguments.checkpoint_bytes());
         if self.in_flight.is_some() && is_half_full {
             self.half_full_at = self.half_full_at.or(self.filling.aggregated);
         }
@@ -505,7 +511,14 @@ impl Proposal {
         entry: Bytes,
         aggregator: &ActorRef<AggregatorMessage>,
     ) -> Result<CheckpointResult, ProposeError> {
-        self.metrics.checkpoint_bytes.inc_by(entry.len() as u64);
+        let bytes = entry.len();
+        let bytes_max = self.partition.entry_bytes_max();
+        if bytes > bytes_max {
+            return Err(ProposeError::Unfit(format!(
+                "its size of {bytes} bytes exceeds the log's limit of {bytes_max}"
+            )));
+        }
+        self.metrics.checkpoint_bytes.inc_by(bytes as u64);
         let mut backoff = Backoff::new(REJECTED_PAUSE_MIN, REJECTED_PAUSE_MAX);
         loop {
             match self.partition.propose(self.term, entry.clone(), Instant::now() + self.timeout).await {

@@ -50,6 +50,7 @@ impl Arguments {
             limits: self.minute_limits().map(|limits| self.partition.minutes_within(limits)),
             expired_exemplars: self.partition.expired_exemplars(),
             has_runs: self.partition.has_segments(),
+            compresses_exemplars: self.partition.compresses_exemplars(),
             bytes_max: self.partition.entry_bytes_max(),
         }
     }

@@ -51,8 +51,8 @@ pub enum AggregatorMessage {
     Wake,
     /// Time to check whether a checkpoint is due.
     Tick,
-    /// The result of the proposed checkpoint.
-    CheckpointDone(Result<CheckpointResult, ProposeError>),
+    /// The result of the proposed checkpoint, with the size of its entry. The size is 0 if there was no valid entry.
+    CheckpointDone { bytes: usize, result: Result<CheckpointResult, ProposeError> },
     /// Reads open windows.
     Read(Read),
     /// A read was rejected, because it would have waited too long.

@@ -132,6 +132,12 @@ impl Breakdown {
             + self.series.bytes()
     }
 
+    /// Returns the bytes of memory that it has allocated.
+    #[inline]
+    pub fn memory_bytes(&self) -> usize {
+        self.pending.capacity() * size_of::<Pending>() + self.cells.memory_bytes() + self.series.memory_bytes()
+    }
+
     /// Returns how many more events may be buffered before they are recorded, if at least `pending_max` are buffered in all.
     pub fn room(&self, pending_max: usize) -> usize {
         let factor = if self.has_details && pending_max > 1 { DETAILED_PENDING_FACTOR } else { 1 };

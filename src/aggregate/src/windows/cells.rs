@@ -37,6 +37,8 @@ pub struct Cells {
     /// Places in `cells`.
     index: HashTable<u32>,
     cells: Vec<(CellKey, Rollup)>,
+    /// The memory that the rollups have allocated.
+    rollup_bytes: usize,
 }
 
 impl WindowKey {
@@ -228,8 +230,16 @@ impl Cells {
         });
         let rollup = &mut cells[place as usize].1;
         let bytes_before = encoded_bytes(key, rollup);
+        let memory_before = rollup.memory_bytes();
         change(rollup);
+        self.rollup_bytes = self.rollup_bytes + rollup.memory_bytes() - memory_before;
         encoded_bytes(key, rollup).saturating_sub(bytes_before)
+    }
+
+    /// Returns the bytes of memory that it has allocated.
+    #[inline]
+    pub fn memory_bytes(&self) -> usize {
+        self.cells.capacity() * (size_of::<(CellKey, Rollup)>() + size_of::<u32>()) + self.rollup_bytes
     }
 
     /// Returns all cells.

@@ -1,8 +1,10 @@
 //! Encodes the checkpoint of a table within the size limit of the log. Pure.
 //!
-//! The deltas of hours always fit, because batches are limited accordingly. Routes and minutes have no such bound: each event can have a
-//! minute and a route of its own. Tables end early enough for any real traffic, but one entry cannot be divided. For the few million bytes
-//! of events that it takes to exceed the limit, less detail is better than a partition that never aggregates again.
+//! A table of several entries keeps all its detail. If its checkpoint is too large, the aggregator divides the table.
+//!
+//! One entry cannot be divided. The deltas of its hours always fit, because batches are limited accordingly. Routes and minutes have no
+//! such bound: each event can have a minute and a route of its own. For the few million bytes of events that it takes to exceed the limit,
+//! less detail is better than a partition that never aggregates again.
 
 use super::breakdown::Breakdown;
 use super::cells::{CellKey, WindowKey};
@@ -23,6 +25,8 @@ pub struct Format {
     pub expired_exemplars: Option<Hour>,
     /// Whether all nodes can apply runs. Older ones need cells.
     pub has_runs: bool,
+    /// Whether all nodes can read compressed exemplars.
+    pub compresses_exemplars: bool,
     /// The largest entry.
     pub bytes_max: usize,
 }
@@ -46,15 +50,18 @@ const FALLBACKS: [(Detail, &str); 5] = [
     (Detail::Nothing, "routes"),
 ];
 
-/// Returns the checkpoint, and its entry with as much detail as fits. The entry is too large only if the hours alone are.
+/// Returns the checkpoint and its entry. If the table cannot be divided, the entry has as much detail as fits.
 ///
 /// `head`: the checkpoint without deltas and quarantined entries.
 pub fn encode(head: &Checkpoint, table: &WindowTable, format: Format, sketch: &SketchConfig) -> (Checkpoint, Bytes) {
-    let exemplars = exemplar_runs(table);
+    let exemplars = exemplar_runs(table, format);
     let has_exemplars = !exemplars.is_empty();
     // Labels or annotations in the log prove that all nodes can apply runs, even if this node has not heard of that yet.
     let format = Format { has_runs: format.has_runs || table.has_labels() || has_exemplars, ..format };
     let mut encoded = encode_with(head, table, format, Detail::Labels(usize::MAX), exemplars, sketch);
+    if table.can_be_divided() {
+        return encoded;
+    }
     if encoded.1.len() > format.bytes_max && has_exemplars {
         tracing::warn!(
             through = head.through,
@@ -115,12 +122,13 @@ fn encode_with(
     (checkpoint, entry)
 }
 
-fn exemplar_runs(table: &WindowTable) -> Runs {
+fn exemplar_runs(table: &WindowTable, format: Format) -> Runs {
+    let new_writer = if format.compresses_exemplars { PageWriter::compressing } else { PageWriter::default };
     let mut hours: BTreeMap<Hour, PageWriter> = BTreeMap::new();
     for app in table.sorted_apps() {
         if let Some(candidates) = &app.candidates {
             candidates.select(&app.id, &app.by_route.series, |hour, key, chunk| {
-                hours.entry(hour).or_default().push(key, chunk)
+                hours.entry(hour).or_insert_with(new_writer).push(key, chunk)
             });
         }
     }

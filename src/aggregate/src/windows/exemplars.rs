@@ -13,9 +13,6 @@ use hourmark_model::segment::{Chunk, SeriesKey};
 /// The capacity of a hash table: 9 MB of ranks, or 5 MB of links. Forgetting thresholds changes no result, and only causes more candidates.
 const WINDOWS_MAX: usize = 114_688;
 
-/// An estimate of what a candidate takes in a checkpoint, besides its texts.
-const CANDIDATE_BYTES: usize = 12;
-
 /// The ranks to beat, by a hash of the app, the route and the window. They must be forgotten when the events that set them are erased.
 #[derive(Debug, Default)]
 pub struct Thresholds {
@@ -80,8 +77,8 @@ fn threshold<T>(table: &mut HashTable<(u64, T)>, route: u64, window: u64, initia
 }
 
 impl Candidates {
-    /// Adds an event of the series with this number. Returns about how many bytes it takes in a checkpoint.
-    pub fn push(&mut self, series: u32, event: Exemplar<'_>) -> usize {
+    /// Adds an event of the series with this number.
+    pub fn push(&mut self, series: u32, event: Exemplar<'_>) {
         let Exemplar { time, response_time, outcome, trace_id, message, labels } = event;
         let starts =
             [self.trace_ids.len(), self.texts.len()].map(|start| u32::try_from(start).expect("tables are small"));
@@ -90,13 +87,19 @@ impl Candidates {
         self.events.push(Candidate { series, time, response_time, outcome, starts, lengths });
         self.trace_ids.extend_from_slice(trace_id.bytes());
         self.texts.extend([message, labels]);
-        CANDIDATE_BYTES + trace_id.bytes().len() + message.len() + labels.len()
     }
 
     /// Like [`Candidates::push`] for a link.
-    pub fn push_link(&mut self, series: u32, link: Link) -> usize {
+    pub fn push_link(&mut self, series: u32, link: Link) {
         self.links.push((series, link));
-        CANDIDATE_BYTES
+    }
+
+    /// Returns the bytes of memory that it has allocated.
+    pub fn memory_bytes(&self) -> usize {
+        self.events.capacity() * size_of::<Candidate>()
+            + self.links.capacity() * size_of::<(u32, Link)>()
+            + self.trace_ids.capacity()
+            + self.texts.capacity()
     }
 
     /// Calls `out` with the chunk of each route and hour, ascending by key.

@@ -6,6 +6,7 @@ use super::imports::Imports;
 use super::labels::LabelPlaces;
 use super::routes::RoutePlaces;
 use super::series::Admission;
+use super::table_limit::TableLimit;
 use super::watermark::Watermark;
 use super::window_table::{EarlierHours, History, WindowTable};
 use crate::actors::arguments::Arguments;
@@ -15,17 +16,10 @@ use cluster_base::{Committed, HISTORY, Offset, Payload};
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format;
 use hourmark_model::format::{
-    Batch, CheckpointReader, Command, DELTA_RATIO, DETAILED_DELTA_RATIO, EntryKind, EventsEntry, Quarantined,
-    RestoreAction, RestoreStep,
+    CheckpointReader, Command, Consumed, EntryKind, EventsEntry, Quarantined, RestoreAction, RestoreStep,
 };
 use hourmark_scan::FilledHours;
 use std::collections::VecDeque;
-
-/// Bytes of a checkpoint besides its deltas and the payloads it sets aside: its head, and the reason why one entry was set aside.
-const CHECKPOINT_HEAD_BYTES: usize = 256;
-
-/// Like [`DETAILED_DELTA_RATIO`] for a batch with labels. Each label repeats an event in a minute and in an hour.
-const LABELED_DELTA_RATIO: usize = 2 * DETAILED_DELTA_RATIO;
 
 /// Another aggregator's checkpoint already covers an entry that was to be aggregated: this aggregator has to start
 /// again from `consumed`.
@@ -38,6 +32,8 @@ pub struct Overtaken;
 pub struct Filling {
     /// Deltas of the entries since the last checkpoint.
     pub table: WindowTable,
+    /// When the table is full.
+    pub limit: TableLimit,
     /// Event time reached.
     pub watermark: Watermark,
     /// The last entry that was aggregated.
@@ -55,6 +51,22 @@ pub struct Filling {
 }
 
 impl Filling {
+    /// Begins after the entries that are in the stored rollups.
+    pub fn new(arguments: &Arguments) -> Filling {
+        let Consumed { through, watermark_ms } = arguments.partition.consumed();
+        Filling {
+            table: arguments.empty_table(through),
+            limit: TableLimit::default(),
+            watermark: Watermark::new(watermark_ms, arguments.settings.lateness_ms),
+            aggregated: through,
+            imports: Imports::default(),
+            places: RoutePlaces::default(),
+            label_places: LabelPlaces::default(),
+            thresholds: Thresholds::default(),
+            erasures: Erasures::new(arguments.partition.expiry()),
+        }
+    }
+
     /// Moves the contents out, so that another thread can continue with them, and leaves an empty table.
     pub fn take(&mut self) -> Filling {
         Filling {
@@ -102,33 +114,20 @@ impl Filling {
         Ok(())
     }
 
-    /// Whether the table, with this entry aggregated into it, still fits into one checkpoint that the log accepts.
+    /// Returns whether the table accepts this entry. An empty table accepts any entry.
     ///
-    /// The table takes at most twice its own estimate, and the entry's deltas at most [`DELTA_RATIO`] times the entry's bytes, or
-    /// [`DETAILED_DELTA_RATIO`] times if its events have details. A checkpoint entry adds nothing, or its own bytes if it cannot be read and is set aside. An empty table accepts any entry.
-    /// Only an empty one accepts a command, which has to find all events before it in the stored rollups. The same holds for
-    /// a restore step, whose records are not part of the checkpoint.
+    /// Only an empty table accepts a command, which has to find all events before it in the stored rollups. The same holds for a restore
+    /// step, whose records are not part of the checkpoint.
     pub fn has_room_for(&self, entry: &Committed, arguments: &Arguments) -> bool {
         let Payload::Data(payload) = &entry.payload else { return true };
-        let counts = || arguments.partition.acceptance(entry.position.offset).is_some_and(|parts| parts.counts(0));
-        let (ratio, is_new_command) = match EntryKind::of(payload) {
-            Ok(EntryKind::RestoreStep) => return self.table.is_empty() || !counts(),
-            Ok(EntryKind::Checkpoint) => (1, false),
-            Ok(EntryKind::Command) => (DELTA_RATIO, counts()),
-            Ok(EntryKind::Events | EntryKind::RetentionMark | EntryKind::ProducerCapacity | EntryKind::ClockMark)
-            | Err(_) => (DELTA_RATIO, false),
-        };
-        let bytes = self.table.bytes();
-        let is_full = bytes >= arguments.checkpoint_bytes();
-        let fits =
-            |ratio| CHECKPOINT_HEAD_BYTES + 2 * bytes + ratio * payload.len() <= arguments.partition.entry_bytes_max();
-        let any_batch = |has: fn(&[u8]) -> bool| {
-            EventsEntry::decode(payload).is_ok_and(|entry| entry.parts.iter().any(|part| has(&part.batch)))
-        };
-        let has_room = fits(LABELED_DELTA_RATIO)
-            || (fits(DETAILED_DELTA_RATIO) && !any_batch(Batch::has_labels))
-            || (fits(ratio) && !any_batch(Batch::has_details));
-        self.table.is_empty() || (!is_full && !is_new_command && has_room)
+        let needs_empty_table = matches!(EntryKind::of(payload), Ok(EntryKind::Command | EntryKind::RestoreStep))
+            && arguments.partition.acceptance(entry.position.offset).is_some_and(|parts| parts.counts(0));
+        self.table.is_empty() || !(needs_empty_table || self.is_full(arguments))
+    }
+
+    /// Returns whether the table has to be checkpointed.
+    pub fn is_full(&self, arguments: &Arguments) -> bool {
+        !self.table.is_empty() && self.limit.is_reached(&self.table, arguments.checkpoint_bytes())
     }
 
     /// Aggregates one entry. Quarantines the entry if it cannot be read, or if it has caused aggregators to die.

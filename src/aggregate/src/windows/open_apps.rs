@@ -60,6 +60,11 @@ impl OpenApps {
         self.apps.len()
     }
 
+    /// Returns the bytes of memory that it has allocated, without [those of each app](OpenApp::memory_bytes).
+    pub fn memory_bytes(&self) -> usize {
+        self.apps.capacity() * size_of::<OpenApp>() + self.index.allocation_size()
+    }
+
     /// All apps, ascending by name.
     pub fn sorted(&self) -> Vec<&OpenApp> {
         self.first(Bound::Unbounded, "", usize::MAX)
@@ -126,10 +131,18 @@ impl OpenApp {
         std::iter::once(&self.by_route).chain(self.by_label.as_deref())
     }
 
-    /// Returns the sum of [`Breakdown::pending_bytes`].
+    /// Returns [`Breakdown::pending_bytes`] of its routes.
     #[inline]
     pub fn pending_bytes(&self) -> usize {
-        self.breakdowns().map(|breakdown| breakdown.pending_bytes(&self.id)).sum()
+        self.by_route.pending_bytes(&self.id)
+    }
+
+    /// Returns the bytes of memory that it has allocated.
+    #[inline]
+    pub fn memory_bytes(&self) -> usize {
+        self.by_route.memory_bytes()
+            + self.by_label.as_ref().map_or(0, |labels| size_of::<Breakdown>() + labels.memory_bytes())
+            + self.candidates.as_ref().map_or(0, |candidates| size_of::<Candidates>() + candidates.memory_bytes())
     }
 
     /// Returns the deltas of these hours, ascending.

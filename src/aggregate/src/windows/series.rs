@@ -114,6 +114,12 @@ impl SeriesNumbers {
         self.bytes
     }
 
+    /// Returns about how many bytes of memory it has allocated.
+    #[inline]
+    pub fn memory_bytes(&self) -> usize {
+        self.series.capacity() * (size_of::<Series>() + size_of::<u32>()) + self.bytes
+    }
+
     #[inline(always)]
     fn find(&self, name: SeriesName<'_>) -> Option<u32> {
         let is_equal = |number: &u32| {

@@ -8,7 +8,8 @@ use super::cells::{CellKey, Pending, WindowKey};
 use super::exemplars::Thresholds;
 use super::hour_set::HourSet;
 use super::imports::{Arrival, Imports};
-use super::labels::{HashedLabel, LabelPlaces};
+use super::label_sets::ResolvedSets;
+use super::labels::LabelPlaces;
 use super::open_apps::{OpenApp, OpenApps};
 use super::pass::{Pass, Placed};
 use super::routes::{RouteName, RoutePlaces};
@@ -52,6 +53,8 @@ pub struct WindowTable {
     has_labels: bool,
     /// See [`WindowTable::bytes`].
     bytes: usize,
+    /// See [`WindowTable::memory_bytes`].
+    memory_bytes: usize,
 }
 
 /// All hours.
@@ -88,6 +91,7 @@ impl Default for WindowTable {
             has_details: false,
             has_labels: false,
             bytes: 0,
+            memory_bytes: 0,
         }
     }
 }
@@ -176,8 +180,6 @@ impl WindowTable {
             self.has_labels |= Batch::has_labels(&part.batch);
             let arrival = history.imports.arrive(part, stamp_ms, watermark_before);
             let routes = batch.routes().iter().map(|name| RouteName::new(name)).collect();
-            let label_table = batch.labels();
-            let labels = label_table.labels().iter().map(|(name, value)| HashedLabel::new(name, value)).collect();
             let mut pass = Pass {
                 arrival,
                 watermark,
@@ -185,10 +187,8 @@ impl WindowTable {
                 minutes: minutes.clone(),
                 routes,
                 last_series: vec![None; batch.routes().len()],
-                last_label_series: vec![None; label_table.labels().len()],
                 app_number: 0,
-                labels,
-                label_table,
+                label_sets: ResolvedSets::new(batch.labels()),
                 newest_ms: 0,
                 annotated: Batch::has_annotations(&part.batch).then_some(&batch),
                 series: Vec::new(),
@@ -208,6 +208,7 @@ impl WindowTable {
     pub fn quarantine(&mut self, entry: Quarantined) {
         self.tally.quarantined += entry.events;
         self.bytes += entry.payload.len() + entry.reason.len();
+        self.memory_bytes += entry.payload.len();
         self.quarantined.push(entry);
         self.entries += 1;
     }
@@ -226,6 +227,11 @@ impl WindowTable {
     /// How many entries were aggregated or set aside.
     pub fn entries(&self) -> u64 {
         self.entries
+    }
+
+    /// Returns whether its entries could also be aggregated into two tables.
+    pub(crate) fn can_be_divided(&self) -> bool {
+        self.entries > 1
     }
 
     /// How many events were counted, were duplicates, or were set aside.
@@ -248,10 +254,15 @@ impl WindowTable {
         self.late
     }
 
-    /// Estimates the size of the table's checkpoint in bytes. The estimate is at least half of the actual size. A more
-    /// accurate estimate allowed larger checkpoints, but was no faster.
+    /// Estimates the bytes of the hours, routes and minutes in the table's checkpoint. The estimate is at least half of the actual size. A
+    /// more accurate estimate allowed larger checkpoints, but was no faster.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Returns the bytes of memory that the table has allocated.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.memory_bytes + self.apps.memory_bytes()
     }
 
     /// All deltas, ascending by app and hour.
@@ -350,7 +361,7 @@ impl WindowTable {
         if is_new {
             self.bytes += app_id.len() + 4;
         }
-        pass.app_number += 1;
+        pass.begin_app(app_id);
 
         // Advance the watermark. The newest event moves it furthest, unless that event is ahead of the clock and may not count. Calls
         // do not move it, because they must not make a request late.
@@ -393,9 +404,10 @@ impl WindowTable {
             (window, is_late)
         };
 
-        // The buffer grows and shrinks below, so its size is subtracted here and added again at the end.
+        // The buffers grow and shrink below, so their sizes are subtracted here and added again at the end.
         let mut done = 0;
         self.bytes -= app.pending_bytes();
+        self.memory_bytes -= app.memory_bytes();
 
         // Many events without details in one window bypass the buffer, which they would fill immediately.
         if !details.is_empty() {
@@ -427,7 +439,7 @@ impl WindowTable {
                     let event = Placed { window, is_late, value: *value, detail: *detail, labels };
                     self.bytes += pass.add_to_route(app, event, &mut history.admission);
                     if labels != LabelSet::EMPTY {
-                        self.bytes += pass.add_to_labels(app, event, &mut history.admission, self.pending_max);
+                        pass.add_to_labels(app, event, &mut history.admission, self.pending_max);
                     }
                 }
             }
@@ -435,7 +447,9 @@ impl WindowTable {
         }
 
         // Offer the events as candidates for exemplars, and update the totals.
-        self.bytes += app.pending_bytes() + pass.add_candidates(app, events, details, labels, history.thresholds);
+        pass.add_candidates(app, events, details, labels, history.thresholds);
+        self.bytes += app.pending_bytes();
+        self.memory_bytes += app.memory_bytes();
         self.late += if are_calls { 0 } else { late };
     }
 }

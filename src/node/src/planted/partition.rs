@@ -88,6 +88,10 @@ impl Partition for Wrong {
         self.0.has_segments()
     }
 
+    fn compresses_exemplars(&self) -> bool {
+        self.0.compresses_exemplars()
+    }
+
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {
         self.0.stored_routes(app, day)
     }

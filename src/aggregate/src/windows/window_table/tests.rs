@@ -33,6 +33,9 @@ fn aggregate(
 
 const HOUR: u64 = MS_PER_HOUR;
 
+/// The events of one entry in [`labeled_table_of`].
+const ENTRY_EVENTS: usize = 120;
+
 /// An app, a route, a minute since the epoch, a value, a status and a weight.
 type Detailed = (usize, usize, u32, u64, u64, u16);
 
@@ -55,7 +58,7 @@ fn labeled_table_of(
     mut table: WindowTable,
 ) -> WindowTable {
     table.set_minutes_from(Some(Hour(24)));
-    for events in events.chunks(100) {
+    for events in events.chunks(ENTRY_EVENTS) {
         let mut batch = BatchBuilder::default();
         for (app, route, minute, value, status, weight) in events {
             let (outcome, weight) = (Outcome::new(Some(*status), None), Weight((*weight).try_into().unwrap()));
@@ -76,7 +79,7 @@ fn labeled_table_of(
 }
 
 fn checkpoint(table: &WindowTable, has_runs: bool, bytes_max: usize) -> (format::Checkpoint, Bytes) {
-    let format = Format { expired_exemplars: None, limits: None, has_runs, bytes_max };
+    let format = Format { expired_exemplars: None, limits: None, has_runs, compresses_exemplars: true, bytes_max };
     checkpoint_entry::encode(&format::Checkpoint::default(), table, format, &SketchConfig::default())
 }
 
@@ -182,6 +185,13 @@ fn the_label_with_the_most_values_gives_way_first_and_only_in_its_app() {
     }
 }
 
+#[test]
+fn a_table_of_several_entries_gives_up_no_detail() {
+    let events: Vec<_> = (0..=ENTRY_EVENTS as u64).map(|value| (0, 1, 1440, value, 200, 1)).collect();
+    let table = labeled_table_of(&events, &[("instance", 20)], 0, WindowTable::default());
+    assert_eq!(checkpoint(&table, true, 1).1, checkpoint(&table, true, usize::MAX).1);
+}
+
 /// Events that are scattered over days, and others in a few cells, which fill up.
 fn detailed_events() -> impl Strategy<Value = Vec<Detailed>> {
     let minute = prop_oneof![0u32..7000, 1439u32..1441, Just(1500)];
@@ -225,7 +235,7 @@ proptest! {
     }
 
     #[test]
-    fn the_size_estimate_is_at_least_half_of_a_checkpoint_with_labels(
+    fn the_memory_of_a_table_covers_its_checkpoint_with_labels(
         events in detailed_events(),
         events_max in prop_oneof![1usize..10, 10usize..900],
         values in 1u64..25,
@@ -237,7 +247,8 @@ proptest! {
         let empty = if unbuffered { WindowTable::recording_at_once() } else { WindowTable::default() };
         let table = labeled_table_of(&events[..events.len().min(events_max)], &labels, padding, empty);
         let (_, entry) = checkpoint(&table, true, usize::MAX);
-        prop_assert!(2 * table.bytes() + 64 >= entry.len(), "estimated {} of {}", table.bytes(), entry.len());
+        prop_assert!(table.memory_bytes() >= entry.len(), "{} for {}", table.memory_bytes(), entry.len());
+        prop_assert_eq!(table.memory_bytes, table.sorted_apps().iter().map(|app| app.memory_bytes()).sum::<usize>());
     }
 }
 
