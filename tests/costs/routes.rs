@@ -104,6 +104,7 @@ fn entry(round: u64, events: Events) -> EventsEntry {
 fn checkpoint(entry: &EventsEntry, round: u64) -> Bytes {
     let (mut table, config) = (WindowTable::default(), SketchConfig::default());
     table.set_minutes_from(Some(Hour(0)));
+    table.set_feature_level(FEATURE_LEVEL);
     assert_eq!(table.fold(entry, &Acceptance::All, &mut Watermark::new(0, 3_600_000), &config), Ok(()));
     let head = Checkpoint {
         base: (2 * round).checked_sub(2),

@@ -15,6 +15,8 @@ pub struct LabelRankings {
     pub versions: Value,
     /// With `group_by=instance`.
     pub instances: Value,
+    /// With `group_by=region`.
+    pub regions: Value,
     /// One version, and its ranking with `group_by=route`.
     pub routes: (&'static str, Value),
 }
@@ -26,6 +28,8 @@ pub fn labels_add_up(place: &str, found: &LabelRankings, bounds: &Bounds) -> Res
         .map_err(|detail| violation("by version", detail))?;
     check_groups(&found.instances, &LABEL_FIELDS, bounds, |cell| cell.labels.instance)
         .map_err(|detail| violation("by instance", detail))?;
+    check_groups(&found.regions, &LABEL_FIELDS, bounds, |cell| cell.labels.instance)
+        .map_err(|detail| violation("by region", detail))?;
     let (version, routes) = &found.routes;
     let of_version = bounds.filtered(|cell| cell.labels.version == Some(*version));
     check_groups(routes, &ROUTE_FIELDS, &of_version, |cell| cell.route)

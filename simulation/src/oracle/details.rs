@@ -50,7 +50,7 @@ const LABELS: [Labels; 4] = [
 pub struct Labels {
     /// The value of `version`.
     pub version: Option<&'static str>,
-    /// The value of `instance`.
+    /// The value of `instance`, which is also that of `region`.
     pub instance: Option<&'static str>,
 }
 
@@ -124,10 +124,10 @@ impl Details {
         json.push_str(self.outcome.0);
         let _ = match (self.labels.version, self.labels.instance) {
             (Some(version), Some(instance)) => {
-                write!(json, r#","labels":{{"version":"{version}","instance":"{instance}"}}"#)
+                write!(json, r#","labels":{{"version":"{version}","instance":"{instance}","region":"{instance}"}}"#)
             }
             (Some(version), None) => write!(json, r#","labels":{{"version":"{version}"}}"#),
-            (None, Some(instance)) => write!(json, r#","labels":{{"instance":"{instance}"}}"#),
+            (None, Some(instance)) => write!(json, r#","labels":{{"instance":"{instance}","region":"{instance}"}}"#),
             (None, None) => Ok(()),
         };
     }

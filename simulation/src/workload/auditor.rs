@@ -131,6 +131,7 @@ async fn query_labels(actor: &Actor, host: &str, app: &str, number: u64) -> Resu
     Ok(LabelRankings {
         versions: client.ranking(host, app, "group_by=version").await?,
         instances: client.ranking(host, app, "group_by=instance").await?,
+        regions: client.ranking(host, app, "group_by=region").await?,
         routes: (version, client.ranking(host, app, &by_route).await?),
     })
 }

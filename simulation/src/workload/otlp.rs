@@ -78,6 +78,7 @@ impl Export {
             let mut attributes = vec![text("service.name", app)];
             attributes.extend(labels.version.map(|version| text("service.version", version)));
             attributes.extend(labels.instance.map(|instance| text("service.instance.id", instance)));
+            attributes.extend(labels.instance.map(|instance| text("cloud.region", instance)));
             let resource = json!({"attributes": attributes});
             json!({"resource": resource, "scopeSpans": [{"spans": spans}]})
         };

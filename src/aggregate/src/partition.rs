@@ -78,10 +78,10 @@ pub trait Partition: Send + Sync + 'static {
         false
     }
 
-    /// Returns whether all nodes can read compressed exemplars. Not part of the stable interface.
+    /// Returns the cluster's feature level. Not part of the stable interface.
     #[doc(hidden)]
-    fn compresses_exemplars(&self) -> bool {
-        false
+    fn feature_level(&self) -> u16 {
+        0
     }
 
     /// Returns the routes of the app that have stored rollups on the UTC day that begins with `day`. May read the disk.

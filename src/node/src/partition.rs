@@ -4,7 +4,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{AppendError, Cluster, Committed, Offset, ReaderPosition, Replica, Term};
 use hourmark_aggregate::ProposeError;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits};
 use hourmark_model::segment::WindowSet;
@@ -95,8 +94,8 @@ impl hourmark_aggregate::Partition for LedPartition {
         self.settings.has_segments()
     }
 
-    fn compresses_exemplars(&self) -> bool {
-        self.cluster.feature_level().supports(Feature::CompressedExemplars)
+    fn feature_level(&self) -> u16 {
+        self.cluster.feature_level()
     }
 
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {

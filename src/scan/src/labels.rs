@@ -88,20 +88,21 @@ impl PageSelection {
     pub fn selects(&self, series: SeriesParts<'_>) -> bool {
         let wanted = SeriesParts::new(self.route(), self.label());
         (wanted.route.is_none() || wanted.route == series.route)
-            && (wanted.label.is_none() || wanted.label == series.label)
+            && wanted.label.is_none_or(|wanted| series.labels().any(|label| label == wanted))
     }
 
-    /// Returns the group in which a series counts, if any.
-    pub fn group_of<'a>(&self, series: SeriesParts<'a>) -> Option<&'a [u8]> {
-        let group = match &self.labels {
-            _ if !self.selects(series) => None,
-            LabelFilter::Each(name) => series.value_of(name),
-            LabelFilter::Names => series.label.map(|(name, _)| name),
-            LabelFilter::Merged | LabelFilter::One(_) => series.route.filter(|_| self.has_groups()),
-        }?;
-        let is_needed = self.groups.is_empty()
-            || self.groups.binary_search_by(|other| other.as_str().as_bytes().cmp(group)).is_ok();
-        is_needed.then_some(group)
+    /// Returns the groups in which a series counts. Only a scan of names can find two.
+    pub fn groups_of<'a>(&self, series: SeriesParts<'a>) -> impl Iterator<Item = &'a [u8]> {
+        let mut names = series.labels().map(|(name, _)| name);
+        let groups = match &self.labels {
+            _ if !self.selects(series) => [None, None],
+            LabelFilter::Each(name) => [series.value_of(name), None],
+            LabelFilter::Names => [names.next(), names.next()],
+            LabelFilter::Merged | LabelFilter::One(_) => [series.route.filter(|_| self.has_groups()), None],
+        };
+        groups.into_iter().flatten().filter(|group| {
+            self.groups.is_empty() || self.groups.binary_search_by(|other| other.as_str().as_bytes().cmp(group)).is_ok()
+        })
     }
 
     /// Returns whether a series is the `(other)` of the routes or of a label that the scan is about.
@@ -118,7 +119,7 @@ impl From<SeriesSelection> for PageSelection {
     }
 }
 
-/// Returns the name of a group that [`PageSelection::group_of`] has found in a valid series.
+/// Returns the name of a group that [`PageSelection::groups_of`] has found in a valid series.
 pub fn group_name(group: &[u8]) -> LabelValue {
     str::from_utf8(group).ok().and_then(LabelValue::new).expect("the texts of a valid series are valid values")
 }

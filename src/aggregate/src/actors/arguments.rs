@@ -8,6 +8,7 @@ use crate::windows::window_table::WindowTable;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, Term};
 use hourmark_metrics::AggregateMetrics;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::MinuteLimits;
 use std::collections::BTreeSet;
@@ -50,7 +51,7 @@ impl Arguments {
             limits: self.minute_limits().map(|limits| self.partition.minutes_within(limits)),
             expired_exemplars: self.partition.expired_exemplars(),
             has_runs: self.partition.has_segments(),
-            compresses_exemplars: self.partition.compresses_exemplars(),
+            compresses_exemplars: self.partition.feature_level().supports(Feature::CompressedExemplars),
             bytes_max: self.partition.entry_bytes_max(),
         }
     }

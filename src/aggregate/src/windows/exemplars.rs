@@ -28,6 +28,8 @@ pub struct Candidates {
     links: Vec<(u32, Link)>,
     trace_ids: Vec<u8>,
     texts: String,
+    /// Scratch memory for the labels of one event.
+    scratch: String,
 }
 
 #[derive(Debug, Clone)]
@@ -36,10 +38,17 @@ struct Candidate {
     time: EventTime,
     response_time: ResponseTime,
     outcome: Outcome,
-    /// Where the trace ID begins in `trace_ids`, and where the message and then the labels begin in `texts`.
-    starts: [u32; 2],
-    /// The lengths of the message and the labels.
-    lengths: [u16; 2],
+    /// Where the trace ID begins in `trace_ids`.
+    trace_id: u32,
+    message: Text,
+    labels: Text,
+}
+
+/// A range of the texts of [`Candidates`]. The default is empty.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Text {
+    start: u32,
+    end: u32,
 }
 
 enum Item<'a> {
@@ -77,16 +86,22 @@ fn threshold<T>(table: &mut HashTable<(u64, T)>, route: u64, window: u64, initia
 }
 
 impl Candidates {
-    /// Adds an event of the series with this number.
-    pub fn push(&mut self, series: u32, event: Exemplar<'_>) {
-        let Exemplar { time, response_time, outcome, trace_id, message, labels } = event;
-        let starts =
-            [self.trace_ids.len(), self.texts.len()].map(|start| u32::try_from(start).expect("tables are small"));
-        let lengths =
-            [message, labels].map(|text| u16::try_from(text.len()).expect("the texts of an exemplar are short"));
-        self.events.push(Candidate { series, time, response_time, outcome, starts, lengths });
-        self.trace_ids.extend_from_slice(trace_id.bytes());
-        self.texts.extend([message, labels]);
+    /// Adds an event of the series with this number. `labels` replaces the event's own.
+    pub fn push(&mut self, series: u32, event: &Exemplar<'_>, labels: Text) {
+        let Exemplar { time, response_time, outcome, .. } = *event;
+        let trace_id = place(self.trace_ids.len());
+        self.trace_ids.extend_from_slice(event.trace_id.bytes());
+        let message = self.add_text(event.message);
+        self.events.push(Candidate { series, time, response_time, outcome, trace_id, message, labels });
+    }
+
+    /// Adds the text of some labels, which many events can then refer to.
+    pub fn add_labels<'l>(&mut self, labels: impl Iterator<Item = (&'l str, &'l str)>) -> Text {
+        let mut text = std::mem::take(&mut self.scratch);
+        Exemplar::write_labels(labels, &mut text);
+        let added = self.add_text(&text);
+        self.scratch = text;
+        added
     }
 
     /// Like [`Candidates::push`] for a link.
@@ -132,17 +147,21 @@ impl Candidates {
         }
     }
 
-    fn get(&self, event: &Candidate) -> Exemplar<'_> {
-        let Candidate { time, response_time, outcome, starts: [trace_id, texts], lengths: [message, labels], .. } =
-            *event;
-        let (message, rest) = self.texts[texts as usize..].split_at(message.into());
-        Exemplar {
-            time,
-            response_time,
-            outcome,
-            trace_id: TraceId::at(&self.trace_ids[trace_id as usize..]),
-            message,
-            labels: &rest[..labels.into()],
-        }
+    fn add_text(&mut self, text: &str) -> Text {
+        let start = place(self.texts.len());
+        self.texts.push_str(text);
+        Text { start, end: place(self.texts.len()) }
     }
+
+    fn get(&self, event: &Candidate) -> Exemplar<'_> {
+        let Candidate { time, response_time, outcome, .. } = *event;
+        let [message, labels] =
+            [event.message, event.labels].map(|text| &self.texts[text.start as usize..text.end as usize]);
+        let trace_id = TraceId::at(&self.trace_ids[event.trace_id as usize..]);
+        Exemplar { time, response_time, outcome, trace_id, message, labels }
+    }
+}
+
+fn place(offset: usize) -> u32 {
+    u32::try_from(offset).expect("tables are small")
 }

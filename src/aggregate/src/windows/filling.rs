@@ -95,6 +95,7 @@ impl Filling {
             filled.hours.extend(in_flight.into_iter().flat_map(|table| table.filled_hours(app)));
             filled
         };
+        self.table.set_feature_level(arguments.partition.feature_level());
         self.table.set_window(arguments.partition.window());
         let first_hour = arguments.minute_limits().map(|limits| limits.first_hour);
         self.table.set_minutes_from(first_hour.map(|first| first.max(arguments.partition.minutes_from())));

@@ -1,25 +1,48 @@
 //! Resolves the label sets of one batch to series, so that an event needs one lookup for all its labels. Pure.
 
+use super::exemplars::{Candidates, Text};
 use super::labels::HashedLabel;
 use super::series::{Admission, SeriesName, SeriesNumbers};
 use hourmark_model::domain::{AppId, Hour, LabelName};
 use hourmark_model::format::{LabelSet, LabelTable};
 use std::ops::Range;
 
+/// A region shares the series of its instances while their app has at most this many. A query by region adds up all these series.
+const SHARING_INSTANCES_MAX: usize = 32;
+
 /// The label sets of a batch, and what they mean for the app whose events are being aggregated.
 pub struct ResolvedSets<'a> {
     table: &'a LabelTable<'a>,
-    labels: Vec<HashedLabel<'a>>,
-    /// Counts the apps so far. Results of earlier apps are outdated.
+    labels: Vec<BatchLabel<'a>>,
+    /// Whether the cluster allows a region to share the series of an instance.
+    may_share: bool,
+    /// Counts the apps so far. Results for earlier apps are outdated.
     app_number: u32,
-    /// The name of the label that shares the series of the app's routes.
-    per_route: &'static str,
-    /// By the number of the set.
+    /// The role of the label that shares the series of the app's routes.
+    per_route: Role,
+    /// The hour for which it was last decided whether the app's regions share series, and that decision.
+    shares: Option<(Hour, bool)>,
+    /// By the index of the set.
     sets: Vec<ResolvedSet>,
-    /// The numbers of the series of all sets. A set has the same places here as its labels have in the table.
+    /// The numbers of the series of all sets. A set begins at the same place here as its labels do in the table.
     series: Vec<u32>,
-    /// For each label, its series, and the app and hour for which that was looked up. Many sets share a label such as the region.
-    of_labels: Vec<Option<(u32, Hour, u32)>>,
+}
+
+struct BatchLabel<'a> {
+    label: HashedLabel<'a>,
+    role: Role,
+    /// The number of the app and the hour for which the label's own series was looked up, and that series.
+    series: Option<(u32, Hour, u32)>,
+}
+
+/// The names that matter for sharing series. Comparing these is faster than comparing texts.
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    Version,
+    Operation,
+    Instance,
+    Region,
+    Other,
 }
 
 #[derive(Clone, Default)]
@@ -30,37 +53,60 @@ struct ResolvedSet {
     /// The hour for which `series` was looked up, and whether that event had a route.
     context: Option<(Hour, bool)>,
     series: Range<u32>,
+    /// Where the app's candidates have the set as text.
+    text: Option<Text>,
+}
+
+impl Role {
+    fn of(name: &str) -> Role {
+        match name {
+            LabelName::VERSION => Role::Version,
+            LabelName::OPERATION => Role::Operation,
+            LabelName::INSTANCE => Role::Instance,
+            LabelName::REGION => Role::Region,
+            _ => Role::Other,
+        }
+    }
 }
 
 impl<'a> ResolvedSets<'a> {
     /// Returns the sets of a batch, of which none is resolved yet.
     pub fn new(table: &'a LabelTable<'a>) -> ResolvedSets<'a> {
+        let label = |(name, value): &(&'a str, &'a str)| BatchLabel {
+            label: HashedLabel::new(name, value),
+            role: Role::of(name),
+            series: None,
+        };
         ResolvedSets {
             table,
-            labels: table.labels().iter().map(|(name, value)| HashedLabel::new(name, value)).collect(),
+            labels: table.labels().iter().map(label).collect(),
+            may_share: false,
             app_number: 0,
-            per_route: "",
+            per_route: Role::Version,
+            shares: None,
             sets: vec![ResolvedSet::default(); table.set_count()],
             series: vec![0; table.member_count()],
-            of_labels: vec![None; table.labels().len()],
         }
     }
 
-    /// Returns what the sets stand for.
-    pub fn table(&self) -> &'a LabelTable<'a> {
-        self.table
+    /// Says whether the cluster allows a region to share the series of an instance.
+    pub fn with_sharing(self, may_share: bool) -> ResolvedSets<'a> {
+        ResolvedSets { may_share, ..self }
     }
 
     /// Returns the label with this index.
     pub fn label(&self, index: u32) -> &HashedLabel<'a> {
-        &self.labels[index as usize]
+        &self.labels[index as usize].label
     }
 
     /// Forgets what the sets meant for the previous app.
     #[inline]
     pub fn begin_app(&mut self, app: &str) {
-        self.app_number += 1;
-        self.per_route = LabelName::per_route(app);
+        if !self.sets.is_empty() {
+            self.app_number += 1;
+            self.per_route = Role::of(LabelName::per_route(app));
+            self.shares = None;
+        }
     }
 
     /// Returns the index of the set's label that shares the series of routes, see [`LabelName::per_route`].
@@ -88,16 +134,28 @@ impl<'a> ResolvedSets<'a> {
         &self.series[places.start as usize..places.end as usize]
     }
 
+    /// Returns where the app's candidates have a set as text, and adds it there if it is missing.
+    #[inline]
+    pub fn text(&mut self, set: LabelSet, candidates: &mut Candidates) -> Text {
+        let labels = self.table.of(set);
+        let Some(resolved) = self.current(set) else { return Text::default() };
+        *resolved.text.get_or_insert_with(|| candidates.add_labels(labels))
+    }
+
     /// Returns what a set means for the current app; `None` for the empty set.
     #[inline(always)]
-    fn current(&mut self, set: LabelSet) -> Option<&ResolvedSet> {
-        let resolved = &mut self.sets[set.index()?];
-        if resolved.app_number != self.app_number {
-            let mut members = self.table.members(set).iter().copied();
-            let per_route = members.rfind(|label| self.labels[*label as usize].name == self.per_route);
-            *resolved = ResolvedSet { app_number: self.app_number, per_route, ..ResolvedSet::default() };
+    fn current(&mut self, set: LabelSet) -> Option<&mut ResolvedSet> {
+        let index = set.index()?;
+        if self.sets[index].app_number != self.app_number {
+            let per_route = self.member(set, self.per_route);
+            self.sets[index] = ResolvedSet { app_number: self.app_number, per_route, ..ResolvedSet::default() };
         }
-        Some(resolved)
+        Some(&mut self.sets[index])
+    }
+
+    /// Returns the index of the set's label with this role.
+    fn member(&self, set: LabelSet, role: Role) -> Option<u32> {
+        self.table.members(set).iter().copied().find(|label| self.labels[*label as usize].role == role)
     }
 
     fn look_up(
@@ -108,25 +166,54 @@ impl<'a> ResolvedSets<'a> {
         numbers: &mut SeriesNumbers,
         admission: &mut Admission<'_>,
     ) -> Range<u32> {
-        let resolved = &mut self.sets[set.index().expect("the empty set has no series")];
+        let index = set.index().expect("the empty set has no series");
+        let in_route = self.sets[index].per_route.filter(|_| has_route);
+        let pair = self.member(set, Role::Instance).zip(self.member(set, Role::Region));
+        let pair = pair.filter(|_| self.shares(app, hour, admission));
         let start = self.table.places(set).start as u32;
         let mut end = start;
-        let in_route = resolved.per_route.filter(|_| has_route);
-        for label in self.table.members(set).iter().filter(|label| Some(**label) != in_route) {
-            let known = &mut self.of_labels[*label as usize];
-            let series = match *known {
-                Some((app_number, known_hour, series)) if (app_number, known_hour) == (self.app_number, hour) => series,
-                _ => {
-                    let name = SeriesName { route: None, label: Some(&self.labels[*label as usize]) };
+        for &label in self.table.members(set) {
+            self.series[end as usize] = match pair {
+                _ if Some(label) == in_route => continue,
+                Some((_, region)) if label == region => continue,
+                Some((instance, region)) if label == instance => {
+                    let name =
+                        SeriesName { route: None, label: Some(self.label(label)), region: Some(self.label(region)) };
                     numbers.number(app, name, hour, admission)
                 }
+                _ => self.own_series(label, hour, app, numbers, admission),
             };
-            *known = Some((self.app_number, hour, series));
-            self.series[end as usize] = series;
             end += 1;
         }
-        resolved.context = Some((hour, has_route));
-        resolved.series = start..end;
+        self.sets[index].context = Some((hour, has_route));
+        self.sets[index].series = start..end;
         start..end
+    }
+
+    /// Returns whether the app's regions share the series of their instances in this hour.
+    fn shares(&mut self, app: &AppId, hour: Hour, admission: &mut Admission<'_>) -> bool {
+        if self.may_share && self.shares.is_none_or(|(decided, _)| decided != hour) {
+            let instances = admission.labels.instances(app, hour, admission.stored_labels);
+            self.shares = Some((hour, instances <= SHARING_INSTANCES_MAX));
+        }
+        self.shares.is_some_and(|(_, shares)| shares)
+    }
+
+    /// Returns the series that has only this label. Many sets have the same label, so the result is remembered.
+    fn own_series(
+        &mut self,
+        label: u32,
+        hour: Hour,
+        app: &AppId,
+        numbers: &mut SeriesNumbers,
+        admission: &mut Admission<'_>,
+    ) -> u32 {
+        let BatchLabel { label, series: known, .. } = &mut self.labels[label as usize];
+        let series = match *known {
+            Some((app_number, known_hour, series)) if (app_number, known_hour) == (self.app_number, hour) => series,
+            _ => numbers.number(app, SeriesName { route: None, label: Some(label), region: None }, hour, admission),
+        };
+        *known = Some((self.app_number, hour, series));
+        series
     }
 }

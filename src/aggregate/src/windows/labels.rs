@@ -77,14 +77,8 @@ impl LabelPlaces {
         label: HashedLabel<'l>,
         stored: &StoredLabels<'_>,
     ) -> Option<HashedLabel<'l>> {
-        let key = (app.clone(), hour.day());
-        if !self.days.contains_key(&key) {
-            let loaded = self.load(app, hour.day(), stored);
-            self.days.insert(key.clone(), loaded);
-        }
-        let day = self.days.get_mut(&key).expect("it was just added");
-        day.table = self.table;
-        let slot = (hour.0 - hour.day().0) as usize + 1;
+        let day = self.day(app, hour.day(), stored);
+        let slot = slot_of(hour);
         let name = xxh3_64(label.name.as_bytes());
         if !LabelName::STANDARD.contains(&label.name) && !day.names.admit(name, slot, LABEL_NAMES_MAX) {
             return None;
@@ -98,11 +92,17 @@ impl LabelPlaces {
             label.value == LabelValue::OTHER || day.values.entry(name).or_default().admit(label.hash, slot, values_max);
         let admitted = if has_place { label } else { HashedLabel::new(label.name, LabelValue::OTHER) };
         if slot == SLOTS - 1
-            && let Some(next_day) = self.days.get_mut(&(key.0, Hour(hour.0 + 1)))
+            && let Some(next_day) = self.days.get_mut(&(app.clone(), Hour(hour.0 + 1)))
         {
             next_day.add(admitted, 1);
         }
         Some(admitted)
+    }
+
+    /// Returns how many instances of an app have a place in this hour or the one before it.
+    pub fn instances(&mut self, app: &AppId, hour: Hour, stored: &StoredLabels<'_>) -> usize {
+        let instances = self.day(app, hour.day(), stored).values.get(&xxh3_64(LabelName::INSTANCE.as_bytes()));
+        instances.map_or(0, |instances| instances.recent[slot_of(hour)].into())
     }
 
     /// Notes that a new table begins.
@@ -120,6 +120,18 @@ impl LabelPlaces {
         }
     }
 
+    /// Returns the places of a day, and notes that the current table uses them.
+    fn day(&mut self, app: &AppId, day: Hour, stored: &StoredLabels<'_>) -> &mut Day {
+        let key = (app.clone(), day);
+        if !self.days.contains_key(&key) {
+            let loaded = self.load(app, day, stored);
+            self.days.insert(key.clone(), loaded);
+        }
+        let places = self.days.get_mut(&key).expect("it was just added");
+        places.table = self.table;
+        places
+    }
+
     fn load(&self, app: &AppId, day: Hour, stored: &StoredLabels<'_>) -> Day {
         let mut loaded = Day::new(&stored(app, day));
         if let Some(before) = day.0.checked_sub(24).map(Hour) {
@@ -130,6 +142,11 @@ impl LabelPlaces {
         }
         loaded
     }
+}
+
+/// Returns the slot of an hour within its day.
+fn slot_of(hour: Hour) -> usize {
+    (hour.0 - hour.day().0) as usize + 1
 }
 
 impl Day {

@@ -88,12 +88,19 @@ impl Pass<'_> {
         let mut route = self.routes[index];
         if is_not_found {
             // A route that has events in this hour has its place.
-            if let Some(series) = app.by_route.series.current(SeriesName { route: Some(&route), label }, hour) {
+            if let Some(series) =
+                app.by_route.series.current(SeriesName { route: Some(&route), label, region: None }, hour)
+            {
                 return series;
             }
             route = admission.routes.name_of_not_found(&app.id, hour.day(), route, admission.stored_routes);
         }
-        let series = app.by_route.series.number(&app.id, SeriesName { route: Some(&route), label }, hour, admission);
+        let series = app.by_route.series.number(
+            &app.id,
+            SeriesName { route: Some(&route), label, region: None },
+            hour,
+            admission,
+        );
         if !is_not_found {
             self.last_series[index] = Some((context, series));
         }
@@ -102,7 +109,7 @@ impl Pass<'_> {
 
     /// Finds the candidates among the events that were added last.
     pub fn add_candidates(
-        &self,
+        &mut self,
         app: &mut OpenApp,
         events: &[(EventTime, ResponseTime)],
         details: &[Detail],
@@ -113,7 +120,6 @@ impl Pass<'_> {
         let first = self.series.len() - events.len();
         // The rotation tells an app from a route of the same name.
         let app_hash = open_apps::hash(app.id.as_str()).rotate_left(7);
-        let mut text = String::new();
         for (index, (&(time, response_time), &series)) in events.iter().zip(&self.series[first..]).enumerate() {
             if !self.minutes.contains(&Minute::at(time)) {
                 continue;
@@ -128,11 +134,9 @@ impl Pass<'_> {
             let event =
                 Exemplar { time, response_time, outcome: details[index].outcome, trace_id, message, labels: "" };
             if !(trace_id.is_none() && message.is_empty()) && thresholds.admit(route, &event) {
-                Exemplar::write_labels(
-                    self.label_sets.table().of(labels.get(index).copied().unwrap_or_default()),
-                    &mut text,
-                );
-                app.candidates.get_or_insert_default().push(series, Exemplar { labels: &text, ..event });
+                let candidates = app.candidates.get_or_insert_default();
+                let labels = self.label_sets.text(labels.get(index).copied().unwrap_or_default(), candidates);
+                candidates.push(series, &event, labels);
             }
         }
     }

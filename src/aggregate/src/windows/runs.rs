@@ -168,7 +168,7 @@ impl<'a> AppEncoder<'a> {
 fn write_key(app: &AppId, breakdown: &Breakdown, cell: CellKey, key: &mut Vec<u8>) {
     let (route, label) = breakdown.series.get(cell.series());
     SeriesKey::write(app, route, key);
-    if let Some(label) = label {
+    for label in label.into_iter().chain(breakdown.series.region(cell.series())) {
         SeriesKey::push_label(&label.name, &label.value, key);
     }
 }

@@ -42,7 +42,9 @@ fn add_app(
 ) {
     let is_in_time = |key: CellKey| selection.series.periods.has_hour(key.window().hour());
     let last_group = selection.series.last_route(&app.id).map(|group| group.as_str().as_bytes());
+    // The group, the window and the index in `rollups` of each cell. A cell can be in two groups.
     let mut grouped = Vec::new();
+    let mut rollups = Vec::new();
     for (index, breakdown) in app.breakdowns().enumerate() {
         let parts = |key: CellKey| breakdown.series.parts(key.series());
         if selection.needs_breakdowns()
@@ -60,18 +62,21 @@ fn add_app(
             }
         }
         if selection.has_groups() {
-            let is_on_page = |key| selection.group_of(parts(key)) > last_group && is_in_time(key);
+            let groups = |key| selection.groups_of(parts(key)).filter(|group| Some(*group) > last_group);
+            let is_on_page = |key| groups(key).next().is_some() && is_in_time(key);
             let cells =
                 breakdown.cells(|key| is_on_page(key).then(|| CellKey::new(window_of(key), key.series())), config);
-            grouped
-                .extend(cells.into_iter().map(|(key, rollup)| (selection.group_of(parts(key)), key.window(), rollup)));
+            for (key, rollup) in cells {
+                grouped.extend(groups(key).map(|group| (group, key.window(), rollups.len())));
+                rollups.push(rollup);
+            }
         }
     }
     grouped.sort_by_key(|(group, ..)| *group);
     for cells in grouped.chunk_by(|one, next| one.0 == next.0) {
-        let group = cells[0].0.map(group_name);
-        cells
-            .iter()
-            .for_each(|(_, window, rollup)| collector.add_window(&app.id, group.as_ref(), &window.minutes(), rollup));
+        let group = group_name(cells[0].0);
+        for (_, window, index) in cells {
+            collector.add_window(&app.id, Some(&group), &window.minutes(), &rollups[*index]);
+        }
     }
 }

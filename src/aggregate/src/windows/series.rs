@@ -4,7 +4,7 @@ use super::cells::SERIES_NUMBER_MAX;
 use super::labels::{HashedLabel, LabelPlaces, StoredLabels};
 use super::routes::{RouteName, RoutePlaces, StoredRoutes};
 use hashbrown::HashTable;
-use hourmark_model::domain::{AppId, Hour, Label, Route};
+use hourmark_model::domain::{AppId, Hour, Label, LabelName, Route};
 use hourmark_model::segment::SeriesParts;
 
 /// An estimate of the bytes that an entry of a run takes besides its key and its values.
@@ -23,6 +23,8 @@ pub struct Admission<'a> {
 pub struct SeriesName<'a> {
     pub route: Option<&'a RouteName<'a>>,
     pub label: Option<&'a HashedLabel<'a>>,
+    /// The region, if that shares the series of the instance in `label`.
+    pub region: Option<&'a HashedLabel<'a>>,
 }
 
 /// Series of one app, numbered from 1. The number 0 stands for neither a route nor a label.
@@ -39,6 +41,7 @@ pub struct SeriesNumbers {
 struct Series {
     route: Option<Route>,
     label: Option<Label>,
+    region: Option<Box<Label>>,
     hash: u64,
     /// The hour of its last event. Its label has a place in that hour, and its route on that day.
     hour: Hour,
@@ -47,7 +50,8 @@ struct Series {
 impl SeriesName<'_> {
     #[inline]
     fn hash(self) -> u64 {
-        self.route.map_or(0, |route| route.hash) ^ self.label.map_or(0, |label| label.hash)
+        let [label, region] = [self.label, self.region].map(|label| label.map_or(0, |label| label.hash));
+        self.route.map_or(0, |route| route.hash) ^ label ^ region
     }
 }
 
@@ -71,19 +75,21 @@ impl SeriesNumbers {
     /// Returns all numbers in the order of their keys, with 0 first.
     pub fn by_key(&self) -> Vec<u32> {
         let mut numbers: Vec<u32> = (0..=self.series.len() as u32).collect();
-        numbers.sort_unstable_by_key(|number| self.get(*number));
+        numbers.sort_unstable_by_key(|number| (self.get(*number), self.region(*number)));
         numbers
     }
 
     /// Like [`SeriesNumbers::by_key`] for series without routes, but only those of labels with at most `values_max` values.
+    ///
+    /// If instances are left out that have their regions with them, all regions are. Otherwise a region would have only some of its events.
     pub fn of_small_labels(&self, values_max: usize) -> Vec<u32> {
-        let name = |number: &u32| self.get(*number).1.map(|label| &label.name);
+        let name = |number: &u32| self.get(*number).1.map(|label| label.name.as_str());
         let all = self.by_key();
-        all.chunk_by(|one, next| name(one) == name(next))
-            .filter(|values| values.len() <= values_max)
-            .flatten()
-            .copied()
-            .collect()
+        let (small, large): (Vec<&[u32]>, Vec<&[u32]>) =
+            all.chunk_by(|one, next| name(one) == name(next)).partition(|values| values.len() <= values_max);
+        let lacks_regions = large.iter().copied().flatten().any(|number| self.region(*number).is_some());
+        let is_whole = |number: &&u32| !lacks_regions || name(number) != Some(LabelName::REGION);
+        small.into_iter().flatten().filter(is_whole).copied().collect()
     }
 
     /// Returns how many numbers there are, including 0.
@@ -97,6 +103,11 @@ impl SeriesNumbers {
         series.map_or((None, None), |series| (series.route.as_ref(), series.label.as_ref()))
     }
 
+    /// Returns the region that shares the series with this number.
+    pub fn region(&self, number: u32) -> Option<&Label> {
+        self.series[number.checked_sub(1)? as usize].region.as_deref()
+    }
+
     /// Returns a hash of the route and the label of the series with this number, which is the same in all tables.
     #[inline]
     pub fn hash(&self, number: u32) -> u64 {
@@ -106,7 +117,8 @@ impl SeriesNumbers {
     /// Like [`SeriesNumbers::get`], in the form that scans select by.
     pub fn parts(&self, number: u32) -> SeriesParts<'_> {
         let (route, label) = self.get(number);
-        SeriesParts::new(route, label)
+        let region = self.region(number).map(|region| region.value.as_str().as_bytes());
+        SeriesParts { region, ..SeriesParts::new(route, label) }
     }
 
     /// Returns an estimate of the bytes that the names take in a checkpoint, never less than half of them.
@@ -123,10 +135,11 @@ impl SeriesNumbers {
     #[inline(always)]
     fn find(&self, name: SeriesName<'_>) -> Option<u32> {
         let is_equal = |number: &u32| {
-            let Series { route, label, .. } = &self.series[*number as usize - 1];
+            let Series { route, label, region, .. } = &self.series[*number as usize - 1];
             route.as_ref().map(Route::as_str) == name.route.map(|route| route.name)
                 && label.as_ref().map(|label| (label.name.as_str(), label.value.as_str()))
                     == name.label.map(|label| (label.name, label.value))
+                && region.as_ref().map(|region| region.value.as_str()) == name.region.map(|region| region.value)
         };
         self.index.find(name.hash(), is_equal).copied()
     }
@@ -138,12 +151,13 @@ impl SeriesNumbers {
             let has_place = has_room && admission.routes.admit(app, hour.day(), *route, admission.stored_routes);
             if has_place { *route } else { RouteName::new(Route::OTHER) }
         });
-        let label = name.label.filter(|_| has_room);
-        let label = label.and_then(|label| admission.labels.admit(app, hour, *label, admission.stored_labels));
+        // The names `instance` and `region` always have a place, so a region never remains without its instance.
+        let [label, region] = [name.label, name.region]
+            .map(|label| admission.labels.admit(app, hour, *label.filter(|_| has_room)?, admission.stored_labels));
         if route.is_none() && label.is_none() {
             return 0;
         }
-        self.insert(app, SeriesName { route: route.as_ref(), label: label.as_ref() }, hour)
+        self.insert(app, SeriesName { route: route.as_ref(), label: label.as_ref(), region: region.as_ref() }, hour)
     }
 
     fn insert(&mut self, app: &AppId, name: SeriesName<'_>, hour: Hour) -> u32 {
@@ -151,7 +165,7 @@ impl SeriesNumbers {
         let is_first = self.last_hour.replace(hour) != Some(hour);
         let entry_bytes = ENTRY_BYTES
             + name.route.map_or(0, |route| route.name.len())
-            + name.label.map_or(0, |label| label.name.len() + label.value.len())
+            + name.label.iter().chain(&name.region).map(|label| label.name.len() + label.value.len()).sum::<usize>()
             + if is_first { app.as_str().len() } else { 0 };
         if let Some(number) = self.find(name) {
             let last = std::mem::replace(&mut self.series[number as usize - 1].hour, hour);
@@ -159,9 +173,10 @@ impl SeriesNumbers {
             return number;
         }
         let route = name.route.map(|route| Route::new(route.name).expect("a checked batch has valid routes"));
-        let label =
-            name.label.map(|label| Label::new(label.name, label.value).expect("a checked batch has valid labels"));
-        self.series.push(Series { route, label, hash: name.hash(), hour });
+        let [label, region] = [name.label, name.region].map(|label| {
+            label.map(|label| Label::new(label.name, label.value).expect("a checked batch has valid labels"))
+        });
+        self.series.push(Series { route, label, region: region.map(Box::new), hash: name.hash(), hour });
         self.bytes += entry_bytes;
         let number = u32::try_from(self.series.len()).expect("the number of series is limited");
         self.index.insert_unique(name.hash(), number, |number| self.series[*number as usize - 1].hash);

@@ -16,6 +16,7 @@ use super::routes::{RouteName, RoutePlaces};
 use super::scan;
 use super::series::Admission;
 use super::watermark::Watermark;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{
     Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, Minute, Outcome, ResponseTime, Rollup, SketchConfig, Window,
     is_companion,
@@ -47,6 +48,8 @@ pub struct WindowTable {
     minutes_from: Option<Hour>,
     /// A time that the leader knows to have been reached, in ms since the Unix epoch.
     confirmed_ms: u64,
+    /// Whether a region may share the series of an instance.
+    shares_regions: bool,
     /// Whether any batch had routes, outcomes or weights.
     has_details: bool,
     /// Whether any batch had labels.
@@ -88,6 +91,7 @@ impl Default for WindowTable {
             window: Window::Hour,
             minutes_from: None,
             confirmed_ms: 0,
+            shares_regions: false,
             has_details: false,
             has_labels: false,
             bytes: 0,
@@ -112,6 +116,13 @@ impl WindowTable {
     #[doc(hidden)]
     pub fn set_minutes_from(&mut self, first: Option<Hour>) {
         self.minutes_from = first;
+    }
+
+    /// Sets the cluster's feature level, which decides the series of the events that are aggregated from now on. Not part of the stable
+    /// interface.
+    #[doc(hidden)]
+    pub fn set_feature_level(&mut self, level: u16) {
+        self.shares_regions = level.supports(Feature::RegionsOfInstances);
     }
 
     /// Sets a time that has certainly been reached. Events up to the hour after it keep their minutes, whatever their stamp.
@@ -188,7 +199,7 @@ impl WindowTable {
                 routes,
                 last_series: vec![None; batch.routes().len()],
                 app_number: 0,
-                label_sets: ResolvedSets::new(batch.labels()),
+                label_sets: ResolvedSets::new(batch.labels()).with_sharing(self.shares_regions),
                 newest_ms: 0,
                 annotated: Batch::has_annotations(&part.batch).then_some(&batch),
                 series: Vec::new(),

@@ -185,6 +185,10 @@ features! {
     ///
     /// This is version 2 of a page.
     CompressedExemplars = 23,
+    /// Regions in the series of instances.
+    ///
+    /// Until then, each region has a series of its own.
+    RegionsOfInstances = 23,
 }
 
 impl Feature {

@@ -128,7 +128,7 @@ impl Checkpoint {
     /// Writes it, with breakdowns if there are any. These need feature level 5.
     pub fn encode_with(&self, breakdowns: Option<&Breakdowns>) -> Bytes {
         let Some(breakdowns) = breakdowns else {
-            return self.encode_rest(self.encode_head(VERSION), rollup::put);
+            return codec::seal(self.with_rest(self.encode_head(VERSION), rollup::put));
         };
         let mut out = self.encode_head(VERSION_WITH_BREAKDOWNS);
         put_limits(&mut out, breakdowns.limits);
@@ -136,18 +136,21 @@ impl Checkpoint {
         put_varint(&mut out, routes.len() as u128);
         routes.keys().for_each(|route| put_bytes(&mut out, route.as_str().as_bytes()));
         let mut cells = breakdowns.cells.iter();
-        self.encode_rest(out, |out, delta| {
+        codec::seal(self.with_rest(out, |out, delta| {
             rollup::put_scaled(out, delta);
             cell::put(out, cells.next().map_or(&[], Vec::as_slice), delta, &routes);
-        })
+        }))
     }
 
-    /// Writes it with encoded runs.
-    pub(crate) fn encode_with_runs(&self, limits: Option<MinuteLimits>, runs: &[u8]) -> Bytes {
-        let mut out = self.encode_head(VERSION_WITH_RUNS);
-        put_limits(&mut out, limits);
-        put_bytes(&mut out, runs);
-        self.encode_rest(out, rollup::put_scaled)
+    /// Writes it after `prefix`, with runs that consist of these pieces. The runs have megabytes, so they are copied only once.
+    pub(crate) fn encode_with_runs(&self, prefix: u8, limits: Option<MinuteLimits>, runs: &[&[u8]]) -> Bytes {
+        let mut head = self.encode_head(VERSION_WITH_RUNS);
+        put_limits(&mut head, limits);
+        put_varint(&mut head, runs.iter().map(|piece| piece.len() as u128).sum());
+        let rest = self.with_rest(Vec::new(), rollup::put_scaled);
+        let mut out = [&[&[prefix][..], &head], runs, &[&rest]].concat().concat();
+        codec::seal_in_place(&mut out[1..]);
+        out.into()
     }
 
     fn encode_head(&self, version: u8) -> Vec<u8> {
@@ -161,7 +164,8 @@ impl Checkpoint {
         out
     }
 
-    fn encode_rest(&self, mut out: Vec<u8>, mut put_delta: impl FnMut(&mut Vec<u8>, &Rollup)) -> Bytes {
+    /// Appends the deltas and the quarantined entries.
+    fn with_rest(&self, mut out: Vec<u8>, mut put_delta: impl FnMut(&mut Vec<u8>, &Rollup)) -> Vec<u8> {
         let apps = self.deltas.chunk_by(|one, other| one.0 == other.0);
         put_varint(&mut out, apps.clone().count() as u128);
         for hours in apps {
@@ -181,7 +185,7 @@ impl Checkpoint {
             put_bytes(&mut out, entry.reason.as_bytes());
             put_bytes(&mut out, &entry.payload);
         }
-        codec::seal(out)
+        out
     }
 
     /// Reads it without its breakdowns.

@@ -265,9 +265,14 @@ pub fn begin_for(version: u8, bytes: usize) -> Vec<u8> {
 
 /// Ends a sealed layout: writes the CRC32C of the version and of everything after the checksum.
 pub fn seal(mut bytes: Vec<u8>) -> Bytes {
-    let checksum = checksum_of(&bytes);
-    bytes[1..5].copy_from_slice(&checksum.to_le_bytes());
+    seal_in_place(&mut bytes);
     bytes.into()
+}
+
+/// Like [`seal`] for a layout within other bytes.
+pub(crate) fn seal_in_place(bytes: &mut [u8]) {
+    let checksum = checksum_of(bytes);
+    bytes[1..5].copy_from_slice(&checksum.to_le_bytes());
 }
 
 /// A sealed layout of one value in postcard.

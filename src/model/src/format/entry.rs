@@ -19,6 +19,7 @@
 //! | – part | each | events (varint), bytes of its batch (varint), has an identity (0 or 1), and if so: producer (length, bytes), sequence (varint), body hash (8, little endian), earliest and latest event time its lines were read with (varints, ms since the epoch) |
 //! | batches | | of the parts, one after the other; a part without events has none |
 
+use super::MinuteLimits;
 use super::batch::{BATCH_BYTES_MAX, WEIGHTED_BATCH_BYTES_MAX};
 use super::cell::Breakdowns;
 use super::checkpoint::{Checkpoint, DELTA_RATIO, DETAILED_DELTA_RATIO};
@@ -158,11 +159,12 @@ impl Entry {
 
     /// Writes the entry of a checkpoint that may have breakdowns.
     pub fn encode_checkpoint(checkpoint: &Checkpoint, breakdowns: Option<&Breakdowns>) -> Bytes {
-        Entry::of_checkpoint(&checkpoint.encode_with(breakdowns))
+        [&[KIND_CHECKPOINT], &*checkpoint.encode_with(breakdowns)].concat().into()
     }
 
-    pub(crate) fn of_checkpoint(encoded: &[u8]) -> Bytes {
-        [&[KIND_CHECKPOINT], encoded].concat().into()
+    /// Like [`Entry::encode_checkpoint`], with runs that consist of these pieces.
+    pub(crate) fn encode_with_runs(checkpoint: &Checkpoint, limits: Option<MinuteLimits>, runs: &[&[u8]]) -> Bytes {
+        checkpoint.encode_with_runs(KIND_CHECKPOINT, limits, runs)
     }
 
     /// Writes an entry.

@@ -32,6 +32,9 @@ pub enum Bucket {
 /// For its route and for each of its labels, an event is in exactly one series that has it. If it has a route and a version, that is the
 /// same series, so versions take hardly any space. A route or a version is therefore the sum of all series that have it. In a
 /// companion, the operation takes the place of the version.
+///
+/// Likewise, a region can share the series of an instance, because an instance has only one region. It can also have series of its own,
+/// and is the sum of both kinds. Sharing needs [`Feature::RegionsOfInstances`](crate::compat::Feature::RegionsOfInstances).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SeriesKey<'a>(pub &'a [u8]);
 
@@ -42,6 +45,8 @@ pub struct SeriesParts<'a> {
     pub route: Option<&'a [u8]>,
     /// The name and the value of its label.
     pub label: Option<(&'a [u8], &'a [u8])>,
+    /// The region, if that shares the series of an instance.
+    pub region: Option<&'a [u8]>,
 }
 
 impl<'a> SeriesParts<'a> {
@@ -50,12 +55,19 @@ impl<'a> SeriesParts<'a> {
         SeriesParts {
             route: route.map(|route| route.as_str().as_bytes()),
             label: label.map(|label| (label.name.as_str().as_bytes(), label.value.as_str().as_bytes())),
+            region: None,
         }
     }
 
-    /// Returns the value of its label, if that has this name.
+    /// Returns the names and the values of its labels.
+    #[inline]
+    pub fn labels(self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        self.label.into_iter().chain(self.region.map(|region| (LabelName::REGION.as_bytes(), region)))
+    }
+
+    /// Returns the value of its label with this name.
     pub fn value_of(self, name: &LabelName) -> Option<&'a [u8]> {
-        self.label.filter(|label| label.0 == name.as_str().as_bytes()).map(|(_, value)| value)
+        self.labels().find(|label| label.0 == name.as_str().as_bytes()).map(|(_, value)| value)
     }
 }
 
@@ -160,12 +172,17 @@ impl<'a> SeriesKey<'a> {
         [app.as_str().as_bytes(), &[END, EQUALS]].concat()
     }
 
+    /// Returns whether a label can follow a route or another label in the keys of an app, so that its series have no common prefix.
+    pub fn is_scattered(app: &AppId, name: &str) -> bool {
+        name == LabelName::per_route(app.as_str()) || name == LabelName::REGION
+    }
+
     /// Returns what the keys of an app's erased series begin with. Other keys may begin with it too.
     pub fn erased_prefix(app: &AppId, erased: &ErasedSeries) -> Vec<u8> {
         let route = if let ErasedSeries::Route(route) = erased { Some(route) } else { None };
         // In a companion, any call site may name the route.
         let mut prefix = SeriesKey::encode(app, route.filter(|_| !is_companion(app.as_str())));
-        if let Some(name) = erased.label_name().filter(|name| *name != LabelName::per_route(app.as_str())) {
+        if let Some(name) = erased.label_name().filter(|name| !SeriesKey::is_scattered(app, name)) {
             prefix.extend_from_slice(name.as_bytes());
             prefix.push(EQUALS);
         }
@@ -209,20 +226,24 @@ impl<'a> SeriesKey<'a> {
         (route, &labels[route.map_or(0, |route| route.len() + 2)..])
     }
 
-    /// Returns its route and its first other label. No release writes a second one.
+    /// Returns its route and its labels. The only second label that any release writes is a region.
     pub fn parts(self) -> SeriesParts<'a> {
         let (route, others) = self.labels();
         let mut texts = others.split(|byte| matches!(*byte, EQUALS | END));
-        SeriesParts { route, label: texts.next().zip(texts.next()) }
+        let label = texts.next().zip(texts.next());
+        SeriesParts { route, label, region: texts.nth(1) }
     }
 
     /// Returns the key with `(other)` in place of its erased route or value; `None` if it is not one of the erased series.
     pub fn after_erasing(self, erased: &ErasedSeries) -> Option<Vec<u8>> {
-        let SeriesParts { route, label } = self.parts();
-        let (start, text) = match (route, label) {
-            (Some(route), _) if erased.has_route(route) => (self.whole_app().0.len() + 1, route),
-            (_, Some((name, value))) if erased.has_label(name, value) => {
+        let SeriesParts { route, label, region } = self.parts();
+        let (start, text) = match (route, label, region) {
+            (Some(route), ..) if erased.has_route(route) => (self.whole_app().0.len() + 1, route),
+            (_, Some((name, value)), _) if erased.has_label(name, value) => {
                 (self.0.len() - self.labels().1.len() + name.len() + 1, value)
+            }
+            (.., Some(region)) if erased.has_label(LabelName::REGION.as_bytes(), region) => {
+                (self.0.len() - 1 - region.len(), region)
             }
             _ => return None,
         };
@@ -238,10 +259,10 @@ impl<'a> SeriesKey<'a> {
         self.0.get(self.whole_app().0.len()) == Some(&EQUALS)
     }
 
-    /// Returns its label besides the route.
-    pub fn label(self) -> Option<Label> {
-        let (name, value) = self.parts().label?;
-        Label::new(str::from_utf8(name).ok()?, str::from_utf8(value).ok()?).ok()
+    /// Returns its labels besides the route.
+    pub fn other_labels(self) -> impl Iterator<Item = Label> {
+        let label = |(name, value)| Label::new(str::from_utf8(name).ok()?, str::from_utf8(value).ok()?).ok();
+        self.parts().labels().filter_map(label)
     }
 
     /// Returns its route.

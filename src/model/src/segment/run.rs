@@ -10,7 +10,7 @@ use super::merge::{Entries, is_quiet};
 use super::page::PageWriter;
 use super::sample::Sample;
 use crate::domain::{EXACT_VALUES_MAX, Hour, Rollup, SketchConfig};
-use crate::format::codec::{Reader, put_bytes, put_varint};
+use crate::format::codec::{Reader, put_varint};
 use crate::format::{Checkpoint, CheckpointReader, Entry, Error, MinuteLimits};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -188,13 +188,19 @@ impl RunsWriter {
 /// The deltas must say whether they [have minutes](Rollup::has_minutes). Replicas expire the minutes before `limits.first_hour`, and ignore
 /// its `bytes_max`.
 pub fn checkpoint_entry(checkpoint: &Checkpoint, limits: Option<MinuteLimits>, runs: &Runs) -> Bytes {
-    let mut bytes = Vec::with_capacity(runs.values().flatten().map(|page| page.len() + 16).sum());
+    // Each page with the bytes before it, and then what follows the last page.
+    let mut framed: Vec<(Vec<u8>, &[u8])> = Vec::new();
+    let mut before = Vec::new();
     for (bucket, pages) in runs {
-        bytes.extend_from_slice(&bucket.to_bytes());
-        put_varint(&mut bytes, pages.len() as u128);
-        pages.iter().for_each(|page| put_bytes(&mut bytes, page));
+        before.extend_from_slice(&bucket.to_bytes());
+        put_varint(&mut before, pages.len() as u128);
+        for page in pages {
+            put_varint(&mut before, page.len() as u128);
+            framed.push((std::mem::take(&mut before), page));
+        }
     }
-    Entry::of_checkpoint(&checkpoint.encode_with_runs(limits, &bytes))
+    let pieces = framed.iter().flat_map(|(before, page)| [before.as_slice(), page]).chain([before.as_slice()]);
+    Entry::encode_with_runs(checkpoint, limits, &Vec::from_iter(pieces))
 }
 
 /// Returns a copy of a checkpoint's runs, whose pages are not checked yet; `None` if it has an earlier version.

@@ -88,8 +88,8 @@ impl Partition for Wrong {
         self.0.has_segments()
     }
 
-    fn compresses_exemplars(&self) -> bool {
-        self.0.compresses_exemplars()
+    fn feature_level(&self) -> u16 {
+        self.0.feature_level()
     }
 
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {

@@ -59,9 +59,24 @@ pub struct Cache {
 #[derive(Default)]
 pub struct Entries {
     pub series: Vec<Series>,
-    pub labels: Vec<(RawLabels<'static>, Option<LabelSet>)>,
+    pub labels: Vec<RawLabels<'static>>,
+    /// The number that each of `labels` has in the current batch, once it has one.
+    pub label_sets: Vec<Option<LabelSet>>,
+    /// The indexes of `label_sets` that have a number, and the numbering to which these numbers belong.
+    pub numbered_sets: Vec<u32>,
+    pub numbering: Option<u64>,
     /// The number that each app and each route has in the current batch, once it has one. Many series share a name.
     pub names: Vec<Option<u32>>,
+}
+
+impl Entries {
+    /// Forgets the numbers of label sets, unless they belong to this [numbering](hourmark_model::format::LabelSets::numbering).
+    #[inline]
+    pub fn use_numbering(&mut self, numbering: u64) {
+        if self.numbering.replace(numbering) != Some(numbering) {
+            self.numbered_sets.drain(..).for_each(|index| self.label_sets[index as usize] = None);
+        }
+    }
 }
 
 /// What events have in common apart from their labels.
@@ -159,7 +174,8 @@ impl Cache {
             self.entries.series.push(series);
         }
         if !keys.labels.is_empty() && !is_full(&self.labels) && self.labels.insert(keys.labels, 0) {
-            self.entries.labels.push((record.optional.labels.to_static(), None));
+            self.entries.labels.push(record.optional.labels.to_static());
+            self.entries.label_sets.push(None);
         }
     }
 

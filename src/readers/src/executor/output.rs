@@ -32,12 +32,11 @@ pub trait Output {
     fn finish(&mut self, _entries: &mut Entries) {}
 }
 
-/// Appends to the columns of the sink's batch. Its fields list the cache entries that hold numbers of this batch, so that they can be
-/// reset.
+/// Appends to the columns of the sink's batch.
 #[derive(Default)]
 pub struct Columns {
+    /// The names in the cache that hold numbers of this batch, so that they can be reset.
     names: Vec<u32>,
-    labels: Vec<u32>,
 }
 
 impl Columns {
@@ -46,10 +45,10 @@ impl Columns {
     #[inline(never)]
     fn push_named(&mut self, number: u64, hit: &Hit, entries: &mut Entries, sink: &mut Sink<'_>) -> bool {
         let Some(series) = entries.series[hit.series as usize].unless_skipped(sink) else { return false };
-        let labels = entries.labels.get_mut(hit.labels as usize).map_or(LabelSet::EMPTY, |(labels, set)| {
+        let labels = entries.label_sets.get_mut(hit.labels as usize).map_or(LabelSet::EMPTY, |set| {
             *set.get_or_insert_with(|| {
-                self.labels.push(hit.labels);
-                sink.label_set(labels)
+                entries.numbered_sets.push(hit.labels);
+                sink.label_set(&entries.labels[hit.labels as usize])
             })
         });
         let details = Details { outcome: series.outcome, weight: series.weight, ..Details::default() };
@@ -68,12 +67,13 @@ impl Columns {
 
 impl Output for Columns {
     fn hits(&mut self, first: u64, hits: &[Hit], text: &[u8], entries: &mut Entries, sink: &mut Sink<'_>) {
+        entries.use_numbering(sink.label_sets().numbering());
         for (number, hit) in (first..).zip(hits) {
             let series = &entries.series[hit.series as usize];
             if let [Some(Some(app)), Some(Some(route))] =
                 series.name_indexes.map(|index| entries.names.get(index as usize).copied())
                 && let Some(labels) =
-                    entries.labels.get(hit.labels as usize).map_or(Some(LabelSet::EMPTY), |(_, set)| *set)
+                    entries.label_sets.get(hit.labels as usize).copied().unwrap_or(Some(LabelSet::EMPTY))
                 && !sink.needs_app(hit.time, labels)
             {
                 let detail = Detail { route, outcome: series.outcome, weight: series.weight };
@@ -93,6 +93,5 @@ impl Output for Columns {
 
     fn finish(&mut self, entries: &mut Entries) {
         self.names.iter().for_each(|index| entries.names[*index as usize] = None);
-        self.labels.iter().for_each(|index| entries.labels[*index as usize].1 = None);
     }
 }

@@ -42,7 +42,9 @@ impl Pool {
         }
         let weight_field = if let Syntax::Native { weight_field } = syntax { weight_field } else { None };
         let settings = (sink.templates().clone(), weight_field.map(str::to_owned), sink.route_kind());
-        let mut executor = self.take(&settings).unwrap_or_else(|| Box::new(Executor::new(syntax, &settings.0)));
+        let mut executor = self
+            .take(&settings, sink.label_sets().numbering())
+            .unwrap_or_else(|| Box::new(Executor::new(syntax, &settings.0)));
         let hits = executor.read(syntax, text, sink, &mut Columns::default());
         lock(&self.executors).push((settings, executor));
         hits
@@ -56,9 +58,11 @@ impl Pool {
         result
     }
 
-    fn take(&self, settings: &Settings) -> Option<Box<Executor>> {
+    /// Takes an idle executor with these settings. One that knows the numbers of label sets in this numbering is preferred.
+    fn take(&self, settings: &Settings, numbering: u64) -> Option<Box<Executor>> {
         let mut idle = lock(&self.executors);
-        let found = idle.iter().rposition(|(known, _)| known == settings);
+        let suitable = (0..idle.len()).filter(|index| idle[*index].0 == *settings);
+        let found = suitable.max_by_key(|index| idle[*index].1.numbering() == Some(numbering));
         if found.is_none() && idle.len() > SPARE_MAX {
             idle.remove(0);
         }

@@ -61,6 +61,11 @@ impl Executor {
         self
     }
 
+    /// Returns the numbering of label sets whose numbers it has in its cache.
+    pub fn numbering(&self) -> Option<u64> {
+        self.cache.entries.numbering
+    }
+
     /// Passes the valid lines to `output`, and reports the other lines to `sink`. Returns how many lines did not need the reference reader.
     pub fn read(&mut self, syntax: Syntax<'_>, text: &[u8], sink: &mut Sink<'_>, output: &mut dyn Output) -> u64 {
         let Executor { program: Some(program), cache, hits, deferred, credit } = self else {

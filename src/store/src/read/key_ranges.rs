@@ -12,7 +12,7 @@ pub fn of_total(app: &AppId, selection: &PageSelection) -> Vec<u8> {
 }
 
 /// Returns the prefix of the series in all groups, if their keys are ordered by group. Versions and operations are scattered among
-/// the routes instead.
+/// the routes instead, and regions among the instances.
 pub fn of_ordered_groups(app: &AppId, selection: &PageSelection) -> Option<Vec<u8>> {
     match &selection.labels {
         LabelFilter::Merged | LabelFilter::One(_) => Some(SeriesKey::routes_prefix(app)),
@@ -41,5 +41,5 @@ fn prefix(app: &AppId, route: Option<&Route>, label: Option<(&LabelName, &LabelV
 }
 
 fn is_scattered(app: &AppId, route: Option<&Route>, name: &LabelName) -> bool {
-    route.is_none() && name.as_str() == LabelName::per_route(app.as_str())
+    route.is_none() && SeriesKey::is_scattered(app, name.as_str())
 }

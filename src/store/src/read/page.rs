@@ -285,7 +285,7 @@ impl<'a> PageBuilder<'a> {
                 bytes += chunk.0.len();
                 // A shorter key is the app's own key. It carries the events that an erased series has left to the app.
                 let is_own = key.0.len() >= start.len()
-                    && (!selection.is_filtered() || selection.group_of(key.parts()) == Some(name));
+                    && (!selection.is_filtered() || selection.groups_of(key.parts()).any(|group| group == name));
                 if is_own {
                     slices_of(&mut self.slices, selection, bucket).add(bucket, chunk, windows, self.sketch)
                 } else {
@@ -342,8 +342,8 @@ impl<'a> PageBuilder<'a> {
                 if selection.is_overflow(parts) && chunk.windows()? & windows != 0 {
                     self.collector.note_overflow();
                 }
-                let group = selection.group_of(parts).filter(|group| Some(*group) > after);
-                group.map_or(Ok(()), |group| groups.add(bucket, group, chunk, windows))
+                let mut on_page = selection.groups_of(parts).filter(|group| Some(*group) > after);
+                on_page.try_for_each(|group| groups.add(bucket, group, chunk, windows))
             })?;
             groups.flush(bucket).map_err(|error| damage_among(self.cursors.of(bucket), &error))?;
         }

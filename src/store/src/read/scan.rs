@@ -36,7 +36,10 @@ impl Reader {
 
     /// Returns the routes of an app that have rollups on the UTC day that begins with `day`.
     pub fn routes(&self, app: &AppId, day: Hour) -> Result<Vec<Route>, Error> {
-        Ok(self.names_in_day(&SeriesKey::routes_prefix(app), day, |key| key.route())?.into_keys().collect())
+        Ok(self
+            .names_in_day(&SeriesKey::routes_prefix(app), day, |key| Vec::from_iter(key.route()))?
+            .into_keys()
+            .collect())
     }
 
     /// Returns the names that `name_of` extracts from the keys with a prefix. Each name comes with the hours of the day in which it
@@ -45,7 +48,7 @@ impl Reader {
         &self,
         prefix: &[u8],
         day: Hour,
-        name_of: fn(SeriesKey<'_>) -> Option<T>,
+        names_of: fn(SeriesKey<'_>) -> Vec<T>,
     ) -> Result<BTreeMap<T, WindowSet>, Error> {
         let bucket = Bucket::Day(day);
         let (_, names) = self.consistently(
@@ -54,7 +57,7 @@ impl Reader {
                 let mut names = BTreeMap::new();
                 cursors.visit_prefix((bucket, bucket.windows()), prefix, &mut |key, chunk, windows| {
                     let hours = chunk.windows()? & windows;
-                    if let Some(name) = name_of(key).filter(|_| hours != 0) {
+                    for name in names_of(key).into_iter().filter(|_| hours != 0) {
                         *names.entry(name).or_default() |= hours;
                     }
                     Ok(())
@@ -153,7 +156,7 @@ impl Reader {
 
 /// Returns the labels that an app has on the UTC day that begins with `day`, each with its hours.
 pub fn stored_labels(reader: &Reader, app: &AppId, day: Hour) -> Result<BTreeMap<Label, WindowSet>, Error> {
-    reader.names_in_day(&SeriesKey::encode(app, None), day, |key| key.label())
+    reader.names_in_day(&SeriesKey::encode(app, None), day, |key| key.other_labels().collect())
 }
 
 /// Returns a page of a scan.

@@ -20,7 +20,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// The model treats the route as a label. Keys of `zone` follow those of the version.
-const NAMES: [&str; 4] = ["route", "instance", "version", "zone"];
+const NAMES: [&str; 5] = ["route", "instance", "region", "version", "zone"];
 
 #[derive(Debug, Clone)]
 struct Event {
@@ -187,18 +187,26 @@ fn runs(added: &[Event]) -> Runs {
     for event in added {
         let route = event.labels.get("route").copied().and_then(Route::new);
         let labels = event.labels.iter().filter_map(|(name, value)| Label::new(name, value).ok());
-        let (mut paired, apart): (Vec<_>, Vec<_>) =
+        let (mut paired, mut apart): (Vec<_>, Vec<_>) =
             labels.partition(|label| route.is_some() && label.name.is_version());
+        // Some regions share the series of their instance, and others have their own.
+        let shares = event.labels.contains_key("instance") && event.value % 3 != 0;
+        let region = apart.extract_if(.., |label| shares && label.name.as_str() == "region").next();
         for (route, label) in apart.into_iter().map(|label| (None, Some(label))).chain([(route, paired.pop())]) {
             let follows_routes = route.is_none() && label.is_some();
-            let minutes = all.entry((event.app, follows_routes, route, label)).or_default();
+            let region =
+                region.clone().filter(|_| label.as_ref().is_some_and(|label| label.name.as_str() == "instance"));
+            let minutes = all.entry((event.app, follows_routes, route, label, region)).or_default();
             record(minutes.entry(event.minute).or_default(), event.value);
         }
     }
     let mut writer = RunsWriter::new(&SKETCH);
-    for ((app, _, route, label), minutes) in all {
+    for ((app, _, route, label, region), minutes) in all {
         let mut key = segment::SeriesKey::encode(&name(app), route.as_ref());
-        label.inspect(|label| segment::SeriesKey::push_label(&label.name, &label.value, &mut key));
+        label
+            .iter()
+            .chain(&region)
+            .for_each(|label| segment::SeriesKey::push_label(&label.name, &label.value, &mut key));
         let cells = minutes.iter().map(|(at, rollup)| (minute(*at).hour(), Some(minute(*at).place()), rollup));
         writer.add_rollups(segment::SeriesKey(&key), &Vec::from_iter(cells)).unwrap();
     }
@@ -212,7 +220,7 @@ fn labeled(minute: u32) -> Event {
 /// Sparse events, and dense ones that make sketches.
 fn some_events() -> impl Strategy<Value = Vec<Event>> {
     let event = || {
-        let values = prop::array::uniform4(select(vec!["", "a", "ab", "b"]));
+        let values = prop::array::uniform5(select(vec!["", "a", "ab", "b"]));
         (0u8..2, 0u32..240, 0u64..1000, values).prop_map(|(app, minute, value, values)| {
             let labels = NAMES.into_iter().zip(values).filter(|(_, value)| !value.is_empty()).collect();
             Event { app, minute, value, labels }
@@ -226,7 +234,7 @@ type Erasure = (&'static str, u32, Option<ErasedSeries>);
 
 fn some_erasure() -> impl Strategy<Value = Erasure> {
     let mut series = vec![None, Route::new("a").map(ErasedSeries::Route), Route::new("b").map(ErasedSeries::Route)];
-    for name in ["instance", "version"] {
+    for name in ["instance", "region", "version"] {
         series.push(Some(ErasedSeries::Value(Label::new(name, "a").unwrap())));
         series.push(Some(ErasedSeries::AllValues(name.parse().unwrap())));
     }

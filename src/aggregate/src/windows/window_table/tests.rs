@@ -3,10 +3,10 @@
 use super::*;
 use crate::checkpoint_entry::{self, Format};
 use bytes::Bytes;
-use hourmark_model::domain::{Details, Event, MS_PER_HOUR, Quantile, ROUTES_MAX, Route, Statistic, Weight};
+use hourmark_model::domain::{Details, Event, Label, MS_PER_HOUR, Quantile, ROUTES_MAX, Route, Statistic, Weight};
 use hourmark_model::format::{BatchBuilder, Part};
 use hourmark_model::segment::{self, ALL_WINDOWS, Bucket, CellSum, Decoder, PageReader};
-use hourmark_scan::{AppFilter, RouteFilter, Spans};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -58,7 +58,14 @@ fn labeled_table_of(
     mut table: WindowTable,
 ) -> WindowTable {
     table.set_minutes_from(Some(Hour(24)));
-    for events in events.chunks(ENTRY_EVENTS) {
+    for entry in labeled_entries(events, labels, padding) {
+        aggregate(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, 999 * HOUR)).unwrap();
+    }
+    table
+}
+
+fn labeled_entries(events: &[Detailed], labels: &[(&str, u64)], padding: usize) -> impl Iterator<Item = EventsEntry> {
+    events.chunks(ENTRY_EVENTS).map(move |events| {
         let mut batch = BatchBuilder::default();
         for (app, route, minute, value, status, weight) in events {
             let (outcome, weight) = (Outcome::new(Some(*status), None), Weight((*weight).try_into().unwrap()));
@@ -72,10 +79,8 @@ fn labeled_table_of(
             batch.label_last(set);
         }
         let part = Part { identity: None, events: events.len() as u32, batch: batch.finish() };
-        let entry = EventsEntry { stamp_ms: 999 * HOUR, ..entry(vec![part]) };
-        aggregate(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, 999 * HOUR)).unwrap();
-    }
-    table
+        EventsEntry { stamp_ms: 999 * HOUR, ..entry(vec![part]) }
+    })
 }
 
 fn checkpoint(table: &WindowTable, has_runs: bool, bytes_max: usize) -> (format::Checkpoint, Bytes) {
@@ -179,7 +184,7 @@ fn the_label_with_the_most_values_gives_way_first_and_only_in_its_app() {
         let cells = cells_in(&entry);
         let keys = cells.keys().map(|(key, ..)| segment::SeriesKey(key));
         let labels: std::collections::BTreeSet<_> =
-            keys.filter_map(|key| Some((key.app_name(), key.label()?.name))).collect();
+            keys.flat_map(|key| key.other_labels().map(move |label| (key.app_name(), label.name))).collect();
         assert_eq!(labels.len(), labels_of_both_apps, "{labels:?}");
         bytes_max = entry.len() - 1;
     }
@@ -190,6 +195,53 @@ fn a_table_of_several_entries_gives_up_no_detail() {
     let events: Vec<_> = (0..=ENTRY_EVENTS as u64).map(|value| (0, 1, 1440, value, 200, 1)).collect();
     let table = labeled_table_of(&events, &[("instance", 20)], 0, WindowTable::default());
     assert_eq!(checkpoint(&table, true, 1).1, checkpoint(&table, true, usize::MAX).1);
+}
+
+fn sharing_regions() -> WindowTable {
+    let mut table = WindowTable::default();
+    table.set_feature_level(hourmark_model::compat::FEATURE_LEVEL);
+    table
+}
+
+/// Returns the names of the labels of each series in a checkpoint, if it has any.
+fn label_names(entry: &Bytes) -> std::collections::BTreeSet<String> {
+    let names = |key| Vec::from_iter(segment::SeriesKey(key).other_labels().map(|label| label.name.to_string()));
+    cells_in(entry).keys().map(|(key, ..)| names(key).join("+")).filter(|names| !names.is_empty()).collect()
+}
+
+#[test]
+fn a_region_shares_the_series_of_few_instances_and_is_never_stored_in_part() {
+    let events: Vec<_> = (0..ENTRY_EVENTS as u64).map(|value| (0, 1, 1440, value, 200, 1)).collect();
+    let table = labeled_table_of(&events, &[("instance", 20), ("region", 3)], 0, sharing_regions());
+    let (_, whole) = checkpoint(&table, true, usize::MAX);
+    assert_eq!(Vec::from_iter(label_names(&whole)), ["instance", "instance+region", "region"]);
+    assert_eq!(label_names(&checkpoint(&table, true, whole.len() - 1).1), [].into());
+
+    // The second entry begins with 100 known instances, in the next hour.
+    let later = events.iter().map(|(app, route, _, value, ..)| (*app, *route, 1500, *value, 200, 1));
+    let events: Vec<_> = events.iter().copied().chain(later).collect();
+    let mut places = LabelPlaces::default();
+    let mut table = sharing_regions();
+    for entry in labeled_entries(&events, &[("instance", 100), ("region", 2)], 0) {
+        let none = FilledHours { span: ALL_HOURS, hours: Vec::new() };
+        let history = History {
+            imports: &mut Imports::default(),
+            thresholds: &mut Thresholds::default(),
+            earlier: &|_, _| none.clone(),
+            admission: Admission {
+                routes: &mut RoutePlaces::default(),
+                stored_routes: &|_, _| Vec::new(),
+                labels: &mut places,
+                stored_labels: &|_, _| BTreeMap::new(),
+            },
+        };
+        table
+            .aggregate_after(history, &entry, &Acceptance::All, &mut Watermark::new(0, HOUR), &SketchConfig::default())
+            .unwrap();
+        let cells = cells_in(&checkpoint(&table, true, usize::MAX).1);
+        let shared = cells.keys().filter(|(key, ..)| segment::SeriesKey(key).parts().region.is_some());
+        assert_eq!(std::collections::BTreeSet::from_iter(shared.map(|(.., hour)| hour)).len(), 1);
+    }
 }
 
 /// Events that are scattered over days, and others in a few cells, which fill up.
@@ -231,6 +283,22 @@ proptest! {
             let found = checkpoint.deltas.into_iter().map(|(app, hour, delta)| ((app, hour), numbers(&delta)));
             prop_assert_eq!(BTreeMap::from_iter(found), hours.iter().map(|(key, sum)| (key.clone(), numbers(sum))).collect());
             prop_assert!(2 * table.bytes() + 64 >= entry.len(), "{} said, {} taken", table.bytes(), entry.len());
+        }
+    }
+
+    #[test]
+    fn scans_of_a_table_do_not_depend_on_whether_regions_share_series(events in detailed_events(), values in 1u64..25) {
+        let labels = [("version", 2), ("instance", values), ("region", 3)];
+        let tables = [WindowTable::default(), sharing_regions()].map(|empty| labeled_table_of(&events, &labels, 0, empty));
+        let filters = ["instance", "region"].into_iter().flat_map(|label| {
+            [LabelFilter::Each(label.parse().unwrap()), LabelFilter::One(Label::new(label, &name(1, 0)).unwrap())]
+        });
+        for labels in filters.chain([LabelFilter::Names, LabelFilter::Merged]) {
+            let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+            let series = SeriesSelection::new(apps, Spans(vec![Minute(0)..Minute(1440), Minute(1440)..Minute(1441)]), usize::MAX - 1);
+            let selection = PageSelection { labels, ..series.into() };
+            let [apart, shared] = tables.each_ref().map(|table| table.page(&selection, &SketchConfig::default()));
+            prop_assert_eq!(apart, shared);
         }
     }
 

@@ -156,7 +156,8 @@ impl BatchBuilder {
         self.set_last_detail(detail);
     }
 
-    /// Returns what numbers the sets of labels. The numbers are valid until the builder is emptied. Not part of the stable interface.
+    /// Returns what numbers the sets of labels. The numbers are valid until their [numbering](LabelSets::numbering) changes. Not part of
+    /// the stable interface.
     #[doc(hidden)]
     #[inline]
     pub fn label_sets(&mut self) -> &mut LabelSets {

@@ -3,6 +3,7 @@
 use super::names::Names;
 use crate::domain::{EVENT_LABELS_MAX, Label, LabelName};
 use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Separates a name from its value. It occurs in no name.
 const SEPARATOR: char = ':';
@@ -28,6 +29,8 @@ pub struct LabelSets {
     texts: Names,
     /// The set of each of `texts`.
     text_sets: Vec<LabelSet>,
+    /// See [`LabelSets::numbering`].
+    numbering: Option<u64>,
     /// See [`LabelSets::forget_with_batch`].
     ends_with_batch: bool,
     /// Scratch memory for one of `labels`.
@@ -113,6 +116,13 @@ impl LabelSets {
         })
     }
 
+    /// Identifies the numbers of its sets within this process. A number that was returned under one numbering stays valid under it.
+    #[inline]
+    pub fn numbering(&mut self) -> u64 {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        *self.numbering.get_or_insert_with(|| NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+
     /// Keeps the sets from outliving the current batch, so that the next batch parses their texts again.
     pub fn forget_with_batch(&mut self) {
         self.ends_with_batch = true;
@@ -153,6 +163,7 @@ impl LabelSets {
         self.sets.clear();
         self.texts.clear();
         self.text_sets.clear();
+        self.numbering = None;
         self.ends_with_batch = false;
     }
 }
