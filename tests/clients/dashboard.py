@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial, update_wrapper
 from pathlib import Path
 
+import dashboard_buckets
 import dashboard_calls
 import dashboard_causes
 import dashboard_hours
@@ -65,7 +66,7 @@ def run_behavior(browser: Browser, axe: str) -> None:
     with cluster(1, PORT + 80) as single:
         single.wait_highest_level()
         send(single.urls[0], dashboard_hours.events())
-        run(browser, dashboard_hours.TESTS, single.urls[0])
+        run(browser, [*dashboard_hours.TESTS, *dashboard_buckets.TESTS], single.urls[0])
     with cluster(1, PORT + 90) as single:
         single.wait_highest_level()
         send(single.urls[0], dashboard_overviews.events())

@@ -3,7 +3,7 @@
 import { ifAvailable, query, serverNow } from "./api.js";
 import { h } from "./components/dom.js";
 import { DAY, duration, iso, spanOf, whole } from "./components/format.js";
-import { errorRateText } from "./components/statistics.js";
+import { BUCKETS_NOTE, errorRateText, latencyAmount } from "./components/statistics.js";
 import { amount, card, head, icon, placeholder, table } from "./components/widgets.js";
 import { iconLink } from "./controls.js";
 import { csvButton, fetchCsv } from "./download.js";
@@ -13,9 +13,9 @@ import { DATE_LIMITS, go, isDate, link, selectedSpan } from "./state.js";
 const HOUR_COLUMNS = [
   ["Count", hour => `${hour.estimated ? "≈" : ""}${whole(hour.count)}`],
   ["Average", hour => amount(duration(hour.average_ms))],
-  ["Min", hour => amount(duration(hour.min_ms))],
-  ["Median", hour => amount(duration(hour.median_ms))],
-  ["Max", hour => amount(duration(hour.max_ms))],
+  ["Min", hour => latencyAmount(hour, hour.min_ms)],
+  ["Median", hour => latencyAmount(hour, hour.median_ms)],
+  ["Max", hour => latencyAmount(hour, hour.max_ms)],
   ["Errors", hour => h(`span.errors.${hour.error_rate ? "" : "plain"}`, {}, errorRateText(hour))],
 ];
 
@@ -80,7 +80,8 @@ function hoursTable(date, { points }) {
   const notes = [
     `All hours of ${date} that have requests.`,
     points.some(hour => spanOf(hour).to > serverNow()) && " The last hour is in progress.",
-    points.some(hour => hour.estimated) && " ≈ marks estimates from sampled requests.",
+    points.some(hour => hour.estimated) && " Counts with ≈ are estimated from sampled requests.",
+    points.some(hour => hour.from_buckets) && ` ${BUCKETS_NOTE}`,
   ];
   return [table("By hour", heads, rows), h("footer", {}, h("span", {}, notes))];
 }

@@ -10,6 +10,8 @@ import { canGroupBy, filterOf } from "./state.js";
 
 /** Their tables come first. */
 const STANDARD_LABELS = ["version", "instance", "region", "environment"];
+/** Marks the events that were generated from histograms. The page marks their numbers instead of offering a breakdown. */
+const BUCKETS_LABEL = "from_buckets";
 /** The most values in a dropdown. */
 const CHOICES_MAX = 200;
 
@@ -40,7 +42,7 @@ export function labelsSource(state) {
     async load(signal) {
       /** @type {LabelsResponse | undefined} */
       const response = await readIfAvailable(state, "v1/labels", {}, signal);
-      const found = response?.labels.map(({ name }) => name) ?? [];
+      const found = response?.labels.map(({ name }) => name).filter(name => name !== BUCKETS_LABEL) ?? [];
       const names = [...new Set([...STANDARD_LABELS.filter(name => found.includes(name)), ...found.toSorted()])];
       const mayMix = names.includes("environment") && !response?.split_environments;
       const environments = mayMix ? await readValues(state, "environment", signal) : [];
@@ -120,7 +122,8 @@ export function splitSource(state) {
         const byTime = [counts, errors, p95].map(one => curveByTime(one, value));
         const curves = byTime.map(curve => starts.map(start => curve.get(start) ?? null));
         const rates = curves[0].map((count, index) => stepOf(spans[index], count ?? 0, now).rate);
-        return { value, counts: curves[0], rates, errors: curves[1], p95: curves[2] };
+        const isFromBuckets = rowsOf(p95.top).some(row => rowName(row) === value && row.from_buckets);
+        return { value, isFromBuckets, counts: curves[0], rates, errors: curves[1], p95: curves[2] };
       });
       const timeline = { ...range, stepMs: STEPS[counts.step], steps: spans.map(span => stepOf(span, 0, now)) };
       return { split: { timeline, lines, valueCount: counts.top.group_count ?? 0 } };

@@ -48,6 +48,8 @@ interface ChartSeries {
   color: string;
   values: (number | null)[];
   shape: "line" | "dashed" | "area" | "bars" | "none";
+  /** Says of each value whether a tooltip marks it as an estimate. */
+  estimates?: boolean[];
 }
 interface TooltipRow {
   label: string;
@@ -176,6 +178,7 @@ interface VersionsResult {
 /** The statistics of one value of a label, for each step. */
 interface SplitLine extends Record<"counts" | "rates" | "errors" | "p95", (number | null)[]> {
   value: string;
+  isFromBuckets: boolean;
 }
 /** `valueCount` includes the values that have no line. */
 interface Split {
@@ -207,6 +210,7 @@ interface DetailData {
   calls?: CallList;
   callers?: CallList;
   routeCalls?: CallList;
+  metricsOnly?: MetricsOnly;
 }
 type CallColumn = [label: string, classes: string, cell: (calls: CallStatistics) => Child];
 /** `calls` are those of one app, and `graph` has those of all apps. */
@@ -298,7 +302,7 @@ interface OverviewData {
   usual?: Usual;
   incidents?: IncidentList;
   matches?: RouteMatch[];
-  metricsOnly?: { apps: string[]; apps_with_spans?: string[] };
+  metricsOnly?: MetricsOnly;
 }
 interface RoutesData {
   ranking: AllRoutesResult;

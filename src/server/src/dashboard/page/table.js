@@ -3,7 +3,7 @@
 import { h } from "./components/dom.js";
 import { counted, visibleName, whole } from "./components/format.js";
 import { rankingTable, rowName } from "./components/ranking.js";
-import { incompleteNote } from "./components/statistics.js";
+import { BUCKETS_NOTE, incompleteNote, involvesBuckets } from "./components/statistics.js";
 import { card, dropdown, placeholder } from "./components/widgets.js";
 import { fetchCsv } from "./download.js";
 import { rowsOf } from "./sources.js";
@@ -73,7 +73,7 @@ export function rankingCard(state, ranking, findings, action) {
     // An app's page has the note beneath its tiles.
     !state.app && incompleteNote(top),
     sortedTable(state, ranking, { subject, findings, rowHref }),
-    tableFooter(rowsOf(top).length, count, [
+    tableFooter(rowsOf(top), count, [
       top.count_without_route && `${counted(top.count_without_route, "request")} had no route.`,
       top.overflowed && `The app has too many routes${state.label ? " or versions" : ""}, so some count as “(other)”.`,
     ]),
@@ -90,7 +90,7 @@ export function labelCard(state, name, ranking, action) {
     title,
     action,
     sortedTable(state, ranking, { subject, title, selected: filterOf(state)?.value, findings: new Map(), rowHref }),
-    tableFooter(rowsOf(top).length, top.group_count ?? 0, [
+    tableFooter(rowsOf(top), top.group_count ?? 0, [
       top.count_without_label && `${counted(top.count_without_label, "request")} had no ${subject}.`,
       top.overflowed && "Values beyond the limits count as “(other)”.",
       state.label && "This table ignores the filter.",
@@ -112,10 +112,11 @@ export function sortedTable(state, { top, rates }, options) {
   return rankingTable(rows, { ...options, rates, sorting, sortHref });
 }
 
-/** @param {number} shown @param {number} count of all rows @param {(string | 0 | false | undefined)[]} notes */
-export function tableFooter(shown, count, notes) {
+/** @param {TopRow[]} rows that are shown @param {number} count of all rows @param {(string | 0 | false | undefined)[]} notes */
+export function tableFooter(rows, count, notes) {
+  const shown = rows.length;
   const showing = `Showing ${whole(shown)} of ${whole(count)}.${shown < ROWS_MAX ? "" : " Search or sort to find others."}`;
-  const remarks = [shown < count && showing, ...notes].filter(Boolean);
+  const remarks = [shown < count && showing, ...notes, rows.some(involvesBuckets) && BUCKETS_NOTE].filter(Boolean);
   return remarks.length > 0 && h("footer", {}, h("span", {}, remarks.join(" ")), shown < count && moreRowsLink(shown));
 }
 

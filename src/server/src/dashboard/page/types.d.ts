@@ -21,6 +21,8 @@ interface Statistics {
   error_rate: number | null;
   statuses: Record<string, number> | null;
   estimated?: boolean;
+  /** Some of the events were generated from histogram buckets. */
+  from_buckets?: boolean;
   histogram?: Bucket[];
   below?: { limit_ms: number };
   slo?: { objective: number; state: "met" | "missed" | "within_bounds"; budget: number; spent: number };
@@ -137,6 +139,7 @@ interface Finding {
   load_detail?: string;
   acknowledged?: { by: string; at: string };
   via?: string[];
+  from_buckets?: boolean;
   target?: string;
 }
 interface Incident extends Finding {
@@ -167,7 +170,7 @@ interface ObjectiveStatus {
   environment?: string;
   objective: number;
   below_ms: number | null;
-  budget: { days: number; count: number; bad_count: number; remaining: number | null } | null;
+  budget: { days: number; count: number; bad_count: number; remaining: number | null; from_buckets?: boolean } | null;
 }
 interface ObjectiveList {
   objectives: ObjectiveStatus[];
@@ -178,6 +181,7 @@ interface Budget {
   count: number;
   bad_count: number;
   remaining: number | null;
+  from_buckets?: boolean;
 }
 interface BudgetedObjective extends ObjectiveStatus {
   prefix: string | null;
@@ -240,6 +244,12 @@ interface AttentionResponse {
   watching?: Finding[];
   unchecked?: { detail: string };
   unavailable?: string;
+}
+/** `histograms` has an entry for each listed app that sends request histograms, and for each switched app whose points are rejected. */
+interface MetricsOnly {
+  apps: string[];
+  apps_with_spans?: string[];
+  histograms?: Record<string, { switched: boolean; advice: string | null }>;
 }
 interface IngestResponse {
   accepted: number;

@@ -2,7 +2,7 @@
 
 import { h } from "./components/dom.js";
 import { compact, counted, durationText, moment, shortName, visibleName, whole } from "./components/format.js";
-import { errorRateText } from "./components/statistics.js";
+import { BUCKETS_NOTE, bucketMark, errorRateText } from "./components/statistics.js";
 import { hasOtherStatuses, rejectsMore } from "./components/statuses.js";
 import { card, dropdown, head, nameText, table } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
@@ -12,16 +12,16 @@ import { moreRowsLink } from "./table.js";
 const VERSION_ROWS = 10;
 
 /** @param {Statistics} statistics @param {number} q */
-function quantileText({ quantiles }, q) {
-  const found = quantiles.find(quantile => quantile.q === q);
-  return found ? durationText(found.value_ms) : "–";
+function quantileText(statistics, q) {
+  const found = statistics.quantiles.find(quantile => quantile.q === q);
+  return found ? bucketMark(statistics) + durationText(found.value_ms) : "–";
 }
 
 /** @type {{label: string, text: (statistics: Statistics) => string, test?: keyof VersionRow["significant"]}[]} */
 const VERSION_COLUMNS = [
   { label: "Requests", text: statistics => compact(statistics.count) },
   { label: "Errors", text: errorRateText, test: "errors" },
-  { label: "Median", text: statistics => durationText(statistics.median_ms), test: "median" },
+  { label: "Median", text: statistics => bucketMark(statistics) + durationText(statistics.median_ms), test: "median" },
   { label: "p95", text: statistics => quantileText(statistics, 0.95), test: "p95" },
   { label: "p99", text: statistics => quantileText(statistics, 0.99), test: "p99" },
 ];
@@ -95,11 +95,12 @@ export function versionsCard(state, versions) {
   const body = rows.slice(0, limit + 1).map(row => versionRow(row, state.app));
   const basis = `${comparison.side_by_side ? "in the same minutes and " : ""}for the same mix of routes`;
   const showing = isCut && `Showing ${whole(limit)} of ${counted(routes.length, "route")}. `;
+  const estimates = rows.some(row => row.current?.from_buckets || row.baseline?.from_buckets) && ` ${BUCKETS_NOTE}`;
   return card(
     "Compare versions",
     selectors,
     h("p.remark", {}, h("b", {}, versionVerdict(rows, pair)), deploy && deployText(deploy)),
     h("div.versions", {}, table("Version comparison", heads, body)),
-    h("footer", {}, h("span", {}, showing, `Marked differences are beyond chance, ${basis}.`), isCut && moreRowsLink(limit)),
+    h("footer", {}, h("span", {}, showing, `Marked differences are beyond chance, ${basis}.`, estimates), isCut && moreRowsLink(limit)),
   );
 }

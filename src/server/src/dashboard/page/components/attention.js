@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { DAY, MINUTE, counted, elapsed, moment, sentence, shortName, timeOfDay, visibleName, whole } from "./format.js";
-import { icon, nameText } from "./widgets.js";
+import { bucketsTag, icon, nameText } from "./widgets.js";
 
 const AFFECTED_SHOWN = 8;
 
@@ -45,7 +45,8 @@ export function findingsBy(field, findings = []) {
 }
 
 /** Says which requests and which time `detail` covers. @param {Finding & {until?: string | null}} finding @returns {Child} */
-export function measurement({ app_id: app, problem, route, of_route: isOfRoute, cause, contrast, target, until, notice }) {
+export function measurement(finding) {
+  const { app_id: app, problem, route, of_route: isOfRoute, cause, contrast, target, until, notice } = finding;
   if (notice || problem === "burning") return null;
   if (contrast && cause) {
     // A recorded incident keeps the contrast of its peak, also while it is open. A finding of the attention list has no `until`.
@@ -58,7 +59,8 @@ export function measurement({ app_id: app, problem, route, of_route: isOfRoute, 
   const subject = target ? ["the calls to ", nameText(target)] : isOfRoute && route ? nameText(route) : ["all routes of ", nameText(app)];
   const breadth = cause && cause.label !== "route" && [", with every ", nameText(cause.label)];
   const time = until ? "in the worst minutes" : problem === "silent" ? "since the silence began" : "over the last 5 minutes at most";
-  return ["Measured on ", subject, breadth, `, ${time}.`];
+  const basis = problem === "slower" && finding.from_buckets && !target ? "Estimated from histogram buckets for " : "Measured on ";
+  return [basis, subject, breadth, `, ${time}.`];
 }
 
 /** @param {string} words @param {string} address @param {string} name */
@@ -173,6 +175,7 @@ export function findingRow(finding, when, href, others = []) {
       h("b", {}, visibleName(detail)),
       isDiluted && h("span", {}, " (whole app)"),
       explanation(finding, href),
+      finding.from_buckets && bucketsTag(),
       spread(finding, others, href),
     ),
     whenAndDetails([finding, ...others], when, href),
@@ -183,7 +186,8 @@ export function findingRow(finding, when, href, others = []) {
 function sharedRow(group, when, href) {
   const [first, ...others] = group;
   const { origin, origin_detail: calls, detail = "" } = first;
-  const own = [appAnchor(first.app_id, href), first.target && " (only these calls)", `: ${visibleName(detail)}. `];
+  const basis = first.target ? " (only these calls)" : first.from_buckets && " (from buckets)";
+  const own = [appAnchor(first.app_id, href), basis, `: ${visibleName(detail)}. `];
   return h(
     `li.${phaseOf(first).tone}`,
     {},

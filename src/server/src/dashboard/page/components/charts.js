@@ -5,7 +5,7 @@ import { durationText, percent, spanText, throughput, visibleName, whole } from 
 import { chart } from "./plot.js";
 import { PERCENTILES } from "./statistics.js";
 import { rejectionRate } from "./statuses.js";
-import { card, placeholder } from "./widgets.js";
+import { bucketsTag, card, placeholder } from "./widgets.js";
 
 /** With this many events, even a p99 is worth showing. */
 const SETTLED_COUNT = 200;
@@ -37,24 +37,45 @@ function settledPoints({ steps }) {
 }
 
 /**
- * Returns a dashed line of the earlier period, or no line if that period has no values. Its steps may have another length.
+ * Returns the step of the earlier period for each step of `timeline`. The earlier steps may have another length.
+ * @param {Timeline} timeline @param {Usual | undefined} usual
+ */
+function usualSteps(timeline, usual) {
+  if (!usual) return [];
+  return timeline.steps.map(({ from, to }) => {
+    const middle = (from + to) / 2 - usual.shiftMs;
+    return usual.timeline.steps.find(one => one.from <= middle && middle < one.to);
+  });
+}
+
+/**
+ * Returns a dashed line of the earlier period, or no line if that period has no values.
  * @param {Timeline} timeline @param {Usual | undefined} usual @param {string} label @param {string} color
  * @param {(step: Step) => number | null | undefined} valueOf
  * @returns {ChartSeries[]}
  */
 function usualLines(timeline, usual, label, color, valueOf) {
   if (!usual) return [];
-  const values = timeline.steps.map(({ from, to }) => {
-    const middle = (from + to) / 2 - usual.shiftMs;
-    const step = usual.timeline.steps.find(one => one.from <= middle && middle < one.to);
-    return (step && valueOf(step)) ?? null;
-  });
+  const values = usualSteps(timeline, usual).map(step => (step && valueOf(step)) ?? null);
   return values.some(value => value !== null) ? [{ label: `${label}, ${usual.name}`, color, shape: "dashed", values }] : [];
 }
 
 /** @param {ChartSeries[]} series @param {number} index @param {(value: number) => string} format @returns {TooltipRow[]} */
 export function seriesRows(series, index, format) {
-  return series.map(({ label, color, values }) => ({ label, color, value: values[index] === null ? "–" : format(values[index]) }));
+  return series.map(({ label, color, values, estimates }) => {
+    const value = values[index];
+    return { label, color, value: value === null ? "–" : `${estimates?.[index] ? "≈" : ""}${format(value)}` };
+  });
+}
+
+/** @param {Timeline | undefined} timeline */
+function hasBuckets(timeline) {
+  return Boolean(timeline?.steps.some(step => step.point?.from_buckets));
+}
+
+/** A line has no room for a mark, so this text stands beneath the charts. */
+export function bucketsLegend() {
+  return h("span.legend", {}, "The charts include response times that are estimated from histogram buckets.");
 }
 
 /** @param {string} color @param {string} name */
@@ -126,8 +147,11 @@ function durationChart(timeline, options) {
     color: label,
     shape: "line",
     values: settledPoints(timeline).map(point => (point ? PERCENTILES[label].of(point) : null)),
+    estimates: timeline.steps.map(step => Boolean(step.point?.from_buckets)),
   }));
-  series.push(...usualLines(timeline, options.usual, "p95", "p95", ({ point }) => point && PERCENTILES.p95.of(point)));
+  const usual = usualLines(timeline, options.usual, "p95", "p95", ({ point }) => point && PERCENTILES.p95.of(point));
+  const estimates = usualSteps(timeline, options.usual).map(step => Boolean(step?.point?.from_buckets));
+  series.push(...usual.map(line => ({ ...line, estimates })));
   return chart({
     ...timeAxis(timeline, options),
     label: options.title ?? "Response time",
@@ -154,7 +178,9 @@ export function singleChart(kind, subject, timeline, options) {
   const title = `${kind}: ${visibleName(subject)}`;
   const legend = { Rate: null, Errors: errorLegend(timeline), "Response time": percentileLegend() }[kind];
   const draw = { Rate: rateChart, Errors: errorChart, "Response time": durationChart }[kind];
-  return h("figure", {}, h("figcaption", {}, h("span", {}, title), h("span.aside", {}, legend)), draw(timeline, { ...options, title }));
+  const tag = kind === "Response time" && hasBuckets(timeline) && bucketsTag();
+  const caption = h("figcaption", {}, h("span", {}, title, tag), h("span.aside", {}, legend));
+  return h("figure", {}, caption, draw(timeline, { ...options, title }));
 }
 
 /**
@@ -166,12 +192,16 @@ export function redCharts(timeline, given, asides) {
   // A period before the first event would look like a usual rate of zero.
   const usual = given.usual?.timeline.steps.some(step => step.point) ? given.usual : undefined;
   const options = { ...given, usual };
+  const legends = [
+    usual && h("span.legend", {}, `Dashed lines: rate, error rate and p95, ${usual.name}.`),
+    (hasBuckets(timeline) || hasBuckets(usual?.timeline)) && bucketsLegend(),
+  ];
   return h(
     "div.charts",
     {},
     card("Rate", asides.rate, timeline ? rateChart(timeline, options) : placeholder()),
     card("Errors", [timeline && errorLegend(timeline), asides.errors], timeline ? errorChart(timeline, options) : placeholder()),
     card("Response time", [percentileLegend(), asides.duration], timeline ? durationChart(timeline, options) : placeholder()),
-    usual && h("p.lines", {}, h("span.legend", {}, `Dashed lines: rate, error rate and p95, ${usual.name}`)),
+    legends.some(Boolean) && h("p.lines", {}, legends),
   );
 }

@@ -4,9 +4,13 @@ import { legendEntry, stepTitle, timeAxis } from "./charts.js";
 import { h } from "./dom.js";
 import { compact, durationText, growth, percent, whole } from "./format.js";
 import { chart } from "./plot.js";
+import { bucketMark } from "./statistics.js";
 import { rejectionRate, rejectsMore, statusClass, statusShare } from "./statuses.js";
 import { totalCount } from "./timeline.js";
 import { card, meter, nameText, placeholder } from "./widgets.js";
+
+/** Explains the mark on a budget that has a limit for the response time. Failures are counted exactly. */
+export const BUDGET_BUCKETS_NOTE = "≈ marks numbers for which the slow requests are estimated from histogram buckets.";
 
 const STATUS_ROWS_MAX = 6;
 /** From the bottom of the chart to its top. @type {Record<string, string>} */
@@ -84,10 +88,16 @@ export function statusCards(total, timeline, options) {
   return h("div.charts.distribution", {}, card("Statuses", legend, timeline ? statusChart(timeline, options) : placeholder()), list);
 }
 
-/** @param {number} spent the fraction of the budget @param {string} tone @param {string} verdict */
-function budgetMeter(spent, tone, verdict) {
-  const words = ` of the error budget remains${spent >= 2 ? ` (${growth(spent)} spent)` : ""}`;
-  return [h("p", {}, h("strong", {}, percent(Math.max(0, 1 - spent))), words, h(`span.chip.${tone}`, {}, verdict)), meter(1 - spent, tone)];
+/** @param {number} spent the fraction of the budget @param {string} tone @param {string} verdict @param {string} mark of an estimate */
+function budgetMeter(spent, tone, verdict, mark) {
+  const words = ` of the error budget remains${spent >= 2 ? ` (${mark}${growth(spent)} spent)` : ""}`;
+  const remaining = h("strong", {}, mark, percent(Math.max(0, 1 - spent)));
+  return [h("p", {}, remaining, words, h(`span.chip.${tone}`, {}, verdict)), meter(1 - spent, tone)];
+}
+
+/** Returns the mark for a budget whose slow requests are estimated. @param {ObjectiveStatus} goal @param {Budget} budget */
+export function budgetMark(goal, budget) {
+  return budget.from_buckets && goal.below_ms !== null ? "≈" : "";
 }
 
 /**
@@ -105,26 +115,32 @@ export function errorBudget(statistics, origin) {
   }[slo.state];
   const allowed = `the budget for this range is ${whole(Math.floor(slo.budget))}`;
   const rejected = rejectionRate(statistics);
+  const mark = bucketMark(statistics);
+  const badShare = `${mark}${whole(bad)} of ${whole(count)} requests (${mark}${percent(bad / count)})`;
   return h(
     "div.budget",
     {},
-    budgetMeter(slo.spent, tone, verdict),
-    h("p", {}, `${whole(bad)} of ${whole(count)} requests (${percent(bad / count)}) failed or were too slow, and ${allowed}.`),
+    budgetMeter(slo.spent, tone, verdict, mark),
+    h("p", {}, `${badShare} failed or were too slow, and ${allowed}.`),
     rejected > 0 && h("p", {}, `${percent(rejected)} had a 4xx status, which by default is not a failure.`),
+    mark && h("p", {}, BUDGET_BUCKETS_NOTE),
   );
 }
 
 /** @param {ObjectiveStatus} status */
-export function storedBudget({ route, environment, objective, below_ms: belowMs, budget }) {
+export function storedBudget(status) {
+  const { route, environment, objective, below_ms: belowMs, budget } = status;
   const goal = `: ${objective}% of requests succeed${belowMs ? ` in under ${durationText(belowMs)}` : ""}`;
   const title = h("p", {}, h("b", {}, route ? nameText(route) : "Whole app", environment && [" in ", nameText(environment)]), goal);
   if (budget?.remaining == null) return h("div.budget", {}, title, budget && h("p", {}, `No requests in the last ${budget.days} days.`));
   const [tone, verdict] = budget.remaining < 0 ? ["bad", "Missed"] : ["good", "Met"];
+  const mark = budgetMark(status, budget);
   return h(
     "div.budget",
     {},
     title,
-    budgetMeter(1 - budget.remaining, tone, verdict),
-    h("p", {}, `${whole(budget.bad_count)} of ${whole(budget.count)} requests were bad in the last ${budget.days} days.`),
+    budgetMeter(1 - budget.remaining, tone, verdict, mark),
+    h("p", {}, `${mark}${whole(budget.bad_count)} of ${whole(budget.count)} requests were bad in the last ${budget.days} days.`),
+    mark && h("p", {}, BUDGET_BUCKETS_NOTE),
   );
 }

@@ -3,7 +3,7 @@
 import { problemChip } from "./attention.js";
 import { h } from "./dom.js";
 import { compact, duration, percent, throughput, visibleName } from "./format.js";
-import { PERCENTILES, changeTone, errorRateText, latencyBadge, rateBadge } from "./statistics.js";
+import { PERCENTILES, changeTone, errorRateText, latencyAmount, latencyBadge, rateBadge } from "./statistics.js";
 import { rejectionRate, rejectsMore } from "./statuses.js";
 import { amount, head, meter, nameText, table } from "./widgets.js";
 
@@ -35,7 +35,7 @@ function sparkline(values, tone) {
 
 /** @param {string} name of a percentile */
 function latencyCell(name) {
-  return (/** @type {TopRow} */ row) => amount(duration(PERCENTILES[name].of(row)));
+  return (/** @type {TopRow} */ row) => latencyAmount(row, PERCENTILES[name].of(row));
 }
 
 /** Points out a slow tail that the column of changes does not show. @param {TopRow} row */

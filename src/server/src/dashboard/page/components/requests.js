@@ -2,14 +2,15 @@
 
 import { h } from "./dom.js";
 import { durationText, moment } from "./format.js";
-import { nameText } from "./widgets.js";
+import { bucketsTag, nameText } from "./widgets.js";
 
 /** @param {Exemplar} request @param {Child} subject @param {string} [traceHref] */
 export function requestLine(request, subject, traceHref) {
   const { timestamp, response_time_ms: ms, status, trace_id: id } = request;
   const trace = id && h("code", { title: "Trace ID" }, traceHref ? h("a", { href: traceHref, target: "_blank", rel: "noreferrer" }, id) : id);
   const time = h("time", { datetime: timestamp, title: timestamp }, moment(Date.parse(timestamp)));
-  return h("div.request", {}, h("b", {}, durationText(ms)), subject, status !== null && h("span", {}, `status ${status}`), time, trace);
+  const took = request.labels?.from_buckets ? [h("b", {}, `≈${durationText(ms)}`), bucketsTag()] : h("b", {}, durationText(ms));
+  return h("div.request", {}, took, subject, status !== null && h("span", {}, `status ${status}`), time, trace);
 }
 
 /** @param {string | null} text @param {Child} [aside] */

@@ -1,6 +1,6 @@
 // The charts of rate, errors and duration with a line for each value of a label.
 
-import { isUnsettled, seriesRows, stepTitle, timeAxis } from "./charts.js";
+import { bucketsLegend, isUnsettled, seriesRows, stepTitle, timeAxis } from "./charts.js";
 import { h } from "./dom.js";
 import { durationText, elapsed, percent, shortName, throughput, visibleName, whole } from "./format.js";
 import { chart } from "./plot.js";
@@ -21,6 +21,7 @@ function splitChart({ timeline, lines }, valuesOf, spec) {
     color: SPLIT_COLORS[index],
     shape: "line",
     values: valuesOf(line),
+    estimates: timeline.steps.map(() => line.isFromBuckets && spec.label === "Response time"),
   }));
   if (series.every(({ values }) => values.every(value => value === null))) return placeholder("No data.");
   return chart({
@@ -66,6 +67,7 @@ export function splitCharts(split, options, durationAside, href) {
       ),
       valueCount > lines.length && h("span.unit", {}, `The first ${lines.length} of ${whole(valueCount)} values in the table below`),
       h("span.unit", {}, `${elapsed(timeline.stepMs)} steps`),
+      lines.some(line => line.isFromBuckets) && bucketsLegend(),
     ),
   );
 }

@@ -20,6 +20,27 @@ const NOTABLE_RATIO = 1.2;
 /** Traffic follows the time of day, so only a drop to this fraction gets a color. */
 const RATE_DROP_RATIO = 0.5;
 
+/** Explains the mark of `bucketMark`. */
+export const BUCKETS_NOTE = "Response times with ≈ are estimated from histogram buckets.";
+
+/**
+ * Returns the mark for a percentile, a minimum or a maximum. A response does not say whether the sender has exported the real extremes.
+ * @param {Statistics} statistics
+ */
+export function bucketMark(statistics) {
+  return statistics.from_buckets ? "≈" : "";
+}
+
+/** Shows a percentile, the minimum or the maximum of `statistics`. @param {Statistics} statistics @param {number} ms @returns {Child} */
+export function latencyAmount(statistics, ms) {
+  return [bucketMark(statistics), amount(duration(ms))];
+}
+
+/** Returns whether either period has events from histogram buckets. @param {Compared} statistics */
+export function involvesBuckets(statistics) {
+  return Boolean(statistics.from_buckets || statistics.change?.before.from_buckets);
+}
+
 /** @param {Change | undefined} change of a statistic for which lower is better @returns {Tone} */
 export function changeTone(change) {
   if (!change?.is_significant) return "plain";
@@ -27,8 +48,8 @@ export function changeTone(change) {
   return change.ratio <= 1 / NOTABLE_RATIO ? "good" : "plain";
 }
 
-/** @param {Change | undefined} change @param {Tone} tone */
-export function changeBadge(change, tone = changeTone(change)) {
+/** @param {Change | undefined} change @param {Tone} tone @param {string} mark precedes the size of the change */
+export function changeBadge(change, tone = changeTone(change), mark = "") {
   if (!change) return h("span.change.plain", { title: "Nothing to compare with in the earlier period" }, "–");
   if (change.direction === "within_bounds") return h("span.change.plain", { title: "Within the error bounds of the estimates" }, "same");
   const isHigher = change.direction === "higher";
@@ -36,7 +57,7 @@ export function changeBadge(change, tone = changeTone(change)) {
     `span.change.${tone}`,
     { title: change.is_significant ? "Statistically significant" : "Could be chance" },
     h("span", { "aria-hidden": "true" }, isHigher ? "↑" : "↓"),
-    change.ratio === null ? "from 0" : growth(change.ratio),
+    change.ratio === null ? "from 0" : mark + growth(change.ratio),
     h("span.spoken", {}, isHigher ? " higher" : " lower"),
   );
 }
@@ -45,10 +66,11 @@ export function changeBadge(change, tone = changeTone(change)) {
 export function latencyBadge(statistics, name) {
   const comparison = statistics.change;
   const change = comparison && PERCENTILES[name].change(comparison);
-  if (changeTone(change) !== "good") return changeBadge(change);
+  const mark = involvesBuckets(statistics) ? "≈" : "";
+  if (changeTone(change) !== "good") return changeBadge(change, changeTone(change), mark);
   // Requests that fail or are rejected quickly make an app faster, which is not good news.
   const isMisleading = changeTone(comparison?.error_rate) === "bad" || hasOtherStatuses(statistics, comparison?.before);
-  return changeBadge(change, isMisleading ? "plain" : "good");
+  return changeBadge(change, isMisleading ? "plain" : "good", mark);
 }
 
 /** A rejected request has no chance to fail. @param {Compared} statistics */
@@ -78,6 +100,15 @@ export function incompleteNote(response) {
   return h("p.remark.incomplete.warn", {}, `The earlier period is incomplete, because ${cause}. The changes may be misleading.`);
 }
 
+/** Explains the marks in the tiles. @param {Compared | undefined} statistics */
+export function bucketsRemark(statistics) {
+  if (!statistics || !involvesBuckets(statistics)) return undefined;
+  const text = statistics.from_buckets
+    ? `${BUCKETS_NOTE} The minimum and the maximum are exact only if the sender exports them.`
+    : "Changes with ≈ compare with response times that are estimated from histogram buckets.";
+  return h("p.remark", {}, text);
+}
+
 /** @param {Statistics} statistics */
 export function errorRateText(statistics) {
   return statistics.error_rate === null ? "–" : percent(statistics.error_rate);
@@ -100,9 +131,11 @@ export function statisticTiles(statistics, rate, versus) {
     "dl.tiles.four",
     {},
     tile("Average", amount(duration(statistics.average_ms)), `${durationText(statistics.sum_ms)} in total`),
-    tile("Minimum", amount(duration(statistics.min_ms)), "fastest request"),
-    tile("Maximum", amount(duration(statistics.max_ms)), "slowest request"),
-    Object.entries(PERCENTILES).map(([name, { of }]) => tile(name === "median" ? "Median" : name, amount(duration(of(statistics))), note(name))),
+    tile("Minimum", latencyAmount(statistics, statistics.min_ms), "fastest request"),
+    tile("Maximum", latencyAmount(statistics, statistics.max_ms), "slowest request"),
+    Object.entries(PERCENTILES).map(([name, { of }]) =>
+      tile(name === "median" ? "Median" : name, latencyAmount(statistics, of(statistics)), note(name)),
+    ),
     tile(
       "Rate",
       rate ? amount(throughput(rate.perSecond)) : "…",

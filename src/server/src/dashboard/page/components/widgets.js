@@ -39,6 +39,18 @@ export function amount([number, unit]) {
   return [number, " ", h("span.unit", {}, unit)];
 }
 
+/** Marks a problem or a request whose events were generated from histogram buckets. */
+export function bucketsTag() {
+  return h("span.tag", { title: "The response times are estimated from histogram buckets" }, "from buckets");
+}
+
+/** Shows the parts of a message that are between backticks as code. @param {string} text */
+export function withCode(text) {
+  return visibleName(text)
+    .split(/`([^`]+)`/)
+    .map((part, index) => (index % 2 ? h("code", {}, part) : part));
+}
+
 /** @param {string} title @param {Child} aside @param {Child[]} body */
 export function card(title, aside, ...body) {
   return h("section.card", {}, h("header", {}, h("h2", {}, title), h("div.aside", {}, aside)), body);

@@ -6,7 +6,7 @@ import { h } from "../components/dom.js";
 import { sentence, timeOfDay, visibleName } from "../components/format.js";
 import { errorText } from "../components/requests.js";
 import { errorShare, totalCount } from "../components/timeline.js";
-import { icon, nameText, placeholder } from "../components/widgets.js";
+import { bucketsTag, icon, nameText, placeholder } from "../components/widgets.js";
 import { similarGroups } from "../exemplars.js";
 import { incidentSpan } from "../incidents.js";
 import { farthestCaller, longestChain, sourceOf, witnessOf } from "./members.js";
@@ -21,8 +21,9 @@ export function symptomCard({ incident, members, evidence, href, optionsFor }) {
   const { app_id: app, route, of_route: isOfRoute, detail = "", notice } = incident;
   const witness = witnessOf(incident, members);
   const example = witness && typicalFailure(witness, witness.app_id === app ? evidence?.symptom : evidence?.origin, evidence?.failed);
+  const tag = incident.from_buckets && bucketsTag();
   const text = [
-    h("p.lead", {}, problemChip(incident), h("b", {}, notice ? sentence(visibleName(detail)) : visibleName(detail))),
+    h("p.lead", {}, problemChip(incident), h("b", {}, notice ? sentence(visibleName(detail)) : visibleName(detail)), tag),
     !notice && h("p.evidence", {}, appAnchor(app, href), explanation({ ...incident, deploy: null }, href)),
     !notice && h("p.unit", {}, measurement(incident)),
     witness && example && h("div.quote", {}, errorText(example.error_message), h("p.unit", {}, "Example from ", nameText(witness.app_id))),

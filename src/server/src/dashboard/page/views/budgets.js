@@ -3,6 +3,7 @@
 import { get } from "../api.js";
 import { h } from "../components/dom.js";
 import { HOUR, MINUTE, compact, counted, durationText, growth, percent, spanOf, timeZone, whole } from "../components/format.js";
+import { BUDGET_BUCKETS_NOTE, budgetMark } from "../components/outcomes.js";
 import { card, head, message, meter, nameText, pageHeading, placeholder, table } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
 import { monthDropdown, selectedMonth } from "../months.js";
@@ -44,27 +45,28 @@ function budgetSubject({ goal: { prefix, route, environment }, budget: { app_id:
   return [app ? h("a", { href }, nameText(app)) : nameText(`${prefix}*`), " ", h("small", {}, scope)];
 }
 
-/** @param {number | null} remaining @returns {Child} */
-function remainingCell(remaining) {
+/** @param {number | null} remaining @param {string} mark of an estimate @returns {Child} */
+function remainingCell(remaining, mark) {
   if (remaining === null) return h("span.unit", {}, "No requests");
-  if (remaining >= 0) return [percent(remaining), meter(remaining, "good")];
+  if (remaining >= 0) return [mark, percent(remaining), meter(remaining, "good")];
   const spent = 1 - remaining;
-  return [h("span.chip.bad", {}, "Missed"), " ", h("small", {}, `${spent >= 2 ? growth(spent) : percent(spent)} spent`)];
+  return [h("span.chip.bad", {}, "Missed"), " ", h("small", {}, `${mark}${spent >= 2 ? growth(spent) : percent(spent)} spent`)];
 }
 
 /** @param {BudgetRow} row */
 function budgetRow(row) {
   const { objective, below_ms: belowMs } = row.goal;
   const { count, bad_count: bad, remaining } = row.budget;
+  const mark = budgetMark(row.goal, row.budget);
   return h(
     "tr",
     {},
     h("th.wraps", { scope: "row" }, budgetSubject(row)),
     h("td.number", {}, `${objective}% `, belowMs !== null && h("small", {}, `under ${durationText(belowMs)}`)),
-    h("td.number.wide", {}, count ? goodShare(count, bad, objective) : "–"),
+    h("td.number.wide", {}, count ? mark + goodShare(count, bad, objective) : "–"),
     h("td.number.wide", {}, compact(count)),
-    h("td.number.wide", {}, compact(bad)),
-    h("td.number", {}, remainingCell(remaining)),
+    h("td.number.wide", {}, mark, compact(bad)),
+    h("td.number", {}, remainingCell(remaining, mark)),
   );
 }
 
@@ -82,11 +84,12 @@ function budgetsCard(state, rows) {
   const missed = rows.filter(({ budget }) => (budget.remaining ?? 0) < 0).length;
   const numbers = ["Achieved", "Requests", "Bad requests"].map(label => head(label, "number.wide"));
   const heads = [head("App", ""), head("Objective"), numbers, head("Budget left")];
+  const estimates = rows.some(({ goal, budget }) => budgetMark(goal, budget)) && ` ${BUDGET_BUCKETS_NOTE}`;
   return card(
     `${counted(rows.length, "objective")}, ${missed ? whole(missed) : "none"} missed`,
     monthDropdown(state),
     h("div.budgets", {}, table("Objectives", heads, rows.map(budgetRow))),
-    h("footer", {}, "A request is bad if it fails or is too slow. Each budget covers the requests of this time range."),
+    h("footer", {}, "A request is bad if it fails or is too slow. Each budget covers the requests of this time range.", estimates),
   );
 }
 

@@ -3,7 +3,7 @@
 import { get, getOptional, session, unless } from "../api.js";
 import { h } from "../components/dom.js";
 import { MINUTE, bytes, compact, counted, moment, sentence, visibleName, whole } from "../components/format.js";
-import { amount, card, head, message, nameText, pageHeading, statusText, table, tile } from "../components/widgets.js";
+import { amount, card, head, message, nameText, pageHeading, statusText, table, tile, withCode } from "../components/widgets.js";
 import { csvButton } from "../download.js";
 import { areWritesRejected, setNotice } from "../notices.js";
 import { subjectLink } from "../state.js";
@@ -65,9 +65,7 @@ export function healthOf({ nodes, partitions }) {
 /** @param {ClusterWarning} warning */
 function warningRemark({ node, detail }) {
   // The text may begin with a name, so its first letter stays as it is.
-  const parts = visibleName(detail).split(/`([^`]+)`/);
-  const text = parts.map((part, index) => (index % 2 ? h("code", {}, part) : part));
-  return h("p.remark.warn", {}, h("b", {}, node ? nameText(node) : "Cluster"), ": ", text);
+  return h("p.remark.warn", {}, h("b", {}, node ? nameText(node) : "Cluster"), ": ", withCode(detail));
 }
 
 /** @param {number} count @param {number} all */

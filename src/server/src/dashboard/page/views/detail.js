@@ -9,7 +9,7 @@ import { h } from "../components/dom.js";
 import { durationText, spanOf } from "../components/format.js";
 import { statusCards } from "../components/outcomes.js";
 import { splitCharts } from "../components/split.js";
-import { incompleteNote, statisticTiles } from "../components/statistics.js";
+import { bucketMark, bucketsRemark, incompleteNote, statisticTiles } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { card, nameText, pageHeading, placeholder } from "../components/widgets.js";
 import { chartOptions, coverage, crumb, scaleToggle, scopeHeading, timeControls } from "../controls.js";
@@ -26,7 +26,7 @@ import { attentionSource, rankingSource, seriesSource, summarySource, usualSourc
 import { absoluteRange, canGroupBy, comparisonOf, link, subjectLink } from "../state.js";
 import { COMPARISONS, rankingCard, rankingCsv } from "../table.js";
 import { omittedDeploysNote, versionsCard } from "../versions.js";
-import { emptyRange } from "./empty.js";
+import { emptyRange, histogramNotices, metricsOnlySource } from "./empty.js";
 
 /** @param {State} state */
 function breadcrumbs({ app, route }) {
@@ -82,12 +82,13 @@ export const detailView = {
     objectives: objectivesSource(state),
     links: linksSource(),
     mutes: mutesSource(),
+    metricsOnly: metricsOnlySource(),
     failed: exemplarsSource(state, "failed"),
     slowest: exemplarsSource(state, "slowest"),
     ...callSources(state),
   }),
 
-  heading: (state, { totals, series, routes, labels, links, mutes }) => [
+  heading: (state, { totals, series, routes, labels, links, mutes, metricsOnly }) => [
     pageHeading(
       breadcrumbs(state),
       coverage(state, totals?.summary, series),
@@ -98,6 +99,7 @@ export const detailView = {
     filterBar(state, labels),
     muteNotices(mutes, [state.app]),
     mixedEnvironmentsNotice(state, labels),
+    !state.wall && histogramNotices(metricsOnly, app => app === state.app),
     !state.wall && routes?.top.notices?.map(notice => h("p.notice.plain", {}, h("span", {}, notice))),
     linkBar(state, links),
   ],
@@ -122,7 +124,7 @@ export const detailView = {
       problem,
       scopeHeading(state, selectionName(state), summary && spanOf(summary)),
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending.two-rows"),
-      h("div.stack", {}, incompleteNote(summary)),
+      h("div.stack", {}, bucketsRemark(summary), incompleteNote(summary)),
       timeCharts(state, { series, curves }, options),
       h("div.stack", {}, omittedDeploysNote(versions?.deploysFrom), routeCallsCard(state, others.routeCalls)),
       showsRoutes(state) && rankingCard(state, routes, findingsBy("route", findings), routesCsv),
@@ -140,9 +142,10 @@ export const detailView = {
         ),
         card(
           "Histogram",
-          [percentileLegend(), summary && h("span.unit.wider", {}, `max ${durationText(summary.max_ms)}`)],
+          [percentileLegend(), summary && h("span.unit.wider", {}, `max ${bucketMark(summary)}${durationText(summary.max_ms)}`)],
           summary ? histogram(summary) : placeholder(),
         ),
+        summary?.from_buckets && h("p.lines", {}, h("span.legend", {}, "The shape within each of the sender’s buckets is an estimate.")),
       ),
       h("div.stack", {}, callCards(state, others)),
       statusCards(summary, timeline, options),

@@ -1,13 +1,86 @@
 // What a range without events shows: the way to the latest data, or how to get data in.
+// The notices here name the services that reach the cluster although none of their requests is counted.
 
-import { serverUrl, session } from "../api.js";
+import { getOptional, serverUrl, session } from "../api.js";
 import { h } from "../components/dom.js";
-import { iso, moment, visibleName } from "../components/format.js";
-import { icon, message } from "../components/widgets.js";
+import { counted, iso, moment, visibleName } from "../components/format.js";
+import { icon, message, withCode } from "../components/widgets.js";
 import { rangeShowing } from "../extent.js";
 import { areWritesRejected } from "../notices.js";
 import { RANGES, link, rangeName } from "../state.js";
 import { importFile } from "../upload.js";
+
+const METRICS_ONLY_NAMES = 5;
+/** Each app may need other advice, and the notices must leave room for the view. */
+const ADVICE_NOTICES_MAX = 3;
+
+const ONLY_METRICS = "metrics, which Hourmark discards, but no requests. Check that traces are exported too (OTEL_TRACES_EXPORTER=otlp).";
+const ONLY_OTHER_SPANS =
+  "spans, but no requests. Only server and consumer spans count: install the instrumentation of the web framework or the queue, " +
+  "and check “hourmark otlp list”.";
+
+/** @returns {Source<MetricsOnly | undefined>} */
+export function metricsOnlySource() {
+  return { key: ["metrics-only"], isOptional: true, load: signal => getOptional("v1/otlp/metrics-only", {}, signal) };
+}
+
+/** @param {MetricsOnly | undefined} list @returns {Child} */
+export function withoutRequestsNotices(list) {
+  const lacksHistograms = (/** @type {string} */ app) => !Object.hasOwn(list?.histograms ?? {}, app);
+  return [
+    histogramNotices(list, () => true),
+    sentNotice("warn", list?.apps.filter(lacksHistograms) ?? [], ONLY_METRICS),
+    sentNotice("warn", list?.apps_with_spans?.filter(lacksHistograms) ?? [], ONLY_OTHER_SPANS),
+  ];
+}
+
+/**
+ * Says what the apps that send request histograms must do to have them counted.
+ * @param {MetricsOnly | undefined} list @param {(app: string) => boolean} isShown @returns {Child}
+ */
+export function histogramNotices(list, isShown) {
+  // A switched app comes first, because it is losing requests.
+  const entries = Object.entries(list?.histograms ?? {})
+    .filter(([app]) => isShown(app))
+    .toSorted(([, one], [, other]) => Number(other.switched) - Number(one.switched));
+  const appsWith = (/** @type {string | null} */ advice) => entries.filter(([, entry]) => entry.advice === advice);
+  const advices = [...new Set(entries.flatMap(([, { advice }]) => advice ?? []))];
+  const hidden = advices.slice(ADVICE_NOTICES_MAX).flatMap(appsWith).length;
+  const switched = appsWith(null).flatMap(([app, entry]) => (entry.switched ? [app] : []));
+  const ready = appsWith(null).flatMap(([app, entry]) => (entry.switched ? [] : [app]));
+  const commands = ready.slice(0, METRICS_ONLY_NAMES).map(app => h("code.command", {}, switchCommand(app)));
+  return [
+    advices.slice(0, ADVICE_NOTICES_MAX).map(advice => {
+      const text = ["request histograms that cannot be counted: ", withCode(advice), !advice.endsWith(".") && "."];
+      return sentNotice("warn", appsWith(advice).map(([app]) => app), text);
+    }),
+    hidden > 0 && h("p.notice.warn", {}, icon("alert"), `The request histograms of ${counted(hidden, "more app")} cannot be counted.`),
+    sentNotice("warn", ready, ["request histograms, which are not counted yet. To count them, run: ", commands]),
+    sentNotice("plain", switched, "request histograms, and the first requests from them will appear here within a few minutes."),
+  ];
+}
+
+/** @param {"warn" | "plain"} tone @param {string[]} apps @param {Child} what they have sent, and what to do */
+function sentNotice(tone, apps, what) {
+  if (!apps.length) return undefined;
+  const names = apps.slice(0, METRICS_ONLY_NAMES).map(app => `“${visibleName(app)}”`);
+  if (apps.length > names.length) names.push("others");
+  const subject = `${new Intl.ListFormat("en").format(names)} ${apps.length === 1 ? "has" : "have"} sent `;
+  return h(`p.notice.${tone}`, {}, icon(tone === "warn" ? "alert" : "pulse"), h("span", {}, subject, what));
+}
+
+/** After a space, a name that begins with a dash would be read as a flag. @param {string} app */
+function switchCommand(app) {
+  return `hourmark otlp histograms --app${app.startsWith("-") ? "=" : " "}${shellWord(app)}`;
+}
+
+/** Any sender can choose a name, so a pasted command must neither run a part of it nor hide one. @param {string} text */
+function shellWord(text) {
+  if (/^[\w./:@-]+$/.test(text)) return text;
+  if (visibleName(text) === text) return `'${text.replaceAll("'", "'\\''")}'`;
+  const encoded = Array.from(new TextEncoder().encode(text), byte => String.fromCharCode(byte)).join("");
+  return `$'${encoded.replace(/[^\w./:@-]/g, byte => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`)}'`;
+}
 
 /** @param {{target: HTMLInputElement}} event */
 function importChosenFile({ target }) {

@@ -1,14 +1,13 @@
 // The view of all apps: what needs attention, their combined charts, and a row for each.
 
 import { muteNotices, mutesSource, withMutes } from "../actions.js";
-import { getOptional } from "../api.js";
 import { attentionCard, findingsBy, withWatched } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
 import { compact, spanOf, throughput, visibleName } from "../components/format.js";
 import { errorRateText, rateBadge } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
-import { amount, icon, pageHeading } from "../components/widgets.js";
+import { amount, pageHeading } from "../components/widgets.js";
 import { chartOptions, coverage, scaleToggle, scopeHeading, timeControls } from "../controls.js";
 import { csvButton } from "../download.js";
 import { incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
@@ -19,26 +18,9 @@ import { routeMatchesCard, routeMatchesSource } from "../route-search.js";
 import { attentionSource, rankingSource, seriesSource, usualSource } from "../sources.js";
 import { link, subjectLink } from "../state.js";
 import { rankingCard, rankingCsv } from "../table.js";
-import { emptyRange } from "./empty.js";
+import { emptyRange, metricsOnlySource, withoutRequestsNotices } from "./empty.js";
 
 const FINDING_ROWS = 5;
-const METRICS_ONLY_NAMES = 5;
-
-const ONLY_METRICS = "metrics, which Hourmark discards, but no requests. Check that traces are exported too (OTEL_TRACES_EXPORTER=otlp).";
-const ONLY_OTHER_SPANS =
-  "spans, but no requests. Only server and consumer spans count: install the instrumentation of the web framework or the queue, " +
-  "and check “hourmark otlp list”.";
-
-/**
- * @param {string[]} apps
- * @param {string} what What they have sent, and what to do.
- */
-function withoutRequestsNotice(apps, what) {
-  if (!apps.length) return undefined;
-  const names = apps.slice(0, METRICS_ONLY_NAMES).map(app => `“${visibleName(app)}”`);
-  if (apps.length > names.length) names.push("others");
-  return h("p.notice.warn", {}, icon("alert"), `${new Intl.ListFormat("en").format(names)} ${apps.length === 1 ? "has" : "have"} sent ${what}`);
-}
 
 /** @type {View<OverviewData>} */
 export const overviewView = {
@@ -50,7 +32,7 @@ export const overviewView = {
     usual: usualSource(state),
     mutes: mutesSource(),
     incidents: incidentsSource(state),
-    metricsOnly: { key: ["metrics-only"], isOptional: true, load: signal => getOptional("v1/otlp/metrics-only", {}, signal) },
+    metricsOnly: metricsOnlySource(),
     ...(state.search && !state.wall ? { matches: routeMatchesSource(state) } : {}),
   }),
 
@@ -63,8 +45,7 @@ export const overviewView = {
     ),
     environmentBar(state, environments),
     muteNotices(mutes),
-    !state.wall && withoutRequestsNotice(metricsOnly?.apps ?? [], ONLY_METRICS),
-    !state.wall && withoutRequestsNotice(metricsOnly?.apps_with_spans ?? [], ONLY_OTHER_SPANS),
+    !state.wall && withoutRequestsNotices(metricsOnly),
   ],
 
   content(state, { attention, ranking, series, usual, incidents, matches, mutes }) {

@@ -44,7 +44,7 @@ function allRoutesCard(state, ranking) {
     [rankingChoices(state), tableOptions(state)],
     incompleteNote(top),
     sortedTable(state, ranking, { subject: "Route", findings: new Map(), rowHref: routeHref, appHref: subjectLink }),
-    tableFooter(rowsOf(top).length, count, [
+    tableFooter(rowsOf(top), count, [
       sortingOf(state).by === "p95_change" && !state.min && "Routes with few requests rank lower, because their change may be chance.",
       top.count_without_route && `${counted(top.count_without_route, "request")} had no route.`,
       top.overflowed && "Some apps have too many routes, so some count as “(other)”.",
