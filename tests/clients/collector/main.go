@@ -8,6 +8,8 @@ import (
 
 	"github.com/open-telemetry/opentelemetry-collector-contrib/connector/spanmetricsconnector"
 	"github.com/open-telemetry/opentelemetry-collector-contrib/exporter/prometheusremotewriteexporter"
+	"github.com/open-telemetry/opentelemetry-collector-contrib/processor/cumulativetodeltaprocessor"
+	"github.com/open-telemetry/opentelemetry-collector-contrib/receiver/prometheusreceiver"
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/confmap"
 	"go.opentelemetry.io/collector/confmap/provider/envprovider"
@@ -24,8 +26,8 @@ import (
 func factories() (otelcol.Factories, error) {
 	var all otelcol.Factories
 	var errs [4]error
-	all.Receivers, errs[0] = otelcol.MakeFactoryMap(otlpreceiver.NewFactory())
-	all.Processors, errs[1] = otelcol.MakeFactoryMap(batchprocessor.NewFactory())
+	all.Receivers, errs[0] = otelcol.MakeFactoryMap(otlpreceiver.NewFactory(), prometheusreceiver.NewFactory())
+	all.Processors, errs[1] = otelcol.MakeFactoryMap(batchprocessor.NewFactory(), cumulativetodeltaprocessor.NewFactory())
 	all.Exporters, errs[2] = otelcol.MakeFactoryMap(otlpexporter.NewFactory(), otlphttpexporter.NewFactory(), prometheusremotewriteexporter.NewFactory())
 	all.Connectors, errs[3] = otelcol.MakeFactoryMap(spanmetricsconnector.NewFactory())
 	// The standard telemetry would listen on a fixed port.
