@@ -69,7 +69,7 @@ def response_times_from_buckets_are_marked_and_exact_numbers_are_not(page, url):
     open_flagged(page, f"{url}/#app=metered&split=version&{RANGE}")
     expect(chart(page, "Response time")).to_have_attribute("aria-valuetext", re.compile("2 ≈40 ms"))
     expect(chart(page, "Rate")).not_to_have_attribute("aria-valuetext", re.compile("≈"))
-    open_flagged(page, f"{url}/#app=metered&{RANGE}")
+    page.get_by_role("link", name="Slowest requests").click()
     expect(page.get_by_role("list", name="Slowest requests").get_by_role("listitem").first).to_contain_text("≈40 msfrom buckets")
 
 

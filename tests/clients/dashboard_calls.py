@@ -49,6 +49,7 @@ def a_route_leads_to_the_charts_of_the_query_that_it_repeats(page, url):
 
 def a_target_that_is_an_app_leads_to_its_charts_and_to_the_app(page, url):
     page.goto(f"{url}/#app=store&{RANGE}")
+    click(page, "Calls")
     click(table(page, "Calls"), "static")
     expect(tile(page, "Calls")).to_have_text("4")
     click(page.locator("#content"), "static")

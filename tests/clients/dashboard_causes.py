@@ -102,7 +102,7 @@ def operations_are_beneath_their_target(page, url):
     operations = [{**numbers, "operation": "SELECT <b>orders", "count": 5}]
     calls = [{**shared, "target": "db", "operations": operations, "more_operations": True}, {**shared, "target": "redis"}]
     page.route(re.compile(r"/v1/calls\?.*app_id"), lambda route: route.fulfill(json={"calls": calls}))
-    page.goto(f"{url}/#app=orders&{RANGE}")
+    page.goto(f"{url}/#app=orders&tab=calls&{RANGE}")
     page.reload()
     expect(table(page, "Calls").locator("tbody tr")).to_contain_text(["db8", "SELECT <b>orders5", "There are more", "redis8"])
 
@@ -154,6 +154,7 @@ def a_flood_of_401s_is_no_improvement(page, url):
     page.goto(f"{url}/#search=login&compare=day&{RANGE}")
     expect(cells(page, "login").locator(".warn")).to_have_text(["↓70% lower", "90%"])
     click(table(page, "Apps"), "login")
+    click(page, "Statuses")
     expect(chart(page, "Statuses")).to_have_attribute("aria-valuetext", re.compile(r"200 10% \(30\), 401 90% \(270\)"))
     expect(chart(page, "Response time")).to_have_attribute("aria-valuetext", re.compile("p95, day before 100 ms"))
     expect(page.locator("main .good")).to_have_count(0)
@@ -185,6 +186,7 @@ def the_map_leads_to_the_calls_of_an_app_and_shows_a_neighborhood_of_a_large_gra
     expect(page.locator(".graph path")).to_have_count(2)
     expect(page.get_by_label("ledger calls <b>db")).to_be_attached()
     page.locator(".graph").get_by_role("link", name="ledger").click()
+    click(page, "Calls")
     expect(table(page, "Calls").locator("tbody tr > *").last).to_contain_text("8")
     expect(table(page, "Callers").get_by_role("link")).to_have_text(["nightly"])
     send_calls((f"job-{number}", "ledger") for number in range(1000))
@@ -244,6 +246,7 @@ def failures_show_their_messages_as_text_and_link_their_traces(page, url):
     page.reload()
     failures = page.get_by_role("list", name="Example failures").locator(".error-text")
     expect(failures).to_have_text([messages[0], "no stock"])
+    click(page, "Slowest requests")
     slowest = page.get_by_role("list", name="Slowest requests").get_by_role("link")
     expect(slowest.first).to_have_attribute("href", f"{url}/trace/b%2B1?route=%2Fb")
     expect(page.get_by_role("link", name="Trace", exact=True)).to_have_count(0)

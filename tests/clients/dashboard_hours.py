@@ -5,7 +5,7 @@ import re
 
 from browsing import DAY, HOUR, Event, click, iso, loaded
 from dashboard_incidents import link_state
-from dashboard_labels import table
+from dashboard_labels import downloaded_count, table
 from playwright.sync_api import expect
 
 # 2025-03-10T00:00:00Z.
@@ -23,6 +23,7 @@ def events():
         at = START + hour * HOUR
         yield from (Event("shop", at, ms + hour, 200, "/list", {"version": "1"}) for ms in (10, 20, 30, 140))
         yield Event("shop", at, 800 + hour, 500, "/pay", {"version": "2"})
+    yield from (Event("steady", START + hour * HOUR, 5) for hour in range(24))
 
 
 def hour_cells(page):
@@ -59,11 +60,22 @@ def the_hours_and_their_csv_equal_the_api(page, url):
         check_table_and_csv(page, page.request.get(f"{url}/v1/series?{WHOLE_DAY}&step=hour&{selection}").json()["points"], "from")
 
 
-def routes_and_hours_follow_the_charts(page, url):
+def routes_versions_and_hours_follow_the_charts(page, url):
     page.goto(f"{url}/#app=shop&{RANGE}")
     headings = page.locator(".tiles ~ .charts ~ * h2:visible")
-    expect(headings.nth(0)).to_have_text("2 routes")
-    expect(headings.nth(1)).to_have_text("By hour (UTC)")
+    expect(headings).to_have_text(["2 routes", "Compare versions", "By hour (UTC)", "Heatmap", "Histogram"])
+
+
+def six_hours_end_with_the_range_and_lead_to_the_whole_day(page, url):
+    hours = table(page, "By hour").get_by_role("rowheader")
+    for end, first in (24, 18), (10, 4), (2, 0):
+        page.goto(f"{url}/#app=steady&from={iso(START + (end - 1) * HOUR)}&to={iso(START + end * HOUR)}")
+        expect(hours).to_have_text([f"{hour:02}:00" for hour in range(first, first + 6)])
+    loaded(page)
+    assert downloaded_count(page, "Download hours as CSV") == 24
+    click(page, "Show all 24 hours")
+    expect(hours).to_have_count(24)
+    assert link_state(page)["date"] == "2025-03-10"
 
 
 def links_keep_the_chosen_date(page, url):
@@ -104,7 +116,8 @@ def a_failed_query_is_not_a_day_without_requests(page, url):
 
 TESTS = [
     the_hours_and_their_csv_equal_the_api,
-    routes_and_hours_follow_the_charts,
+    routes_versions_and_hours_follow_the_charts,
+    six_hours_end_with_the_range_and_lead_to_the_whole_day,
     links_keep_the_chosen_date,
     a_date_needs_no_events_in_the_time_range,
     a_failed_query_is_not_a_day_without_requests,

@@ -51,6 +51,8 @@ def each_incident_is_on_top_within_three_minutes(page, url):
     findings = page.get_by_role("region", name="Needs attention").get_by_role("listitem")
     page.goto(f"{url}/#{hour_before(START)}")
     expect(page.get_by_role("region", name="Needs attention")).to_contain_text(re.compile("Nothing needs attention.*30 apps checked"))
+    click(page, "checkout")
+    expect(page.get_by_role("region", name="Needs attention")).to_contain_text("No problem is detected for this app at ")
     incidents = [(SLOW_FROM, "Slower", "checkout", "/quote"), (SILENT_FROM, "Silent", "mail", "/send")]
     for count, (began, problem, app, route) in enumerate([*incidents, (FAILING_FROM, "Failing", "cart", "/cart/{id}")], 1):
         page.goto(f"{url}/#{hour_before(began + 3 * MINUTE)}")
@@ -69,10 +71,12 @@ def errors_and_the_budget_of_a_failing_app_are_shown(page, url):
     page.goto(f"{url}/#app=cart&from={iso(FAILING_FROM)}&to={iso(FAILING_FROM + 2 * MINUTE)}")
     expect(tile(page, "Error rate")).to_have_text("62.5%")
     expect(tile(page, "Rate")).to_have_text("12 /min")
+    click(page, "Statuses")
     expect(page.locator(".statuses li")).to_have_text(["200 9 37.5%", "500 15 62.5%"])
     expect(cells(page, "/cart/{id}").nth(2)).to_have_text("75%")
     # Quick failures have lowered the median.
     expect(page.locator(".change.good")).to_have_count(0)
+    click(page.locator(".tabs"), "Objectives")
     page.get_by_label("Objective in percent").fill("25")
     page.keyboard.press("Enter")
     expect(page.locator(".budget")).to_contain_text("16.7% of the error budget remains")

@@ -41,6 +41,7 @@ def downloaded_count(page, button):
 
 def a_click_filters_the_page_and_its_downloads(page, url):
     page.goto(f"{url}/#app=orders&by=name&{RANGE}")
+    click(page, "Labels")
     expect(names(table(page, "By instance"))).to_have_text(["(other)", ODD_POD, "pod-1"])
     expect(page.get_by_text("20 requests had no instance.")).to_be_visible()
     click(page, ODD_POD)
@@ -59,6 +60,20 @@ def a_click_filters_the_page_and_its_downloads(page, url):
     click(page.get_by_role("navigation"), "Apps")
     expect(table(page, "Apps")).to_be_visible()
     assert "label" not in link_state(page)
+
+
+def a_link_without_a_tab_opens_the_one_that_it_is_about(page, url):
+    tabs = page.get_by_role("group", name="More details")
+    links = ("", "Distribution"), ("slo=90", "Objectives"), ("split=version", "Labels"), ("tab=calls", "Distribution")
+    for parameters, name in *links, ("below=5", "Objectives"), ("label=version:1.9", "Labels"), ("slo=90&tab=statuses", "Statuses"):
+        page.goto(f"{url}/#app=orders&{parameters}&{RANGE}")
+        expect(tabs.locator("[aria-current]")).to_have_text(name)
+    expect(tabs.get_by_role("link", name="Calls")).to_have_count(0)
+    tabs.get_by_role("link", name="Distribution").press("Enter")
+    expect(chart(page, "Response time heatmap")).to_be_visible()
+    expect(tabs.get_by_role("link", name="Distribution")).to_be_focused()
+    page.goto(f"{url}/#app=orders&wall=on&{RANGE}")
+    expect(page.locator("h2")).to_contain_text(["Heatmap", "Statuses", "By version", "Objective"])
 
 
 def the_newest_version_is_compared_with_the_previous_one(page, url):
@@ -115,6 +130,7 @@ def mixed_environments_are_reported_and_split_ones_can_be_selected(page, url):
 
 TESTS = [
     a_click_filters_the_page_and_its_downloads,
+    a_link_without_a_tab_opens_the_one_that_it_is_about,
     the_newest_version_is_compared_with_the_previous_one,
     charts_are_split_and_name_their_deploys,
     pages_work_while_label_queries_fail,

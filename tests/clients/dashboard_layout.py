@@ -158,7 +158,10 @@ def views():
     yield "no events", {"range": "5m"}, ".dropzone", None
     yield "routes", {"from": iso(SINCE - MINUTE), "to": iso(END), "view": "routes"}, ".owner", None
     yield "objectives", {"view": "objectives"}, ".budgets", None
-    yield "app", {**period, "app": APP}, ".calls", None
+    yield "app", {**period, "app": APP}, ".tabs .chip", None
+    tabs = {"slowest": ".request", "statuses": ".statuses", "calls": ".calls", "labels": "table", "objectives": ".budget"}
+    for tab, landmark in tabs.items():
+        yield f"app with {tab}", {**period, "app": APP, "tab": tab}, f".tabbed {landmark}", None
     yield "hours", {"app": APP, "range": "5m", "date": iso(START)[:10]}, ".hours table", None
     yield "route", {**period, "app": APP, "route": ROUTE, "split": "version"}, ".lines a", None
     yield "calls", {**period, "app": APP, "view": "calls"}, ".calls", None

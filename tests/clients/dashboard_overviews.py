@@ -88,6 +88,7 @@ def objectives_have_their_budgets_for_any_range_or_month(page, url):
     expect(cells(page, "films")).to_have_text(["90%", "95%", "200", "10", "50%"])
     click(page, "books")
     expect(page.locator("h1 bdi")).to_have_text(["books", ODD_ROUTE])
+    expect(page.locator(".budget")).to_contain_text("99% of requests succeed in under 20 ms")
 
 
 def a_chosen_month_begins_at_midnight_in_the_time_zone(page, url):

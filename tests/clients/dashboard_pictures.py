@@ -20,6 +20,7 @@ from browsing import chromium, cluster, demo, harness, loaded, tab, tile
 from playwright.sync_api import Browser, expect
 
 PORT = 21500
+APP_PAGE_PX_MAX = 2200
 PHONE: dict[str, Any] = {"height": 844, "device_scale_factor": 2, "is_mobile": True}
 
 
@@ -41,6 +42,16 @@ def timeline_screenshot(browser: Browser, directory: Path) -> None:
     with tab(browser, width=1440, height=800) as page:
         page.goto(page_file.resolve().as_uri())
         page.screenshot(path=directory / "timeline.png")
+
+
+def check_app_pages(browser: Browser, url: str) -> None:
+    """Fails if the page of one of the demo's apps is longer than about two screens."""
+    for app in harness.get(f"{url}/v1/apps")[1]["apps"]:
+        with tab(browser, width=1440) as page:
+            page.goto(f"{url}/#app={app['app_id']}")
+            loaded(page)
+            height = page.evaluate("document.documentElement.scrollHeight")
+            assert height <= APP_PAGE_PX_MAX, f"the page of {app['app_id']} is {height} px long"
 
 
 def failover_screenshot(browser: Browser, path: Path, url: str, keys: int) -> None:
@@ -80,7 +91,7 @@ def main() -> None:
                 "route": ({"app": slower["app_id"], "route": slower["route"] or "", "scale": "log"}, {"height": 1040}),
                 "incident": ({"incident": failing["id"]}, {"height": 822}),
                 "phone-incident": ({"incident": failing["id"]}, {**PHONE, "width": 360, "height": 1400}),
-                "objective": ({"app": failing["app_id"], "range": "30m", "slo": "99.9", "below": "500"}, {"height": 1300}),
+                "objective": ({"app": failing["app_id"], "range": "30m", "slo": "99.9", "below": "500"}, {"height": 1900}),
                 "deploy": ({"app": slower["app_id"], "split": "version"}, {"height": 1900}),
                 "deploys": ({"app": slower["app_id"], "range": "7d"}, {"height": 1900, "color_scheme": "dark"}),
                 "instances": ({"app": failing["app_id"], "split": "instance"}, {"height": 1600}),
@@ -94,6 +105,7 @@ def main() -> None:
             }
             for name, (state, options) in views.items():
                 screenshot(browser, directory / name, f"{url}/#{urlencode(state)}", **options)
+            check_app_pages(browser, url)
             failover_screenshot(browser, directory / "failover.png", url, keys)
 
 

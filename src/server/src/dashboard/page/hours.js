@@ -9,6 +9,9 @@ import { iconLink } from "./controls.js";
 import { csvButton, fetchCsv } from "./download.js";
 import { DATE_LIMITS, go, isDate, link, selectedSpan } from "./state.js";
 
+/** A whole day would push the rest of an app's page off the second screen. */
+const HOURS_SHOWN = 6;
+
 /** @type {[label: string, cell: (hour: Point) => Child][]} */
 const HOUR_COLUMNS = [
   ["Count", hour => `${hour.estimated ? "≈" : ""}${whole(hour.count)}`],
@@ -35,7 +38,7 @@ export function hoursCard(state, hours, name) {
   const date = selectedDate(state);
   const load = hours?.points?.length ? () => fetchCsv("v1/series", hours.params) : undefined;
   const controls = [dateControls(date), csvButton("Download hours as CSV", `${date} ${name}`, load)];
-  return h("div.hours", {}, card("By hour (UTC)", controls, hours ? hoursTable(date, hours) : placeholder()));
+  return h("div.hours", {}, card("By hour (UTC)", controls, hours ? hoursTable(state, hours) : placeholder()));
 }
 
 /** Returns the chosen date, or else the last day of the time range that has begun. @param {State} state */
@@ -68,20 +71,34 @@ function dateControls(date) {
   );
 }
 
-/** @param {string} date @param {HoursResult} hours */
-function hoursTable(date, { points }) {
+/**
+ * Returns all hours of a chosen date, or else the last ones that begin before the end of the time range.
+ * @param {State} state @param {Point[]} points oldest first
+ */
+function shownHours(state, points) {
+  if (state.date) return points;
+  const begun = state.to ? points.filter(hour => spanOf(hour).from < selectedSpan(state).to) : points;
+  return points.slice(0, Math.max(begun.length, HOURS_SHOWN)).slice(-HOURS_SHOWN);
+}
+
+/** @param {State} state @param {HoursResult} hours */
+function hoursTable(state, { points }) {
+  const date = selectedDate(state);
   if (!points) return h("p.remark", {}, "The hours are unavailable at the moment.");
   if (!points.length) return h("p.remark", {}, `No requests on ${date}.`);
   const heads = [head("Hour", ""), HOUR_COLUMNS.map(([label]) => head(label))];
-  const rows = points.map(hour => {
+  const shown = shownHours(state, points);
+  const isCut = shown.length < points.length;
+  const rows = shown.map(hour => {
     const cells = HOUR_COLUMNS.map(([, cell]) => h("td.number", {}, cell(hour)));
     return h("tr", {}, h("th", { scope: "row" }, hour.from.slice(11, 16)), cells);
   });
   const notes = [
-    `All hours of ${date} that have requests.`,
-    points.some(hour => spanOf(hour).to > serverNow()) && " The last hour is in progress.",
-    points.some(hour => hour.estimated) && " Counts with ≈ are estimated from sampled requests.",
-    points.some(hour => hour.from_buckets) && ` ${BUCKETS_NOTE}`,
+    !isCut && `All hours of ${date} that have requests.`,
+    shown.some(hour => spanOf(hour).to > serverNow()) && " The last hour is in progress.",
+    shown.some(hour => hour.estimated) && " Counts with ≈ are estimated from sampled requests.",
+    shown.some(hour => hour.from_buckets) && ` ${BUCKETS_NOTE}`,
   ];
-  return [table("By hour", heads, rows), h("footer", {}, h("span", {}, notes))];
+  const more = isCut && h("a", { href: link({ date }) }, `Show all ${points.length} hours`);
+  return [table("By hour", heads, rows), h("footer", {}, h("span", {}, notes), more)];
 }

@@ -88,12 +88,17 @@ function sloCard(state, summary, environment) {
   );
 }
 
+/** Drops the objectives of other routes. @param {State} state @param {ObjectiveList | undefined} list */
+export function objectivesInView(state, list) {
+  return (list?.objectives ?? []).filter(({ route }) => !state.route || !route || route === state.route);
+}
+
 /**
  * @param {State} state @param {ObjectiveList | undefined} list
  * @param {SummaryResponse | undefined} summary @param {LabelsResult | undefined} labels
  */
 export function objectiveCards(state, list, summary, labels) {
-  const stored = (list?.objectives ?? []).filter(({ route }) => !state.route || !route || route === state.route);
+  const stored = objectivesInView(state, list);
   const environment = environmentField(state, stored, labels?.environments ?? []);
   const edit = h("a", { href: link(storedValues(stored, state.route, environmentOf(state)) ?? { slo: "99" }) }, "Edit");
   const note = state.label && h("span.unit", {}, "These budgets ignore the filter.");

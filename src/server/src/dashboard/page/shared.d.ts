@@ -93,6 +93,7 @@ type State = Record<
   | "from"
   | "to"
   | "date"
+  | "tab"
   | "search"
   | "by"
   | "order"
@@ -211,6 +212,12 @@ interface DetailData {
   callers?: CallList;
   routeCalls?: CallList;
   metricsOnly?: MetricsOnly;
+}
+/** A group of panels at the end of an app's page. `name` is its value of the parameter `tab`. */
+interface DetailTab {
+  name: string;
+  label: Child;
+  cards: Child[];
 }
 type CallColumn = [label: string, classes: string, cell: (calls: CallStatistics) => Child];
 /** `calls` are those of one app, and `graph` has those of all apps. */

@@ -314,7 +314,7 @@ export function rankingSource(state, labelName) {
   const { by } = sortingOf(state);
   const selection = groupParams(state, labelName);
   const ranking = rankingParams(state, labelName);
-  const limit = Number(state.rows) || (state.wall || labelName ? 10 : 25);
+  const limit = Number(state.rows) || (state.wall || state.app ? 10 : 25);
   return {
     key: ["top", ranking, limit, rangeParams(state, MINUTE)],
     async load(signal, publish) {

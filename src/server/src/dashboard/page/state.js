@@ -47,6 +47,7 @@ const VALIDATORS = {
   from: isTime,
   to: isTime,
   date: isDate,
+  tab: text => ["distribution", "slowest", "statuses", "calls", "labels", "objectives"].includes(text),
   search: () => true,
   by: text => /^(name|count|rate|error_rate|average|median|p95|p99|sum|p95_change)$/.test(text),
   order: text => ["asc", "desc"].includes(text),
@@ -163,7 +164,8 @@ export function link(changes) {
  * @param {Partial<State>} changes
  */
 export function subjectLink(app = "", route = "", changes = {}) {
-  const reset = app === currentState().app ? {} : { by: "", order: "", rows: "", min: "", slo: "", below: "", date: "", ...NO_LABELS };
+  const ofApp = { by: "", order: "", rows: "", min: "", slo: "", below: "", date: "", tab: "", ...NO_LABELS };
+  const reset = app === currentState().app ? {} : ofApp;
   return link({ ...reset, view: "", incident: "", around: "", app, route, ...changes });
 }
 

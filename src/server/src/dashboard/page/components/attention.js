@@ -235,21 +235,50 @@ export function uncheckedNote(attention) {
   return detail ? h("p.calm", {}, icon("alert"), h("b", {}, sentence(visibleName(detail)))) : null;
 }
 
+/** @param {Child} text */
+function neutralNote(text) {
+  return h("p.calm", {}, icon("pulse"), text);
+}
+
+function lackingEventsNote() {
+  return h("p.calm", {}, icon("alert"), "The accepted events show no problem, but some writes are rejected.");
+}
+
+/** Says which time the list describes. @param {AttentionResponse} attention @param {{isLive: boolean}} options */
+function checkedWhen(attention, { isLive }) {
+  const at = Date.parse(attention.at);
+  if (!isLive) return `at ${moment(Math.floor(at / MINUTE) * MINUTE)}`;
+  return attention.latest_round ? `at ${timeOfDay(at)}` : "now";
+}
+
+/**
+ * Says what is known about an app or a route that has no problem. It is not green, because the numbers beneath it may still be bad.
+ * @param {AttentionResponse | undefined} attention absent while it is loading
+ * @param {{subject: "app" | "route", isLive: boolean, lacksEvents: boolean}} options
+ */
+export function noProblemNote(attention, options) {
+  if (!attention) return neutralNote("Checking for problems…");
+  if (attention.unavailable) return neutralNote(sentence(attention.unavailable));
+  if (attention.unchecked) return null;
+  const when = checkedWhen(attention, options);
+  if (!attention.app_count) return neutralNote(`This app has no recent events to check ${when}.`);
+  if (options.isLive && options.lacksEvents) return lackingEventsNote();
+  return neutralNote(h("b", {}, `No problem is detected for this ${options.subject} ${when}.`));
+}
+
 /**
  * @param {AttentionResponse | undefined} attention absent while it is loading
  * @param {{href: SubjectHref, rows: number, moreHref: string, isLive: boolean, lacksEvents: boolean}} options
  */
 export function attentionCard(attention, { href, rows, moreHref, isLive, lacksEvents }) {
-  if (!attention) return attentionSection(h("p.calm", {}, icon("pulse"), "Checking for problems…"));
-  if (attention.unavailable) return attentionSection(h("p.calm", {}, icon("pulse"), sentence(attention.unavailable)));
-  const at = Date.parse(attention.at);
-  const liveWhen = attention.latest_round ? `at ${timeOfDay(at)}` : "now";
-  const when = isLive ? liveWhen : `at ${moment(Math.floor(at / MINUTE) * MINUTE)}`;
+  if (!attention) return attentionSection(neutralNote("Checking for problems…"));
+  if (attention.unavailable) return attentionSection(neutralNote(sentence(attention.unavailable)));
+  const when = checkedWhen(attention, { isLive });
   const findings = withWatched(attention);
   if (!findings.length) {
     if (attention.unchecked) return attentionSection(uncheckedNote(attention), h("footer", {}, `No other app needs attention ${when}.`));
-    if (!attention.app_count) return attentionSection(h("p.calm", {}, icon("pulse"), `No app has recent events to check ${when}.`));
-    if (isLive && lacksEvents) return attentionSection(h("p.calm", {}, icon("alert"), "The accepted events show no problem, but some writes are rejected."));
+    if (!attention.app_count) return attentionSection(neutralNote(`No app has recent events to check ${when}.`));
+    if (isLive && lacksEvents) return attentionSection(lackingEventsNote());
     const detail = `${counted(attention.app_count, "app")} checked.`;
     return attentionSection(
       h("p.calm.good", {}, icon("check"), h("span", {}, h("b", {}, `Nothing needs attention ${when}. `), h("span.wide", {}, detail))),

@@ -40,7 +40,7 @@ function budgetRows({ objectives }) {
 
 /** @param {BudgetRow} row @returns {Child} */
 function budgetSubject({ goal: { prefix, route, environment }, budget: { app_id: app } }) {
-  const href = subjectLink(app, route ?? "", { label: environment ? `environment:${environment}` : "" });
+  const href = subjectLink(app, route ?? "", { label: environment ? `environment:${environment}` : "", tab: "objectives" });
   const scope = [route ? nameText(route) : "All routes", environment && [" in ", nameText(environment)]];
   return [app ? h("a", { href }, nameText(app)) : nameText(`${prefix}*`), " ", h("small", {}, scope)];
 }

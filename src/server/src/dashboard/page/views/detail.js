@@ -1,8 +1,9 @@
-// The view of one app, or of one of its routes.
+// The view of one app, or of one of its routes. It first says whether the app is healthy and what has changed. The rest is in tabs.
 
 import { muteMenu, muteNotices, mutesSource } from "../actions.js";
 import { callCards, callSources, routeCallsCard } from "../calls.js";
-import { attentionSection, findingList, findingsBy, measurement, uncheckedNote, withWatched } from "../components/attention.js";
+import { attentionSection, findingList, findingsBy, measurement, noProblemNote, uncheckedNote } from "../components/attention.js";
+import { withWatched } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { h } from "../components/dom.js";
@@ -20,7 +21,8 @@ import { findingsInView, incidentBands, incidentsSource, pastIncidentsCard } fro
 import { labelsSource, splitSource, versionsSource } from "../label-sources.js";
 import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
 import { linkBar, linksSource } from "../links.js";
-import { objectiveCards, objectiveOf, objectivesSource } from "../objectives.js";
+import { areWritesRejected } from "../notices.js";
+import { objectiveCards, objectiveOf, objectivesInView, objectivesSource } from "../objectives.js";
 import { lastMinutes } from "../present.js";
 import { attentionSource, rankingSource, seriesSource, summarySource, usualSource } from "../sources.js";
 import { absoluteRange, canGroupBy, comparisonOf, link, subjectLink } from "../state.js";
@@ -67,6 +69,47 @@ function timeCharts(state, { series, curves }, options) {
   ];
 }
 
+/** @param {SummaryResponse | undefined} summary @param {Timeline | undefined} timeline @param {ChartOptions} options */
+function distributionCards(summary, timeline, options) {
+  const largest = summary && h("span.unit.wider", {}, `max ${bucketMark(summary)}${durationText(summary.max_ms)}`);
+  return h(
+    "div.charts.distribution",
+    {},
+    card("Heatmap", h("span.legend", {}, "fewer", h("i.ramp"), "more"), timeline ? heatmap(timeline, options) : placeholder()),
+    card("Histogram", [percentileLegend(), largest], summary ? histogram(summary) : placeholder()),
+    summary?.from_buckets && h("p.lines", {}, h("span.legend", {}, "The shape within each of the sender’s buckets is an estimate.")),
+  );
+}
+
+/** A missed objective shows while the tab is closed. @param {State} state @param {Partial<DetailData>} data @returns {DetailTab} */
+function objectivesTab(state, { objectives, totals, labels }) {
+  const missed = objectivesInView(state, objectives).filter(({ budget }) => (budget?.remaining ?? 0) < 0).length;
+  return {
+    name: "objectives",
+    label: ["Objectives", missed > 0 && [" ", h("span.chip.bad", {}, `${missed} missed`)]],
+    cards: [h("div.halves", {}, objectiveCards(state, objectives, totals?.summary, labels))],
+  };
+}
+
+/** Links from before the tabs name none, so they open the tab that their other parameters are about. @param {State} state */
+function tabOf({ tab, slo, below, label, split }) {
+  if (tab) return tab;
+  if (slo || below) return "objectives";
+  return label || split ? "labels" : "";
+}
+
+/**
+ * Omits the tabs that have no cards. Nobody clicks on a wall display, so it shows all cards.
+ * @param {State} state @param {DetailTab[]} all
+ */
+function tabbedCards(state, all) {
+  const tabs = all.filter(({ cards }) => cards.some(Boolean));
+  if (state.wall) return h("div.stack", {}, tabs.map(({ cards }) => cards));
+  const open = tabs.find(({ name }) => name === tabOf(state)) ?? tabs[0];
+  const links = tabs.map(({ name, label }) => h("a", { href: link({ tab: name }), "aria-current": name === open.name && "true" }, label));
+  return [h("div.tabs", { role: "group", "aria-label": "More details" }, links), h("div.stack.tabbed", {}, open.cards)];
+}
+
 /** @type {View<DetailData>} */
 export const detailView = {
   sources: state => ({
@@ -108,9 +151,9 @@ export const detailView = {
     const findings = findingsInView(state, withWatched(attention));
     const [worst] = findings;
     const list = attention && worst && [findingList(findings, attention.at, subjectLink), measurementFooter(state, worst)];
-    const problem = attentionSection(uncheckedNote(attention), list);
     const byHour = hoursCard(state, hours, downloadName(state));
     if (totals?.latest) {
+      const problem = attentionSection(uncheckedNote(attention), list);
       const hasDay = Boolean(state.date || hours?.points?.length);
       return [problem, emptyRange(state, totals.latest), hasDay && byHour, pastIncidentsCard(state, incidents), callCards(state, others)];
     }
@@ -120,37 +163,28 @@ export const detailView = {
     const options = { ...chartOptions(state, timeline), bands, usual, deploys: versions?.deploys };
     const rate = series && { perSecond: averageRate(series), activeMs: series.activeMs };
     const routesCsv = routes && csvButton("Download routes as CSV", `${downloadName(state)} routes`, () => rankingCsv(routes));
+    const [failures, slowest] = exemplarCards(state, others);
+    const subject = state.route ? "route" : "app";
+    const verdict = list || noProblemNote(attention, { subject, isLive: !state.from, lacksEvents: areWritesRejected() });
     return [
-      problem,
+      attentionSection(uncheckedNote(attention), verdict),
       scopeHeading(state, selectionName(state), summary && spanOf(summary)),
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending.two-rows"),
       h("div.stack", {}, bucketsRemark(summary), incompleteNote(summary)),
       timeCharts(state, { series, curves }, options),
       h("div.stack", {}, omittedDeploysNote(versions?.deploysFrom), routeCallsCard(state, others.routeCalls)),
       showsRoutes(state) && rankingCard(state, routes, findingsBy("route", findings), routesCsv),
-      byHour,
-      h("div.halves", {}, exemplarCards(state, others)),
-      pastIncidentsCard(state, incidents),
       h("div.stack", {}, versionsCard(state, versions)),
-      h(
-        "div.charts.distribution",
-        {},
-        card(
-          "Heatmap",
-          [h("span.legend", {}, "fewer", h("i.ramp"), "more")],
-          timeline ? heatmap(timeline, options) : placeholder(),
-        ),
-        card(
-          "Histogram",
-          [percentileLegend(), summary && h("span.unit.wider", {}, `max ${bucketMark(summary)}${durationText(summary.max_ms)}`)],
-          summary ? histogram(summary) : placeholder(),
-        ),
-        summary?.from_buckets && h("p.lines", {}, h("span.legend", {}, "The shape within each of the sender’s buckets is an estimate.")),
-      ),
-      h("div.stack", {}, callCards(state, others)),
-      statusCards(summary, timeline, options),
-      h("div.stack", {}, labelCards(state, labels)),
-      h("div.halves", {}, objectiveCards(state, objectives, summary, labels)),
+      h("div.halves.roomy", {}, byHour, failures),
+      pastIncidentsCard(state, incidents),
+      tabbedCards(state, [
+        { name: "distribution", label: "Distribution", cards: [distributionCards(summary, timeline, options)] },
+        { name: "slowest", label: "Slowest requests", cards: [slowest] },
+        { name: "statuses", label: "Statuses", cards: [statusCards(summary, timeline, options)] },
+        { name: "calls", label: "Calls", cards: callCards(state, others) },
+        { name: "labels", label: "Labels", cards: labelCards(state, labels) },
+        objectivesTab(state, { objectives, totals, labels }),
+      ]),
     ];
   },
 };
