@@ -136,6 +136,23 @@ def a_headline_about_one_instance_leads_to_the_number_of_that_instance(page, url
     expect(tile(page, "Error rate")).to_have_text("50%")
 
 
+def an_incident_charts_the_series_of_its_headline(page, url):
+    incident = {"id": "d" * 16, "app_id": "orders", "problem": "failing", "since": iso(DEPLOY), "route": "/pay", "of_route": True}
+    page.route(re.compile("/v1/incidents/d"), lambda route: route.fulfill(json=incident))
+    contrasted = {"cause": {"label": "instance", "value": "pod-1"}, "contrast": {"share": 0, "others_share": 0.5}}
+    cases = [
+        ({}, "Errors: /pay of orders", "Error rate 50%"),
+        (contrasted, "Errors: all routes on instance pod-1", "Error rate 0%"),
+        ({"problem": "silent", "contrast": None}, "Rate: all routes on instance pod-1", "Requests 20"),
+    ]
+    for changes, name, value in cases:
+        incident |= changes
+        page.goto(f"{url}/#incident={incident['id']}&from={iso(START)}&to={iso(END - MINUTE)}")
+        page.reload()
+        expect(chart(page.get_by_role("region", name="What broke"), name)).to_have_attribute("aria-valuetext", re.compile(value))
+        expect(page.get_by_role("region", name="Why").get_by_role("slider")).to_have_count(0)
+
+
 def the_future_is_not_part_of_an_incident(page, url):
     incident = {"app_id": "orders", "problem": "failing", "since": iso(DEPLOY), "until": None, "route": None}
     page.route(re.compile("/v1/incidents"), lambda route: route.fulfill(json={"incidents": [incident], "truncated": False}))
@@ -309,6 +326,7 @@ TESTS = [
     operations_are_beneath_their_target,
     a_headline_says_what_it_covers_and_leads_to_the_same_number,
     a_headline_about_one_instance_leads_to_the_number_of_that_instance,
+    an_incident_charts_the_series_of_its_headline,
     the_future_is_not_part_of_an_incident,
     a_flood_of_401s_is_no_improvement,
     an_app_has_its_objectives_and_links,

@@ -37,6 +37,21 @@ export function sourceOf(incident, members) {
 }
 
 /**
+ * Returns the requests that the numbers in an incident's `detail` cover. `measurement` says the same in words.
+ * @param {Incident} incident @returns {{name: string, selection: Params}}
+ */
+export function measuredSeries({ app_id: app, problem, route, of_route: isOfRoute, cause, contrast }) {
+  if (cause && cause.label !== "route" && (contrast || problem === "silent")) return labeledSeries(app, cause);
+  const own = (isOfRoute && route) || "";
+  return { name: `${own || "all routes"} of ${app}`, selection: { app_id: app, route: own } };
+}
+
+/** @param {string} app @param {{label: string, value: string}} cause */
+export function labeledSeries(app, { label, value }) {
+  return { name: `all routes on ${label} ${value}`, selection: { app_id: app, label: `${label}:${value}` } };
+}
+
+/**
  * Returns the failing incident that is nearest to the origin. A dead app reports no errors, but its caller does.
  * @param {Incident} incident wins a tie @param {Incident[]} members
  */

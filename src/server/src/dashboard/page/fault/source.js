@@ -8,7 +8,7 @@ import { INCIDENT_MARGIN_MS, incidentSpan } from "../incidents.js";
 import { versionsSource } from "../label-sources.js";
 import { readSeries } from "../sources.js";
 import { absoluteRange, selectedSpan } from "../state.js";
-import { longestChain, sourceOf, witnessOf } from "./members.js";
+import { labeledSeries, longestChain, measuredSeries, sourceOf, witnessOf } from "./members.js";
 
 /** The charts of a longer incident would no longer show its start by the minute. */
 const CHARTED_MS_MAX = 2 * HOUR;
@@ -52,14 +52,13 @@ async function readEvidence(around, incident, members, signal) {
   const examples = (/** @type {Incident} */ of, /** @type {"failed" | "slowest"} */ kind) =>
     read(exemplarsSource({ ...around, app: of.app_id, route: of.route ?? "", ...pastRange(incidentSpan(of)) }, kind));
   const source = sourceOf(incident, members);
-  const route = (incident.of_route && incident.route) || "";
   // The usual few errors of a slow app would look like the cause.
   const failing = witnessOf(incident, members) ?? (source.problem === "slower" ? undefined : source);
   const [failed, slowest, versions, symptom, blamed, origin] = await Promise.all([
     failing && examples(failing, "failed"),
     examples(source, "slowest"),
     read(versionsSource(around)),
-    ifAvailable(readSeries(around, { app_id: incident.app_id, route }, signal)),
+    ifAvailable(readSeries(around, measuredSeries(incident).selection, signal)),
     ifAvailable(readBlamed(around, incident, members, signal)),
     ifAvailable(readSeries(around, {}, signal)),
   ]);
@@ -86,5 +85,6 @@ async function readBlamed(around, incident, members, signal) {
   if (calls) return read(`calls from ${caller} to ${app}`, { app_id: caller, target: calls.target });
   const { app_id: own, cause } = sourceOf(incident, members);
   if (!cause || cause.label === "route") return undefined;
-  return read(`all routes on ${cause.label} ${cause.value}`, { app_id: own, label: `${cause.label}:${cause.value}` });
+  const { name, selection } = labeledSeries(own, cause);
+  return read(name, selection);
 }

@@ -9,7 +9,7 @@ import { errorShare, totalCount } from "../components/timeline.js";
 import { bucketsTag, icon, nameText, placeholder } from "../components/widgets.js";
 import { similarGroups } from "../exemplars.js";
 import { incidentSpan } from "../incidents.js";
-import { farthestCaller, longestChain, sourceOf, witnessOf } from "./members.js";
+import { farthestCaller, longestChain, measuredSeries, sourceOf, witnessOf } from "./members.js";
 
 /** @type {Record<string, ChartKind>} */
 const PROBLEM_CHARTS = { failing: "Errors", rejecting: "Errors", slower: "Response time", silent: "Rate", quieter: "Rate" };
@@ -18,7 +18,7 @@ const TELLING_ERROR_SHARE = 0.01;
 
 /** @param {Story} story */
 export function symptomCard({ incident, members, evidence, href, optionsFor }) {
-  const { app_id: app, route, of_route: isOfRoute, detail = "", notice } = incident;
+  const { app_id: app, detail = "", notice } = incident;
   const witness = witnessOf(incident, members);
   const example = witness && typicalFailure(witness, witness.app_id === app ? evidence?.symptom : evidence?.origin, evidence?.failed);
   const tag = incident.from_buckets && bucketsTag();
@@ -31,8 +31,7 @@ export function symptomCard({ incident, members, evidence, href, optionsFor }) {
   if (notice) return storyCard("What broke", text);
   const timeline = evidence?.symptom;
   const kind = PROBLEM_CHARTS[incident.problem] ?? tellingChart(timeline, incident);
-  const name = `${isOfRoute && route ? route : "all routes"} of ${app}`;
-  const chart = timeline && singleChart(kind, name, timeline, optionsFor(app, timeline));
+  const chart = timeline && singleChart(kind, measuredSeries(incident).name, timeline, optionsFor(app, timeline));
   return storyCard("What broke", text, evidence ? chart : placeholder());
 }
 
@@ -60,7 +59,8 @@ export function causeCard({ incident, members, evidence, href, optionsFor }) {
   const isOverloaded = load && !incident.origin?.target;
   const { name = "", timeline } = (isOverloaded ? { name: `all routes of ${app}`, timeline: evidence?.origin } : evidence?.blamed) ?? {};
   const kind = isOverloaded ? "Rate" : tellingChart(timeline, source);
-  const chart = timeline && singleChart(kind, name, timeline, optionsFor(app, timeline));
+  const isRepeated = !isOverloaded && app === incident.app_id && name === measuredSeries(incident).name;
+  const chart = timeline && !isRepeated && singleChart(kind, name, timeline, optionsFor(app, timeline));
   return storyCard("Why", text, chart);
 }
 
