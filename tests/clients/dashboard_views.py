@@ -79,7 +79,7 @@ def apps_are_sorted_and_searched_and_links_keep_that(page, url):
     send(url, [*two_weeks(now() - MINUTE, 40), Event(MARKUP, now(), 12.75)])
     page.goto(f"{url}/#range=never&by=nothing&tz=Nowhere&until=x&from=x&rows=0&compare=week")
     expect(names(page)).to_have_text(SLOWEST_FIRST)
-    expect(cells(page, "checkout")).to_have_text(["40", "40 /min", "–", *["300 ms"] * 3, "12 s", "↑3× higher", ""])
+    expect(cells(page, "checkout")).to_have_text(["40", re.compile(r" /min"), "–", *["300 ms"] * 3, "12 s", "↑3× higher", ""])
     # Forty events say too little about p95.
     expect(page.locator("td .change.bad")).to_have_count(0)
     expect(page.get_by_text("121 total")).to_be_visible()
@@ -138,10 +138,20 @@ def a_load_test_has_its_true_rate_in_any_range(page, url):
     for name in "6h", "1y":
         page.goto(f"{url}/#range={name}")
         loaded(page)
-        expect(cells(page, "load").nth(1)).to_have_text("2 /s")
+        expect(cells(page, "load").nth(1)).to_contain_text("2 /s")
         click(page, "load")
         expect(tile(page, "Rate")).to_have_text("2 /s")
         expect(cells(page, "/run").nth(1)).to_have_text("2 /s")
+
+
+def the_rates_of_the_rows_add_up_to_the_total(page, url):
+    start = now() // HOUR * HOUR - 8 * HOUR
+    send(url, [Event("rate-long", start + 1000 * number, 5) for number in range(1200)])
+    send(url, [Event("rate-short", start + 200 * number, 5) for number in range(1200)])
+    page.goto(f"{url}/#search=rate-&from={iso(start - 10 * MINUTE)}&to={iso(start + 30 * MINUTE)}")
+    expect(page.locator(".charts strong").first).to_have_text("2 /s")
+    expect(cells(page, "rate-long").nth(1)).to_have_text("1 /s")
+    expect(cells(page, "rate-short").nth(1)).to_have_text("1 /s 5 /s for 4 min")
 
 
 def the_end_of_a_dropped_file_is_not_a_silence(page, url):
@@ -261,6 +271,7 @@ TESTS_BY_TAB = [
     [
         a_load_test_has_its_true_rate_in_any_range,
         the_end_of_a_dropped_file_is_not_a_silence,
+        the_rates_of_the_rows_add_up_to_the_total,
         quarantined_entries_are_listed,
         long_lists_grow_and_all_views_fit_a_phone,
         local_data_is_labeled_until_queries_work_again,

@@ -64,13 +64,13 @@ export function mixedEnvironmentsNotice(state, labels) {
   );
 }
 
-/** @param {State} state @param {LabelsResult | undefined} labels */
-export function labelCards(state, labels) {
+/** @param {State} state @param {LabelsResult | undefined} labels @param {SeriesResult | undefined} series */
+export function labelCards(state, labels, series) {
   return (labels?.tables ?? []).map(({ name, ranking }) => {
     if (!ranking) return card(`By ${visibleName(name)}`, null, h("p.remark", {}, "This table is unavailable at the moment."));
     const file = `${state.app} ${state.route} ${name}`;
     const download = csvButton(`Download the ${visibleName(name)} table as CSV`, file, () => rankingCsv(ranking));
-    return labelCard(state, name, ranking, download);
+    return labelCard(state, name, ranking, series, download);
   });
 }
 

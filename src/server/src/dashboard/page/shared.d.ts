@@ -138,14 +138,19 @@ interface SeriesResult {
   isHourly: boolean;
   params: Params;
 }
-/** `rates` has the requests per second of each row, by name. `latest` is present if the range has no events. */
+/** A rate over the time that has events, which is `activeMs`. */
+interface ActiveRate {
+  perSecond: number;
+  activeMs: number;
+}
+/** `ownRates` has the rows with dense traffic, by name. `latest` is present if the range has no events. */
 interface RankingResult {
   top: TopResponse;
-  rates: Map<string, number>;
+  ownRates: Map<string, ActiveRate>;
   params: Params;
   latest?: Extent;
 }
-type AllRoutesResult = Omit<RankingResult, "rates">;
+type AllRoutesResult = Omit<RankingResult, "ownRates">;
 interface BudgetRow {
   goal: BudgetedObjective;
   budget: Budget;

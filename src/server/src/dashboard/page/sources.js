@@ -260,10 +260,15 @@ async function measureBursts(loads, step, top, selection, signal) {
   }
 }
 
-/** @param {Map<string, Load[]>} loads */
-function ratesOf(loads) {
-  const known = [...loads].filter(([, own]) => own.length);
-  return new Map(known.map(([name, own]) => [name, (1000 * totalCount(own)) / activeTime(own, serverNow())]));
+/** The gaps in sparse traffic are chance, so such a row has no time of its own. @param {Map<string, Load[]>} loads */
+function ownRatesOf(loads) {
+  /** @type {Map<string, ActiveRate>} */
+  const rates = new Map();
+  for (const [name, own] of loads) {
+    const activeMs = activeTime(own, serverNow());
+    if (isDense(own)) rates.set(name, { perSecond: (1000 * totalCount(own)) / activeMs, activeMs });
+  }
+  return rates;
 }
 
 /** The table of a label ignores the filter, so that it still offers the other values. @param {State} state @param {string} [labelName] */
@@ -324,15 +329,15 @@ export function rankingSource(state, labelName) {
         const hours = { ...ranking, compare: "", ...spanParams(widen(span, HOUR)) };
         /** @type {TopResponse} */
         const rough = await query("v1/top", { ...hours, limit }, signal);
-        if (rough.total) publish({ top: rough, params: hours, rates: new Map() });
+        if (rough.total) publish({ top: rough, params: hours, ownRates: new Map() });
         await attentionLoaded;
       }
       const { top, step, params } = await readCurves(state, ranking, { limit, curve: "p95" }, sparklineStep(state), signal);
-      if (!top.total && !state.app) return { top, params, rates: new Map(), latest: await findExtent(state, signal) };
+      if (!top.total && !state.app) return { top, params, ownRates: new Map(), latest: await findExtent(state, signal) };
       const loads = new Map(rowsOf(top).map(row => [rowName(row), curveLoads(top, row, step, "p95")]));
-      publish({ top, params, rates: ratesOf(loads) });
+      publish({ top, params, ownRates: ownRatesOf(loads) });
       await measureBursts(loads, step, top, selection, signal);
-      return { top, params, rates: ratesOf(loads) };
+      return { top, params, ownRates: ownRatesOf(loads) };
     },
   };
 }

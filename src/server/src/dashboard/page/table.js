@@ -4,6 +4,7 @@ import { h } from "./components/dom.js";
 import { counted, visibleName, whole } from "./components/format.js";
 import { rankingTable, rowName } from "./components/ranking.js";
 import { BUCKETS_NOTE, incompleteNote, involvesBuckets } from "./components/statistics.js";
+import { averageRate } from "./components/timeline.js";
 import { card, dropdown, placeholder } from "./components/widgets.js";
 import { fetchCsv } from "./download.js";
 import { rowsOf } from "./sources.js";
@@ -51,10 +52,11 @@ export function tableOptions(state) {
  * The table of apps, or of the selected app's routes, with its controls.
  * @param {State} state
  * @param {RankingResult | undefined} ranking
+ * @param {SeriesResult | undefined} series of all rows together
  * @param {Map<string, Finding>} findings by row name
  * @param {Child} [action]
  */
-export function rankingCard(state, ranking, findings, action) {
+export function rankingCard(state, ranking, series, findings, action) {
   const subject = state.app ? "Route" : "App";
   if (!ranking) return card(`${subject}s`, null, placeholder());
   const { top } = ranking;
@@ -72,7 +74,7 @@ export function rankingCard(state, ranking, findings, action) {
     [tableOptions(state), action],
     // An app's page has the note beneath its tiles.
     !state.app && incompleteNote(top),
-    sortedTable(state, ranking, { subject, findings, rowHref }),
+    sortedTable(state, ranking, { subject, findings, rowHref, rates: sharedRates(top, series) }),
     tableFooter(rowsOf(top), count, [
       top.count_without_route && `${counted(top.count_without_route, "request")} had no route.`,
       top.overflowed && `The app has too many routes${state.label ? " or versions" : ""}, so some count as “(other)”.`,
@@ -80,16 +82,20 @@ export function rankingCard(state, ranking, findings, action) {
   );
 }
 
-/** The table of a label's values. @param {State} state @param {string} name @param {RankingResult} ranking @param {Child} action */
-export function labelCard(state, name, ranking, action) {
+/**
+ * The table of a label's values. It ignores the filter, so the series of a filtered page cannot give it rates.
+ * @param {State} state @param {string} name @param {RankingResult} ranking @param {SeriesResult | undefined} series @param {Child} action
+ */
+export function labelCard(state, name, ranking, series, action) {
   const { top } = ranking;
   const subject = visibleName(name);
   const title = `By ${subject}`;
   const rowHref = (/** @type {string} */ value) => link({ label: `${name}:${value}` });
+  const rates = state.label ? undefined : sharedRates(top, series);
   return card(
     title,
     action,
-    sortedTable(state, ranking, { subject, title, selected: filterOf(state)?.value, findings: new Map(), rowHref }),
+    sortedTable(state, ranking, { subject, title, selected: filterOf(state)?.value, findings: new Map(), rowHref, rates }),
     tableFooter(rowsOf(top), top.group_count ?? 0, [
       top.count_without_label && `${counted(top.count_without_label, "request")} had no ${subject}.`,
       top.overflowed && "Values beyond the limits count as “(other)”.",
@@ -99,17 +105,25 @@ export function labelCard(state, name, ranking, action) {
 }
 
 /**
- * @param {State} state
- * @param {{top: TopResponse, rates?: Map<string, number>}} ranking
- * @param {Omit<Parameters<typeof rankingTable>[1], "rates" | "sorting" | "sortHref">} options
+ * Divides the rate of all rows together among the rows. With a divisor of its own, a row could have a higher rate than the total.
+ * @param {TopResponse} top @param {SeriesResult | undefined} series absent while it is loading @returns {Map<string, number>}
  */
-export function sortedTable(state, { top, rates }, options) {
+function sharedRates(top, series) {
+  if (!series || !top.total) return new Map();
+  const perRequest = averageRate(series) / top.total.count;
+  return new Map(rowsOf(top).map(row => [rowName(row), row.count * perRequest]));
+}
+
+/**
+ * @param {State} state
+ * @param {{top: TopResponse, ownRates?: Map<string, ActiveRate>}} ranking
+ * @param {Omit<Parameters<typeof rankingTable>[1], "ownRates" | "sorting" | "sortHref">} options
+ */
+export function sortedTable(state, { top, ownRates }, options) {
   const sorting = sortingOf(state);
-  const sign = sorting.order === "asc" ? 1 : -1;
-  const rateOf = (/** @type {TopRow} */ row) => rates?.get(rowName(row)) ?? 0;
-  const rows = sorting.by === "rate" ? rowsOf(top).toSorted((one, other) => sign * (rateOf(one) - rateOf(other))) : rowsOf(top);
-  const sortHref = (/** @type {string} */ by) => link({ by, order: by === sorting.by ? (sign > 0 ? "desc" : "asc") : "" });
-  return rankingTable(rows, { ...options, rates, sorting, sortHref });
+  const reversed = sorting.order === "asc" ? "desc" : "asc";
+  const sortHref = (/** @type {string} */ by) => link({ by, order: by === sorting.by ? reversed : "" });
+  return rankingTable(rowsOf(top), { ...options, ownRates, sorting, sortHref });
 }
 
 /** @param {TopRow[]} rows that are shown @param {number} count of all rows @param {(string | 0 | false | undefined)[]} notes */

@@ -2,13 +2,15 @@
 
 import { problemChip } from "./attention.js";
 import { h } from "./dom.js";
-import { compact, duration, percent, throughput, visibleName } from "./format.js";
+import { compact, duration, elapsed, percent, throughput, visibleName } from "./format.js";
 import { PERCENTILES, changeTone, errorRateText, latencyAmount, latencyBadge, rateBadge } from "./statistics.js";
 import { rejectionRate, rejectsMore } from "./statuses.js";
 import { amount, head, meter, nameText, table } from "./widgets.js";
 
 /** This error rate is red even if it has not risen, as in a new app. */
 const HIGH_ERROR_RATE = 0.05;
+/** A row whose own rate is this many times its part of the total had requests for only a part of the time. */
+const BURST_RATIO = 1.2;
 
 /** @param {TopRow} row */
 export function rowName(row) {
@@ -57,26 +59,39 @@ function rejectionCell(row) {
 }
 
 /**
+ * Adds the rate at which a load test or a stopped app really ran.
+ * @param {number | undefined} rate @param {ActiveRate | undefined} own @param {number} largest selects the unit @returns {Child}
+ */
+function rateCell(rate, own, largest) {
+  if (rate === undefined) return "–";
+  const isBurst = own && own.perSecond >= BURST_RATIO * rate;
+  const burst = isBurst && [" ", h("small.burst", {}, `${throughput(own.perSecond).join(" ")} for ${elapsed(own.activeMs)}`)];
+  return [amount(throughput(rate, largest)), burst];
+}
+
+/**
  * @param {TopRow[]} rows
  * @param {object} options
  * @param {string} options.subject the heading of the first column
  * @param {string} [options.title]
  * @param {string} [options.selected] the name of a row to highlight
  * @param {Map<string, number>} [options.rates] requests per second, by name
+ * @param {Map<string, ActiveRate>} [options.ownRates] over the time in which each row has events
  * @param {Map<string, Finding>} options.findings by name
  * @param {{by: string, order: string}} options.sorting
  * @param {(by: string) => string} options.sortHref
  * @param {(name: string, row: TopRow) => string} options.rowHref
  * @param {(app: string) => string} [options.appHref] adds the app to each route
  */
-export function rankingTable(rows, { subject, title = `${subject}s`, selected, rates, findings, sorting, sortHref, rowHref, appHref }) {
+export function rankingTable(rows, { subject, title = `${subject}s`, selected, rates, ownRates, findings, ...navigation }) {
+  const { sorting, sortHref, rowHref, appHref } = navigation;
   const largestRate = Math.max(0, ...(rates?.values() ?? []));
   const largestSum = Math.max(...rows.map(row => row.sum_ms)) || 1;
-  const rateCell = (/** @type {number | undefined} */ rate) => (rate === undefined ? "–" : amount(throughput(rate, largestRate)));
+  const rateOf = (/** @type {string} */ name) => rateCell(rates?.get(name), ownRates?.get(name), largestRate);
   /** A phone has no room for the wide columns. @type {[by: string, label: string, classes: string, cell: (row: TopRow) => Child][]} */
   const allColumns = [
     ["count", "Requests", "wider", row => `${row.estimated ? "≈" : ""}${compact(row.count)}`],
-    ["rate", "Rate", "wide", row => [rateBadge(row.change), " ", rateCell(rates?.get(rowName(row)))]],
+    ["rate", "Rate", "wide", row => [rateBadge(row.change), " ", rateOf(rowName(row))]],
     ["error_rate", "Errors", "", errorCell],
     ["", "4xx", "wide", rejectionCell],
     ["median", "Median", "wide", latencyCell("median")],

@@ -116,7 +116,7 @@ export function errorRateText(statistics) {
 
 /**
  * @param {Compared} statistics
- * @param {{perSecond: number, activeMs: number} | undefined} rate absent while it is loading
+ * @param {ActiveRate | undefined} rate absent while it is loading
  * @param {string} versus names the earlier period, such as "previous hour"
  */
 export function statisticTiles(statistics, rate, versus) {

@@ -173,7 +173,7 @@ export const detailView = {
       h("div.stack", {}, bucketsRemark(summary), incompleteNote(summary)),
       timeCharts(state, { series, curves }, options),
       h("div.stack", {}, omittedDeploysNote(versions?.deploysFrom), routeCallsCard(state, others.routeCalls)),
-      showsRoutes(state) && rankingCard(state, routes, findingsBy("route", findings), routesCsv),
+      showsRoutes(state) && rankingCard(state, routes, series, findingsBy("route", findings), routesCsv),
       h("div.stack", {}, versionsCard(state, versions)),
       h("div.halves.roomy", {}, byHour, failures),
       pastIncidentsCard(state, incidents),
@@ -182,7 +182,7 @@ export const detailView = {
         { name: "slowest", label: "Slowest requests", cards: [slowest] },
         { name: "statuses", label: "Statuses", cards: [statusCards(summary, timeline, options)] },
         { name: "calls", label: "Calls", cards: callCards(state, others) },
-        { name: "labels", label: "Labels", cards: labelCards(state, labels) },
+        { name: "labels", label: "Labels", cards: labelCards(state, labels, series) },
         objectivesTab(state, { objectives, totals, labels }),
       ]),
     ];

@@ -76,7 +76,7 @@ export const overviewView = {
       scopeHeading(state, state.search || state.env ? "These apps together" : "All apps together", ranking && spanOf(ranking.top)),
       redCharts(series?.timeline, options, asides),
       past,
-      rankingCard(state, ranking, findingsBy("app_id", withWatched(attention))),
+      rankingCard(state, ranking, series, findingsBy("app_id", withWatched(attention))),
     ];
   },
 };
