@@ -183,6 +183,8 @@ def long_lists_grow_and_all_views_fit_a_phone(page, url):
         expect(page.get_by_role("table", name=table)).to_be_visible()
         expect(page.get_by_role("banner")).to_contain_text(MARKUP)
         expect(page.locator(".health .status")).to_be_in_viewport(ratio=1)
+        if view != "view=cluster":
+            expect(page.get_by_role("link", name="Copy link")).to_be_in_viewport(ratio=1)
         assert page.evaluate("document.documentElement.scrollWidth") == 360, view
 
 

@@ -101,7 +101,7 @@ export function timeControls(state) {
       iconLink("Zoom out", link(zoomedOut(state)), icon("zoomOut")),
     ),
     h(
-      "a.control.wide",
+      "a.control",
       {
         href: link(absoluteRange({ from, to })),
         "aria-label": "Copy link",
