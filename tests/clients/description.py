@@ -7,6 +7,7 @@ TOOLS is the directory in which tests/clients/run has installed the generators a
 """
 import argparse
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -45,6 +46,18 @@ def typescript_client(tools: Path, work: Path, url: str) -> None:
         subprocess.run(command, cwd=work, check=True)
 
 
+def go_client(work: Path, url: str) -> None:
+    """Generates the client with the commands of the manual."""
+    module = work / "go"
+    module.mkdir()
+    for name in "go.mod", "use.go":
+        shutil.copy(HERE / "generated" / name, module)
+    blocks = re.findall(r"```sh\n(.*?)```", Path(harness.ROOT, "docs/guides/clients.md").read_text(), re.DOTALL)
+    [script] = [block.replace("http://127.0.0.1:3600", url) for block in blocks if "oapi-codegen" in block]
+    for command in ["sh", "-euc", script], ["go", "vet", "."], ["go", "run", ".", url]:
+        subprocess.run(command, cwd=module, check=True, timeout=SECONDS_MAX)
+
+
 def schemathesis(options: argparse.Namespace, work: Path, url: str) -> None:
     command = [options.tools / "python/bin/schemathesis", "--config-file", HERE / "schemathesis.toml", "run", "openapi.json"]
     command += ["--url", url, "--seed", options.seed, "--max-examples", options.examples, "--warnings", "off"]
@@ -64,6 +77,7 @@ def main() -> None:
         urllib.request.urlretrieve(url + "/openapi.json", work / "openapi.json")
         python_client(options.tools, work, url)
         typescript_client(options.tools, work, url)
+        go_client(work, url)
         harness.say("the generated clients work")
         schemathesis(options, work, url)
 
