@@ -12,6 +12,8 @@ replicas: 3
 
 # The CPU request of each node.
 cpu: 500m
+# The CPU limit of each node and of a backup, for a namespace whose quota requires one. If this is empty, the pods have no CPU limit.
+cpuLimit: ""
 # The setting memory_max of each node. A pod requests twice this amount, and its limit is four times this amount.
 memoryMaxMiB: 512
 

@@ -89,6 +89,11 @@ securityContext:
 {{- end }}
 {{- end }}
 
+{{/* The limits of a node and of a backup. */}}
+{{- define "hourmark.limits" -}}
+{ {{- with .Values.cpuLimit }}cpu: {{ . }}, {{ end }}memory: {{ mul .Values.memoryMaxMiB 4 }}Mi}
+{{- end }}
+
 {{- define "hourmark.containerSecurity" -}}
 securityContext:
   allowPrivilegeEscalation: false

@@ -5,7 +5,12 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
+  {{- /* A CronJob's name has at most 52 characters. Rejecting a longer name would not help, because a cluster cannot be renamed. */}}
+  {{- if le (len $name) 45 }}
   name: {{ $name }}-backup
+  {{- else }}
+  name: {{ trunc 36 $name }}-{{ sha256sum $name | trunc 8 }}-backup
+  {{- end }}
   labels: {{ include "hourmark.labels" . }}
 spec:
   schedule: {{ quote $backup.schedule }}
@@ -48,7 +53,7 @@ spec:
               {{- end }}
               resources:
                 requests: {cpu: 100m, memory: 256Mi}
-                limits: {memory: {{ mul .Values.memoryMaxMiB 4 }}Mi}
+                limits: {{ include "hourmark.limits" . }}
               {{- include "hourmark.containerSecurity" . | nindent 14 }}
               volumeMounts:
                 {{- if $hasTls }}

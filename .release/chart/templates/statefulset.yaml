@@ -108,7 +108,7 @@ spec:
           # The limit is four times HOURMARK_MEMORY_MAX. Change both together.
           resources:
             requests: {cpu: {{ .Values.cpu }}, memory: {{ mul .Values.memoryMaxMiB 2 }}Mi}
-            limits: {memory: {{ mul .Values.memoryMaxMiB 4 }}Mi}
+            limits: {{ include "hourmark.limits" . }}
           {{- include "hourmark.containerSecurity" . | nindent 10 }}
           volumeMounts:
             - {name: data, mountPath: /data}
