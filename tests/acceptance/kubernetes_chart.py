@@ -34,6 +34,8 @@ CHART = ROOT / ".release/chart"
 MANIFEST = ROOT / ".release/kubernetes.yaml"
 # The last manifest that was not generated from the chart, that of 0.4.0.
 RELEASED_MANIFEST = "00025ead5ecd47989df0c58e3894f1166417c809:.release/kubernetes.yaml"
+PAGE = ROOT / "docs/operations/kubernetes.md"
+VALUES_FILE = "hourmark-values.yaml"
 TIMEOUT = f"--timeout={WAIT_SECONDS}s"
 PODS = [f"hourmark-{number}" for number in range(6)]
 # With this history and this link, copying a node's replicas takes longer than Kubernetes needs to stop the next pod.
@@ -96,6 +98,7 @@ def trial(kubelet: Kubelet) -> None:
     helm("replicas=3")
     step("enlarging the volumes")
     pods = kubelet.current()
+    (kubelet.directory / VALUES_FILE).write_text("storage: {size: 50Gi}\n")
     follow_manual("Enlarge the volumes", kubelet.directory)
     assert kubelet.current() == pods, "enlarging the volumes restarted a pod"
     witness.finish(partitions=12)
@@ -246,8 +249,16 @@ def send_history(pod: Pod) -> None:
 
 def follow_manual(heading: str, directory: Path) -> None:
     """Runs the first shell block below a heading of the Kubernetes page, with the files of the working tree."""
-    section = (ROOT / "docs/operations/kubernetes.md").read_text().split(f"# {heading}\n")[1]
-    script = section.split("```sh\n")[1].split("```")[0]
+    run_commands(commands_below(heading)[0], directory)
+
+
+def commands_below(heading: str) -> list[str]:
+    """Returns the shell blocks between a heading of the Kubernetes page and the next heading."""
+    section = PAGE.read_text().split(f"# {heading}\n")[1].split("\n#")[0]
+    return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+
+
+def run_commands(script: str, directory: Path) -> None:
     script = re.sub(r"hourmark-[\d.]+\.tgz", '"$CHART"', script).replace("kubernetes.yaml", '"$MANIFEST"')
     run("env", f"CHART={CHART}", f"MANIFEST={MANIFEST}", f"BINARY={Path(harness.BINARY).resolve()}",
         "bash", "-euo", "pipefail", "-c", 'hourmark() { "$BINARY" "$@"; }\n' + script, cwd=directory)

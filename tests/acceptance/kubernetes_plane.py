@@ -24,7 +24,7 @@ VERSION = "1.34.3"
 PACKAGES = [f"kubernetes-server={VERSION}", f"kubernetes-client={VERSION}", "kubernetes-helm=4.2.0", "etcd=3.4.16"]
 PREFIX = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / f"hourmark/kubernetes-{VERSION}"
 SERVER = "https://127.0.0.1:6443"
-CONTROLLERS = "statefulset,disruption,job,serviceaccount,persistentvolume-binder,pvc-protection,garbagecollector"
+CONTROLLERS = "statefulset,disruption,job,serviceaccount,persistentvolume-binder,pvc-protection,garbagecollector,resourcequota"
 # The limit of every wait. It is generous, because builds may run beside this check.
 WAIT_SECONDS = 900
 wait_until = functools.partial(waiting.wait_until, seconds=WAIT_SECONDS, pause_seconds=1)
@@ -81,7 +81,7 @@ class CommandError(Exception):
 class ControlPlane:
     """Starts the programs, and points kubectl and Helm at them. Call `isolate` first."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, *controller_flags: str) -> None:
         directory.mkdir()
         self.directory = directory
         self.token = secrets.token_hex(16)
@@ -100,7 +100,13 @@ class ControlPlane:
         wait_until("the API server", self.is_ready)
         shared = ("--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")
         self.start("kube-scheduler", *shared)
-        self.start("kube-controller-manager", *shared, f"--controllers={CONTROLLERS}")
+        self.start("kube-controller-manager", *shared, f"--controllers={CONTROLLERS}", *controller_flags)
+
+    def close(self) -> None:
+        """Ends the programs, which frees their ports for another control plane."""
+        for process in self.processes:
+            process.kill()
+            process.wait()
 
     def request(self, method: str, path: str, body: Json | None = None) -> Json:
         """Calls the API, which costs much less than starting kubectl."""

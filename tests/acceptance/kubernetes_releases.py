@@ -3,21 +3,25 @@
 
     tests/acceptance/kubernetes_releases.py [STORY...]
 
-Needs promtool on the PATH, and PyYAML. The stories are `alerts`, `dependency`, `fields` and `upgrades`. Only the last one has a control
-plane. No pod runs, so no binary is needed: kubernetes_chart.py operates real nodes.
+Needs promtool on the PATH, and PyYAML. The stories `alerts`, `dependency` and `fields` only render the chart. `upgrades`, `timeout`,
+`crash` and `limits` have a control plane. No pod runs, so no binary is needed: kubernetes_chart.py operates real nodes.
 """
+import contextlib
 import re
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterator
+import threading
+import time
+import urllib.error
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import kubernetes_plane
 import yaml
-from kubernetes_chart import CHART, ROOT, assert_rejected, kubectl
-from kubernetes_plane import ControlPlane, Json, run
+from kubernetes_chart import CHART, ROOT, VALUES_FILE, assert_rejected, commands_below, kubectl, run_commands
+from kubernetes_plane import ControlPlane, Json, run, wait_until
 
 # The first release with a chart, 0.5.0. It named the objects of a dependency after the release.
 RELEASED_COMMIT = "361e3d5a25c1c8c02ec82c91a524e8cab400d96d"
@@ -53,7 +57,7 @@ Samples = dict[int, list[tuple[str, dict[str, str], int]]]
 
 
 def main() -> None:
-    stories = {story.__name__: story for story in (alerts, dependency, fields, upgrades)}
+    stories = {story.__name__: story for story in (alerts, dependency, fields, upgrades, timeout, crash, limits)}
     if not set(sys.argv[1:]) <= stories.keys():
         sys.exit(__doc__)
     kubernetes_plane.install()
@@ -141,7 +145,7 @@ def fields(_: Path) -> None:
 
 def upgrades(directory: Path) -> None:
     """Releases of the chart of 0.5.0 keep their StatefulSets, and a release cannot be renamed by accident."""
-    ControlPlane(directory / "plane")
+    plane = ControlPlane(directory / "plane")
     archive = directory / "released.tar"
     paths = (".release/chart", "docs/prometheus-alerts.yml")
     run("git", "-c", f"safe.directory={ROOT}", "archive", f"--output={archive}", RELEASED_COMMIT, *paths, cwd=ROOT)
@@ -176,6 +180,135 @@ def upgrades(directory: Path) -> None:
     kubectl("delete", "statefulset", "old", "--cascade=orphan")
     run("helm", "upgrade", "old", two_clusters)
     assert stateful_sets().keys() == after.keys(), "a dependency without its StatefulSet has lost its name"
+    plane.close()
+
+
+def timeout(directory: Path) -> None:
+    """An upgrade ends after Helm has given up, and no later command of the manual brings back the old values."""
+    plane = ControlPlane(directory / "plane")
+    with ready_pods(plane):
+        follow("Kubernetes", directory)
+    change_values(directory, image="hourmark:next", adminKeySecret="hourmark-admin")
+    # No new pod becomes ready meanwhile.
+    assert_times_out("Upgrade", directory)
+
+    def assert_upgraded(count: int) -> None:
+        containers = [pod["spec"]["containers"][0] for pod in plane.items("pods")]
+        assert [container["image"] for container in containers] == ["hourmark:next"] * count, containers
+        assert all("hourmark-admin" in str(container["env"]) for container in containers), "the admin key is gone"
+
+    with ready_pods(plane):
+        kubectl("rollout", "status", "statefulset/hourmark", "--timeout=5m")
+        assert_upgraded(3)
+        # The manual warns of both flags, and says how to create the file.
+        for flag in "--reuse-values", "--reset-then-reuse-values":
+            assert "hourmark:next" not in run("helm", "upgrade", "hourmark", CHART, flag, "--set=replicas=6", "--dry-run=server")
+        assert run("helm", "get", "values", "hourmark", "--output", "yaml") == (directory / VALUES_FILE).read_text()
+
+        change_values(directory, replicas=6)
+        follow("Add nodes", directory)
+        assert_upgraded(6)
+        change_values(directory, replicas=5)
+        follow("Remove nodes", directory)
+        assert_upgraded(5)
+        follow("Upgrade", directory)
+        assert_upgraded(5)
+
+        kubectl("scale", "statefulset/hourmark", "--replicas=3")
+        assert_rejected("conflict", lambda: follow("Values", directory))
+        follow("Remove nodes", directory, block=1)
+        assert_upgraded(5)
+        # The flag is needed only once.
+        change_values(directory, replicas=6)
+        follow("Values", directory)
+        assert_upgraded(6)
+    plane.close()
+
+
+def crash(directory: Path) -> None:
+    """With the default of Kubernetes 1.35.0, a pod that has crashed on a wrong setting is replaced only after it is deleted."""
+    plane = ControlPlane(directory / "plane", "--feature-gates=MaxUnavailableStatefulSet=true")
+
+    def crashed() -> list[str]:
+        return [pod["metadata"]["name"] for pod in plane.items("pods") if not has_valid_settings(pod)]
+
+    def has_valid_settings(pod: Json) -> bool:
+        return "HOURMARK_MISSPELLED" not in str(pod["spec"])
+
+    with ready_pods(plane, has_valid_settings):
+        follow("Kubernetes", directory)
+        change_values(directory, settings={"misspelled": 1})
+        assert_times_out("Values", directory)
+        wait_until("a pod to crash", crashed)
+        change_values(directory, settings={})
+        assert_times_out("Values", directory)
+        assert crashed() == ["hourmark-2"], crashed()
+        kubectl("delete", "pod", "hourmark-2")
+        follow("Values", directory)
+        assert not crashed(), crashed()
+    plane.close()
+
+
+def limits(directory: Path) -> None:
+    """Nodes and backups get their pods under a quota on CPU limits, and with the longest names."""
+    plane = ControlPlane(directory / "plane")
+    kubectl("create", "quota", "cpu", "--hard=limits.cpu=100")
+    kubectl("wait", "quota/cpu", r"--for=jsonpath={.status.hard.limits\.cpu}=100", "--timeout=5m")
+    run("helm", "install", "unlimited", CHART)
+    wait_until("the quota to reject a pod", lambda: any("must specify limits.cpu" in event["message"] for event in plane.items("events")))
+    assert not plane.items("pods")
+
+    # The last two names differ only in the part that the CronJob's name leaves out.
+    names = ["a" * 45, "a" * 46, "a" * 51 + "b", "a" * 51 + "c"]
+    for name in names:
+        run("helm", "install", name, CHART, "--set=replicas=1,cpuLimit=2,backup.target=s3://backups")
+    cron_jobs = kubectl("get", "cronjobs", "--output=name").split()
+    assert len(cron_jobs) == len(names) and f"cronjob.batch/{names[0]}-backup" in cron_jobs, cron_jobs
+    kubectl("create", "job", "backup", f"--from={cron_jobs[0]}")
+    wait_until("the pods of the nodes and of the backup", lambda: len(plane.items("pods")) == len(names) + 1)
+    for pod in plane.items("pods"):
+        assert pod["spec"]["containers"][0]["resources"]["limits"] == {"cpu": "2", "memory": "2Gi"}, pod
+    plane.close()
+
+
+def follow(heading: str, directory: Path, block: int = 0, wait: str = "5m") -> None:
+    """Runs a shell block of the manual with a shorter timeout. The commands that need a running node only print a word."""
+    without_nodes = 'kubectl() { case $1 in exec | wait) echo skipped ;; *) command kubectl "$@" ;; esac; }\n'
+    run_commands(without_nodes + commands_below(heading)[block].replace("--timeout 1h", f"--timeout {wait}"), directory)
+
+
+def assert_times_out(heading: str, directory: Path) -> None:
+    assert_rejected("deadline exceeded", lambda: follow(heading, directory, wait="10s"))
+    assert "STATUS: failed" in run("helm", "status", "hourmark")
+
+
+def change_values(directory: Path, **values: object) -> None:
+    file = directory / VALUES_FILE
+    write(file, yaml.safe_load(file.read_text()) | values)
+
+
+@contextlib.contextmanager
+def ready_pods(plane: ControlPlane, can_start: Callable[[Json], bool] = lambda _: True) -> Iterator[None]:
+    """Stands in for the kubelets: reports every pod that can start as ready, without running it."""
+    stopped = threading.Event()
+
+    def report() -> None:
+        while not stopped.wait(0.3):
+            for pod in plane.items("pods"):
+                if pod["status"]["phase"] == "Pending" and can_start(pod):
+                    ready = {"type": "Ready", "status": "True", "lastTransitionTime": time.strftime("%FT%TZ", time.gmtime())}
+                    # The UID keeps the report from reaching a newer pod of the same name.
+                    change = {"metadata": {"uid": pod["metadata"]["uid"]}, "status": {"phase": "Running", "conditions": [ready]}}
+                    with contextlib.suppress(urllib.error.HTTPError):
+                        plane.request("PATCH", f"/api/v1/namespaces/default/pods/{pod['metadata']['name']}/status", change)
+
+    thread = threading.Thread(target=report)
+    thread.start()
+    try:
+        yield
+    finally:
+        stopped.set()
+        thread.join()
 
 
 def scrape(monitor: Json, namespace: str, samples: Samples) -> Iterator[Json]:
