@@ -68,7 +68,7 @@ def cluster(nodes: int, port: int, *flags: str) -> Iterator[harness.Cluster]:
 def demo(keyboard: int = subprocess.DEVNULL) -> Iterator[str]:
     """Starts `hourmark dev --demo` on its default port, and yields its URL as soon as the first node responds.
 
-    `keyboard` is the file descriptor of a terminal from which the demo reads commands such as `kill 1`.
+    `keyboard` is the file descriptor of a terminal from which the demo reads commands such as `kill 2`.
     """
     url = "http://127.0.0.1:3600"
     if harness.get(f"{url}/healthz")[0]:

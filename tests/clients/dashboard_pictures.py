@@ -55,15 +55,15 @@ def check_app_pages(browser: Browser, url: str) -> None:
 
 
 def failover_screenshot(browser: Browser, path: Path, url: str, keys: int) -> None:
-    """Kills the first node by typing on `keys`, and follows the link to the second."""
+    """Kills the second node by typing on `keys`, and stays on the page of the first."""
     with tab(browser, height=726) as page:
         page.goto(f"{url}/#view=cluster")
         loaded(page)
-        os.write(keys, b"kill 1\n")
-        page.get_by_role("link", name="Open node-2").click()
+        os.write(keys, b"kill 2\n")
         expect(tile(page, "Nodes up")).to_have_text("2 of 3")
         expect(tile(page, "Partitions with a leader")).to_have_text("3 of 3")
         expect(page.locator(".chip.leader")).to_have_count(4)
+        expect(page.get_by_role("status")).to_be_empty()
         page.screenshot(path=path)
 
 
@@ -79,7 +79,8 @@ def main() -> None:
         with demo(keyboard) as url:
             with tab(browser) as page:
                 page.goto(url)
-                page.get_by_role("link", name="Details").nth(1).wait_for(timeout=120_000)
+                for problem in "Failing", "Slower":
+                    page.locator(".findings li", has_text=problem).get_by_role("link", name="Details").first.wait_for(timeout=120_000)
             findings = {finding["problem"]: finding for finding in reversed(harness.get(f"{url}/v1/attention")[1]["apps"])}
             slower, failing = findings["slower"], findings["failing"]
             views: dict[str, tuple[dict[str, str], dict[str, Any]]] = {
@@ -87,7 +88,7 @@ def main() -> None:
                 "map": ({"view": "map"}, {"height": 900}),
                 "routes": ({"view": "routes", "by": "p95_change"}, {}),
                 "objectives": ({"view": "objectives"}, {}),
-                "app": ({"app": slower["app_id"]}, {"height": 780}),
+                "app": ({"app": slower["app_id"]}, {"height": 1240}),
                 "route": ({"app": slower["app_id"], "route": slower["route"] or "", "scale": "log"}, {"height": 1040}),
                 "incident": ({"incident": failing["id"]}, {"height": 822}),
                 "phone-incident": ({"incident": failing["id"]}, {**PHONE, "width": 360, "height": 1400}),
