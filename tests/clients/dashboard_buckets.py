@@ -1,61 +1,56 @@
 """Tests that no number from histogram buckets passes for a measured one, and the advice for services that send histograms."""
 
 import re
+import shlex
 import subprocess
 
-from browsing import HOUR, MINUTE, cells, chart, hourmark, iso, loaded, now, tile
+from browsing import HOUR, MINUTE, Event, cells, chart, hourmark, iso, loaded, now, send, tile
 from dashboard_labels import table
 from playwright.sync_api import expect
 
 START = now() // HOUR * HOUR - 3 * HOUR
 END = START + 10 * MINUTE
 RANGE = f"from={iso(START)}&to={iso(END)}"
+DELTA, CUMULATIVE = 1, 2
 NOTE = "Response times with ≈ are estimated from histogram buckets."
+
+
+def attributes(values):
+    return [{"key": key, "value": {"stringValue": value}} for key, value in values.items()]
+
+
+def send_histogram(page, url, app, at=START, ms=40, version="1", temporality=DELTA):
+    """Exports 50 equally slow requests in the minute from `at`, one of them with a trace."""
+    start, seconds = at * 1_000_000, ms / 1000
+    point = {"startTimeUnixNano": str(start), "timeUnixNano": str(start + MINUTE * 1_000_000), "count": 50, "sum": 50 * seconds}
+    point |= {"min": seconds, "max": seconds, "explicitBounds": [0.01, 0.025, 0.05], "bucketCounts": [0, 50 * (ms < 25), 50 * (ms > 25), 0]}
+    point["attributes"] = [*attributes({"http.route": "/pay"}), {"key": "http.response.status_code", "value": {"intValue": 200}}]
+    point["exemplars"] = [{"timeUnixNano": str(start + 1), "asDouble": seconds, "traceId": "a1" * 16, "spanId": "b2" * 8}]
+    histogram = {"aggregationTemporality": temporality, "dataPoints": [point]}
+    metric = {"name": "http.server.request.duration", "unit": "s", "histogram": histogram}
+    resource = {"attributes": attributes({"service.name": app, "service.version": version})}
+    export = {"resourceMetrics": [{"resource": resource, "scopeMetrics": [{"metrics": [metric]}]}]}
+    assert page.request.post(f"{url}/v1/metrics", data=export).ok
 
 
 def send_traffic(page, url):
     """`metered` and `traced` have the same requests, which take twice as long as in the period before."""
-    request = {"route": "/pay", "status": 200, "trace_id": "a1"}
-    events = [
-        {**request, "app_id": app, "timestamp": at, "response_time_ms": ms, "labels": {"version": version}}
-        for app in ("metered", "traced")
-        for at, ms, version in ((START - 10 * MINUTE, 20, "1"), (START, 40, "1"), (END - 1, 40, "2"))
-    ]
-    assert page.request.post(f"{url}/v1/events", data=events * 50).ok
+    hourmark(url, "otlp", "histograms", "--app", "metered", "--from", iso(START - HOUR))
+    for at, ms, version in (START - 10 * MINUTE, 20, "1"), (START, 40, "1"), (END - MINUTE, 40, "2"):
+        send_histogram(page, url, "metered", at, ms, version)
+        send(url, [Event("traced", at, ms, 200, "/pay", {"version": version})] * 50)
 
 
-def with_flags(value, app):
-    """Adds what a node adds to a response if the events of `metered` are from histograms."""
-    if isinstance(value, list):
-        return [with_flags(item, app) for item in value]
-    if not isinstance(value, dict):
-        return value
-    app = value.get("app_id") or app
-    flagged = {name: with_flags(item, app) for name, item in value.items()}
-    if app == "metered" and {"median_ms", "bad_count"} & set(value):
-        flagged["from_buckets"] = True
-    if app == "metered" and isinstance(labels := flagged.get("labels"), dict):
-        labels["from_buckets"] = "true"
-    if app == "metered" and isinstance(labels, list):
-        labels.append({"name": "from_buckets"})
-    return flagged
-
-
-def open_flagged(page, link):
-    def respond(route):
-        response = route.fetch()
-        app = re.search(r"app_id=(\w+)", route.request.url)
-        route.fulfill(status=response.status, json=with_flags(response.json(), app and app[1]))
-
+def open_page(page, link):
+    """Without a new document, the previous view could pass for this one."""
     page.goto("about:blank")
-    page.route(re.compile(r"/v1/(top|series|compare|exemplars|labels|objectives)\?"), respond)
     page.goto(link)
     loaded(page)
 
 
 def response_times_from_buckets_are_marked_and_exact_numbers_are_not(page, url):
     send_traffic(page, url)
-    open_flagged(page, f"{url}/#app=metered&{RANGE}")
+    open_page(page, f"{url}/#app=metered&{RANGE}")
     expect(page.locator(".tile .value")).to_have_text(["40 ms", *["≈40 ms"] * 5, re.compile(r"^\d"), "0%"])
     expect(page.get_by_text("exact only if the sender exports them")).to_be_visible()
     expect(page.get_by_text("The charts include response times that are estimated")).to_be_visible()
@@ -66,7 +61,7 @@ def response_times_from_buckets_are_marked_and_exact_numbers_are_not(page, url):
     for name in "Routes", "By hour", "Version comparison":
         expect(page.locator(".card", has=table(page, name))).to_contain_text(NOTE)
     expect(page.get_by_role("combobox", name="Split charts by").locator("option")).to_have_text(["Nothing", "version"])
-    open_flagged(page, f"{url}/#app=metered&split=version&{RANGE}")
+    open_page(page, f"{url}/#app=metered&split=version&{RANGE}")
     expect(chart(page, "Response time")).to_have_attribute("aria-valuetext", re.compile("2 ≈40 ms"))
     expect(chart(page, "Rate")).not_to_have_attribute("aria-valuetext", re.compile("≈"))
     page.get_by_role("link", name="Slowest requests").click()
@@ -74,10 +69,10 @@ def response_times_from_buckets_are_marked_and_exact_numbers_are_not(page, url):
 
 
 def other_apps_have_no_marks(page, url):
-    open_flagged(page, f"{url}/#{RANGE}")
+    open_page(page, f"{url}/#{RANGE}")
     expect(cells(page, "metered").nth(4)).to_have_text("≈40 ms")
     expect(cells(page, "traced").nth(4)).to_have_text("40 ms")
-    open_flagged(page, f"{url}/#app=traced&{RANGE}")
+    open_page(page, f"{url}/#app=traced&{RANGE}")
     expect(tile(page, "p95")).to_have_text("40 ms")
     expect(page.locator("main")).not_to_contain_text(re.compile("≈|buckets"))
 
@@ -85,10 +80,10 @@ def other_apps_have_no_marks(page, url):
 def only_a_budget_with_a_time_limit_is_an_estimate(page, url):
     hourmark(url, "slo", "set", "metered", "--objective", "90", "--below", "1000")
     hourmark(url, "slo", "set", "metered", "--route", "/pay", "--objective", "80")
-    open_flagged(page, f"{url}/#view=objectives&{RANGE}")
+    open_page(page, f"{url}/#view=objectives&{RANGE}")
     expect(page.get_by_role("row", name="All routes").locator("td")).to_have_text(["90% under 1 s", "≈100%", "100", "≈0", "≈100%"])
     expect(page.get_by_role("row", name="/pay").locator("td")).to_have_text(["80%", "100%", "100", "0", "100%"])
-    open_flagged(page, f"{url}/#app=metered&slo=99&{RANGE}")
+    open_page(page, f"{url}/#app=metered&slo=99&{RANGE}")
     for words, remaining in ("for this range", "≈100%"), ("Whole app", "≈100%"), ("/pay", "100%"):
         expect(page.locator(".budget", has_text=words).locator("strong")).to_have_text(remaining)
 
@@ -100,7 +95,7 @@ def an_incident_says_that_it_is_from_buckets(page, url):
     attention = {"at": iso(END), "app_count": 2, "flagged_count": 1, "apps": [incident]}
     page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
     page.route(re.compile("/v1/incidents/a"), lambda route: route.fulfill(json=incident))
-    open_flagged(page, f"{url}/#{RANGE}")
+    open_page(page, f"{url}/#{RANGE}")
     expect(page.locator(".findings .tag")).to_have_text("from buckets")
     page.get_by_role("link", name="Details").click()
     story = page.get_by_role("region", name="What broke")
@@ -108,25 +103,34 @@ def an_incident_says_that_it_is_from_buckets(page, url):
     expect(story.locator("figcaption .tag")).to_have_text("from buckets")
 
 
-def services_with_histograms_get_their_next_step(page, url):
+def the_advice_of_the_node_is_shown_and_its_command_switches_the_app(page, url):
+    send_histogram(page, url, "new shop", now() - MINUTE)
+    send_histogram(page, url, "cumulative", now() - MINUTE, temporality=CUMULATIVE)
+    open_page(page, url)
+    expect(page.locator(".notice", has_text="“cumulative”")).to_contain_text("TEMPORALITY_PREFERENCE=delta")
+    hourmark(url, *shlex.split(page.locator(".command").text_content())[1:])
+    open_page(page, url)
+    expect(page.locator(".notice", has_text="“new shop”")).to_contain_text("will appear here")
+
+
+def many_services_and_odd_names_get_their_next_step(page, url):
     ready = ["shop", "it's $(echo odd) `echo too`", "-x", "two  spaces\u202e'"]
-    advice = "set `OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=delta`"
+    advice = "Its points are cumulative."
     histograms = {app: {"switched": False, "advice": None} for app in ready}
-    histograms |= {"cumulative": {"switched": False, "advice": advice}, "metered": {"switched": True, "advice": advice}}
+    histograms |= {app: {"switched": app == "metered", "advice": advice} for app in ("a", "b", "c", "d", "metered")}
     histograms["soon"] = {"switched": True, "advice": None}
-    listed = {"apps": [*ready, "cumulative", "constructor"], "apps_with_spans": ["soon"], "histograms": histograms}
+    listed = {"apps": [*ready, *"abcd", "constructor"], "apps_with_spans": ["soon"], "histograms": histograms}
     page.route("**/v1/otlp/metrics-only", lambda route: route.fulfill(json=listed))
-    open_flagged(page, f"{url}/#{RANGE}")
+    open_page(page, f"{url}/#{RANGE}")
     notices = page.locator("#heading .notice")
-    rejected = "“metered” and “cumulative” have sent request histograms that cannot be counted: set OTEL_"
-    expect(notices).to_contain_text([rejected, "To count them, run", "“soon” has sent request", "“constructor” has sent metrics"])
-    expect(notices).to_have_count(4)
+    rejected = [*(f"“{app}”: {advice}" for app in ("metered", "a", "b")), "2 more apps"]
+    expect(notices).to_contain_text([*rejected, "To count them, run", "“soon” has sent request", "“constructor” has sent metrics"])
+    expect(notices).to_have_count(7)
     script = "\n".join(["hourmark() { printf '%s\\n' \"${*:3}\"; }", *page.locator(".command").all_text_contents()])
     arguments = subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=True).stdout.splitlines()
     assert arguments == [f"--app{'=' if app == '-x' else ' '}{app}" for app in ready], arguments
     page.goto(f"{url}/#app=metered&{RANGE}")
-    expect(notices).to_contain_text(["“metered” has sent request histograms that cannot be counted"])
-    expect(notices).to_have_count(1)
+    expect(notices).to_have_text([f"“metered”: {advice}"])
 
 
 TESTS = [
@@ -134,5 +138,6 @@ TESTS = [
     other_apps_have_no_marks,
     only_a_budget_with_a_time_limit_is_an_estimate,
     an_incident_says_that_it_is_from_buckets,
-    services_with_histograms_get_their_next_step,
+    the_advice_of_the_node_is_shown_and_its_command_switches_the_app,
+    many_services_and_odd_names_get_their_next_step,
 ]

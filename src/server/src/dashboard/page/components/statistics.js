@@ -51,11 +51,17 @@ export function changeTone(change) {
 /** @param {Change | undefined} change @param {Tone} tone @param {string} mark precedes the size of the change */
 export function changeBadge(change, tone = changeTone(change), mark = "") {
   if (!change) return h("span.change.plain", { title: "Nothing to compare with in the earlier period" }, "–");
-  if (change.direction === "within_bounds") return h("span.change.plain", { title: "Within the error bounds of the estimates" }, "same");
-  const isHigher = change.direction === "higher";
+  const isWithinBounds = change.direction === "within_bounds";
+  const chance = change.is_significant ? "Statistically significant" : "Could be chance";
+  const title = isWithinBounds ? "Within the error bounds of the estimates" : chance;
+  const ratio = change.ratio ?? 1;
+  // The bounds of a histogram's buckets can hold a doubling, which must not be called "same".
+  const isLarge = mark && Math.max(ratio, 1 / ratio) >= NOTABLE_RATIO;
+  if (isWithinBounds && !isLarge) return h("span.change.plain", { title }, mark, "same");
+  const isHigher = isWithinBounds ? ratio > 1 : change.direction === "higher";
   return h(
     `span.change.${tone}`,
-    { title: change.is_significant ? "Statistically significant" : "Could be chance" },
+    { title },
     h("span", { "aria-hidden": "true" }, isHigher ? "↑" : "↓"),
     change.ratio === null ? "from 0" : mark + growth(change.ratio),
     h("span.spoken", {}, isHigher ? " higher" : " lower"),

@@ -11,7 +11,7 @@ import { RANGES, link, rangeName } from "../state.js";
 import { importFile } from "../upload.js";
 
 const METRICS_ONLY_NAMES = 5;
-/** Each app may need other advice, and the notices must leave room for the view. */
+/** Each app has its own advice, and the notices must leave room for the view. */
 const ADVICE_NOTICES_MAX = 3;
 
 const ONLY_METRICS = "metrics, which Hourmark discards, but no requests. Check that traces are exported too (OTEL_TRACES_EXPORTER=otlp).";
@@ -43,17 +43,13 @@ export function histogramNotices(list, isShown) {
   const entries = Object.entries(list?.histograms ?? {})
     .filter(([app]) => isShown(app))
     .toSorted(([, one], [, other]) => Number(other.switched) - Number(one.switched));
-  const appsWith = (/** @type {string | null} */ advice) => entries.filter(([, entry]) => entry.advice === advice);
-  const advices = [...new Set(entries.flatMap(([, { advice }]) => advice ?? []))];
-  const hidden = advices.slice(ADVICE_NOTICES_MAX).flatMap(appsWith).length;
-  const switched = appsWith(null).flatMap(([app, entry]) => (entry.switched ? [app] : []));
-  const ready = appsWith(null).flatMap(([app, entry]) => (entry.switched ? [] : [app]));
+  const advices = entries.flatMap(([app, { advice }]) => (advice ? [h("span", {}, `“${visibleName(app)}”: `, withCode(advice))] : []));
+  const hidden = advices.length - ADVICE_NOTICES_MAX;
+  const switched = entries.flatMap(([app, entry]) => (entry.switched && !entry.advice ? [app] : []));
+  const ready = entries.flatMap(([app, entry]) => (entry.switched || entry.advice ? [] : [app]));
   const commands = ready.slice(0, METRICS_ONLY_NAMES).map(app => h("code.command", {}, switchCommand(app)));
   return [
-    advices.slice(0, ADVICE_NOTICES_MAX).map(advice => {
-      const text = ["request histograms that cannot be counted: ", withCode(advice), !advice.endsWith(".") && "."];
-      return sentNotice("warn", appsWith(advice).map(([app]) => app), text);
-    }),
+    advices.slice(0, ADVICE_NOTICES_MAX).map(advice => h("p.notice.warn", {}, icon("alert"), advice)),
     hidden > 0 && h("p.notice.warn", {}, icon("alert"), `The request histograms of ${counted(hidden, "more app")} cannot be counted.`),
     sentNotice("warn", ready, ["request histograms, which are not counted yet. To count them, run: ", commands]),
     sentNotice("plain", switched, "request histograms, and the first requests from them will appear here within a few minutes."),
