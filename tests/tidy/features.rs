@@ -70,7 +70,7 @@ const PINNED: &[(u16, &[Feature])] = &[
             AddressSwaps,
         ],
     ),
-    (23, &[RevocableCorrections, IncidentRecoveries, NarrowMutes, CompressedExemplars, RegionsOfInstances]),
+    (23, &[RevocableCorrections, IncidentRecoveries, NarrowMutes, CompressedExemplars, RegionsOfInstances, Histograms]),
 ];
 
 /// The page of the first releases describes the levels up to this one.

@@ -89,7 +89,7 @@ pub struct ErrorBudget {
     pub days: u32,
     /// The requests in the period.
     pub count: u64,
-    /// The requests in the period that are certainly bad.
+    /// The requests in the period that are certainly bad. With `from_buckets`, the number of slow requests is an estimate.
     pub bad_count: u64,
     /// The most bad requests that there may be. Present if some took so nearly `below_ms` that the sketch cannot tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -97,6 +97,9 @@ pub struct ErrorBudget {
     pub bad_count_high: Option<u64>,
     /// The fraction of the budget that is left, negative if it is overspent. Null without requests.
     pub remaining: Option<f64>,
+    /// Present and true if some of the requests were counted from histograms.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_buckets: bool,
 }
 
 /// A request to add a receiver of notifications. No response contains its `url` or `secret`.

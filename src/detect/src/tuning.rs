@@ -356,3 +356,7 @@ pub const MISSING_DAYS_MAX: u32 = 7;
 
 /// Returned traffic must exceed its limit by this many standard deviations of a Poisson count.
 pub const RETURN_DEVIATIONS: f64 = 2.0;
+
+/// The traffic of an app with histograms is missing only after this time. SDKs export every minute, and Spring exports a minute up to a
+/// minute after its end.
+pub const EXPORT_DELAY_MINUTES: f64 = 3.0;

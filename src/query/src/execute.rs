@@ -26,6 +26,7 @@ use hourmark_model::format::Token;
 use hourmark_scan::AppHours;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 /// The share of the cache's bytes that serialized responses get: a response takes a tenth of its rollup's bytes.
@@ -109,6 +110,15 @@ impl Query {
     /// Returns a handle for one request with this API key. What the request reserves is released when all clones are dropped.
     pub fn for_request(&self, key: Option<&str>) -> Query {
         Query { ticket: Some(Arc::new(Ticket::new(key))), ..self.clone() }
+    }
+
+    /// Returns whether this request has read events that were generated from histograms.
+    pub fn has_read_buckets(&self) -> bool {
+        self.ticket.as_ref().is_some_and(|ticket| ticket.has_buckets.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn note_buckets(&self) {
+        self.ticket.iter().for_each(|ticket| ticket.has_buckets.store(true, Ordering::Relaxed));
     }
 
     /// Waits until the request may run as a large query, at most until `deadline`. All methods that read more than one hour call this.

@@ -116,11 +116,15 @@ impl Query {
         source: &ReadTarget,
         selection: HourSelection,
     ) -> Result<(HoursPage, Option<AsOf>), Error> {
-        if !source.is_local {
-            return Ok((self.request_hours(source, selection).await?, None));
-        }
-        let (page, at) = self.inner.local.hours(source.partition, &selection, source.deadline).await?;
-        Ok((page, Some(AsOf::new(source.partition, &at))))
+        let app = selection.app.clone();
+        let (mut page, as_of) = if source.is_local {
+            let (page, at) = self.inner.local.hours(source.partition, &selection, source.deadline).await?;
+            (page, Some(AsOf::new(source.partition, &at)))
+        } else {
+            (self.request_hours(source, selection).await?, None)
+        };
+        self.mark_hours(&mut page, &app);
+        Ok((page, as_of))
     }
 
     /// Requests hours from the leader. The leader omits rollups whose cached version is current, and those come from the cache.

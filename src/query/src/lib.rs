@@ -21,6 +21,7 @@
 //! | `execute` | [`Query`], the entry point, with its admission control |
 //! | `hours`, `apps` | look up the hours of one app, and list the names of apps |
 //! | `summary` | merges the events of one app in a time range |
+//! | `buckets` | marks the rollups of apps that are counted from histograms |
 //! | `leader` | calls a partition's leader, and retries |
 //! | `read` | reads one partition: the messages between nodes, and the leader's side of them |
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
@@ -41,6 +42,7 @@
 
 mod apps;
 pub mod attention;
+mod buckets;
 pub mod cache;
 pub mod calls;
 pub mod changes;

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use cluster_base::environment::{Tasks, lock};
 use hourmark_limits::{Reservation, SharedLimit, Workers};
 use hourmark_metrics::{Level, Metrics, Overload, Resource};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use tokio::time::{Instant, timeout_at};
 
@@ -48,6 +49,8 @@ pub(crate) struct Limits {
 pub(crate) struct Ticket {
     /// The name of its API key.
     pub(crate) key: Option<String>,
+    /// Whether it has read events that were generated from histograms.
+    pub(crate) has_buckets: AtomicBool,
     slot: Mutex<Option<Reservation>>,
     memory: Mutex<Option<Memory>>,
 }

@@ -70,6 +70,18 @@ impl Query {
         range: Range<Hour>,
         consistency: &Consistency,
     ) -> Result<(Summary, Option<AsOf>), Error> {
+        let minutes = Minute::of(range.start)..Minute::of(range.end);
+        let (mut summary, as_of) = self.read_summary(app, range, consistency).await?;
+        self.mark_summary(&mut summary.rollup, app, &minutes);
+        Ok((summary, as_of))
+    }
+
+    async fn read_summary(
+        &self,
+        app: &AppId,
+        range: Range<Hour>,
+        consistency: &Consistency,
+    ) -> Result<(Summary, Option<AsOf>), Error> {
         let ReadTarget { partition, is_local, deadline } = self.source(app, consistency).await?;
         self.admit(consistency, deadline).await?;
         let hours_max = self.settings().summary_hours_max;

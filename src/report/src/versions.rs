@@ -12,7 +12,8 @@ use hourmark_query::versions::{EncodedRollup, VersionPair, VersionRollups};
 use std::collections::BTreeMap;
 
 /// Prints the report of two versions, and checks the conditions. Fails with [`Exit::NotFound`] if a version has no events.
-pub fn compare_versions(pair: VersionPair, conditions: &[Condition], format: Option<Format>) -> Outcome {
+pub fn compare_versions(mut pair: VersionPair, conditions: &[Condition], format: Option<Format>) -> Outcome {
+    pair.mark_buckets();
     let sketch =
         SketchConfig::new(pair.relative_accuracy).ok_or_else(|| unreadable("unsupported relative accuracy"))?;
     let concurrent =
@@ -99,6 +100,7 @@ mod tests {
                 assert_eq!(evaluation.failed, is_worse, "{case}: {evaluation:?}");
             }
             let pair = VersionPair {
+                buckets: None,
                 app_id: "shop".into(),
                 times: Times::from(&(Minute(0)..Minute(1))),
                 cut: None,

@@ -4,7 +4,7 @@
 //! level 9 on, adds [`LabelSettings`]. The others need level 19: version 6 adds [`OtlpSettings`], version 7 adds [`EventSettings`] and
 //! [`Settings::is_handed_over`], and version 8 adds [`EventSettings::retention`]. Version 9, from level 20 on, adds
 //! [`OtlpSettings::excluded_targets`]. Version 10, from level 21 on, adds [`Settings::severity_by_harm`].
-//! Version 11, from level 22 on, adds [`Settings::environments`].
+//! Version 11, from level 22 on, adds [`Settings::environments`]. Version 12, from level 23 on, adds [`OtlpSettings::histograms`].
 
 use crate::fixed::ClusterSettings;
 use bytes::Bytes;
@@ -32,7 +32,8 @@ const VERSION_WITH_EVENTS: u8 = 7;
 const VERSION_WITH_RETAINED_EVENTS: u8 = 8;
 const VERSION_WITH_TARGETS: u8 = 9;
 const VERSION_WITH_HARM: u8 = 10;
-const VERSION: u8 = 11;
+const VERSION_WITH_ENVIRONMENTS: u8 = 11;
+const VERSION: u8 = 12;
 
 /// The settings of one revision.
 #[derive(Clone, Default)]
@@ -179,6 +180,10 @@ impl Conditions for CurrentSettings {
         self.get().is_some_and(|current| current.settings.labels.split_environments)
     }
 
+    fn otlp_settings(&self) -> Option<Arc<OtlpSettings>> {
+        self.get().map(|current| current.settings.otlp.clone())
+    }
+
     fn cluster_id(&self) -> u128 {
         self.cluster.cluster_id().0
     }
@@ -213,7 +218,8 @@ pub fn encode(settings: &Settings) -> Bytes {
     let with_events = (retention, window, minutes, templates, labels, &**otlp, events, is_handed_over);
     let with_harm = (with_events, events.retention, &otlp.excluded_targets, severity_by_harm);
     match window {
-        _ if !environments.0.is_empty() => codec::seal_value(VERSION, &(with_harm, environments)),
+        _ if !otlp.histograms.is_empty() => codec::seal_value(VERSION, &(with_harm, environments, &otlp.histograms)),
+        _ if !environments.0.is_empty() => codec::seal_value(VERSION_WITH_ENVIRONMENTS, &(with_harm, environments)),
         _ if severity_by_harm.is_some() => codec::seal_value(VERSION_WITH_HARM, &with_harm),
         _ if !otlp.excluded_targets.is_empty() => {
             codec::seal_value(VERSION_WITH_TARGETS, &(with_events, events.retention, &otlp.excluded_targets))
@@ -271,16 +277,22 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
             read = Settings { retention, window, minutes, templates, labels, otlp: Arc::new(otlp), ..read };
         }
         _ => {
+            let mut histograms = Vec::new();
             let ((earlier, kept, excluded_targets), severity_by_harm) = match version {
                 Some(VERSION_WITH_EVENTS) => ((reader.last_value()?, None, BTreeSet::new()), None),
                 Some(VERSION_WITH_RETAINED_EVENTS) => {
                     (reader.last_value().map(|(earlier, kept)| (earlier, kept, BTreeSet::new()))?, None)
                 }
                 Some(VERSION_WITH_TARGETS) => (reader.last_value()?, None),
-                Some(_) => reader.last_value()?,
+                Some(VERSION_WITH_HARM) => reader.last_value()?,
+                Some(_) => {
+                    let with_harm;
+                    (with_harm, read.environments) = reader.last_value()?;
+                    with_harm
+                }
                 None => {
-                    let (with_harm, environments) = reader.last_value()?;
-                    read.environments = environments;
+                    let with_harm;
+                    (with_harm, read.environments, histograms) = reader.last_value()?;
                     with_harm
                 }
             };
@@ -292,7 +304,7 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
                 minutes,
                 templates,
                 labels,
-                otlp: Arc::new(OtlpSettings { excluded_targets, ..otlp }),
+                otlp: Arc::new(OtlpSettings { excluded_targets, histograms, ..otlp }),
                 events,
                 is_handed_over,
                 severity_by_harm,
@@ -306,7 +318,7 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hourmark_model::domain::{SamplingRate, Tier};
+    use hourmark_model::domain::{BucketBounds, HistogramPeriod, Minute, SamplingRate, Tier};
     use hourmark_model::format::golden;
 
     #[test]
@@ -326,7 +338,16 @@ mod tests {
             Arc::new(OtlpSettings { excluded_targets: ["redis *".to_owned()].into(), ..(*otlp).clone() });
         let environments =
             Environments([("pr-eu1".to_owned(), Tier::Production), ("sandbox".to_owned(), Tier::Staging)].into());
+        let period = HistogramPeriod {
+            apps: "shop-*".to_owned(),
+            from: Minute(29_984_880),
+            to: Some(Minute(29_984_940)),
+            metric: Some("request_seconds".to_owned()),
+            bounds: BucketBounds::new(2.5, 5.0, 10_000.0).unwrap().without_max(),
+        };
+        let with_histograms = Arc::new(OtlpSettings { histograms: vec![period], ..(*with_targets).clone() });
         for (name, settings) in [
+            ("changeable-settings-v12", Settings { otlp: with_histograms, ..hours.clone() }),
             ("changeable-settings-v11", Settings { environments, ..hours.clone() }),
             ("changeable-settings-v1", hours.clone()),
             ("changeable-settings-v2", Settings { window: Window::Quarter, ..hours.clone() }),

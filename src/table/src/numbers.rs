@@ -56,6 +56,11 @@ pub struct Numbers {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub sample_count: Option<u64>,
+    /// Present and true if events that were generated from histograms may have contributed. The counts, the sum and the
+    /// average are still exact. The bounds include the width of the buckets, which `relative_accuracy` does not. The minimum
+    /// and the maximum are exact only if the sender exports them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_buckets: bool,
 }
 
 /// A quantile: the value at the zero-based rank `q * (count - 1)` in sorted order, interpolated between the adjacent
@@ -162,6 +167,7 @@ impl Numbers {
             statuses: error_count.map(|_| count_by_status(rollup)),
             estimated: rollup.is_estimated().then_some(true),
             sample_count: rollup.is_estimated().then(|| rollup.events()),
+            from_buckets: rollup.buckets().is_some(),
         }
     }
 }

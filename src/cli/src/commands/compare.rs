@@ -3,6 +3,7 @@
 use crate::queries::client::{LabelList, QueryClient, QueryFlags};
 use crate::queries::flags::Range;
 use crate::queries::hints;
+use crate::queries::notes;
 use clap::builder::NonEmptyStringValueParser;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
@@ -79,6 +80,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
     pair.cut.iter().for_each(|cut| tell(clock.cut(cut)));
     if pair.current.has_overflow || pair.baseline.has_overflow {
         tell("note: some events of the app count in (other) instead of their route or version");
+    }
+    if let Some(buckets) = pair.buckets {
+        tell(notes::FROM_BUCKETS);
+        let factor = buckets.width().powi(2);
+        tell(format!("note: a percentile must change about {factor:.1}-fold to count; the average has no such limit"));
     }
     match compare_versions(pair, &arguments.noise.applied_to(fail_if), arguments.format) {
         Err(Failure { exit: Exit::NotFound, message }) => {

@@ -91,6 +91,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     download.header::<Cut>("hourmark-cut").iter().for_each(|cut| tell(clock.cut(cut)));
     let group_by = arguments.group_by.as_deref();
     notes::overflow(download.header("hourmark-overflowed"), filter, group_by).into_iter().for_each(tell);
+    if download.header("hourmark-from-buckets") == Some(true) {
+        tell(notes::FROM_BUCKETS);
+    }
     let covered_range = vec![("from", Some(times.from.clone())), ("to", Some(times.to.clone()))];
     let lines = match path {
         Some(path) => save(&mut download, path).await?,

@@ -224,6 +224,12 @@ fn in_environment(environment: Option<&str>) -> String {
 
 fn describe_budget(budget: Option<ErrorBudget>, period: &str) -> String {
     match budget {
+        Some(ErrorBudget {
+            count, bad_count, bad_count_high, remaining: Some(remaining), from_buckets: true, ..
+        }) => {
+            let most = bad_count_high.map(|most| format!(", at most {most}")).unwrap_or_default();
+            format!("{:.1}% left ({bad_count} of {count} bad{period}{most}, from buckets)", remaining * 100.0)
+        }
         Some(ErrorBudget { count, bad_count, bad_count_high: Some(most), remaining: Some(remaining), .. }) => {
             format!("at most {:.1}% left ({bad_count} to {most} of {count} bad{period})", remaining * 100.0)
         }

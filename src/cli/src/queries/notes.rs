@@ -6,6 +6,9 @@ use hourmark_console::output::times::Clock;
 use hourmark_model::domain::{LABEL_NAMES_MAX, LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
 use hourmark_table::{Incomplete, IncompleteReason};
 
+pub const FROM_BUCKETS: &str = "note: some numbers come from histogram buckets: their counts, errors and averages are \
+                                exact, and their other response times are estimates";
+
 /// Returns the note that weights have contributed to these rows, if they have.
 pub fn estimates(rows: &[Row]) -> Option<String> {
     let received: u128 = rows
@@ -14,6 +17,11 @@ pub fn estimates(rows: &[Row]) -> Option<String> {
         .sum();
     let note = || format!("note: these numbers are estimates from weighted samples (events received: {received})");
     rows.iter().any(|row| row.measured.numbers.sample_count.is_some()).then(note)
+}
+
+/// Returns the note that these rows include requests from histograms, if they do.
+pub fn buckets(rows: &[Row]) -> Option<String> {
+    rows.iter().any(|row| row.measured.numbers.from_buckets).then(|| FROM_BUCKETS.to_owned())
 }
 
 /// Returns the note that the earlier range of a comparison begins before the data.

@@ -19,6 +19,8 @@ const WINDOW_MINUTES: [u32; 3] = [60, 15, 5];
 pub struct Memory {
     apps: BTreeMap<AppId, App>,
     sketch: SketchConfig,
+    /// Whether all apps are counted from histograms.
+    pub has_histograms: bool,
 }
 
 #[derive(Default)]
@@ -118,6 +120,10 @@ impl RollupSource for Memory {
         }
         page.retain(|series| !series.rollups.is_empty());
         Ok(stream::iter([Ok(RollupPage { series: page, undivided: None })]).boxed())
+    }
+
+    fn has_histograms(&self, _: &AppId, _: Range<Minute>) -> bool {
+        self.has_histograms
     }
 
     fn has_calls(&self) -> bool {

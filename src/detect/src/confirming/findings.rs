@@ -102,6 +102,9 @@ impl Confirmation<'_> {
     ) -> Result<Option<Finding>, Error> {
         let Reader { known, now, .. } = *self.reader;
         let Some(mut finding) = known.admit(finding, now) else { return Ok(None) };
+        if known.vetoes.apply(Veto::LateSender, self.reader.awaits_export(&finding)) {
+            return Ok(None);
+        }
         self.reader.explain(&mut finding).await?;
         correct(&mut finding);
         // The worst of many instances is always somewhat worse than usual, so that instance must also differ from the others.

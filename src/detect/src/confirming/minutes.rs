@@ -138,6 +138,7 @@ impl Reader<'_> {
             if let Some((usual, length)) = references.get(references.len() / 2).filter(|_| has_past) {
                 finding.span_minutes = *length as f64;
                 finding.usual_median_ms = Some(quantile_ms(usual, 0.5, sketch));
+                finding.from_buckets |= usual.buckets().is_some();
                 let mut usual = Numbers::of(usual, sketch);
                 if let Criterion::Traffic { rate, .. } = finding.criterion {
                     usual.count = (rate * finding.span_minutes).round() as u64;

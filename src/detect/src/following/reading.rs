@@ -31,6 +31,7 @@ impl Finding {
             Criterion::Traffic { .. } | Criterion::Budget { .. } => recent,
         };
         let rollup = merged(today.within(start..now.end()), sketch);
+        self.from_buckets |= rollup.buckets().is_some();
         let reading = Reading {
             degree: self.degree(&rollup, history, sketch),
             numbers: Numbers::of(&rollup, sketch),
@@ -82,6 +83,7 @@ impl Finding {
         self.contrast = followed.contrast.filter(|_| is_worst).or(self.contrast);
         self.peak = followed.peak;
         self.recovering_since = followed.recovering_since;
+        self.from_buckets |= followed.from_buckets;
         if let Some(latest) = followed.latest {
             self.show(latest);
         }

@@ -2,10 +2,10 @@
 
 use crate::input::history::{DAY_MINUTES, DAYS_AGO, Now, Timeline};
 use crate::input::source::{Edge, Error, RollupPage, RollupPages, RollupSource, Selection, partitions_of};
-use crate::records::incident::{Finding, Group};
+use crate::records::incident::{Criterion, Finding, Group};
 use crate::records::known::Known;
 use crate::records::notice::Unchecked;
-use crate::tuning::HISTORY_MINUTES;
+use crate::tuning::{EXPORT_DELAY_MINUTES, HISTORY_MINUTES};
 use futures::channel::oneshot;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, LabelName, Minute, Rollup, SketchConfig, is_companion};
@@ -118,6 +118,13 @@ impl<'a> Reader<'a> {
         self.source.has_calls()
     }
 
+    /// Returns whether the traffic that a finding misses may only be waiting for the next export of its app's histograms.
+    pub fn awaits_export(&self, finding: &Finding) -> bool {
+        matches!(finding.criterion, Criterion::Traffic { .. })
+            && self.now.since(finding.start.0) < EXPORT_DELAY_MINUTES
+            && self.source.has_histograms(&finding.app, finding.start..Minute(self.now.end()))
+    }
+
     /// Returns who has called whom since the earliest start of a new problem.
     pub async fn edges(&self) -> Result<Vec<Edge>, Error> {
         if !self.has_calls() {
@@ -179,7 +186,9 @@ impl<'a> Reader<'a> {
     pub async fn label_names(&self, app: &AppId, minutes: Range<u32>) -> Result<Vec<LabelName>, Error> {
         let hours = Minute::of(Minute(minutes.start).hour()).0..Minute::of(Minute(minutes.end).next_hour()).0;
         let names = self.series(Selection { labels: LabelFilter::Names, ..select(app, None, &[hours]) }).await?;
-        Ok(names.into_iter().filter_map(|series| LabelName::try_from(series.route?.to_string()).ok()).collect())
+        let names = names.into_iter().filter_map(|series| LabelName::try_from(series.route?.to_string()).ok());
+        // This label begins and ends when an app is switched, and explains nothing.
+        Ok(names.filter(|name| name.as_str() != LabelName::FROM_BUCKETS).collect())
     }
 
     /// Returns the last `minutes` whole minutes and the running minute, as far as the cluster still has them.

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use hourmark_model::domain::{AppId, Hour, Route, SketchConfig};
+use hourmark_model::domain::{AppId, Hour, Minute, Route, SketchConfig};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -22,6 +22,11 @@ pub trait RollupSource: Send + Sync {
 
     /// Returns whether the cluster stores calls.
     fn has_calls(&self) -> bool;
+
+    /// Returns whether an app is counted from histograms in any of these minutes.
+    fn has_histograms(&self, _app: &AppId, _minutes: Range<Minute>) -> bool {
+        false
+    }
 
     /// Returns the targets that any app has called in these hours, the busiest first.
     async fn edges(&self, hours: Range<Hour>) -> Result<Vec<Edge>, Error>;

@@ -37,7 +37,7 @@ impl Symptom {
                 (rejections.map(|(_, count)| count).sum(), rollup.count_of(OutcomeKind::Ok))
             }
             Symptom::SlowerThan(limit) => {
-                let slow = |rollup: &Rollup| rollup.count() - rollup.below(limit, sketch).high;
+                let slow = |rollup: &Rollup| rollup.count() - rollup.stored_below(limit, sketch).high;
                 let slow_failures = rollup.part(OutcomeKind::Error).map_or(0, slow);
                 (slow(rollup).saturating_sub(slow_failures), rollup.count() - rollup.count_of(OutcomeKind::Error))
             }

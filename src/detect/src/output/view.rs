@@ -102,6 +102,9 @@ pub struct FindingView {
     /// What is usual for an equally long span. Null if there is no history.
     #[schema(required = true)]
     pub usual: Option<Numbers>,
+    /// Present and true if the numbers include requests that were counted from histograms. The percentiles are then estimates.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_buckets: bool,
     /// The route or label that explains the problem best. Null without enough evidence.
     pub cause: Option<IncidentCause>,
     /// How a `cause` that is a label's value compares with the rest of the app. Present only for failed or rejected requests.
@@ -228,6 +231,7 @@ impl From<&Finding> for FindingView {
             current: finding.current,
             peak: finding.peak.map(|peak| peak.numbers).filter(|peak| *peak != finding.current),
             usual: finding.usual,
+            from_buckets: finding.from_buckets,
             cause: finding.cause.as_ref().map(IncidentCause::from),
             contrast: finding.contrasted().map(|(_, contrast)| contrast),
             on_all_routes: finding.on_all_routes,

@@ -150,6 +150,8 @@ pub struct Finding {
     pub harm: Option<Harm>,
     /// The first minute without the symptom, while the incident waits to see whether the recovery lasts.
     pub recovering_since: Option<Minute>,
+    /// Whether any of its numbers include events that were generated from histograms.
+    pub from_buckets: bool,
 }
 
 /// What a finding was made from, with the fields that only this kind has.
@@ -376,6 +378,7 @@ impl Finding {
             load: None,
             harm: None,
             recovering_since: None,
+            from_buckets: false,
         }
     }
 

@@ -68,9 +68,13 @@ impl Objective {
     }
 
     /// Returns the number of bad requests. A request counts as good if the sketch cannot distinguish its response time from the limit.
+    ///
+    /// Events from histograms count by their generated values. By their bounds, a slowdown within a bucket or two would burn nothing.
     pub fn bad_count(&self, rollup: &Rollup, sketch: &SketchConfig) -> u64 {
         match self.below {
-            Some(limit) => rollup.count().saturating_sub(count_good(rollup, limit, sketch).high),
+            Some(limit) => {
+                rollup.count().saturating_sub(count_good_by(Rollup::stored_below, rollup, limit, sketch).high)
+            }
             None => rollup.part(OutcomeKind::Error).map_or(0, Rollup::count),
         }
     }
@@ -80,8 +84,17 @@ impl Objective {
 ///
 /// Budgets, burn rates, severities and summaries all use this, so that they agree.
 pub fn count_good(rollup: &Rollup, limit: ResponseTime, sketch: &SketchConfig) -> Below {
+    count_good_by(Rollup::below, rollup, limit, sketch)
+}
+
+fn count_good_by(
+    count_below: fn(&Rollup, ResponseTime, &SketchConfig) -> Below,
+    rollup: &Rollup,
+    limit: ResponseTime,
+    sketch: &SketchConfig,
+) -> Below {
     let none = Below { count: 0, low: 0, high: 0 };
-    let below = |kind| rollup.part(kind).map_or(none, |part| part.below(limit, sketch));
+    let below = |kind| rollup.part(kind).map_or(none, |part| count_below(part, limit, sketch));
     let succeeded = below(OutcomeKind::Ok);
     let unknown = rollup.count() - rollup.outcome_count();
     if unknown == 0 {
@@ -89,13 +102,13 @@ pub fn count_good(rollup: &Rollup, limit: ResponseTime, sketch: &SketchConfig) -
     }
     // Requests without an outcome have no distribution of their own, so the failures are subtracted from all requests. The lower bound of
     // that difference uses the upper bound of the failures, and vice versa.
-    let all = rollup.below(limit, sketch);
+    let all = count_below(rollup, limit, sketch);
     let failed = below(OutcomeKind::Error);
     let low = all.low.saturating_sub(failed.high).max(succeeded.low);
     // Failures in the bin of the limit must not pass for good requests. At the end of that bin, both counts are exact.
     let end = end_of_bin(limit, sketch);
-    let failed_in_time = rollup.part(OutcomeKind::Error).map_or(0, |part| part.below(end, sketch).low);
-    let at_most = rollup.below(end, sketch).high.saturating_sub(failed_in_time);
+    let failed_in_time = rollup.part(OutcomeKind::Error).map_or(0, |part| count_below(part, end, sketch).low);
+    let at_most = count_below(rollup, end, sketch).high.saturating_sub(failed_in_time);
     let high = all.high.saturating_sub(failed.low).min(succeeded.high + unknown).min(at_most);
     Below { count: all.count.saturating_sub(failed.count).max(low).min(high), low, high }
 }

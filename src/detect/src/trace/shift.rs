@@ -78,7 +78,7 @@ impl Shift {
             let limit = step.limit(&self.before, sketch);
             // Unlike the symptom of a slowdown, this includes timeouts.
             let slow = |rollup: &Rollup| Tally {
-                hits: (rollup.count() - rollup.below(limit, sketch).high) as f64 / weight(rollup),
+                hits: (rollup.count() - rollup.stored_below(limit, sketch).high) as f64 / weight(rollup),
                 trials: rollup.events() as f64,
             };
             slow(&self.during).evidence_above(slow(&self.before)) >= LIKELY

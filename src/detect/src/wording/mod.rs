@@ -145,6 +145,10 @@ pub fn remark(incident: &Incident) -> String {
 
 /// Returns the measurement that shows the problem: its current, its worst and its usual value.
 pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
+    measurement(finding, closure) + if finding.from_buckets { " (from histogram buckets)" } else { "" }
+}
+
+fn measurement(finding: &Finding, closure: Option<Closure>) -> String {
     if let Some(notice) = finding.notice() {
         return notice.to_string();
     }

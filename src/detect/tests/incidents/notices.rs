@@ -18,6 +18,16 @@ struct Fleet {
 }
 
 impl Fleet {
+    /// Runs a round every 20 seconds. The apps export each finished minute `delay` seconds after its end, until the second `end`.
+    fn run_with_exports(&mut self, seconds: u64, delay: u64, sent: &mut u64, end: u64) {
+        for _ in 0..seconds / 20 {
+            let exported = ((self.second + 20 - delay) / 60 * 60).clamp(*sent, end);
+            self.send(*sent..exported, ALL);
+            *sent = exported;
+            self.run(20, 0..0);
+        }
+    }
+
     fn new(second_of_minute: u64) -> Fleet {
         let known = Known { has_receivers: true, ..Known::default() };
         let mut fleet = Fleet { memory: Memory::default(), known, second: u64::from(START) * 60 + second_of_minute };
@@ -203,4 +213,25 @@ fn a_cluster_with_older_nodes_records_no_notices() {
     fleet.run(20, NONE);
     assert!(fleet.known.incidents.iter().all(|incident| incident.finding.notice().is_none()));
     assert_eq!(fleet.pages().len(), 10);
+}
+
+#[test]
+fn late_exports_of_histograms_open_nothing_and_missing_ones_do() {
+    let mut false_alarms_without_waiting = 0;
+    for (second_of_minute, delay) in [(0, 47), (7, 38), (13, 59), (13, 100)] {
+        let run = |has_histograms| {
+            let mut fleet = Fleet::new(second_of_minute);
+            fleet.memory.has_histograms = has_histograms;
+            let (mut sent, end) = (fleet.second, fleet.second + 600);
+            fleet.run_with_exports(600, delay, &mut sent, end);
+            (fleet, sent)
+        };
+        false_alarms_without_waiting += run(false).0.known.incidents.len();
+        let (mut fleet, mut sent) = run(true);
+        assert_eq!(fleet.pages(), [""; 0], "{delay} s late");
+        let end = sent;
+        fleet.run_with_exports(240, delay, &mut sent, end);
+        assert_eq!(fleet.pages(), ["no_telemetry"]);
+    }
+    assert!(false_alarms_without_waiting > 0);
 }

@@ -206,4 +206,5 @@ pub struct IncidentV10 {
 pub struct IncidentV11 {
     pub recovering_since: Option<Minute>,
     pub earlier_excess: Option<f64>,
+    pub from_buckets: bool,
 }

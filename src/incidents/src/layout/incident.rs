@@ -32,6 +32,7 @@ struct StoredFinding {
     v8: IncidentV8,
     v10: IncidentV10,
     recovering_since: Option<Minute>,
+    from_buckets: bool,
 }
 
 impl From<Incident> for StoredIncident {
@@ -53,7 +54,7 @@ impl From<Incident> for StoredIncident {
             critical_from,
             earlier_excess,
         } = incident;
-        let StoredFinding { v1, v2, kind, origin, v8, harm, v10, recovering_since } = finding.into();
+        let StoredFinding { v1, v2, kind, origin, v8, harm, v10, recovering_since, from_buckets } = finding.into();
         let (acknowledged, scope) =
             acknowledged.map(|Acknowledgement { by, at, scope }| (AcknowledgementV4 { by, at }, scope.0)).unzip();
         StoredIncident {
@@ -63,14 +64,14 @@ impl From<Incident> for StoredIncident {
             v8,
             v9: IncidentV9 { harm, announced_share, critical_from, acknowledged_scope: scope.unwrap_or_default() },
             v10,
-            v11: IncidentV11 { recovering_since, earlier_excess },
+            v11: IncidentV11 { recovering_since, earlier_excess, from_buckets },
         }
     }
 }
 
 impl From<StoredIncident> for Incident {
     fn from(StoredIncident { v1, v2, v4, v8, v9, v10, v11 }: StoredIncident) -> Incident {
-        let IncidentV11 { recovering_since, earlier_excess } = v11;
+        let IncidentV11 { recovering_since, earlier_excess, from_buckets } = v11;
         let IncidentV1 { id, opened, finding: finding_v1, announced_excess, closure } = v1;
         let IncidentV2 { finding: finding_v2, remedy, kind, part_of, scope_erased, escalations } = v2;
         let IncidentV4 { origin, page, acknowledged, reminder } = v4;
@@ -79,8 +80,18 @@ impl From<StoredIncident> for Incident {
         Incident {
             id,
             opened,
-            finding: StoredFinding { v1: finding_v1, v2: finding_v2, kind, origin, v8, harm, v10, recovering_since }
-                .into(),
+            finding: StoredFinding {
+                v1: finding_v1,
+                v2: finding_v2,
+                kind,
+                origin,
+                v8,
+                harm,
+                v10,
+                recovering_since,
+                from_buckets,
+            }
+            .into(),
             earlier_excess,
             announced_share,
             critical_from,
@@ -124,6 +135,7 @@ impl From<Finding> for StoredFinding {
             harm,
             contrast,
             recovering_since,
+            from_buckets,
         } = finding;
         let [scope, cause] = [scope, cause].map(|group| group.map(StoredGroup));
         let deploy = deploy.map(DeployV2::from);
@@ -163,12 +175,15 @@ impl From<Finding> for StoredFinding {
             v8,
             v10: IncidentV10 { contrast: contrast.map(|Contrast { share, others_share }| (share, others_share)) },
             recovering_since,
+            from_buckets,
         }
     }
 }
 
 impl From<StoredFinding> for Finding {
-    fn from(StoredFinding { v1, v2, kind, origin, v8, harm, v10, recovering_since }: StoredFinding) -> Finding {
+    fn from(
+        StoredFinding { v1, v2, kind, origin, v8, harm, v10, recovering_since, from_buckets }: StoredFinding,
+    ) -> Finding {
         let FindingV1 {
             app,
             problem,
@@ -192,6 +207,7 @@ impl From<StoredFinding> for Finding {
         Finding {
             kind: live_kind(kind, problem),
             recovering_since,
+            from_buckets,
             contrast: v10.contrast.map(|(share, others_share)| Contrast { share, others_share }),
             harm: harm.map(|HarmV9 { reason, floor, is_relapse }| Harm { reason, floor, is_relapse }),
             app,

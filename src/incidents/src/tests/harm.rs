@@ -69,6 +69,7 @@ fn version_11_is_stable_notifies_nobody_of_a_recovery_and_is_not_written_during_
     let worse = Incident { announced_excess: 80.0, ..opened.clone() };
     let mut recovering = worse.clone();
     recovering.finding.recovering_since = Some(Minute::at(LATER));
+    recovering.finding.from_buckets = true;
     let changes = [Change::Opened(opened.clone()), Change::Escalated(worse), Change::Updated(recovering)];
     let mut stored = Stored::new();
     let mut upgrading = Stored::new();
@@ -81,6 +82,7 @@ fn version_11_is_stable_notifies_nobody_of_a_recovery_and_is_not_written_during_
     }
     let incident = stored.state().incident(opened.id).cloned().unwrap();
     assert_eq!(incident.finding.recovering_since, Some(Minute::at(LATER)));
+    assert!(incident.finding.from_buckets);
     assert_eq!(incident.earlier_excess, Some(opened.announced_excess));
     assert_eq!(stored.pending("ops"), ["Opened payments", "Escalated payments"]);
     golden::check("incident-records-v11", &codec::seal_value(1, &stored.0));

@@ -189,6 +189,10 @@ features! {
     ///
     /// Until then, each region has a series of its own.
     RegionsOfInstances = 23,
+    /// Apps whose requests are counted from histograms.
+    ///
+    /// This is version 12 of the settings.
+    Histograms = 23,
 }
 
 impl Feature {

@@ -1,6 +1,6 @@
 //! What a rollup tells of the distribution of its values: quantiles, and how many are below a limit. Both come with bounds.
 
-use super::{Below, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Values};
+use super::{Below, BucketBounds, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Values, ms_from_ns};
 
 /// Relative error that rounding may add to the edges of a bin. `ln` and the division after it err by some 3e-13 of a bin for keys
 /// up to 1,320, which is 6e-15 of the value; this is far above it.
@@ -41,8 +41,24 @@ impl Rollup {
         self.interpolated(quantile, config, estimator)
     }
 
-    /// How many values are less than `limit`. Only those in the bin of the limit are in doubt.
+    /// How many values are less than `limit`. Only those in the bin of the limit are in doubt, or in its bucket if they come from histograms.
     pub fn below(&self, limit: ResponseTime, config: &SketchConfig) -> Below {
+        let stored = self.stored_below(limit, config);
+        let Some(buckets) = self.buckets().filter(|buckets| buckets.lacks_max() || limit <= self.max()) else {
+            return stored;
+        };
+        // The casts saturate.
+        let [surely, possibly] = buckets.around_ms(limit.as_ms()).map(|ms| (ms * NS_PER_MS as f64) as u64);
+        Below {
+            count: stored.count,
+            low: self.stored_below(ResponseTime(surely), config).low.min(stored.low),
+            high: self.stored_below(ResponseTime(possibly.saturating_add(1)), config).high,
+        }
+    }
+
+    /// Like [`Rollup::below`], but as if values from histograms had been measured. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn stored_below(&self, limit: ResponseTime, config: &SketchConfig) -> Below {
         let exactly = |count| Below { count, low: count, high: count };
         match self.values() {
             Values::Exact(exact) => exactly(exact.partition_point(|value| *value < limit.0) as u64),
@@ -64,14 +80,27 @@ impl Rollup {
 
     /// `estimate`: what the sketch says of the value of a rank.
     fn interpolated(&self, quantile: Quantile, config: &SketchConfig, estimate: impl Fn(u64) -> f64) -> Estimate {
-        let of_rank = |rank: u64| match self.values() {
+        let stored = |rank: u64| match self.values() {
             Values::Exact(exact) => Estimate::exact(ResponseTime(exact[rank as usize])),
             Values::Sketch(_) if rank == 0 => Estimate::exact(self.min()),
             Values::Sketch(_) if rank + 1 == self.count() => Estimate::exact(self.max()),
             Values::Sketch(_) => self.bounded(estimate(rank), config.relative_accuracy()),
         };
+        let of_rank = |rank| self.buckets().map_or_else(|| stored(rank), |buckets| self.widened(stored(rank), buckets));
         let (rank, part) = quantile.place(self.count());
         if part == 0.0 { of_rank(rank) } else { of_rank(rank).towards(of_rank(rank + 1), part) }
+    }
+
+    /// Returns the estimate of a request from that of the event that was generated for it.
+    fn widened(&self, event: Estimate, buckets: BucketBounds) -> Estimate {
+        // No request has taken longer than all of them together.
+        let longest_ms = if buckets.lacks_max() { ms_from_ns(self.sum_ns()) } else { self.max().as_ms() };
+        Estimate {
+            value_ms: event.value_ms,
+            low_ms: buckets.least_ms(event.low_ms),
+            high_ms: buckets.most_ms(event.high_ms).min(longest_ms),
+            exact: None,
+        }
     }
 
     /// An estimate with its bounds, limited to the exact minimum and maximum.

@@ -74,6 +74,9 @@ impl LabelName {
     /// What a call asks of its target, such as `SELECT orders`. Not part of the stable interface.
     #[doc(hidden)]
     pub const OPERATION: &'static str = "operation";
+    /// Marks the events that were generated from a histogram. Not part of the stable interface.
+    #[doc(hidden)]
+    pub const FROM_BUCKETS: &'static str = "from_buckets";
     /// The names that every app can have, however many others it has.
     pub const STANDARD: [&'static str; 4] = [Self::VERSION, Self::INSTANCE, Self::REGION, Self::ENVIRONMENT];
 

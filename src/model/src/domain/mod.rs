@@ -3,6 +3,7 @@
 mod annotation;
 mod app_id;
 mod below;
+mod buckets;
 mod calendar;
 mod call_site;
 mod companion;
@@ -14,6 +15,7 @@ mod erasure;
 mod event;
 mod event_settings;
 mod exemplar;
+mod histogram_period;
 mod identity;
 mod label;
 mod label_settings;
@@ -37,6 +39,7 @@ mod units;
 pub use annotation::{Annotation, AnnotationPolicy, TraceId, pattern_of};
 pub use app_id::{APP_ID_BYTES_MAX, AppId, AppIdError, SLOTS, slot_of};
 pub use below::Below;
+pub use buckets::BucketBounds;
 pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year};
 pub use call_site::{Attribution, CALL_SITE_LABEL, CALL_SITES_MAX, CallDetail, CallSite, LossRisk};
 pub use companion::{COMPANION_SUFFIX, is_companion, owner_of};
@@ -47,6 +50,7 @@ pub use erasure::{Erased, ErasedDetails, ErasedSeries, Selection};
 pub use event::{Details, Event, Weight};
 pub use event_settings::{EventRetention, EventSettings};
 pub use exemplar::{Best, Exemplar, ExemplarKind, Rank};
+pub use histogram_period::HistogramPeriod;
 pub(crate) use identity::SOURCE_PREFIX;
 pub use identity::{
     Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, PRODUCER_ID_BYTES_MAX, ProducerId, ProducerKind,

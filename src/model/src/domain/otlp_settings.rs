@@ -1,5 +1,6 @@
-//! The cluster's settings for spans. None of them moves a span to another partition, so a retry counts once even if they have changed.
+//! The cluster's settings for OTLP. None of them moves an event to another partition, so a retry counts once even if they have changed.
 
+use super::HistogramPeriod;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -19,6 +20,9 @@ pub struct OtlpSettings {
     /// Patterns for the targets of calls. The layout of the settings has them in a place of their own.
     #[serde(skip)]
     pub excluded_targets: BTreeSet<String>,
+    /// The oldest first. The layout of the settings has them in a place of their own.
+    #[serde(skip)]
+    pub histograms: Vec<HistogramPeriod>,
 }
 
 /// The fraction of an app's requests that have a span.
@@ -26,6 +30,11 @@ pub struct OtlpSettings {
 pub struct SamplingRate(NonZeroU32);
 
 impl OtlpSettings {
+    /// Returns the periods in which histograms count for an app, the oldest first.
+    pub fn histograms_of<'a>(&'a self, app: &str) -> impl Iterator<Item = &'a HistogramPeriod> {
+        self.histograms.iter().filter(move |period| period.has_app(app))
+    }
+
     /// Returns the rate for an app's name, or else for its longest prefix.
     pub fn sampling_rate(&self, app: &str) -> Option<SamplingRate> {
         let is_prefix = |pattern: &str| pattern.strip_suffix('*').is_some_and(|prefix| app.starts_with(prefix));

@@ -9,7 +9,7 @@
 
 mod outcomes;
 
-use super::{NS_PER_MS, Outcome, QUARTERS, ResponseTime, Sketch, SketchConfig, Weight, ratio};
+use super::{BucketBounds, NS_PER_MS, Outcome, QUARTERS, ResponseTime, Sketch, SketchConfig, Weight, ratio};
 use outcomes::Outcomes;
 
 /// Up to this many values are kept one by one, so that quantiles of small rollups are exact.
@@ -34,6 +34,8 @@ pub struct Rollup {
     /// The part of `count` that weights have added to the number of events.
     extrapolated: u64,
     has_minutes: bool,
+    /// It is never stored or sent. The node that has received a query sets it from the cluster's settings.
+    buckets: Option<BucketBounds>,
 }
 
 /// The distribution of a rollup's values.
@@ -305,6 +307,9 @@ impl Rollup {
 
     fn merge_plain(&mut self, other: &Rollup, config: &SketchConfig) {
         self.extrapolated += other.extrapolated;
+        if let Some(bounds) = other.buckets {
+            self.widen(bounds);
+        }
         self.min = if self.count == 0 { other.min } else { self.min.min(other.min) };
         self.max = self.max.max(other.max);
         self.count += other.count;
@@ -345,6 +350,24 @@ impl Rollup {
     /// Returns whether weights have added to the count, so that all its numbers are estimates.
     pub fn is_estimated(&self) -> bool {
         self.extrapolated > 0
+    }
+
+    /// Returns the bounds of the histograms that its values may come from; `None` if all were measured. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn buckets(&self) -> Option<BucketBounds> {
+        self.buckets
+    }
+
+    /// Records that its values may come from histograms, which widens the bounds of its statistics. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn mark_buckets(&mut self, bounds: BucketBounds) {
+        self.widen(bounds);
+        self.quarters.iter_mut().flat_map(|quarters| &mut **quarters).for_each(|quarter| quarter.mark_buckets(bounds));
+        self.outcomes.iter_mut().flat_map(|outcomes| outcomes.parts_mut()).for_each(|part| part.widen(bounds));
+    }
+
+    fn widen(&mut self, bounds: BucketBounds) {
+        self.buckets = Some(self.buckets.map_or(bounds, |own| own.union(bounds)));
     }
 
     /// Returns whether each value of this hour was also stored in the rollup of its minute. The minutes may have expired since.

@@ -35,6 +35,8 @@ pub enum NodeRequest {
     Warnings = 140,
     /// The terms and the applied offsets of a node's replicas.
     Positions = 141,
+    /// The apps that have sent request histograms to a node.
+    HistogramSenders = 142,
 }
 
 impl NodeRequest {
@@ -56,6 +58,7 @@ impl NodeRequest {
             139 => Some(NodeRequest::WholeReplicas),
             140 => Some(NodeRequest::Warnings),
             141 => Some(NodeRequest::Positions),
+            142 => Some(NodeRequest::HistogramSenders),
             _ => None,
         }
     }
@@ -68,7 +71,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=141).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=142).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

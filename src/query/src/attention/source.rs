@@ -14,7 +14,7 @@ use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_detect::{Edge, Forgotten, RollupPage, RollupPages, RollupSource, Selection};
 use hourmark_model::compat::Feature;
-use hourmark_model::domain::{Hour, SketchConfig, slot_of};
+use hourmark_model::domain::{AppId, Hour, Minute, SketchConfig, slot_of};
 use hourmark_scan::{LabelFilter, RouteFilter};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -53,6 +53,10 @@ impl RollupSource for Scans {
 
     fn partition_of(&self, app: &str) -> u16 {
         self.query.partition_of(slot_of(app)).0
+    }
+
+    fn has_histograms(&self, app: &AppId, minutes: Range<Minute>) -> bool {
+        self.query.has_histograms(app, &minutes)
     }
 
     async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, hourmark_detect::Error> {

@@ -91,6 +91,8 @@ pub fn decode(bytes: &[u8], quantiles: &[Quantile], sketch: &SketchConfig) -> Op
         statuses: wire.statuses,
         estimated: wire.sample_count.map(|_| true),
         sample_count: wire.sample_count,
+        // Leaders do not measure the apps that have histograms.
+        from_buckets: false,
     })
 }
 

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_model::compat::Feature;
-use hourmark_model::domain::{EventSettings, EventTime, Expiry, Hour, Window};
+use hourmark_model::domain::{EventSettings, EventTime, Expiry, Hour, OtlpSettings, Window};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -40,6 +40,11 @@ pub trait Conditions: Send + Sync + 'static {
     /// Whether the apps of new events are named `ENVIRONMENT/APP`.
     fn splits_environments(&self) -> bool {
         false
+    }
+
+    /// The settings for OTLP, which say when an app is counted from histograms; `None` if they were never changed.
+    fn otlp_settings(&self) -> Option<Arc<OtlpSettings>> {
+        None
     }
 
     /// The random number that distinguishes this cluster from others.

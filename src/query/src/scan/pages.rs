@@ -325,6 +325,7 @@ impl Query {
         is_local: bool,
     ) -> Result<(PartialPage, Option<Cursor>), Error> {
         let (mut read, through) = self.read_page(part.partition, &part.selection, reduction, is_local).await?;
+        self.mark_page(&mut read.page.0, &part.selection.series);
         read.page.0.totals.iter_mut().for_each(|(place, _)| *place += part.first_place);
         Ok((read, through))
     }

@@ -2,7 +2,7 @@
 //!
 //! An app lives in one partition, so its rollups are complete at the leader. The leader then computes the statistics, which costs less
 //! than sending the sketches. Rollups are still sent if they must be merged, if the query needs more than their [numbers](numbers_message),
-//! or while a node is older than feature level 22.
+//! if they may come from histograms, or while a node is older than feature level 22.
 
 use super::Scan;
 use super::accumulator::{Accumulator, Reduction};
@@ -155,6 +155,7 @@ impl Query {
             && !is_local
             && measures.are_plain()
             && scan.groups.is_empty()
+            && !self.may_have_buckets(scan)
     }
 
     /// Returns the next page of a part, with encoded numbers in place of its rollups.

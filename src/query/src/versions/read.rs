@@ -9,7 +9,7 @@ use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{PERIODS_MAX, Scan};
-use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
+use hourmark_model::domain::{AppId, BucketBounds, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
 use hourmark_table::Times;
 use std::ops::Range;
@@ -67,16 +67,16 @@ impl Query {
             ran_side_by_side(&old_windows, &new_windows, &new_span)
         };
         let current = new.rollups(&new_span, if is_paired { PAIRED_PERIODS } else { SEPARATE_PERIODS }).await?;
+        let baseline = old.rollups(&old_span, SEPARATE_PERIODS).await?;
+        let totals = current.total.iter().chain(&baseline.total);
         let pair = VersionPair {
+            buckets: totals.filter_map(|total| total.0.buckets()).reduce(BucketBounds::union),
             app_id: app.to_string(),
             times: Times::from(&period),
             cut: range.cut(window),
             relative_accuracy: self.settings().sketch.relative_accuracy(),
             current: VersionRollups { windows_ms: self.so_far_ms(&new_windows), ..current },
-            baseline: VersionRollups {
-                windows_ms: self.so_far_ms(&old_windows),
-                ..old.rollups(&old_span, SEPARATE_PERIODS).await?
-            },
+            baseline: VersionRollups { windows_ms: self.so_far_ms(&old_windows), ..baseline },
             concurrent: if is_paired { Some(old.rollups(&new_span, PAIRED_PERIODS).await?) } else { None },
         };
         Ok((pair, as_of))

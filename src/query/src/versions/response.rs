@@ -224,6 +224,7 @@ mod tests {
         let sketch = SketchConfig::default();
         let times = Times::from(&(Minute(0)..Minute(1)));
         let pair = VersionPair {
+            buckets: None,
             app_id: "shop".into(),
             times,
             cut: None,

@@ -3,7 +3,7 @@
 use crate::noise::Row;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hourmark_model::domain::Rollup;
+use hourmark_model::domain::{BucketBounds, Rollup};
 use hourmark_model::format::StoredRollup;
 use hourmark_table::{Cut, Times};
 use serde::de::Error as _;
@@ -29,6 +29,20 @@ pub struct VersionPair {
     /// The baseline in the periods of the new version, if the two ran side by side.
     #[serde(default)]
     pub concurrent: Option<VersionRollups>,
+    /// Present if events come from histograms. The encoding of a rollup has no place for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub buckets: Option<BucketBounds>,
+}
+
+impl VersionPair {
+    /// Marks its decoded rollups with [`VersionPair::buckets`].
+    pub fn mark_buckets(&mut self) {
+        let Some(bounds) = self.buckets else { return };
+        for version in [&mut self.current, &mut self.baseline].into_iter().chain(&mut self.concurrent) {
+            let rollups = version.total.iter_mut().chain(version.routes.values_mut());
+            rollups.for_each(|rollup| rollup.0.mark_buckets(bounds));
+        }
+    }
 }
 
 /// The events of one version. No rollup is empty.

@@ -89,7 +89,8 @@ async fn budgets_of(
         budgets.extend(query.compute(of_page).await);
     }
     if let Some(app) = only_app.filter(|_| budgets.is_empty()) {
-        let budget = ErrorBudget { days, count: 0, bad_count: 0, bad_count_high: None, remaining: None };
+        let budget =
+            ErrorBudget { days, count: 0, bad_count: 0, bad_count_high: None, remaining: None, from_buckets: false };
         budgets.push(AppBudget { app_id: app.to_owned(), budget });
     }
     let remaining = |app: &AppBudget| app.budget.remaining.unwrap_or(1.0);
@@ -104,7 +105,8 @@ fn budget(objective: &Objective, rollup: &Rollup, days: u32, sketch: &SketchConf
     let allowed = count as f64 * (100.0 - objective.percent) / 100.0;
     let most = objective.below.map(|limit| count - count_good(rollup, limit, sketch).low);
     let bad_count_high = most.filter(|most| *most > bad_count);
-    ErrorBudget { days, count, bad_count, bad_count_high, remaining: Some(1.0 - bad_count as f64 / allowed) }
+    let remaining = Some(1.0 - bad_count as f64 / allowed);
+    ErrorBudget { days, count, bad_count, bad_count_high, remaining, from_buckets: rollup.buckets().is_some() }
 }
 
 #[cfg(test)]

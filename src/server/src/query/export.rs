@@ -8,7 +8,7 @@ mod file;
 mod tests;
 
 use super::consistency;
-use super::respond::{Exchange, check_can_stream, to_problem};
+use super::respond::{Exchange, FROM_BUCKETS_HEADER, check_can_stream, to_problem};
 use super::series::{self, apps};
 use super::shared::{Common, With, read_with_common};
 use crate::access::Caller;
@@ -132,7 +132,7 @@ pub fn routes(query: Query) -> Router {
                            contains the time range as JSON, `Hourmark-Cut` contains the `Cut` if the range was \
                            rounded, and `Hourmark-As-Of` contains the `as_of` of a local query. With `app_id`, and \
                            `route`, `label` or `group_by`, `Hourmark-Overflowed` says whether the app had too many \
-                           routes or label values",
+                           routes or label values. `Hourmark-From-Buckets` is present if rows may come from histograms",
             content((String = "text/csv"), (String = "application/x-ndjson"), (Binary = "application/vnd.apache.parquet"))
         ),
         (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
@@ -196,6 +196,7 @@ impl Export {
         let days = periods.0.iter().map(|period| self.range.day_of(period.start).to_string());
         let days = self.has_zone.then(|| days.collect());
         let scan = self.scan(periods, Reduction::Apps);
+        let has_buckets = query.may_have_buckets(&scan);
         let file = File::new(self.format, &scan, days, self.measures.clone(), &query.settings().sketch)?;
         let rounds = query.rounds_of_rows(scan, &self.measures, &self.consistency).await?.fuse();
         let query = query.clone();
@@ -228,6 +229,7 @@ impl Export {
             ("hourmark-cut", cut.as_ref().map(json)),
             ("hourmark-as-of", is_local.then(|| json(&as_of))),
             ("hourmark-overflowed", overflowed.as_ref().map(json)),
+            (FROM_BUCKETS_HEADER, has_buckets.then(|| json(&true))),
         ];
         let mut response = Response::new(Body::from_stream(parts));
         for (name, value) in headers.into_iter().filter_map(|(name, value)| Some((name, value?))) {

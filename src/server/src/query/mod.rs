@@ -148,7 +148,7 @@ fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
         for response in description::answers(operation, &["200"]) {
             response.description += ". With `Accept: text/csv`, the response is CSV, and `next`, `as_of` and \
                                    `overflowed` are in the headers `Hourmark-Next`, `Hourmark-As-Of` and \
-                                   `Hourmark-Overflowed`";
+                                   `Hourmark-Overflowed`. The header `Hourmark-From-Buckets` stands for `from_buckets`";
         }
     }
 }

@@ -21,6 +21,9 @@ use tokio::time::Instant;
 /// The `Retry-After` of a `503`.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
+/// Says that a result includes events that were generated from histograms.
+pub const FROM_BUCKETS_HEADER: &str = "hourmark-from-buckets";
+
 /// A request in flight.
 pub struct Exchange<'a> {
     query: &'a Query,
@@ -110,7 +113,10 @@ impl<'a> Exchange<'a> {
     /// Records the metrics of the response and returns it.
     pub fn finish(&self, result: Result<Response, Problem>) -> Response {
         self.query.metrics().answer_seconds.observe(self.begin.elapsed().as_secs_f64());
-        let response = result.unwrap_or_else(Problem::into_response);
+        let mut response = result.unwrap_or_else(Problem::into_response);
+        if self.query.has_read_buckets() {
+            mark_buckets(&mut response);
+        }
         if response.status() == StatusCode::SERVICE_UNAVAILABLE {
             self.query.metrics().unavailable.inc();
         }
@@ -131,7 +137,10 @@ pub async fn respond_with_hour(
             Ok(found) => found,
             Err(error) => return Ok(app_error_response(error, &key.app, Searched::default())),
         };
+        // The bounds of buckets change with the settings, which the cache does not follow.
+        let has_buckets = row.stored.rollup.buckets().is_some();
         if exchange.encoding == Encoding::Json
+            && !has_buckets
             && let Some(json) = query.response_cache().get(&key, row.version)
         {
             return exchange.respond(Body::Json(json), as_of.as_ref());
@@ -146,12 +155,21 @@ pub async fn respond_with_hour(
         let quantiles = parse_quantiles(key.quantiles.as_deref())?;
         let hour = HourResponse::new(&key.app, key.hour, row.version, rollup, &quantiles, &query.settings().sketch);
         let body = exchange.encoding.write(&hour);
-        if let Body::Json(json) = &body {
+        if let (Body::Json(json), false) = (&body, has_buckets) {
             query.response_cache().put(key, row.version, json);
         }
-        exchange.respond(body, as_of.as_ref())
+        let mut response = exchange.respond(body, as_of.as_ref())?;
+        if has_buckets {
+            mark_buckets(&mut response);
+        }
+        Ok(response)
     };
     exchange.finish(response.await)
+}
+
+/// Adds the header that stands for the field `from_buckets`, which a table has no place for.
+fn mark_buckets(response: &mut Response) {
+    response.headers_mut().insert(FROM_BUCKETS_HEADER, HeaderValue::from_static("true"));
 }
 
 /// What a query about one app has read, to explain why it found no events.

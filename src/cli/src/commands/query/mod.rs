@@ -124,6 +124,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if let Some(incomplete) = rows.first().and_then(|row| row.context.compared_incomplete.as_ref()) {
         tell(notes::incomplete(incomplete, &clock));
     }
-    notes::estimates(&rows).into_iter().chain(notes::overflow(found.overflowed, filter, None)).for_each(tell);
+    let notes = [notes::estimates(&rows), notes::buckets(&rows), notes::overflow(found.overflowed, filter, None)];
+    notes.into_iter().flatten().for_each(tell);
     Ok(())
 }

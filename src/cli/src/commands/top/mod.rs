@@ -181,6 +181,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
             .filter(|count| *count > 0)
             .map(|count| format!("note: events without {field}, included in the total only: {count}{hint}")),
         notes::estimates(top.total.as_slice()),
+        notes::buckets(top.total.as_slice()),
         notes::overflow(top.overflowed, filter, arguments.group_by.as_deref()),
     ];
     let notices = Vec::from_iter(top.notices.iter().map(|notice| format!("note: {notice}")));

@@ -131,6 +131,11 @@ impl Outcomes {
         }
     }
 
+    /// Returns the parts that have values of their own.
+    pub(super) fn parts_mut(&mut self) -> impl Iterator<Item = &mut Rollup> {
+        self.parts.iter_mut().filter_map(|part| if let Part::Some(part) = part { Some(&mut **part) } else { None })
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         let part_bytes = |part: &Part| if let Part::Some(part) = part { part.memory_bytes() } else { 0 };
         size_of::<Outcomes>()

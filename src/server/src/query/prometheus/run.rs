@@ -15,6 +15,8 @@ use std::sync::Arc;
 const MINUTE_ATTEMPTS_MAX: usize = 4;
 
 const ESTIMATED: &str = "some results are estimates, because they include sampled events with weights";
+const FROM_BUCKETS: &str = "some results come from histogram buckets (from_buckets): their counts and sums are exact, \
+                            and their other response times are estimates";
 const OVERFLOWED: &str = "an app has too many routes, so some of its events count in the route (other), and the results \
                           for its routes may be incomplete";
 const LABEL_OVERFLOWED: &str = "an app has too many routes or values of a label, so some of its events count in \
@@ -145,6 +147,7 @@ impl ApiRequest {
         let warnings = [
             (is_in_hours, IN_HOURS),
             (caveats.is_estimated, ESTIMATED),
+            (self.query.has_read_buckets(), FROM_BUCKETS),
             (caveats.has_overflow, OVERFLOWED),
             (caveats.has_label_overflow, LABEL_OVERFLOWED),
         ];

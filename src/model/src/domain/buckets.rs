@@ -1,0 +1,108 @@
+//! How far an event that was generated from a histogram can be from the request that it stands for.
+//!
+//! The event and the request lie in the same bucket. Both limits below grow with the event's value, so they also hold for the value of a
+//! rank, and therefore for quantiles.
+
+use serde::{Deserialize, Serialize};
+use std::num::NonZeroU16;
+
+/// The width is rounded up to this many hundredths, so that it rarely changes.
+const WIDTH_STEP: f64 = 5.0;
+
+/// A floor or a ceiling that is higher than any response time.
+const UNLIMITED: u16 = u16::MAX;
+
+/// The coarsest buckets of some histograms. It is stored with postcard, and is small because each rollup has room for one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketBounds {
+    /// The largest ratio between the edges of a bucket, apart from the first and the last one.
+    width_hundredths: NonZeroU16,
+    /// Values up to this one may lie in a bucket that begins at zero.
+    floor_ms: u16,
+    /// Values above this one may lie in a bucket without an end.
+    ceiling_ms: u16,
+    /// Whether the largest event may be smaller than the slowest request.
+    lacks_max: bool,
+}
+
+impl BucketBounds {
+    /// The largest width. A wider bucket says next to nothing about its requests.
+    pub const WIDTH_MAX: f64 = 100.0;
+
+    /// The bounds before any histogram has arrived.
+    pub const NARROWEST: BucketBounds = BucketBounds {
+        width_hundredths: NonZeroU16::new(100).expect("it is not zero"),
+        floor_ms: 0,
+        ceiling_ms: UNLIMITED,
+        lacks_max: false,
+    };
+
+    /// Rounds outward. `ceiling_ms` is infinite if all buckets have an end. Returns `None` if the width is too large.
+    pub fn new(width: f64, floor_ms: f64, ceiling_ms: f64) -> Option<BucketBounds> {
+        // Bounds such as 0.025 and 0.01 are not exact as doubles.
+        const SLACK: f64 = 1e-9;
+        let hundredths = (width.max(1.0) * 100.0 / WIDTH_STEP - SLACK).ceil() * WIDTH_STEP;
+        let bounds = BucketBounds {
+            width_hundredths: NonZeroU16::new(hundredths as u16)?,
+            floor_ms: (floor_ms - SLACK).ceil() as u16,
+            ceiling_ms: if ceiling_ms.is_finite() {
+                ((ceiling_ms + SLACK) as u16).min(UNLIMITED - 1)
+            } else {
+                UNLIMITED
+            },
+            lacks_max: false,
+        };
+        (width <= BucketBounds::WIDTH_MAX).then_some(bounds)
+    }
+
+    /// Returns the bounds for a histogram with these buckets that does not report its maximum.
+    pub fn without_max(self) -> BucketBounds {
+        BucketBounds { lacks_max: true, ..self }
+    }
+
+    /// Returns the bounds that hold for the events of both.
+    pub fn union(self, other: BucketBounds) -> BucketBounds {
+        BucketBounds {
+            width_hundredths: self.width_hundredths.max(other.width_hundredths),
+            floor_ms: self.floor_ms.max(other.floor_ms),
+            ceiling_ms: self.ceiling_ms.min(other.ceiling_ms),
+            lacks_max: self.lacks_max || other.lacks_max,
+        }
+    }
+
+    /// Returns the largest ratio between the edges of an inner bucket.
+    pub fn width(self) -> f64 {
+        f64::from(self.width_hundredths.get()) / 100.0
+    }
+
+    pub(super) fn lacks_max(self) -> bool {
+        self.lacks_max
+    }
+
+    /// Returns the least time that the request of an event can have taken.
+    pub(super) fn least_ms(self, event_ms: f64) -> f64 {
+        if event_ms <= as_ms(self.floor_ms) { 0.0 } else { (event_ms / self.width()).min(as_ms(self.ceiling_ms)) }
+    }
+
+    /// Returns the most time that the request of an event can have taken. It may be infinite.
+    pub(super) fn most_ms(self, event_ms: f64) -> f64 {
+        if event_ms > as_ms(self.ceiling_ms) {
+            return f64::INFINITY;
+        }
+        (event_ms * self.width()).max(as_ms(self.floor_ms))
+    }
+
+    /// Returns two times for a limit. The requests of the events below the first one are certainly below the limit. Those of the events
+    /// above the second one are certainly not.
+    pub(super) fn around_ms(self, limit_ms: f64) -> [f64; 2] {
+        let [floor, ceiling] = [self.floor_ms, self.ceiling_ms].map(as_ms);
+        [
+            if limit_ms <= floor { 0.0 } else { (limit_ms / self.width()).min(ceiling) },
+            if limit_ms > ceiling { f64::INFINITY } else { (limit_ms * self.width()).max(floor) },
+        ]
+    }
+}
+
+fn as_ms(stored: u16) -> f64 {
+    if stored == UNLIMITED { f64::INFINITY } else { f64::from(stored) }
+}
