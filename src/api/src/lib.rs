@@ -8,6 +8,7 @@ mod admin;
 mod bad_records;
 mod command_error;
 mod erasures;
+mod histograms;
 mod incidents;
 mod otlp;
 mod records;
@@ -29,6 +30,7 @@ pub use admin::{
 pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use command_error::CommandError;
 pub use erasures::{AppRange, EraseRequest, EraseResponse, Erasure, FOREVER, RANGES_MAX, parse_retention};
+pub use histograms::{HistogramPeriodView, HistogramSender, HistogramSwitch};
 pub use incidents::{
     AlertingRequest, AlertingResponse, AppBudget, CreatedReceiver, DetectionWarning, Difference, ErrorBudget,
     FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver, NotificationHealth,

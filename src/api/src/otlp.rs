@@ -1,5 +1,6 @@
 //! The requests and the responses below `/v1/otlp`.
 
+use crate::histograms::{HistogramPeriodView, HistogramSender, HistogramSwitch};
 use hourmark_auth::Scope;
 use hourmark_model::domain::{OtlpSettings, ROUTE_BYTES_MAX, Route, SamplingRate};
 use serde::{Deserialize, Serialize};
@@ -29,7 +30,7 @@ pub struct SpanPatterns {
     pub targets: BTreeSet<String>,
 }
 
-/// A change of the settings for spans. Whatever it omits stays as it is.
+/// A change of the settings for OTLP. Whatever it omits stays as it is.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct OtlpChange {
@@ -39,15 +40,25 @@ pub struct OtlpChange {
     pub include: SpanPatterns,
     /// The fraction of requests that have a span, from 0.0001 to 1, by app or by a prefix such as `shop-*`. Null removes a rate.
     pub sampling_rates: BTreeMap<String, Option<f64>>,
+    /// The apps or prefixes to switch to their request histograms, or back.
+    // Older nodes reject a field that they do not know.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub histograms: BTreeMap<String, HistogramSwitch>,
 }
 
-/// The cluster's settings for spans.
+/// The cluster's settings for OTLP.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct OtlpResponse {
     /// The spans that are left out.
     pub exclude: SpanPatterns,
     /// The fraction of requests that have a span, by app or prefix.
     pub sampling_rates: BTreeMap<String, f64>,
+    /// When which apps are counted from histograms, the oldest first. Present only if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub histograms: Vec<HistogramPeriodView>,
+    /// After a change, what may need attention, in English. Present only if there is anything.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// After a change, the nodes that have not confirmed it yet.
     pub pending_nodes: Vec<u64>,
 }
@@ -59,10 +70,14 @@ pub struct MetricsOnlyResponse {
     pub apps: Vec<String>,
     /// The same for those that have sent spans, none of which was a request.
     pub apps_with_spans: Vec<String>,
+    /// Those of both lists that send request histograms, and the switched apps whose points are rejected. Present only if
+    /// there are any.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub histograms: BTreeMap<String, HistogramSender>,
 }
 
 impl OtlpChange {
-    /// Returns the settings after the change, or the name of an invalid field and the reason.
+    /// Returns the settings after all changes but those of `histograms`, or the name of an invalid field and the reason.
     pub fn applied_to(&self, current: &OtlpSettings) -> Result<OtlpSettings, (&'static str, String)> {
         let OtlpChange { exclude, include, .. } = self;
         Ok(OtlpSettings {
@@ -73,6 +88,7 @@ impl OtlpChange {
             excluded_targets: patterns(&current.excluded_targets - &include.targets, &exclude.targets)
                 .map_err(|why| ("targets", why))?,
             sampling_rates: self.rates(current.sampling_rates.clone()).map_err(|why| ("sampling_rates", why))?,
+            histograms: current.histograms.clone(),
         })
     }
 
@@ -105,6 +121,8 @@ impl From<&OtlpSettings> for OtlpResponse {
                 .iter()
                 .map(|(apps, rate)| (apps.clone(), rate.fraction()))
                 .collect(),
+            histograms: settings.histograms.iter().map(HistogramPeriodView::from).collect(),
+            warnings: Vec::new(),
             pending_nodes: Vec::new(),
         }
     }

@@ -8,7 +8,7 @@ use prometheus_client::registry::Registry;
 pub struct OtlpMetrics {
     /// Valid spans that did not become events.
     pub spans_ignored: Counter,
-    /// Requests with metrics.
+    /// Requests with metrics, none of which count.
     pub metrics_discarded: Counter,
     /// Requests with logs.
     pub logs_discarded: Counter,

@@ -3,7 +3,7 @@
 use super::brokers;
 use super::checks::{Checks, is_whole_at};
 use super::rehearsal::Rehearsals;
-use super::senders::Senders;
+use super::senders::{HistogramNote, Senders};
 use super::shortage::Shortage;
 use super::warnings::{DiskOutlook, Warnings};
 use super::{outcomes, retained};
@@ -56,6 +56,7 @@ pub struct ProductHost {
     pub shortage: Shortage,
     pub metric_senders: Senders,
     pub span_senders: Senders,
+    pub histogram_senders: Senders<HistogramNote>,
 }
 
 impl ProductHost {
@@ -91,6 +92,7 @@ impl ProductHost {
             shortage: Shortage::default(),
             metric_senders: Senders::of_metrics(),
             span_senders: Senders::of_spans(),
+            histogram_senders: Senders::of_histograms(),
         }
     }
 
@@ -249,6 +251,7 @@ impl Host for ProductHost {
             },
             Some(NodeRequest::MetricSenders) => self.metric_senders.serve(),
             Some(NodeRequest::SpanSenders) => self.span_senders.serve(),
+            Some(NodeRequest::HistogramSenders) => self.histogram_senders.serve(),
             Some(NodeRequest::RetainedEvents) => match self.store.get() {
                 Some(store) => retained::serve(store, &self.environment.tasks, partition, &request).await,
                 None => Bytes::new(),

@@ -284,6 +284,8 @@ impl Node {
             rules: otlp::rules(&node_config.otlp).map_err(Error::Configuration)?,
             metric_senders: host.metric_senders.clone(),
             span_senders: host.span_senders.clone(),
+            histogram_senders: host.histogram_senders.clone(),
+            widening: Default::default(),
             apps: apps.clone(),
             query: query.clone(),
         });

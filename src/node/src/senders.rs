@@ -1,4 +1,4 @@
-//! Remembers which services have recently sent telemetry without requests to this node, and tells other nodes. Nothing is stored.
+//! Remembers which services have recently sent which telemetry to this node, and tells other nodes. Nothing is stored.
 
 use super::peers;
 use bytes::Bytes;
@@ -7,7 +7,10 @@ use cluster::environment::lock;
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec;
-use std::collections::{BTreeMap, BTreeSet};
+use hourmark_server::ingest::otlp::Flaw;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -19,16 +22,19 @@ const _: () = assert!(NodeRequest::SpanSenders as u8 != hourmark_query::MESSAGE_
 const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 
 /// Bounds the memory and the response.
-const APPS_MAX: usize = 2000;
+const APPS_MAX: usize = 10_000;
 
-/// When each app has last sent one kind of telemetry. Cheap to clone.
+/// When each app has last sent one kind of telemetry, and what was noted about it. Cheap to clone.
 #[derive(Clone)]
-pub struct Senders {
+pub struct Senders<Note = ()> {
     request: NodeRequest,
     /// The feature that adds the request.
     feature: Feature,
-    seen: Arc<Mutex<BTreeMap<String, Instant>>>,
+    seen: Arc<Mutex<BTreeMap<String, (Instant, Note)>>>,
 }
+
+/// When an app has sent request histograms, in ms since the Unix epoch, and why they cannot count.
+pub type HistogramNote = (u64, Option<Flaw>);
 
 impl Senders {
     pub fn of_metrics() -> Senders {
@@ -38,36 +44,48 @@ impl Senders {
     pub fn of_spans() -> Senders {
         Senders { request: NodeRequest::SpanSenders, feature: Feature::SpanSenders, seen: Arc::default() }
     }
+}
 
-    pub fn note(&self, apps: &[&str]) {
+impl Senders<HistogramNote> {
+    pub fn of_histograms() -> Senders<HistogramNote> {
+        Senders { request: NodeRequest::HistogramSenders, feature: Feature::Histograms, seen: Arc::default() }
+    }
+}
+
+impl<Note: Copy + Ord + Serialize + DeserializeOwned> Senders<Note> {
+    pub fn note<'a>(&self, apps: impl ExactSizeIterator<Item = (&'a str, Note)>) {
         let mut seen = lock(&self.seen);
         if seen.len() + apps.len() > APPS_MAX {
-            seen.retain(|_, time| time.elapsed() < REMEMBERED_FOR);
+            seen.retain(|_, (time, _)| time.elapsed() < REMEMBERED_FOR);
         }
-        for &app in apps {
+        for (app, note) in apps {
             if seen.len() < APPS_MAX || seen.contains_key(app) {
-                seen.insert(app.to_owned(), Instant::now());
+                seen.insert(app.to_owned(), (Instant::now(), note));
             }
         }
     }
 
+    /// An empty note takes no bytes, so the response is then a list of names.
     pub fn serve(&self) -> Bytes {
         codec::seal_value(self.request as u8, &self.recent())
     }
 
-    /// Returns the apps of this node, and of the nodes with a replica that respond before the deadline.
-    pub async fn of_cluster(&self, cluster: &Cluster, deadline: Instant) -> BTreeSet<String> {
-        let mut apps = BTreeSet::from_iter(self.recent());
+    /// Returns the apps of this node, and of the nodes with a replica that respond before the deadline. The greatest note of an app wins.
+    pub async fn of_cluster(&self, cluster: &Cluster, deadline: Instant) -> BTreeMap<String, Note> {
+        let mut apps = self.recent();
         if cluster.feature_level().supports(self.feature) {
-            let responses = peers::ask_holders::<Vec<String>>(cluster, self.request, deadline).await;
+            let responses = peers::ask_holders::<Vec<(String, Note)>>(cluster, self.request, deadline).await;
             apps.extend(responses.into_values().flatten());
         }
-        apps
+        apps.sort_unstable();
+        let mut greatest = BTreeMap::new();
+        greatest.extend(apps);
+        greatest
     }
 
-    fn recent(&self) -> Vec<String> {
+    fn recent(&self) -> Vec<(String, Note)> {
         let mut seen = lock(&self.seen);
-        seen.retain(|_, time| time.elapsed() < REMEMBERED_FOR);
-        seen.keys().cloned().collect()
+        seen.retain(|_, (time, _)| time.elapsed() < REMEMBERED_FOR);
+        seen.iter().map(|(app, (_, note))| (app.clone(), *note)).collect()
     }
 }

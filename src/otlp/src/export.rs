@@ -5,7 +5,7 @@
 //! with the request, and not from a node's settings.
 
 use crate::namespaces::Namespaces;
-use crate::protocol::Encoding;
+use crate::protocol::{Encoding, Signal};
 use crate::response::{PartialSuccess, dropped_calls};
 use crate::rules::Rules;
 use crate::traces::{Remarks, read_with_remarks};
@@ -13,6 +13,7 @@ use crate::{json, protobuf};
 use bytes::Bytes;
 use hourmark_ingest::intake::{Content, Declared, Sent, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
+use hourmark_model::domain::{ProducerId, Sequence};
 use hourmark_readers::{Encoding as Compression, Sink};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -45,22 +46,9 @@ pub async fn export(
     message: Bytes,
     permit: Permit,
 ) -> Result<Exported, Error> {
-    // These texts are part of stored hashes, so they must not change.
-    let options = match encoding {
-        Encoding::Protobuf => format!("otlp traces protobuf {}", rules.app),
-        Encoding::Json => format!("otlp traces json {}", rules.app),
-    };
-    let sent =
-        Sent { declared: Declared::Other, encoding: compression, bytes: message, mapping: None, is_strict: false };
-    let naming = Rules { app: rules.app.clone(), ..Rules::default() };
-    let first_app = move |body: &[u8]| match encoding {
-        Encoding::Protobuf => protobuf::first_app(body, &naming),
-        Encoding::Json => json::first_app(body, &naming),
-    };
-    let bytes_max = intake.settings().export_bytes_max();
-    let (sent, permit, identity) = intake.identify_with_home(sent, &options, bytes_max, permit, first_app).await?;
-    intake.metrics().bytes.inc_by(sent.bytes.len() as u64);
-    let traces = Arc::new(Traces { message: sent.bytes, encoding, rules, remarks: Mutex::default() });
+    let (message, permit, identity) =
+        identify(intake, Signal::Traces, &rules, (encoding, compression), message, permit).await?;
+    let traces = Arc::new(Traces { message, encoding, rules, remarks: Mutex::default() });
     let submission = Submission { source: traces.clone(), producer: Some(identity), is_strict: false };
     let checked = intake.check(submission, permit).await?;
     let is_paced = checked.is_paced();
@@ -82,8 +70,40 @@ pub async fn export(
     Ok(Exported { response, ignored, apps_without_requests, is_paced })
 }
 
+/// Returns the uncompressed message, and the identity under which its retries are recognized.
+pub async fn identify(
+    intake: &Intake,
+    signal: Signal,
+    rules: &Rules,
+    (encoding, compression): (Encoding, Compression),
+    message: Bytes,
+    permit: Permit,
+) -> Result<(Bytes, Permit, (ProducerId, Sequence)), Error> {
+    // These texts are part of stored hashes, so they must not change.
+    let (name, list) = match signal {
+        Signal::Traces => ("traces", "resourceSpans"),
+        Signal::Metrics => ("metrics", "resourceMetrics"),
+        Signal::Logs => unreachable!("logs are discarded"),
+    };
+    let options = match encoding {
+        Encoding::Protobuf => format!("otlp {name} protobuf {}", rules.app),
+        Encoding::Json => format!("otlp {name} json {}", rules.app),
+    };
+    let sent =
+        Sent { declared: Declared::Other, encoding: compression, bytes: message, mapping: None, is_strict: false };
+    let naming = Rules { app: rules.app.clone(), ..Rules::default() };
+    let first_app = move |body: &[u8]| match encoding {
+        Encoding::Protobuf => protobuf::first_app(body, &naming),
+        Encoding::Json => json::first_app(body, list, &naming),
+    };
+    let bytes_max = intake.settings().export_bytes_max();
+    let (sent, permit, identity) = intake.identify_with_home(sent, &options, bytes_max, permit, first_app).await?;
+    intake.metrics().bytes.inc_by(sent.bytes.len() as u64);
+    Ok((sent.bytes, permit, identity))
+}
+
 /// Logs the 1st, 2nd, 4th, 8th such request and so on, because many senders never show the response.
-fn log_sparingly(requests: &AtomicU64, warning: &str) {
+pub fn log_sparingly(requests: &AtomicU64, warning: &str) {
     let requests = requests.fetch_add(1, Ordering::Relaxed) + 1;
     if requests.is_power_of_two() {
         tracing::warn!(requests, "{warning}");

@@ -25,23 +25,16 @@ pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Vis
     Ok(())
 }
 
-/// Returns the app of the first resource.
-pub fn first_app(body: &[u8], rules: &Rules) -> Option<String> {
+/// Returns the app of the first resource in the field `list`.
+pub fn first_app(body: &[u8], list: &str, rules: &Rules) -> Option<String> {
     let mut app = None;
-    elements(fields(str::from_utf8(body).ok()?, ["resourceSpans"])[0], &mut |spans| {
+    elements(fields(str::from_utf8(body).ok()?, [list])[0], &mut |spans| {
         app.get_or_insert_with(|| read_resource(fields(spans, ["resource"])[0], rules).app);
     });
     app
 }
 
-/// Calls `visit` for each readable resource of an `ExportMetricsServiceRequest`.
-pub fn for_each_metrics_resource(body: &[u8], rules: &Rules, visit: &mut dyn FnMut(&Resource<'_>)) {
-    if let Some([all]) = str::from_utf8(body).ok().and_then(|text| checked_fields(text, ["resourceMetrics"])) {
-        elements(all, &mut |metrics| visit(&read_resource(fields(metrics, ["resource"])[0], rules)));
-    }
-}
-
-fn read_resource<'a>(object: &'a str, rules: &Rules) -> Resource<'a> {
+pub fn read_resource<'a>(object: &'a str, rules: &Rules) -> Resource<'a> {
     let mut builder = ResourceBuilder::new(rules);
     for_each_attribute(fields(object, ["attributes"])[0], &mut |key, value| builder.set(key.as_bytes(), value.text()));
     builder.finish()
@@ -110,13 +103,13 @@ fn read_attributes<'a, S: AttributeSink<'a> + Default>(pairs: &'a [(Key, Scalar<
     sink
 }
 
-enum Scalar<'a> {
+pub enum Scalar<'a> {
     Text(Cow<'a, str>),
     Integer(i64),
 }
 
 impl<'a> Scalar<'a> {
-    fn text(&self) -> Cow<'a, str> {
+    pub fn text(&self) -> Cow<'a, str> {
         match self {
             Scalar::Text(text) => text.clone(),
             Scalar::Integer(number) => Cow::Owned(number.to_string()),
@@ -125,7 +118,7 @@ impl<'a> Scalar<'a> {
 }
 
 /// Calls `each` for the attributes that are strings, booleans or integers.
-fn for_each_attribute<'a>(list: &'a str, each: &mut dyn FnMut(Cow<'a, str>, Scalar<'a>)) {
+pub fn for_each_attribute<'a>(list: &'a str, each: &mut dyn FnMut(Cow<'a, str>, Scalar<'a>)) {
     json::for_each_attribute(list, |key, values| match values {
         [text, ..] if text.starts_with('"') => each(key, Scalar::Text(scalar(text))),
         [_, _, boolean @ ("true" | "false"), _] => each(key, Scalar::Text(Cow::Borrowed(boolean))),

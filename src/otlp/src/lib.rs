@@ -8,6 +8,7 @@
 //!
 //! Start at [`export`], or at [`read_traces`] for the pure part. The crate knows no HTTP library: `hourmark-server` provides the routes.
 //! What a span's attributes mean is decided in [`hourmark_readers::spans`], for this crate and for trace files.
+//! [`histograms`] does the same for exports of metrics.
 
 mod ancestry;
 mod callee;
@@ -15,9 +16,9 @@ mod calls;
 mod export;
 pub mod grpc;
 mod hashed;
+pub mod histograms;
 mod json;
 mod memo;
-mod metrics;
 mod namespaces;
 mod protobuf;
 mod protocol;
@@ -32,7 +33,6 @@ mod traces;
 mod wire;
 
 pub use export::{Exported, export};
-pub use metrics::senders_of_metrics;
 pub use namespaces::Namespaces;
 pub use protocol::{Encoding, Malformed, Signal};
 pub use response::{Code, PartialSuccess, Status};

@@ -114,15 +114,8 @@ pub fn first_app(body: &[u8], rules: &Rules) -> Option<String> {
     Some(read_resource(Fields(body).find(REQUEST_RESOURCE_SPANS).ok()??, rules, Detail::Ids).ok()?.app)
 }
 
-/// Calls `visit` for each readable resource of an `ExportMetricsServiceRequest`, which has the same outer fields.
-pub fn for_each_metrics_resource(body: &[u8], rules: &Rules, visit: &mut dyn FnMut(&Resource<'_>)) {
-    let mut request = Fields(body);
-    while let Ok(Some(resource_metrics)) = request.find(REQUEST_RESOURCE_SPANS) {
-        read_resource(resource_metrics, rules, Detail::Requests).iter().for_each(&mut *visit);
-    }
-}
-
-fn read_resource<'a>(resource_spans: &'a [u8], rules: &Rules, detail: Detail) -> Result<Resource<'a>, Malformed> {
+/// Reads the resource of a `ResourceSpans`, or of a `ResourceMetrics`, which has it in the same field.
+pub fn read_resource<'a>(resource_spans: &'a [u8], rules: &Rules, detail: Detail) -> Result<Resource<'a>, Malformed> {
     let mut builder = ResourceBuilder::new(rules);
     let mut resources = Fields(resource_spans);
     while let Some(resource) = resources.find(RESOURCE_SPANS_RESOURCE)? {
@@ -362,7 +355,7 @@ fn read_attributes<'a, S: AttributeSink<'a> + Default>(fields: &'a [u8]) -> Resu
 }
 
 #[inline(always)]
-fn key_and_value(attribute: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
+pub fn key_and_value(attribute: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
     let mut pair: (&[u8], &[u8]) = (&[], &[]);
     let mut fields = Fields(attribute);
     while let Some(field) = fields.read()? {
@@ -375,7 +368,7 @@ fn key_and_value(attribute: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
     Ok(pair)
 }
 
-fn text_of(value: &[u8]) -> Result<Option<Cow<'_, str>>, Malformed> {
+pub fn text_of(value: &[u8]) -> Result<Option<Cow<'_, str>>, Malformed> {
     Ok(match scalar(value)? {
         Scalar::Text(text) => Some(String::from_utf8_lossy(text)),
         Scalar::Integer(number) => Some(Cow::Owned(number.to_string())),

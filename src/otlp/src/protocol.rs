@@ -5,7 +5,7 @@
 pub enum Signal {
     /// Spans, which become events.
     Traces,
-    /// Discarded, because the histograms describe the same requests as the spans.
+    /// Discarded, apart from the request histograms of the apps that are switched to them.
     Metrics,
     /// Discarded.
     Logs,

@@ -2,13 +2,14 @@
 
 use crate::namespaces::Service;
 use crate::rules::{AppBuilder, Rules};
-use hourmark_model::domain::{AppId, LabelName, SamplingRate, app_in_environment};
+use hourmark_model::domain::{AppId, EventTime, HistogramPeriod, LabelName, Minute, SamplingRate, app_in_environment};
 use hourmark_model::format::{LabelSet, LabelSets};
 use hourmark_readers::LabelField;
 use hourmark_readers::spans::{StandardLabels, UNKNOWN_SERVICE, bounded_label};
 use std::borrow::Cow;
 use std::cell::{Cell, OnceCell};
 use std::hash::Hash;
+use std::ops::Range;
 
 const NAMESPACE: &[u8] = b"service.namespace";
 
@@ -22,6 +23,8 @@ pub struct Resource<'a> {
     /// The set of the spans that have no labels of their own.
     set: OnceCell<LabelSet>,
     sampling_rate: OnceCell<Option<SamplingRate>>,
+    /// When its app is counted from histograms.
+    histogram_minutes: OnceCell<Vec<Range<Minute>>>,
     namespace: Option<Cow<'a, str>>,
     has_spans: Cell<bool>,
     has_requests: Cell<bool>,
@@ -81,6 +84,22 @@ impl Resource<'_> {
             return None;
         }
         *self.sampling_rate.get_or_init(|| rules.cluster.sampling_rate(&self.stored_app(rules)))
+    }
+
+    /// Returns whether its app is counted from histograms at a time. All calls must pass the same `rules`.
+    #[inline]
+    pub fn has_histograms_at(&self, rules: &Rules, time: EventTime) -> bool {
+        if rules.cluster.histograms.is_empty() {
+            return false;
+        }
+        let find = || rules.cluster.histograms_of(&self.stored_app(rules)).map(HistogramPeriod::minutes).collect();
+        self.histogram_minutes.get_or_init(find).iter().any(|minutes| minutes.contains(&Minute::at(time)))
+    }
+
+    /// Returns the labels of the events of one of its histogram points.
+    pub fn point_labels(&self, fields: &[LabelField], of_point: &SelectedLabels<'_>, sets: &mut LabelSets) -> LabelSet {
+        let own = self.standard.pairs().chain(self.selected.pairs(fields)).chain(of_point.pairs(fields));
+        sets.number(own.chain([(LabelName::FROM_BUCKETS, "true")]))
     }
 
     fn environment<'s>(&'s self, fields: &'s [LabelField]) -> Option<&'s str> {

@@ -14,7 +14,9 @@ pub(crate) const UNWEIGHTED: &str = "sampled spans were counted without weights"
 /// The content of a successful response. The default is a full success, which is the same for all signals.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PartialSuccess {
-    rejected_spans: u64,
+    rejected: u64,
+    /// Whether `rejected` counts data points instead of spans.
+    is_of_points: bool,
     message: String,
 }
 
@@ -32,7 +34,12 @@ impl PartialSuccess {
                 .cloned()
                 .unwrap_or_default(),
         };
-        PartialSuccess { rejected_spans: rejections.count, message }
+        PartialSuccess { rejected: rejections.count, is_of_points: false, message }
+    }
+
+    /// Returns the response to an export of metrics. `message` explains the first rejection.
+    pub(crate) fn of_points(rejected: u64, message: String) -> PartialSuccess {
+        PartialSuccess { rejected, is_of_points: true, message }
     }
 
     pub(crate) fn message(&self) -> &str {
@@ -48,15 +55,16 @@ impl PartialSuccess {
 
     /// Encodes the response.
     pub fn encode(&self, encoding: Encoding) -> Vec<u8> {
-        let PartialSuccess { rejected_spans, message } = self;
+        let PartialSuccess { rejected, is_of_points, message } = self;
         match encoding {
             Encoding::Protobuf if message.is_empty() => Vec::new(),
             Encoding::Json if message.is_empty() => b"{}".to_vec(),
             Encoding::Protobuf => {
-                bytes_field(1, &[varint_field(1, *rejected_spans), bytes_field(2, message.as_bytes())].concat())
+                bytes_field(1, &[varint_field(1, *rejected), bytes_field(2, message.as_bytes())].concat())
             }
             Encoding::Json => {
-                let partial = json!({"rejectedSpans": rejected_spans.to_string(), "errorMessage": message});
+                let field = if *is_of_points { "rejectedDataPoints" } else { "rejectedSpans" };
+                let partial = json!({field: rejected.to_string(), "errorMessage": message});
                 json!({"partialSuccess": partial}).to_string().into_bytes()
             }
         }
@@ -69,7 +77,7 @@ pub(crate) fn dropped_calls(rejections: &Rejections) -> Option<&String> {
 }
 
 /// Says in the terms of spans what [`Reason`] says in those of the native format.
-fn explain(reason: Reason) -> &'static str {
+pub(crate) fn explain(reason: Reason) -> &'static str {
     match reason {
         Reason::BadAppId => "its resource must give an app name of 1 to 256 bytes without control characters",
         Reason::MissingField(Field::Timestamp) => "it has no valid start time",

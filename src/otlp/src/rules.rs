@@ -1,7 +1,9 @@
 //! What users can configure: the name of a span's app, its labels, the routes to leave out, further failures, and whether spans have weights.
 
-use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, OtlpSettings};
-use hourmark_readers::spans::UNKNOWN_SERVICE;
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, OtlpSettings, RouteKind, RouteTemplates};
+use hourmark_readers::spans::{
+    Attributes, Request, SWITCHING_PROTOCOLS, UNKNOWN_SERVICE, is_excluded_as, is_excluded_by,
+};
 use hourmark_readers::{ErrorStatuses, LabelField, RoutePattern};
 use std::borrow::Cow;
 use std::fmt;
@@ -29,12 +31,31 @@ pub struct Rules {
     pub error_statuses: ErrorStatuses,
     /// The attributes of spans or resources that become labels. They take precedence over the standard ones.
     pub labels: Vec<LabelField>,
-    /// The cluster's exclusions and sampling rates.
+    /// The cluster's exclusions, sampling rates and apps with histograms.
     pub cluster: Arc<OtlpSettings>,
     /// Whether the cluster names apps `ENVIRONMENT/APP`. Its sampling rates apply to that name.
     pub splits_environments: bool,
     /// Whether the sender pauses between its exports, so that a later response does not slow it down.
     pub is_periodic: bool,
+}
+
+impl Rules {
+    /// Returns whether a request does not count. `route` is its joined route, and `name` is a buffer.
+    #[inline(always)]
+    pub(crate) fn excludes(
+        &self,
+        request: &Request<'_>,
+        (kind, route): (RouteKind, &str),
+        attributes: &Attributes<'_>,
+        name: &mut String,
+    ) -> bool {
+        request.status == Some(SWITCHING_PROTOCOLS)
+            || is_excluded_as(kind, &self.exclude, request.method, route, name)
+            || is_excluded_by(&self.cluster, attributes, || {
+                RouteTemplates::default().write_name(kind, request.method, route, name);
+                name
+            })
+    }
 }
 
 /// A text in which each `{key}` stands for an attribute of the span's resource, such as `{service.namespace}/{service.name}`.

@@ -9,8 +9,8 @@ use crate::resource::Resource;
 use crate::response::UNWEIGHTED;
 use crate::rules::Rules;
 use crate::span::{Detail, Span};
-use hourmark_model::domain::{Annotation, Details, Event, Outcome, OutcomeKind, RouteTemplates, Weight};
-use hourmark_readers::spans::{SWITCHING_PROTOCOLS, is_excluded_as, is_excluded_by, not_work};
+use hourmark_model::domain::{Annotation, Details, Event, Outcome, OutcomeKind, Weight};
+use hourmark_readers::spans::{Kind, not_work};
 use hourmark_readers::{FullEvent, Reason, Sink};
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ pub struct Remarks {
 /// Gives `sink` an event or a rejection for each span that is a request. Spans are numbered from 1, in the order of the body.
 ///
 /// Returns how many spans were ignored: those that are not requests, are replaced or repeated by another span of this body, are
-/// not units of work, or are excluded. After an error, `sink` is unchanged.
+/// not units of work, are excluded, or are counted from histograms. After an error, `sink` is unchanged.
 ///
 /// Cost: two passes over the body, about 40 bytes for each request, and up to 60 for each span if calls are kept. Nested requests and
 /// failures can each take another pass.
@@ -115,13 +115,15 @@ fn read_requests<'r>(
             let request = |route| Owner::Request { route, end_ns: span.end_ns };
             let owner = match mapped {
                 Mapped::Pushed(route) => route.map_or(Owner::Unknown, request),
+                Mapped::InHistogram(route) => request(*route),
                 Mapped::Excluded => request(NO_ROUTE),
                 Mapped::Ignored => calls.ancestry.owner_of(span, links),
             };
             calls.ancestry.add(span, links, owner);
         }
         match mapped {
-            Ok(Mapped::Pushed(_)) => {
+            Ok(mapped @ (Mapped::Pushed(_) | Mapped::InHistogram(_))) => {
+                remarks.ignored += u64::from(matches!(mapped, Mapped::InHistogram(_)));
                 if let Some((span, links)) = linked.filter(|(span, _)| span.attributes.is_inbound_sidecar()) {
                     calls.add_own_app(resource, span, links, sink);
                 }
@@ -152,6 +154,8 @@ struct Mapper<'r> {
 enum Mapped {
     /// A request, with its route unless the sink has rejected it.
     Pushed(Option<RouteNumber>),
+    /// A request that a histogram counts. Its calls still belong to its route.
+    InHistogram(RouteNumber),
     /// A request that does not count.
     Excluded,
     /// A span that is not a request, or that another span stands for.
@@ -183,14 +187,12 @@ impl Mapper<'_> {
                 self.route.as_str()
             }
         };
-        if request.status == Some(SWITCHING_PROTOCOLS)
-            || is_excluded_as(route_kind, &self.rules.exclude, request.method, route, &mut self.route_name)
-            || is_excluded_by(&self.rules.cluster, &span.attributes, || {
-                RouteTemplates::default().write_name(route_kind, request.method, route, &mut self.route_name);
-                &self.route_name
-            })
-        {
+        if self.rules.excludes(&request, (route_kind, route), &span.attributes, &mut self.route_name) {
             return Ok(Mapped::Excluded);
+        }
+        if resource.has_histograms_at(self.rules, span.time()) && span.kind == Kind::Server && span.attributes.is_http()
+        {
+            return Ok(Mapped::InHistogram(sink.route_number(route_kind, request.method, route)));
         }
         let (time, response_time) = (span.time(), span.duration()?);
         let weight = span.weight(resource, self.rules, response_time).unwrap_or_else(|| {
@@ -222,7 +224,7 @@ impl Mapper<'_> {
 }
 
 /// Replaces `text` by an ID as tracing tools show it.
-fn write_hex(id: &[u8], encoding: Encoding, text: &mut Vec<u8>) {
+pub fn write_hex(id: &[u8], encoding: Encoding, text: &mut Vec<u8>) {
     let digit = |value: u8| value + if value < 10 { b'0' } else { b'a' - 10 };
     text.clear();
     match encoding {

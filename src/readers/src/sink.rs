@@ -309,6 +309,12 @@ impl<'s> Sink<'s> {
         }
     }
 
+    /// Returns the number that [`Sink::push_full`] would return for a request with this route. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn route_number(&mut self, kind: RouteKind, method: &str, route: &str) -> u32 {
+        if self.keeps_details { self.builder.routes().number(kind, method, route) } else { 0 }
+    }
+
     /// Returns the attribution of a call that names the method and the route of its request, if it does.
     pub(crate) fn attribution(&mut self, details: &Details<'_>) -> Option<Attribution> {
         let route = self.builder.routes().number(RouteKind::Raw, details.method, details.route);

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use hourmark::domain::AppId;
 use hourmark::format::{Batch, BatchBuilder};
 use hourmark::ingest::readers::{Expired, Sink};
-use hourmark_otlp::{Encoding, Rules, grpc, read_traces, senders_of_metrics};
+use hourmark_otlp::{Encoding, Rules, grpc, histograms, read_traces};
 
 pub fn check(body: &[u8]) {
     if let Ok(message) = grpc::unframe(&Bytes::copy_from_slice(body)) {
@@ -21,7 +21,8 @@ pub fn check(body: &[u8]) {
         ..Rules::default()
     };
     for encoding in [Encoding::Protobuf, Encoding::Json] {
-        assert!(senders_of_metrics(body, encoding, &other_rules).iter().all(|app| AppId::check(app).is_ok()));
+        let senders = histograms::survey(body, encoding, &other_rules).map(|survey| survey.senders);
+        assert!(senders.iter().flatten().all(|app| AppId::check(app).is_ok()));
         let spans = count_spans(body, encoding, &Rules::default());
         // The settings decide what becomes of a span, but not whether the body is valid.
         assert_eq!(spans, count_spans(body, encoding, &other_rules));

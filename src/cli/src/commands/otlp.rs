@@ -1,19 +1,20 @@
-//! `hourmark otlp`: manages the cluster's exclusions and sampling rates for spans.
+//! `hourmark otlp`: manages the cluster's exclusions and sampling rates for spans, and its apps with histograms.
 
 use crate::confirm::{new_key, tell_pending_settings};
-use hourmark_api::{OtlpChange, OtlpResponse, SpanPatterns};
+use hourmark_api::{HistogramSwitch, OtlpChange, OtlpResponse, SpanPatterns};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::{self, Format, Output, Table, json};
+use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::SamplingRate;
 
 const PATH: &str = "/v1/otlp/settings";
 
-/// Leave out spans such as probes, and declare sampling rates
+/// Leave out spans such as probes, declare sampling rates, and count histograms
 ///
-/// These settings apply to the spans that any node receives over OTLP from then on. They need no restart.
+/// These settings apply to what any node receives over OTLP from then on. They need no restart.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -24,7 +25,10 @@ Examples:
   hourmark otlp exclude --target shop.Stock/Watch
 
   # Count each span of some apps as ten requests
-  hourmark otlp sampling 10% --app 'shop-*'")]
+  hourmark otlp sampling 10% --app 'shop-*'
+
+  # Count the requests of some apps from their histograms instead of their spans
+  hourmark otlp histograms --app 'shop-*'")]
 pub struct Arguments {
     #[command(subcommand)]
     action: Action,
@@ -47,8 +51,34 @@ enum Action {
         #[command(flatten)]
         common: Common,
     },
-    /// List the exclusions and the sampling rates
+    /// Count the HTTP requests of some apps from their histograms instead of their spans
+    ///
+    /// The apps are switched at a whole minute, by event time. Their spans still give calls. Counts, errors and averages
+    /// stay exact, and percentiles become estimates within the buckets.
+    Histograms(Histograms),
+    /// List the exclusions, the sampling rates and the apps with histograms
     List(Common),
+}
+
+#[derive(Debug, clap::Args)]
+struct Histograms {
+    /// Apps, or prefixes such as 'shop-*', separated by commas
+    #[arg(long, required = true, value_delimiter = ',')]
+    app: Vec<String>,
+    /// When to switch, such as 2026-11-22T20:00:00Z. A past time works only for apps without later events [default: in one to two minutes]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    from: Option<String>,
+    /// The metric to read in preference to the usual ones
+    #[arg(long, value_name = "NAME")]
+    metric: Option<String>,
+    /// Switch even if the recent points of an app would be rejected
+    #[arg(long)]
+    force: bool,
+    /// Switch the apps back to their spans
+    #[arg(long, conflicts_with_all = ["metric", "force"])]
+    off: bool,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, clap::Args)]
@@ -87,6 +117,11 @@ pub fn run(arguments: &Arguments) -> Outcome {
         Action::Sampling { rate, app, common } => {
             (common, Some(OtlpChange { sampling_rates: app.iter().map(|app| (app.clone(), rate.0)).collect(), ..none }))
         }
+        Action::Histograms(Histograms { app, from, metric, force, off, common }) => {
+            let switch = HistogramSwitch { enabled: !off, from: from.clone(), metric: metric.clone(), force: *force };
+            let histograms = app.iter().map(|app| (app.clone(), switch.clone())).collect();
+            (common, Some(OtlpChange { histograms, ..none }))
+        }
         Action::List(common) => (common, None),
     };
     block_on(async {
@@ -96,6 +131,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
             check_removals(&change, &settings)?;
             settings = client.change_once(Method::Post, PATH, &json(&change), &new_key(), DEFAULT_TIMEOUT).await?;
             tell_pending_settings(&client, &settings.pending_nodes).await;
+            settings.warnings.iter().for_each(|warning| tell(format!("warning: {warning}")));
         }
         show(&settings, common.output.format())
     })
@@ -129,7 +165,10 @@ fn check_removals(change: &OtlpChange, current: &OtlpResponse) -> Outcome {
         .sampling_rates
         .iter()
         .filter(|(apps, rate)| rate.is_none() && !current.sampling_rates.contains_key(*apps));
-    match routes.chain(user_agents).chain(targets).chain(rates.map(|(apps, _)| apps)).next() {
+    let is_switched = |apps: &String| current.histograms.iter().any(|period| period.apps == *apps);
+    let switches = change.histograms.iter().filter(|(apps, switch)| !switch.enabled && !is_switched(apps));
+    let apps = rates.map(|(apps, _)| apps).chain(switches.map(|(apps, _)| apps));
+    match routes.chain(user_agents).chain(targets).chain(apps).next() {
         Some(unknown) => {
             Err(Failure::new(Exit::NotFound, format!("no setting for {unknown:?}; run `hourmark otlp list`")))
         }
@@ -145,6 +184,11 @@ fn show(settings: &OtlpResponse, format: Format) -> Outcome {
     }
     for (apps, rate) in &settings.sampling_rates {
         table.rows.push(vec!["app".to_owned(), apps.clone(), format!("sampled at {rate}")]);
+    }
+    for period in &settings.histograms {
+        let metric = period.metric.as_deref().unwrap_or("histograms");
+        let to = period.to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
+        table.rows.push(vec!["app".to_owned(), period.apps.clone(), format!("{metric} from {}{to}", period.from)]);
     }
     output::print(&match format {
         Format::Table => table.to_text(),

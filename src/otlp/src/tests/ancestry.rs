@@ -3,7 +3,7 @@
 use super::workers::child;
 use super::{read, resource};
 use crate::Rules;
-use hourmark_model::domain::{CALL_SITE_LABEL, CallSite};
+use hourmark_model::domain::{BucketBounds, CALL_SITE_LABEL, CallSite, HistogramPeriod, Minute, OtlpSettings};
 use hourmark_model::format::Batch;
 use serde_json::{Value, json};
 
@@ -60,4 +60,20 @@ fn a_call_never_gets_the_route_of_another_app() {
 fn the_calls_of_an_excluded_request_belong_to_no_route() {
     let rules = Rules { exclude: vec!["GET /ready".parse().unwrap()], ..Rules::default() };
     assert_eq!(routes(&[("caller", &[query(2, 1), request(1, 0, "/ready")])], &rules), [""]);
+}
+
+#[test]
+fn the_http_spans_of_an_app_with_histograms_do_not_count_and_keep_their_calls() {
+    let bounds = BucketBounds::NARROWEST;
+    let histograms =
+        vec![HistogramPeriod { apps: "call*".to_owned(), from: Minute(0), to: None, metric: None, bounds }];
+    let rules = Rules { cluster: OtlpSettings { histograms, ..OtlpSettings::default() }.into(), ..Rules::default() };
+    let rpc = child(3, (2, 0, 0, &[]), &json!({"rpc.method": "Cart/Add"}));
+    let spans = [query(2, 1), request(1, 0, "/orders"), rpc];
+    assert_eq!(routes(&[("caller", &spans)], &rules), ["GET /orders"]);
+
+    let resources = ["caller", "other"].map(|app| resource(&json!({"service.name": app}), &spans));
+    let mut requests = read(&resources, &rules).names();
+    requests.retain(|name| !name.contains('\x1f'));
+    assert_eq!(requests, ["caller|Cart/Add|0|ok", "other|Cart/Add|0|ok", "other|GET /orders|0|ok"]);
 }

@@ -63,6 +63,12 @@ impl<'a> Attributes<'a> {
         (Request { method, route, status, has_failed }, kind)
     }
 
+    /// Returns whether the span has served an HTTP request. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn is_http(&self) -> bool {
+        !(self.method.is_empty() && self.http().0.is_empty() || self.is_message())
+    }
+
     /// Returns whether the span's route may differ from the route that release 0.3.0 gave it.
     pub(crate) fn has_new_route(&self) -> bool {
         !self.task().is_empty() || (self.is_message() && [self.path, self.url, self.rpc_method] != [""; 3])

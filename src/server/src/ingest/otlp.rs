@@ -9,6 +9,7 @@ use crate::http::description::Binary;
 use crate::http::otlp::Transport;
 use crate::http::pacing::{Paced, Periodic};
 use crate::http::{Endpoints, Problem};
+use async_trait::async_trait;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -18,10 +19,12 @@ use bytes::Bytes;
 use hourmark_ingest::intake::catching_panics;
 use hourmark_ingest::{Error, Intake, Permit, decompress, decompress_snappy};
 use hourmark_metrics::OtlpMetrics;
+use hourmark_model::domain::HistogramPeriod;
 pub use hourmark_otlp::Rules;
-use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess, Signal, grpc, senders_of_metrics};
+pub use hourmark_otlp::histograms::Flaw;
+use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess, Signal, grpc, histograms};
 use hourmark_readers::Encoding as Compression;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use utoipa::{OpenApi, ToSchema};
@@ -39,12 +42,19 @@ const SNAPPY_NAMES: [&str; 2] = ["snappy", "x-snappy-framed"];
 const RETRY_AFTER_UPGRADE: Duration = Duration::from_secs(5);
 
 /// What receiving OTLP needs from the rest of the node. `src/node` implements it.
+#[async_trait]
 pub trait Host: Send + Sync + 'static {
     /// Returns the current rules of the node and of its cluster. The headers of a request override them.
     fn rules(&self) -> Rules;
 
     /// Notes that the services of these apps have sent metrics.
     fn note_metrics(&self, apps: BTreeSet<String>);
+
+    /// Notes that these apps have sent request histograms, and why those of each cannot count.
+    fn note_histograms(&self, apps: BTreeMap<String, Option<Flaw>>);
+
+    /// Stores wider bounds for these periods, and waits a little for all nodes to know them.
+    async fn widen_buckets(&self, periods: &[HistogramPeriod]) -> Result<(), Problem>;
 
     /// Notes that the services of these apps have sent spans, none of which was a request.
     fn note_spans(&self, apps: BTreeSet<String>);
@@ -116,7 +126,7 @@ async fn export_traces(
     request: Request,
 ) -> Result<Response, Problem> {
     let transport = transport(&request)?;
-    let outcome = accept(&receiver, transport, request).await.map_err(advise_exporter);
+    let outcome = accept(&receiver, transport, request).await.map_err(|problem| advise_exporter(problem, "spans"));
     errors::count_request(&receiver.intake, &key, outcome.as_ref().err());
     let Exported { response, ignored, mut apps_without_requests, is_paced } = outcome?;
     apps_without_requests.retain(|app| key.check_app(app).is_ok());
@@ -131,25 +141,37 @@ async fn export_traces(
     Ok(response)
 }
 
-/// Acknowledges and discards OpenTelemetry metrics.
+/// Ingests the request histograms of switched apps, and discards all other OpenTelemetry metrics.
 ///
-/// SDKs send them to the same address as spans. Their histograms describe the same requests, and would count them twice.
+/// The histograms describe the same requests as the spans, so an app counts either of them. Use `/v1/otlp/settings` to
+/// switch it. Each request in a delta point then becomes one event. A body that is sent again counts once.
 #[utoipa::path(post, path = "/v1/metrics", tag = "otlp",
     responses(
-        (status = 200, description = "The body was discarded",
+        (status = 200, description = "The valid points of switched apps are stored durably. `partialSuccess` counts their other points",
             content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"))),
-        (status = "default", description = "A `google.rpc.Status` in the request's encoding",
+        (status = "default", description = "A `google.rpc.Status` in the request's encoding. Retry after `429` and `503`",
             content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"), (Problem = "application/problem+json")))
     )
 )]
-async fn export_metrics(State(receiver): State<Receiver>, request: Request) -> Result<Response, Problem> {
+async fn export_metrics(
+    State(receiver): State<Receiver>,
+    Caller(key): Caller,
+    request: Request,
+) -> Result<Response, Problem> {
     let transport = transport(&request)?;
-    receiver.metrics.metrics_discarded.inc();
-    // The metrics are discarded anyway, so their sender need not hear of an error.
-    if let Ok(apps) = read_senders(&receiver, transport, request).await {
-        receiver.host.note_metrics(apps);
+    // Without switched apps, all metrics are discarded anyway, so their sender need not hear of an error.
+    let may_count = !receiver.host.rules().cluster.histograms.is_empty();
+    match accept_metrics(&receiver, transport, request).await.transpose() {
+        Some(outcome) if may_count || outcome.is_ok() => {
+            let outcome = outcome.map_err(|problem| advise_exporter(problem, "points"));
+            errors::count_request(&receiver.intake, &key, outcome.as_ref().err());
+            Ok(transport.success(&outcome?))
+        }
+        _ => {
+            receiver.metrics.metrics_discarded.inc();
+            Ok(transport.success(&PartialSuccess::default()))
+        }
     }
-    Ok(transport.success(&PartialSuccess::default()))
 }
 
 /// Acknowledges and discards OpenTelemetry logs.
@@ -184,21 +206,35 @@ async fn accept(receiver: &Receiver, transport: Transport, request: Request) -> 
         .map_err(rejection)
 }
 
-async fn read_senders(
+/// Returns `None` if the export has no point of a switched app.
+async fn accept_metrics(
     receiver: &Receiver,
     transport: Transport,
     request: Request,
-) -> Result<BTreeSet<String>, Problem> {
+) -> Result<Option<PartialSuccess>, Problem> {
+    let Receiver { intake, host, .. } = receiver;
     let Caller(key) = Caller::of(request.extensions());
     let Received { rules, encoding, compression, message, permit } = receive(receiver, transport, request).await?;
-    let bytes_max = receiver.intake.settings().export_bytes_max();
+    let bytes_max = intake.settings().export_bytes_max();
     let read = move |permit: &mut Permit| {
         let message = decompress(message, compression, bytes_max, permit)?;
-        catching_panics(|| Ok(senders_of_metrics(&message, encoding, &rules)))
+        let survey = catching_panics(|| histograms::survey(&message, encoding, &rules))?;
+        Ok((rules, message, survey))
     };
-    let (mut apps, _) = receiver.intake.prepare(permit, read).await.map_err(rejection)?;
-    apps.retain(|app| key.check_app(app).is_ok());
-    Ok(apps)
+    let ((rules, message, mut survey), permit) = intake.prepare(permit, read).await.map_err(rejection)?;
+    let is_allowed = |app: &String| key.check_app(app).is_ok();
+    host.note_metrics(std::mem::take(&mut survey.senders).into_iter().filter(is_allowed).collect());
+    let senders = std::mem::take(&mut survey.histogram_senders);
+    host.note_histograms(senders.into_iter().filter(|(app, _)| is_allowed(app)).collect());
+    if !survey.has_switched_points() {
+        return Ok(None);
+    }
+    if !survey.widened.is_empty() {
+        // A key must not change the bounds of an app that it cannot write.
+        survey.counted_apps.iter().try_for_each(|app| key.check_app(app)).map_err(|denied| rejection(denied.into()))?;
+        host.widen_buckets(&survey.widened).await?;
+    }
+    histograms::export(intake, rules, encoding, message, survey, permit).await.map(Some).map_err(rejection)
 }
 
 async fn receive(receiver: &Receiver, transport: Transport, request: Request) -> Result<Received, Problem> {
@@ -268,9 +304,9 @@ fn rejection(error: Error) -> Problem {
     Problem::unavailable(detail, RETRY_AFTER_UPGRADE)
 }
 
-/// Replaces the advice for Hourmark's own clients.
-fn advise_exporter(problem: Problem) -> Problem {
-    let smaller = "send fewer spans at a time (send_batch_max_size in a Collector), or raise body_bytes_max";
+/// Replaces the advice for Hourmark's own clients. `items` is what an export consists of.
+fn advise_exporter(problem: Problem, items: &str) -> Problem {
+    let smaller = format!("send fewer {items} at a time (send_batch_max_size in a Collector), or raise body_bytes_max");
     let detail = problem.detail.replace(errors::RETRY_IS_SAFE, "it is safe to send the same body again");
-    Problem { detail: detail.replace(errors::SPLIT_THE_BODY, smaller).into(), ..problem }
+    Problem { detail: detail.replace(errors::SPLIT_THE_BODY, &smaller).into(), ..problem }
 }

@@ -1,4 +1,4 @@
-//! The routes of the cluster's settings for spans, and of the services whose telemetry has no requests.
+//! The routes of the cluster's settings for OTLP, and of the services whose telemetry has no requests.
 
 use crate::access::{Audit, Caller};
 use crate::http::{Endpoints, Problem, read_json};
@@ -40,7 +40,7 @@ pub fn otlp_endpoints(admin: Arc<dyn OtlpAdmin>) -> Endpoints {
 #[openapi(paths(otlp_settings, change_otlp_settings, metrics_only))]
 struct Api;
 
-/// Returns the exclusions and sampling rates for spans.
+/// Returns the exclusions and sampling rates for spans, and the apps that are counted from histograms.
 #[utoipa::path(get, path = "/v1/otlp/settings", tag = "otlp", responses(
     (status = 200, description = "The settings that this node knows", body = OtlpResponse)
 ))]
@@ -48,9 +48,10 @@ async fn otlp_settings(State(admin): State<Arc<dyn OtlpAdmin>>) -> Json<OtlpResp
     Json(admin.settings())
 }
 
-/// Changes the exclusions and sampling rates for spans.
+/// Changes the exclusions and sampling rates for spans, or switches apps to histograms and back.
 ///
-/// They apply to the spans that arrive afterwards. A retried export still counts once.
+/// Exclusions and rates apply to the exports that arrive afterwards, and a switch applies by event time.
+/// A retried export still counts once.
 #[utoipa::path(post, path = "/v1/otlp/settings", tag = "otlp", request_body = OtlpChange, responses(
     (status = 200, description = "The settings after the change", body = OtlpResponse),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
@@ -73,12 +74,11 @@ async fn change_otlp_settings(
     let [added, removed] = [&change.exclude, &change.include]
         .map(|spans| spans.routes.len() + spans.user_agents.len() + spans.targets.len());
     let rates = change.sampling_rates.len();
-    audit
-        .begin(
-            &format!("add {added} and remove {removed} exclusions of spans, and change {rates} sampling rates"),
-            false,
-        )
-        .await?;
+    let mut action = format!("add {added} and remove {removed} exclusions of spans, and change {rates} sampling rates");
+    if !change.histograms.is_empty() {
+        action += &format!(", and switch {} apps or prefixes to or from histograms", change.histograms.len());
+    }
+    audit.begin(&action, false).await?;
     admin.change(&change).await.map(Json)
 }
 

@@ -34,12 +34,19 @@ struct Seen {
     body: Bytes,
 }
 
+#[async_trait]
 impl Host for Rules {
     fn rules(&self) -> Rules {
         self.clone()
     }
 
     fn note_metrics(&self, _: BTreeSet<String>) {}
+
+    fn note_histograms(&self, _: BTreeMap<String, Option<Flaw>>) {}
+
+    async fn widen_buckets(&self, _: &[HistogramPeriod]) -> Result<(), Problem> {
+        Ok(())
+    }
 
     fn note_spans(&self, _: BTreeSet<String>) {}
 }

@@ -1,0 +1,146 @@
+//! Switching apps between spans and histograms, through `/v1/otlp/settings`.
+
+use hourmark_auth::Scope;
+use hourmark_model::domain::{BucketBounds, HistogramPeriod, Minute};
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+use utoipa::ToSchema;
+
+/// Each resource of an export, and each query, is compared with each of them.
+const PERIODS_MAX: usize = 1000;
+
+/// OpenTelemetry's limit for the name of an instrument.
+const METRIC_BYTES_MAX: usize = 255;
+
+/// Switches some apps to their request histograms, or back to their spans.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct HistogramSwitch {
+    /// Whether the histograms count from then on. Switching back needs the same name or prefix.
+    pub enabled: bool,
+    /// When, in any form of a query's `from`, rounded down to a minute. The default is the first minute that is at least a
+    /// minute ahead. An earlier time is possible only with `enabled`, and only if the apps have no events from then on.
+    #[serde(default)]
+    pub from: Option<String>,
+    /// The metric to read in preference to the usual ones.
+    #[serde(default)]
+    pub metric: Option<String>,
+    /// Whether to switch even if recent points of an app would be rejected.
+    #[serde(default)]
+    pub force: bool,
+}
+
+/// A time in which some apps are counted from histograms.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct HistogramPeriodView {
+    /// An app, or a prefix such as `shop-*`.
+    pub apps: String,
+    /// Its first minute, in UTC.
+    #[schema(format = DateTime)]
+    pub from: String,
+    /// The first minute after it, or null until the apps are switched back.
+    #[schema(format = DateTime)]
+    pub to: Option<String>,
+    /// The metric that is read in preference to the usual ones.
+    pub metric: Option<String>,
+    /// The largest ratio between the edges of a bucket so far. The bounds of quantiles are wider by this factor.
+    #[schema(example = 2.5)]
+    pub width: f64,
+}
+
+/// What is known about the request histograms that an app has recently sent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub struct HistogramSender {
+    /// Whether the app is switched to histograms.
+    pub switched: bool,
+    /// Why its points cannot count, and what to change, in English. Null if they can. The wording may change.
+    pub advice: Option<String>,
+}
+
+impl HistogramSwitch {
+    /// Changes the periods of `apps` from the minute `at` on. Returns the minutes that it has added, or the reason why it cannot.
+    pub fn apply(&self, apps: &str, at: Minute, periods: &mut Vec<HistogramPeriod>) -> Result<Range<Minute>, String> {
+        Scope::parse(&[apps.to_owned()])?;
+        if self.metric.as_ref().is_some_and(|name| !(1..=METRIC_BYTES_MAX).contains(&name.len())) {
+            return Err(format!("the name of a metric must have 1 to {METRIC_BYTES_MAX} bytes"));
+        }
+        let last = periods.iter().rposition(|period| period.apps == apps);
+        match (last.filter(|last| periods[*last].to.is_none_or(|to| to >= at)), self.enabled) {
+            (Some(last), true) => {
+                let period = &mut periods[last];
+                // After an end, spans may have counted again.
+                let added = match period.to {
+                    Some(to) => {
+                        if at < period.from {
+                            at..Minute(u32::MAX)
+                        } else {
+                            to..Minute(u32::MAX)
+                        }
+                    }
+                    None => at..period.from,
+                };
+                period.from = period.from.min(at);
+                period.to = None;
+                period.metric = self.metric.clone().or(period.metric.take());
+                Ok(added)
+            }
+            (None, true) if periods.len() >= PERIODS_MAX => {
+                Err(format!("a cluster can have at most {PERIODS_MAX} periods: use prefixes, such as shop-*"))
+            }
+            (None, true) => {
+                let (metric, bounds) = (self.metric.clone(), BucketBounds::NARROWEST);
+                periods.push(HistogramPeriod { apps: apps.to_owned(), from: at, to: None, metric, bounds });
+                Ok(at..Minute(u32::MAX))
+            }
+            (Some(last), false) => {
+                periods[last].to = Some(at);
+                periods.retain(|period| !period.minutes().is_empty());
+                Ok(at..at)
+            }
+            // The apps are switched back already.
+            (None, false) if last.is_some() => Ok(at..at),
+            (None, false) => {
+                Err(format!("{apps:?} is not switched to histograms: use the same name or prefix as then"))
+            }
+        }
+    }
+}
+
+impl From<&HistogramPeriod> for HistogramPeriodView {
+    fn from(period: &HistogramPeriod) -> HistogramPeriodView {
+        HistogramPeriodView {
+            apps: period.apps.clone(),
+            from: period.from.to_string(),
+            to: period.to.map(|to| to.to_string()),
+            metric: period.metric.clone(),
+            width: period.bounds.width(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn minutes_that_have_counted_histograms_stay_in_a_period() {
+        let mut periods = Vec::new();
+        let mut switch = |enabled, at| {
+            let switch = HistogramSwitch { enabled, from: None, metric: None, force: false };
+            let added = switch.apply("shop-*", Minute(at), &mut periods)?;
+            let all: Vec<_> = periods.iter().map(|period| (period.from.0, period.to.map(|to| to.0))).collect();
+            Ok::<_, String>((!added.is_empty(), all))
+        };
+        assert!(switch(false, 10).unwrap_err().contains("is not switched"));
+        assert_eq!(switch(true, 10), Ok((true, vec![(10, None)])));
+        assert_eq!(switch(false, 10), Ok((false, vec![])));
+        assert_eq!(switch(true, 10), Ok((true, vec![(10, None)])));
+        assert_eq!(switch(true, 12), Ok((false, vec![(10, None)])));
+        assert_eq!(switch(true, 8), Ok((true, vec![(8, None)])));
+        assert_eq!(switch(false, 20), Ok((false, vec![(8, Some(20))])));
+        assert_eq!(switch(true, 20), Ok((true, vec![(8, None)])));
+        assert_eq!(switch(false, 20), Ok((false, vec![(8, Some(20))])));
+        assert_eq!(switch(false, 25), Ok((false, vec![(8, Some(20))])));
+        assert_eq!(switch(true, 30), Ok((true, vec![(8, Some(20)), (30, None)])));
+    }
+}

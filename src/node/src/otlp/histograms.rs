@@ -1,0 +1,161 @@
+//! Checks that apps can be switched to histograms, and keeps the bounds of their buckets in the settings.
+
+use super::{Otlp, STEP_TIMEOUT};
+use crate::setting_changes;
+use hourmark_api::{HistogramSender, HistogramSwitch};
+use hourmark_model::compat::Feature;
+use hourmark_model::domain::{EventTime, HistogramPeriod, Minute};
+use hourmark_query::Conditions as _;
+use hourmark_query::error::Error;
+use hourmark_query::request::Consistency;
+use hourmark_query::request::time_range::TimeRange;
+use hourmark_query::scan::Scan;
+use hourmark_query::scan::accumulator::Reduction;
+use hourmark_scan::{AppFilter, Spans};
+use hourmark_server::http::Problem;
+use hourmark_server::ingest::otlp::Host as _;
+use hourmark_settings::current_settings::Settings;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A switch is at least this far ahead, so that all nodes know it before the first request that it applies to.
+const NOTICE_MS: u64 = 60_000;
+
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// A switch whose minute is decided.
+pub struct Switch<'a> {
+    apps: &'a str,
+    requested: &'a HistogramSwitch,
+    at: Minute,
+}
+
+impl Switch<'_> {
+    /// See [`HistogramSwitch::apply`].
+    pub fn apply(&self, periods: &mut Vec<HistogramPeriod>) -> Result<Range<Minute>, Problem> {
+        self.requested.apply(self.apps, self.at, periods).map_err(refusal)
+    }
+
+    fn filter(&self) -> AppFilter {
+        let prefix = self.apps.strip_suffix('*');
+        AppFilter { text: prefix.unwrap_or(self.apps).to_owned(), is_prefix: prefix.is_some(), part: String::new() }
+    }
+}
+
+impl Otlp {
+    /// Returns the switches with their minutes, and warnings. Fails if requests would count twice, or if an app would fall silent.
+    pub(super) async fn check_switches<'a>(
+        &self,
+        requested: &'a BTreeMap<String, HistogramSwitch>,
+    ) -> Result<(Vec<Switch<'a>>, Vec<String>), Problem> {
+        let (mut switches, mut warnings) = (Vec::new(), Vec::new());
+        if requested.is_empty() {
+            return Ok((switches, warnings));
+        }
+        let senders = self.recent_histograms().await;
+        let now = self.settings.now();
+        let soonest = Minute(Minute::at(EventTime(now.0 + NOTICE_MS - 1)).0 + 1);
+        let mut periods = self.rules().cluster.histograms.clone();
+        for (apps, requested) in requested {
+            let from = requested.from.as_deref().map(|text| TimeRange::parse_time("from", text, None, now));
+            let at =
+                from.transpose().map_err(|error| Problem::bad_parameter("from", error))?.map_or(soonest, Minute::at);
+            if at < soonest && !requested.enabled {
+                return Err(refusal(format!(
+                    "apps can be switched back from {soonest} on, so that no request counts twice"
+                )));
+            }
+            let switch = Switch { apps, requested, at };
+            let added = switch.apply(&mut periods)?;
+            if self.has_events(switch.filter(), added.start..added.end.min(soonest)).await? {
+                return Err(refusal(format!(
+                    "{apps:?} has events after {}, whose requests would count twice: leave out the time",
+                    added.start
+                )));
+            }
+            if requested.enabled && !requested.force {
+                warnings.extend(check_senders(&switch, &senders)?);
+            }
+            switches.push(switch);
+        }
+        Ok((switches, warnings))
+    }
+
+    /// Returns the apps that have sent request histograms to any node.
+    pub(super) async fn recent_histograms(&self) -> BTreeMap<String, HistogramSender> {
+        let senders = self.histogram_senders.of_cluster(&self.cluster, Instant::now() + STEP_TIMEOUT).await;
+        let settings = self.rules().cluster;
+        let described = senders.into_iter().map(|(app, (_, flaw))| {
+            let switched = settings.histograms_of(&app).any(|period| period.to.is_none());
+            let advice = flaw.map(|flaw| format!("Its request histogram cannot be counted, because {flaw}"));
+            (app, HistogramSender { switched, advice })
+        });
+        described.collect()
+    }
+
+    /// See [`Host::widen_buckets`](hourmark_server::ingest::otlp::Host::widen_buckets).
+    pub(super) async fn widen(&self, wider: &[HistogramPeriod]) -> Result<(), Problem> {
+        let _turn = self.widening.lock().await;
+        let stored = self.rules().cluster;
+        if widened(&stored.histograms, wider) == stored.histograms {
+            return Ok(());
+        }
+        let edit = |mut settings: Settings| {
+            let otlp = Arc::make_mut(&mut settings.otlp);
+            otlp.histograms = widened(&otlp.histograms, wider);
+            Ok(settings)
+        };
+        let changed = setting_changes::change(&self.cluster, &self.settings, Feature::Histograms, edit).await;
+        // An exporter retries only a few statuses, and a conflict is not one of them.
+        changed.map(drop).map_err(|problem| Problem::unavailable(problem.detail, RETRY_AFTER))
+    }
+
+    async fn has_events(&self, apps: AppFilter, minutes: Range<Minute>) -> Result<bool, Problem> {
+        if minutes.is_empty() {
+            return Ok(false);
+        }
+        let scan = Scan::new(vec![apps], Spans(vec![minutes]), Reduction::Totals);
+        match self.query.run_scan(scan, &Consistency::Linearizable).await {
+            Ok((found, _)) => Ok(!found.totals.is_empty()),
+            // The hour has events, and it is unknown in which minutes.
+            Err(Error::Undivided(_)) => Ok(true),
+            Err(error) => Err(Problem::unavailable(error.to_string(), RETRY_AFTER)),
+        }
+    }
+}
+
+/// Fails if the points of an app would be rejected. Returns a warning if none of the apps has sent any.
+fn check_senders(switch: &Switch<'_>, senders: &BTreeMap<String, HistogramSender>) -> Result<Option<String>, Problem> {
+    let filter = switch.filter();
+    let mut own = senders.iter().filter(|(app, _)| filter.has(app)).peekable();
+    let warning = own.peek().is_none().then(|| {
+        format!(
+            "{:?} has sent none of the usual request histograms in the last 10 minutes, and its HTTP spans will not count",
+            switch.apps
+        )
+    });
+    // The advice is about the usual metrics, so it says nothing about another one.
+    let flawed = own.find_map(|(app, sender)| Some((app, sender.advice.as_ref()?)));
+    match flawed.filter(|_| switch.requested.metric.is_none()) {
+        Some((app, advice)) => {
+            Err(refusal(format!("{app:?} would fall silent. {advice}. To switch anyway, use --force")))
+        }
+        None => Ok(warning),
+    }
+}
+
+/// Returns the periods with bounds that also hold for those of `wider`. A period may have been extended since `wider` was copied from it.
+fn widened(periods: &[HistogramPeriod], wider: &[HistogramPeriod]) -> Vec<HistogramPeriod> {
+    let widen = |period: &HistogramPeriod| {
+        let bounds = HistogramPeriod::bounds_in(wider.iter().filter(|one| one.apps == period.apps), &period.minutes());
+        HistogramPeriod { bounds: period.bounds.union(bounds.unwrap_or(period.bounds)), ..period.clone() }
+    };
+    periods.iter().map(widen).collect()
+}
+
+fn refusal(why: String) -> Problem {
+    Problem::bad_parameter("histograms", why)
+}

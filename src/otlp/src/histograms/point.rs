@@ -1,0 +1,226 @@
+//! A histogram and its points as the decoders report them, and the checks that turn a point into a [`Distribution`].
+
+use super::values::{Bucket, Distribution};
+use hourmark_model::domain::{BucketBounds, EventTime, Minute, NS_PER_MS, ResponseTime};
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::ops::{Range, RangeInclusive};
+
+/// SDKs use at most 160 buckets by default, and Micrometer 276.
+pub const BUCKETS_MAX: usize = 16_384;
+
+/// Further attributes and exemplars of a point are ignored.
+pub const LIST_MAX: usize = 256;
+
+/// More than a million requests a second, for one route and status of one process.
+const REQUESTS_MAX: u64 = 100_000_000;
+
+/// The scales that OpenTelemetry's SDKs may use.
+const SCALES: RangeInclusive<i32> = -10..=20;
+
+/// A sender that reads its counters one after the other can miss the requests in flight. This many are tolerated, or a tenth.
+const RACING_REQUESTS_MAX: u64 = 16;
+
+/// The relative error that converting a unit or an index may add to the edge of a bucket.
+const EDGE_SLACK: f64 = 1e-9;
+
+/// The flag of a point that only marks its series as stale.
+const NO_RECORDED_VALUE: u64 = 1;
+
+const NS_MAX: f64 = ResponseTime::MAX.0 as f64;
+
+/// Why a point cannot be counted. Nodes send it to each other with postcard, so new variants go last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, thiserror::Error)]
+pub enum Flaw {
+    /// Subtracting points in a node's memory would count twice behind a load balancer.
+    #[error(
+        "its points are cumulative: set OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=delta, or add the \
+         processor cumulative_to_delta (formerly cumulativetodelta) to the Collector"
+    )]
+    Cumulative,
+    /// Such a point has all requests since its process began.
+    #[error(
+        "a point has no start time: remove `initial_value: keep` from the processor cumulative_to_delta, because it \
+         repeats all history after a restart"
+    )]
+    NoStartTime,
+    /// It has only a count and a sum.
+    #[error(
+        "its points have no buckets: in Spring Boot, set \
+         management.metrics.distribution.percentiles-histogram.http.server.requests=true"
+    )]
+    NoBuckets,
+    /// Neither the unit nor the name says what the numbers mean.
+    #[error("its unit is unknown: use s, ms, us or ns, or end its name in _seconds")]
+    UnknownUnit,
+    /// See [`BucketBounds::WIDTH_MAX`].
+    #[error("a bucket ends more than 100 times as high as it begins: use more buckets")]
+    TooWide,
+    /// It is over a limit.
+    #[error("a point has more than 100 million requests, or more than 16,384 buckets")]
+    TooLarge,
+    /// No requests can have such numbers.
+    #[error("a point is malformed, or its count, sum, times and buckets contradict each other")]
+    Invalid,
+}
+
+/// A part of a body that has not been decoded.
+#[derive(Clone, Copy)]
+pub enum Encoded<'a> {
+    Protobuf(&'a [u8]),
+    Json(&'a str),
+}
+
+/// A metric that is a histogram.
+pub struct Histogram<'a> {
+    pub name: Cow<'a, str>,
+    pub unit: Cow<'a, str>,
+    pub is_delta: bool,
+    pub is_exponential: bool,
+    pub points: Encoded<'a>,
+}
+
+/// The fields of a `HistogramDataPoint` or an `ExponentialHistogramDataPoint`. Response times are in the unit of the metric.
+#[derive(Debug, Default, Clone)]
+pub struct Point<'a> {
+    pub attributes: Vec<(Cow<'a, str>, Cow<'a, str>)>,
+    pub start_ns: u64,
+    pub end_ns: u64,
+    pub flags: u64,
+    pub count: u64,
+    pub sum: Option<f64>,
+    pub min: Option<f64>,
+    pub max: Option<f64>,
+    /// One more than [`BUCKETS_MAX`] stands for any larger number.
+    pub counts: Vec<u64>,
+    /// The explicit bounds.
+    pub bounds: Vec<f64>,
+    pub exponential: Option<Exponential>,
+    pub exemplars: Vec<Exemplar<'a>>,
+}
+
+/// The count at place `i` has the values above `2 ^ ((offset + i) / 2 ^ scale)`, up to where the next one begins.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Exponential {
+    pub scale: i32,
+    pub offset: i32,
+    pub zero_count: u64,
+    pub zero_threshold: f64,
+}
+
+/// One of the requests of a point.
+#[derive(Debug, Default, Clone)]
+pub struct Exemplar<'a> {
+    pub value: Option<f64>,
+    pub time_ns: u64,
+    /// As the encoding writes it.
+    pub trace_id: Cow<'a, [u8]>,
+}
+
+impl Point<'_> {
+    pub fn is_empty(&self) -> bool {
+        self.flags & NO_RECORDED_VALUE != 0 || (self.count == 0 && self.counts.iter().all(|count| *count == 0))
+    }
+
+    /// Returns the minutes that its requests may be in.
+    pub fn minutes(&self) -> Range<Minute> {
+        let [start, end] = [self.start_ns, self.end_ns].map(|ns| Minute::at(EventTime(ns / NS_PER_MS)));
+        start..Minute(end.0.saturating_add(1))
+    }
+
+    /// Checks a delta point that is not empty. Returns its requests, and how coarse its buckets are. The cost does not depend on its count.
+    pub fn distribution(&self, unit_ns: f64) -> Result<(Distribution, BucketBounds), Flaw> {
+        if self.start_ns == 0 {
+            return Err(Flaw::NoStartTime);
+        }
+        if self.count > REQUESTS_MAX || self.counts.len().max(self.bounds.len()) > BUCKETS_MAX {
+            return Err(Flaw::TooLarge);
+        }
+        let (mut buckets, bounds) = match self.exponential {
+            Some(exponential) => self.exponential_buckets(exponential, unit_ns)?,
+            None => self.explicit_buckets(unit_ns)?,
+        };
+        let count = buckets.iter().fold(0u64, |count, bucket| count.saturating_add(bucket.count));
+        let sum_ns = self.sum.map(|sum| sum * unit_ns);
+        let is_consistent = count > 0
+            && count.abs_diff(self.count) <= RACING_REQUESTS_MAX.max(self.count / 10)
+            && sum_ns.is_none_or(|sum| (0.0..=count as f64 * NS_MAX).contains(&sum))
+            && self.start_ns <= self.end_ns;
+        if !is_consistent {
+            return Err(Flaw::Invalid);
+        }
+
+        // Micrometer's maximum can be that of an earlier interval, so an extreme counts only within its bucket.
+        let last = buckets.len() - 1;
+        let max_ns = self.max.and_then(|max| within(&buckets[last], max * unit_ns));
+        buckets[last].high_ns = max_ns.unwrap_or(buckets[last].high_ns);
+        let min_ns = self.min.and_then(|min| within(&buckets[0], min * unit_ns));
+        buckets[0].low_ns = min_ns.unwrap_or(buckets[0].low_ns);
+
+        // A Collector repeats the exemplars of earlier scrapes.
+        let is_current = |exemplar: &Exemplar<'_>| (self.start_ns..=self.end_ns).contains(&exemplar.time_ns);
+        let current = self.exemplars.iter().enumerate().filter(|(_, exemplar)| is_current(exemplar));
+        let mut exemplars: Vec<_> =
+            current.filter_map(|(place, exemplar)| Some((rounded(exemplar.value? * unit_ns)?, place))).collect();
+        exemplars.sort_unstable();
+
+        let bounds = if max_ns.is_some() { bounds } else { bounds.without_max() };
+        let [has_min, has_max] = [min_ns, max_ns].map(|extreme| extreme.is_some());
+        Ok((Distribution { buckets, count, sum_ns, has_min, has_max, exemplars }, bounds))
+    }
+
+    fn explicit_buckets(&self, unit_ns: f64) -> Result<(Vec<Bucket>, BucketBounds), Flaw> {
+        let ends: Vec<f64> = self.bounds.iter().map(|bound| bound * unit_ns).collect();
+        let positive: Vec<f64> = ends.iter().copied().filter(|end| *end > 0.0 && end.is_finite()).collect();
+        let (first, last) = positive.first().zip(positive.last()).ok_or(Flaw::NoBuckets)?;
+        if self.counts.len() != ends.len() + 1 || !ends.is_sorted_by(|one, next| one < next) {
+            return Err(Flaw::Invalid);
+        }
+        let width = positive.windows(2).map(|pair| pair[1] / pair[0]).fold(1.0, f64::max);
+        let bounds = BucketBounds::new(width, as_ms(*first), as_ms(*last)).ok_or(Flaw::TooWide)?;
+        let start_of = |place: usize| place.checked_sub(1).map_or(f64::NEG_INFINITY, |before| ends[before]);
+        let filled = self.counts.iter().enumerate().filter(|(_, count)| **count > 0);
+        let buckets =
+            filled.map(|(place, count)| bucket(start_of(place), ends.get(place).copied().unwrap_or(NS_MAX), *count));
+        Ok((buckets.collect::<Result<_, _>>()?, bounds))
+    }
+
+    fn exponential_buckets(&self, layout: Exponential, unit_ns: f64) -> Result<(Vec<Bucket>, BucketBounds), Flaw> {
+        let zero_ns = layout.zero_threshold * unit_ns;
+        if !SCALES.contains(&layout.scale) || !(0.0..=NS_MAX).contains(&zero_ns) {
+            return Err(Flaw::Invalid);
+        }
+        let step = f64::from(-layout.scale).exp2();
+        let bounds = BucketBounds::new(step.exp2(), as_ms(zero_ns), f64::INFINITY).ok_or(Flaw::TooWide)?;
+        let start_of = |place: usize| ((f64::from(layout.offset) + place as f64) * step).exp2() * unit_ns;
+        let zeros = (layout.zero_count > 0).then(|| bucket(f64::NEG_INFINITY, zero_ns, layout.zero_count));
+        let filled = self.counts.iter().enumerate().filter(|(_, count)| **count > 0);
+        let others = filled.map(|(place, count)| bucket(start_of(place).max(zero_ns), start_of(place + 1), *count));
+        Ok((zeros.into_iter().chain(others).collect::<Result<_, _>>()?, bounds))
+    }
+}
+
+/// Returns the bucket of the whole nanoseconds above `start_ns`, up to `end_ns`.
+fn bucket(start_ns: f64, end_ns: f64, count: u64) -> Result<Bucket, Flaw> {
+    if end_ns < 0.0 || start_ns >= NS_MAX {
+        return Err(Flaw::Invalid);
+    }
+    let high_ns = end_ns.min(NS_MAX).round() as u64;
+    let low_ns = if start_ns < 0.0 { 0 } else { start_ns.round() as u64 + 1 };
+    Ok(Bucket { low_ns: low_ns.min(high_ns), high_ns, count })
+}
+
+/// Returns a response time if it lies in a bucket, apart from rounding.
+fn within(bucket: &Bucket, ns: f64) -> Option<u64> {
+    let slack = ns * EDGE_SLACK + 2.0;
+    let is_within = (bucket.low_ns as f64 - slack..=bucket.high_ns as f64 + slack).contains(&ns);
+    Some(rounded(ns).filter(|_| is_within)?.clamp(bucket.low_ns, bucket.high_ns))
+}
+
+fn rounded(ns: f64) -> Option<u64> {
+    (0.0..=NS_MAX).contains(&ns).then(|| ns.round() as u64)
+}
+
+fn as_ms(ns: f64) -> f64 {
+    ns / NS_PER_MS as f64
+}
