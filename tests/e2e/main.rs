@@ -22,6 +22,7 @@ mod events;
 mod exemplars;
 mod exit_codes;
 mod files;
+mod histograms;
 mod http_reference;
 mod incidents;
 mod kafka_producers;

@@ -80,6 +80,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("labels-add-up", "docs/guides/labels.md"),
     ("exemplars-exact", "docs/guides/exemplars.md"),
     ("calls-apart", "docs/guides/calls.md"),
+    ("histograms-exact", "docs/guides/histograms.md"),
     ("replayed-once", "docs/guides/events.md"),
     ("fresh-reads", "docs/start/guarantees.md, Reads; Herlihy and Wing, Linearizability, TOPLAS 1990"),
     ("monotone", "docs/start/guarantees.md, Reads; docs/internals/architecture.md, The one invariant"),

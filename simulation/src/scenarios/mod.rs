@@ -97,7 +97,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "otlp-retries",
-        about: "OTLP exporters retry while responses are lost, a leader is killed and all nodes lose power",
+        about: "exporters of spans and histograms retry while responses are lost, a leader is killed and all nodes lose power",
         plan: network::otlp_retries,
     },
     Scenario {

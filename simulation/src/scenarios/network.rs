@@ -74,7 +74,8 @@ pub(super) fn lossy_network(seed: u64) -> Plan {
 pub(super) fn otlp_retries(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("otlp-retries", seed, 15_000);
-    plan.load = Load { producers: 4, exporters: 3, careless: 0, audits: true, apps: 6, ..Load::default() };
+    plan.load =
+        Load { producers: 4, exporters: 3, meters: true, careless: 0, audits: true, apps: 6, ..Load::default() };
     // Slow disks keep exports in flight for longer, so that the faults hit them.
     plan.world.disk_ms = (10, 80);
     plan.at(1000, Fault::Loss { permille: 100, ms: 2000 })

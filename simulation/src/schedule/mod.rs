@@ -133,6 +133,9 @@ pub struct Load {
     /// Whether one more client exports calls and their requests, erases them, and checks their counts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub traces: bool,
+    /// Whether one more client exports histograms, and checks their counts and sums.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub meters: bool,
     /// Whether one more client puts names into every kind of store, erases them, and looks for them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forgets: bool,
@@ -268,6 +271,7 @@ impl Default for Load {
             annotates: false,
             replays: false,
             traces: false,
+            meters: false,
             forgets: false,
             overfills: false,
             imports: false,

@@ -322,6 +322,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         annotates: false,
         replays: false,
         traces: false,
+        meters: false,
         forgets: false,
         rest_ms: 0,
         producers: random.random_range(1..=3),

@@ -16,6 +16,7 @@ mod judge;
 mod kafka_producer;
 mod keyholder;
 mod live_apps;
+mod meter;
 mod on_call;
 mod operator;
 mod otlp;
@@ -131,6 +132,9 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     }
     if shared.plan.has(|fault| matches!(fault, Fault::Unmount { .. })) {
         running.push(Box::pin(stray::run(actor("stray"))));
+    }
+    if load.meters {
+        running.push(Box::pin(meter::run(actor("meter"))));
     }
 
     // Run all of them in one task. The operator and the brokers never finish, and `biased` fixes the order of polling.
