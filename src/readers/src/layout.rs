@@ -182,6 +182,12 @@ impl Layout {
         self.census().map(|census| &census.repeating) == other.census().map(|census| &census.repeating)
     }
 
+    /// Returns whether the lines are those of a log in plain text. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn is_text_log(&self) -> bool {
+        self.log().is_some()
+    }
+
     /// Returns a text that is equal for two layouts of this process if they read their main kind of line alike.
     pub(crate) fn fingerprint(&self) -> String {
         format!("{:?}", self.reader.as_ref().map(|reader| (&reader.wrapper, &reader.main, reader.kinds.is_some())))

@@ -53,6 +53,8 @@ pub enum LeftOut {
     RepeatedSpan,
     /// It is one of several rows of an export that describe the same request.
     SameRequest,
+    /// It is a row of an export that comes from another table than that of the requests.
+    OtherTable,
 }
 
 impl LeftOut {
@@ -99,6 +101,7 @@ impl LeftOut {
             LeftOut::WorkerProcess => ("worker command", "the jobs that the worker has run are counted instead"),
             LeftOut::RepeatedSpan => ("repeated span", "an earlier span has the same IDs and times"),
             LeftOut::SameRequest => ("further row", "another row with the same request ID is counted instead"),
+            LeftOut::OtherTable => ("other telemetry row", "dependencies, traces and exceptions are not requests"),
             LeftOut::OutboundSidecar => {
                 ("outbound sidecar record", "the inbound record of the same request is counted instead")
             }

@@ -1,7 +1,7 @@
 //! Reads the lines of one layout, in any format but the native one.
 
 use crate::app_names::AppNames;
-use crate::cells::record::{APP, Cells, FILTER, KIND, KindField, TIME, VALUE, shown};
+use crate::cells::record::{APP, Cells, FILTER, KIND, KindField, TIME, UTC_SUFFIX, VALUE, shown};
 use crate::cells::time::LastDay;
 use crate::charset::text;
 use crate::columns::{Choice, unknown_unit};
@@ -202,7 +202,7 @@ impl Mapped {
         mapped.rules.times.may_be_rounded = table.is_some();
         mapped.requests.has_other_rows =
             (table.is_some() || choice.has_request_rows) && is_log && mapped.request_fields.iter().all(Option::is_some);
-        if matches!(table, Some((true, _))) {
+        if matches!(table, Some((true, _))) || choice.names[TIME].ends_with(UTC_SUFFIX) {
             mapped.rules.times.zone.get_or_insert_with(Zone::utc);
         }
         mapped.rules.learn(&records, table.filter(|(is_w3c, _)| !is_w3c).map(|(_, separator)| separator));

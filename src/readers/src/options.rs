@@ -55,6 +55,8 @@ pub struct Options {
 pub(crate) struct Context {
     /// The names of the cells that come from the wrapper.
     pub outer: [Option<String>; CELLS],
+    /// Whether the wrapper shows that the lines are those of an application's log.
+    pub has_messages: bool,
     /// The fields of labels that only later lines may have.
     pub later_fields: Vec<String>,
     /// Whether the sender has declared that every line is JSON and meant to count.
@@ -74,6 +76,21 @@ impl Options {
             && self.filter.is_none()
             && self.labels.is_empty()
             && self.error_statuses.is_empty()
+    }
+
+    /// Returns the options for the object at a path. A field may be named with or without that path.
+    pub(crate) fn within(&self, path: &str) -> Options {
+        let prefix = format!("{path}.");
+        let shorten =
+            |name: &mut String| *name = name.strip_prefix(&prefix).unwrap_or(name).replace(&format!("+{prefix}"), "+");
+        let mut options = self.clone();
+        let Mapping { app, time, value, .. } = &mut options.mapping;
+        [app, time, value].into_iter().flatten().for_each(shorten);
+        NamedField::ALL.into_iter().for_each(|field| options[field].iter_mut().for_each(shorten));
+        options.filter.iter_mut().for_each(|filter| shorten(&mut filter.field));
+        options.labels.iter_mut().for_each(|label| shorten(&mut label.field));
+        options.context.later_fields.iter_mut().for_each(shorten);
+        options
     }
 
     /// Returns the fields that the user has named, with their names.

@@ -122,6 +122,9 @@ impl Requests {
             (Some(KindField::SpanKind), _) if !Kind::from_name(&text(kind)).is_request(optional.has_parent) => {
                 Some(LeftOut::InnerSpan)
             }
+            (Some(KindField::Table), _) if !matches!(kind, b"" | b"request" | b"requests" | b"AppRequests") => {
+                Some(LeftOut::OtherTable)
+            }
             (Some(KindField::Label), marked) => self.labels.left_out(kind, marked, nearby),
             (_, Some(LeftOut::OutboundSidecar))
                 if self.inbound_apps.as_ref().is_some_and(|apps| !apps.contains(&cells[APP][..])) =>

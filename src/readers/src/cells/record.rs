@@ -27,7 +27,12 @@ pub enum KindField {
     Label,
     Logger,
     SpanKind,
+    /// The table that a row of an export comes from.
+    Table,
 }
+
+/// What Azure's portal appends to the name of a column with times in UTC.
+pub const UTC_SUFFIX: &str = " [UTC]";
 
 /// Formats a user's text for a message: in quotes, without control characters, and shortened.
 pub fn shown(text: &str) -> String {

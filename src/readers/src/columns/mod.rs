@@ -5,7 +5,7 @@ mod optional;
 pub mod tools;
 
 use crate::cells::number::{Marks, has_unit, response_time};
-use crate::cells::record::{APP, CELLS, CLOCK, FILTER, KIND, KindField, TIME, VALUE, shown};
+use crate::cells::record::{APP, CELLS, CLOCK, FILTER, KIND, KindField, TIME, UTC_SUFFIX, VALUE, shown};
 use crate::cells::time::looks_like_time;
 use crate::mapping::{Mapping, OptionStyle, Unit};
 use crate::optional::OptionalField;
@@ -185,7 +185,9 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
         is_vague: vague.is_some(),
         needs_fractions: is_unit_of_tool && tool.is_some_and(|tool| tool.numbers == Numbers::Fractions),
         is_load_test: tool.is_some_and(|tool| tool.is_load_test),
-        has_messages: tool.is_some_and(|tool| tool.has_messages) || fields.has_messages(),
+        has_messages: tool.is_some_and(|tool| tool.has_messages)
+            || fields.has_messages()
+            || options.context.has_messages,
         has_request_rows: is_export_of_vercel(|name| of_tool(name).is_some()),
         offset_unit: chosen[TIME].map_or(Ok(None), |time| fields.offset_unit(time, tool, options))?,
         unit,
@@ -304,6 +306,7 @@ struct Key {
 
 impl Key {
     fn of(name: &str) -> Key {
+        let name = name.strip_suffix(UTC_SUFFIX).unwrap_or(name);
         let (whole, unit) = stem(without_wrapper(name));
         Key { whole, last: stem(name.rsplit('.').next().unwrap_or(name)).0, unit }
     }

@@ -129,9 +129,16 @@ const fn cloudflare(value: &'static str, unit: Option<Unit>) -> Tool<'static> {
     tool("a Cloudflare log", &[], &["ClientRequestHost"], ["EdgeStartTimestamp", value], unit)
 }
 
+/// The classic tables of Application Insights. Those of a workspace have other names.
+const fn insights(signs: &'static [&'static str], value: &'static str, unit: Option<Unit>) -> Tool<'static> {
+    tool(INSIGHTS, signs, &["cloud_RoleName"], ["", value], unit)
+        .kind("itemType", KindField::Table)
+        .with(&[(Request, "name"), (Weight, "itemCount")])
+}
+
 const SERILOG: &str = "a Serilog log";
 const LOCUST: &[(OptionalField, &str)] = &[(Route, "name"), (Method, "request_type"), (Exception, "exception")];
-const INSIGHTS: &[(OptionalField, &str)] = &[(Request, "name"), (Weight, "itemCount")];
+const INSIGHTS: &str = "Application Insights";
 const W3C_APPS: &[&str] = &["s-sitename", "cs-host", "cs-uri-stem", "cs-uri"];
 const W3C: &[(OptionalField, &str)] = &[(Request, "cs-uri-stem")];
 const ECS: &[(OptionalField, &str)] = &[(Success, "event.outcome")];
@@ -221,10 +228,11 @@ pub const TOOLS: &[Tool<'static>] = &[
         caveat: Some("that is only the origin's time, so cache hits count as 0 ms"),
         ..cloudflare("OriginResponseDurationMs", MS)
     },
-    tool("Application Insights", &["itemCount", "resultCode"], &[], ["", "duration"], MS).with(INSIGHTS),
-    tool("Application Insights", &["itemCount", "name", "success"], &[], ["", ""], None).with(INSIGHTS),
-    tool("Application Insights", &["ItemCount", "ResultCode"], &[], ["TimeGenerated", "DurationMs"], MS)
-        .with(&[(Request, "Name"), (Weight, "ItemCount")]),
+    insights(&["itemCount", "resultCode"], "duration", MS),
+    insights(&["itemCount", "name", "success"], "", None),
+    tool(INSIGHTS, &["ItemCount", "ResultCode"], &["AppRoleName"], ["", "DurationMs"], MS)
+        .kind("Type", KindField::Table)
+        .with(&[(Request, "Name"), (Weight, "ItemCount"), (Success, "Success")]),
     tool(
         "the console exporter of OpenTelemetry",
         &["context.span_id", "kind"],
@@ -353,6 +361,7 @@ pub const APP_NAMES: &[&str] = &[
 /// Names of the timestamp's field.
 pub const TIME_NAMES: &[&str] = &[
     "timestamp",
+    "timegenerated",
     "datetime",
     "eventtime",
     "starttime",

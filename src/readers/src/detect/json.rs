@@ -74,6 +74,15 @@ impl<'a> Head<'a> {
 
     /// Returns the plan for an input with one JSON object per line. `name` is the format before the steps, and is empty for NDJSON.
     pub(super) fn objects(&self, name: &'static str) -> Result<Plan, DetectError> {
+        let nested = if self.lines().next().is_some_and(has_own_names) { None } else { self.nested() };
+        match nested {
+            Some(Ok(plan)) if plan.has_event => Ok(plan),
+            Some(Err(error)) => Err(error),
+            _ => self.outermost_objects(name),
+        }
+    }
+
+    fn outermost_objects(&self, name: &'static str) -> Result<Plan, DetectError> {
         let recognised = self.sampled_objects(name);
         let plan = recognised.as_ref().map_or_else(|error| error.plan.as_deref(), Some);
         if plan.is_some_and(|plan| !plan.layout.is_usual()) {

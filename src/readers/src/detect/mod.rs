@@ -3,6 +3,7 @@
 mod advice;
 pub mod archive;
 mod json;
+mod nested;
 mod plain_text;
 mod plan;
 mod search;
@@ -56,6 +57,11 @@ pub struct DetectError {
 impl DetectError {
     fn new(what: &str) -> DetectError {
         DetectError { message: format!("the input looks like {what}"), plan: None }
+    }
+
+    /// Returns whether the format is known, and only an option is missing.
+    fn asks_for_option(&self) -> bool {
+        self.plan.as_ref().and_then(|plan| plan.failed_trial.as_ref()).is_some_and(|trial| trial.needs.is_some())
     }
 
     fn unclear((name, why): AmbiguousColumns) -> DetectError {

@@ -92,6 +92,7 @@ impl Head<'_> {
                 {
                     return Ok(plan);
                 }
+                Err(error) if result.as_ref().is_err_and(DetectError::asks_for_option) && !error.asks_for_option() => {}
                 Err(error) if result.is_err() && (!is_about_requests || kind.duration.is_some()) => result = Err(error),
                 _ => {}
             }

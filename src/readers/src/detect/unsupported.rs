@@ -71,14 +71,46 @@ pub fn by_magic(head: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// Returns the description of a JSON report whose times and averages could be mistaken for requests.
+/// JSON documents by the keys that they may begin with, and by keys of which they have one. Each comes with a description and advice.
+const DOCUMENTS: [(&[&str], &[&str], &str); 4] = [
+    (
+        &["aggregate", "intermediate"],
+        &["counters", "scenariosCreated"],
+        "an Artillery report, which has no individual requests; send the service's access log instead",
+    ),
+    (
+        &["status"],
+        &["resultType"],
+        "a response of Loki's query API; run `jq -r '.data.result[].values[][1]' FILE | hourmark send`",
+    ),
+    (
+        &["results", "queryLanguage"],
+        &["field"],
+        "the output of `aws logs get-query-results`; run \
+         `jq -c '.results[] | map({(.field): .value}) | add' FILE | hourmark send`",
+    ),
+    (
+        &["tables"],
+        &["columns"],
+        "the output of an Azure Monitor query; run \
+         `jq -r '.tables[0] | (.columns | map(.name)), .rows[] | @csv' FILE | hourmark send`",
+    ),
+];
+
+/// Returns the description of a JSON document whose contents could be mistaken for requests, or hide them in arrays.
 pub fn by_first_key(json: &[u8]) -> Option<&'static str> {
     let start = json[..json.len().min(4096)].strip_prefix(b"{")?.trim_ascii_start();
-    let has = |key: &str| memmem::find(start, key.as_bytes()).is_some();
-    let is_artillery = (start.starts_with(b"\"aggregate\"") || start.starts_with(b"\"intermediate\""))
-        && (has("\"counters\"") || has("\"scenariosCreated\""));
-    is_artillery
-        .then_some("an Artillery report, which has no individual requests; send the service's access log instead")
+    let is_first = |key: &&str| {
+        start
+            .strip_prefix(b"\"")
+            .and_then(|rest| rest.strip_prefix(key.as_bytes()))
+            .is_some_and(|rest| rest.starts_with(b"\""))
+    };
+    let has = |key: &&str| memmem::find(start, format!("\"{key}\"").as_bytes()).is_some();
+    DOCUMENTS
+        .iter()
+        .find(|(first, others, _)| first.iter().any(is_first) && others.iter().any(has))
+        .map(|(.., what)| *what)
 }
 
 /// Returns the description of a text that no reader accepts, if the text can be identified.

@@ -73,12 +73,21 @@ impl Head<'_> {
     ) -> Result<Plan, DetectError> {
         for wrapper in wrappers {
             let requests = requests_in(&self.unwrapped(&wrapper));
+            // An error that only asks for an option, such as the zone of a wrapper's time, is the nearest to a result.
+            let is_nearer = |error: &DetectError| match (
+                error.asks_for_option(),
+                best.as_ref().is_err_and(DetectError::asks_for_option),
+            ) {
+                (true, false) => requests > most || (best.is_err() && requests.1 > 0),
+                (false, true) => false,
+                _ => requests > most,
+            };
             match self.within(&wrapper) {
                 Ok(plan) if plan.has_event && plan.layout.is_last_resort() => {
                     (best, most) = (Ok(plan), (0, usize::MAX))
                 }
                 Ok(plan) if plan.has_event => return Ok(plan),
-                Err(error) if requests > most => (best, most) = (Err(error), requests),
+                Err(error) if is_nearer(&error) => (best, most) = (Err(error), requests),
                 _ => {}
             }
         }
@@ -162,7 +171,7 @@ impl Head<'_> {
         let mut named = wrapper.clone();
         let filter = options.filter.as_ref().map(|filter| filter.field.clone());
         for (place, name) in [(APP, &mapping.app), (TIME, &mapping.time), (FILTER, &filter)] {
-            named.cells[place] = name.clone().filter(|name| fields.contains(name));
+            named.cells[place] = name.clone().filter(|name| fields.contains(name)).or(named.cells[place].take());
         }
         named.filter = options.filter.clone().filter(|_| named.cells[FILTER].is_some());
         named.labels.extend(options.labels.iter().filter(|label| fields.contains(&label.field)).cloned());
@@ -175,6 +184,9 @@ impl Head<'_> {
             };
             let in_any_case = |name: &&str| fields.iter().find(|field| is_named(field, name));
             let found = names.iter().find_map(|name| fields.get(*name)).or_else(|| names.iter().find_map(in_any_case));
+            // Several wrappers can lie around an object, as in `_source.@timestamp`.
+            let at_any_depth = |name: &&str| fields.iter().find(|field| field.ends_with(&format!(".{name}")));
+            let found = found.or_else(|| names.iter().filter(|_| wrapper.nested.is_some()).find_map(at_any_depth));
             let Some(name) = found.filter(|_| !is_given) else { continue };
             for mut lender in lenders.clone() {
                 lender.cells[place] = Some(name.clone());
@@ -190,6 +202,10 @@ impl Head<'_> {
         options.context.outer = wrapper.cells.clone();
         options.labels.retain(|label| !wrapper.labels.contains(label));
         options.context.later_fields.retain(|field| options.labels.iter().any(|label| label.field == *field));
+        if let Some(nested) = &wrapper.nested {
+            options = options.within(&nested.path);
+            options.context.has_messages = nested.has_messages;
+        }
         let wrapped = Some((wrapper, self.whole_lines()));
         let head = Head {
             bytes: Cow::Owned(self.unwrapped(wrapper)),

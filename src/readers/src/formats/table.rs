@@ -263,6 +263,10 @@ impl Table {
         let is_row = |cells: Cells<'_>| {
             looks_like_time(&text(&time_of(&cells))) && cells[VALUE].first().is_some_and(u8::is_ascii_digit)
         };
+        // In a W3C log, each line that is not a directive is a row, whatever its columns are.
+        if self.is_w3c && self.top.iter().any(|line| line.first().is_some_and(u8::is_ascii_digit)) {
+            return true;
+        }
         self.top.iter().any(|line| {
             self.cells(line, Detail::ReasonOnly, &mut Optional::default()).ok().flatten().is_some_and(is_row)
         })
@@ -374,7 +378,10 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Ch
             }
             Err(why) => why,
         };
-        if (table.separator == b'|' && is_log_line(&columns)) || (table.separator == b',' && splits_time(&columns)) {
+        if (table.separator == b'|' && is_log_line(&columns))
+            || has_access_time(&columns)
+            || (table.separator == b',' && splits_time(&columns))
+        {
             continue;
         }
         // Titles are padded to the width of the table, but name fewer columns.
@@ -399,6 +406,12 @@ fn is_log_line(cells: &[Column]) -> bool {
     cells.iter().any(|cell| {
         (has_clock(&cell.name) && !looks_like_time(&cell.name)) || (cell.name.contains('=') && !cell.name.contains('?'))
     })
+}
+
+/// Returns whether the first cell has other words before the time of an access log. The separators are then those of a user agent.
+fn has_access_time(cells: &[Column]) -> bool {
+    let after_bracket = cells[0].name.split_once(" [").and_then(|(_, rest)| rest.split_once("] "));
+    after_bracket.is_some_and(|(time, _)| looks_like_time(time))
 }
 
 /// Returns whether a comma is the decimal mark of a time with text after it, as in `20:15:03,123 INFO` of Python's logging and Log4j.

@@ -121,3 +121,79 @@ fn the_failures_of_real_load_tests_are_counted() {
         assert!(found.routes.iter().any(|route| route.ends_with("/cart/{id}")), "{name}: {found:?}");
     }
 }
+
+#[test]
+fn a_record_below_any_key_gives_the_same_result_as_without() {
+    let wrappers = [
+        r#"{"insertId":"a1","timestamp":"2027-01-01T00:00:00Z","resource":{"labels":{"pod_name":"p"}},"jsonPayload":RECORD}"#,
+        r#"{"_index":"logs","_id":"a0","_score":1.0,"_source":RECORD}"#,
+        r#"{"date":1797970503.12,"stream":"stdout","any.name":RECORD,"kubernetes":{"container_name":"c"}}"#,
+        r#"{"@timestamp":"2027-01-01 00:00:00.000","@message":RECORD}"#,
+        r#"{"_id":"a0","_source":{"@timestamp":"2027-01-01T00:00:00Z","host":"node-1","json":RECORD}}"#,
+    ];
+    let (table, mut compared, mut different) = (table(), 0, Vec::new());
+    for file in ["cases", "samples"].into_iter().flat_map(|directory| path(directory).read_dir().unwrap()) {
+        let file = file.unwrap().path();
+        let text = std::fs::read_to_string(&file).unwrap_or_default();
+        let row = table.iter().rfind(|row| file.ends_with(&row[0]));
+        let options = row.map_or("zone=+05:30", |row| row[1].as_str());
+        let is_object = |line: &str| serde_json::from_str::<serde_json::Map<_, _>>(line).is_ok();
+        // A document has many requests, and the line of a shipper has a wrapper already.
+        let is_record = |plan: Plan| {
+            plan.is_by_lines() && plan.has_event && !plan.layout.has_joins() && !plan.name.contains(" in ")
+        };
+        if !text.lines().all(is_object) || !all_options(options).recognise(text.as_bytes(), true).is_ok_and(is_record) {
+            continue;
+        }
+        let (_, original) = results(text.as_bytes(), options).unwrap();
+        for wrapper in wrappers {
+            let wrapped: String = text.lines().map(|line| wrapper.replace("RECORD", line) + "\n").collect();
+            let found = results(wrapped.as_bytes(), options);
+            if !found.as_ref().is_ok_and(|(_, found)| *found == original) {
+                different.push(format!("{} in {wrapper}:\n{found:?}\n{original:?}", file.display()));
+            }
+            compared += 1;
+        }
+    }
+    assert!(different.is_empty() && compared > 100, "{} of {compared}\n{}", different.len(), different.join("\n\n"));
+}
+
+#[test]
+fn an_object_is_the_record_only_if_it_has_the_whole_request() {
+    let time = r#""time":"2026-12-22T20:15:03Z""#;
+    let read = |line: String, options: &str| results(line.as_bytes(), options).map(|(_, found)| found.totals);
+    let failed = Ok(vec!["shop 1 1 20 20".to_owned()]);
+    let http = r#""http":{"url":"/a","status":200,"duration_ms":20}"#;
+    assert_eq!(read(format!(r#"{{{time},"service":"shop","error":"timeout",{http}}}"#), ""), failed);
+    let upstream = format!(r#""upstream":{{{time},"url":"/b","status":200,"duration_ms":20}}"#);
+    assert_eq!(read(format!(r#"{{{time},"service":"shop","path":"/a","status":502,{upstream}}}"#), ""), failed);
+    let untimed = r#""payload":{"res":{"statusCode":500},"duration_ms":20}"#;
+    assert_eq!(read(format!(r#"{{{time},"service":"shop",{untimed}}}"#), ""), failed);
+
+    let record = |status| format!(r#"{{{time},"service":"shop","status":{status},"duration_ms":20}}"#);
+    let change = format!(r#"{{"before":{},"after":{}}}"#, record(200), record(500));
+    let error = read(change.clone(), "").unwrap_err();
+    assert!(
+        error.contains("two objects could be the request") && error.contains("--value after.duration_ms"),
+        "{error}"
+    );
+    assert_eq!(read(change, "value=after.duration_ms app=after.service"), failed);
+}
+
+#[test]
+fn rows_above_another_header_of_a_w3c_log_are_never_dropped_silently() {
+    let log = "#Fields: date time s-ip cs-uri-stem sc-status\n2026-12-22 20:15:03 10.0.0.1 /a 200\n\
+               #Fields: date time s-ip cs-uri-stem sc-status time-taken\n2026-12-22 20:15:04 10.0.0.1 /a 200 20\n";
+    assert!(results(log.as_bytes(), "").unwrap_err().contains("the columns change"));
+}
+
+#[test]
+fn the_result_of_a_query_api_is_refused_with_a_command_that_converts_it() {
+    for document in [
+        r#"{"status":"success","data":{"resultType":"streams","result":[{"stream":{},"values":[["1","line"]]}]}}"#,
+        r#"{"results":[[{"field":"@timestamp","value":"2026-12-22 20:15:03.120"}]],"status":"Complete"}"#,
+        r#"{"tables":[{"columns":[{"name":"timestamp","type":"datetime"}],"name":"PrimaryResult","rows":[]}]}"#,
+    ] {
+        assert!(results(document.as_bytes(), "").unwrap_err().contains("run `jq "), "{document}");
+    }
+}

@@ -3,13 +3,15 @@
 //! Lines are unwrapped one by one, after an import has cut its input into requests. Every version therefore cuts at the same places.
 
 mod column;
+mod nested;
 mod prefix;
 mod record;
 
+pub use nested::Nested;
 pub use prefix::cri_part;
 pub use record::{DOCKER_LINE_BYTES, docker_part};
 
-use crate::cells::record::{CELLS, FILTER};
+use crate::cells::record::{CELLS, FILTER, shown};
 use crate::formats::table::Table;
 use crate::options::{FieldFilter, LabelField};
 use column::Column;
@@ -27,6 +29,8 @@ pub struct Wrapper {
     column: Option<Box<Column>>,
     record: Option<Record>,
     prefixes: Vec<Prefix>,
+    /// The innermost layer.
+    pub nested: Option<Nested>,
     /// The names of the wrapper's fields that are read as cells.
     pub cells: [Option<String>; CELLS],
     /// The condition for the cell [`FILTER`], if the wrapper supplies that cell.
@@ -96,7 +100,13 @@ impl Wrapper {
     }
 
     /// Returns the name of the wrapper for users.
-    pub fn name(&self) -> &'static str {
+    pub fn name(&self) -> String {
+        self.nested
+            .as_ref()
+            .map_or_else(|| self.outermost_name().to_owned(), |nested| format!("the field {}", shown(&nested.path)))
+    }
+
+    fn outermost_name(&self) -> &'static str {
         match self.record {
             _ if let Some(table) = self.table() => table.name(),
             Some(Record::Docker) => "a Docker json-file log",
@@ -123,7 +133,8 @@ impl Wrapper {
     /// Returns the line that the program wrote, which may be empty. The error is the message for a rejected line.
     #[inline]
     pub fn unwrap<'a>(&self, line: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<&'a [u8], &'static str> {
-        self.peel(line, scratch, |_, _| {})
+        let line = self.peel(line, scratch, |_, _| {})?;
+        Ok(self.nested.as_ref().map_or(line, |nested| nested.unwrap(line)))
     }
 
     /// Calls `each` with the name and the value of every field around a line.
@@ -136,7 +147,11 @@ impl Wrapper {
             Record::for_each_field(cell.as_deref().unwrap_or(line), each);
         }
         // A line that cannot be unwrapped is rejected, so its fields do not matter.
-        let _ = self.peel(line, &mut Vec::new(), |prefix, text| prefix.for_each_field(text, each));
+        let mut scratch = Vec::new();
+        let peeled = self.peel(line, &mut scratch, |prefix, text| prefix.for_each_field(text, each));
+        if let (Some(nested), Ok(line)) = (&self.nested, peeled) {
+            nested.for_each_field(line, each);
+        }
     }
 
     /// Returns whether any field of the wrapper is used for events.
@@ -164,7 +179,7 @@ impl Wrapper {
         self.filter.as_ref().is_some_and(|filter| !filter.matches(value()))
     }
 
-    /// Like [`Wrapper::unwrap`], and calls `each` with every prefix that the line has.
+    /// Removes all layers but [`Wrapper::nested`], and calls `each` with every prefix that the line has.
     #[inline]
     fn peel<'a>(
         &self,
