@@ -332,3 +332,47 @@ fn an_archive_counts_once_whether_or_not_it_is_compressed_and_whichever_version_
     }
     assert_eq!(hours(node), ["a 2026-12-22T20 100 5840", "b 2026-12-22T20 100 5840", "c 2026-12-22T20 4 2000"]);
 }
+
+#[test]
+fn a_damaged_log_gives_its_whole_lines() {
+    let line = |number: usize| {
+        format!(
+            "192.0.2.7 - - [22/Dec/2026:20:15:03 +0000] \"GET /cart/{number} HTTP/1.1\" 200 512 \"-\" \"curl\" 0.020\n"
+        )
+    };
+    let log: String = (0..5000).map(line).collect();
+    let gzip = |bytes: &[u8]| {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        std::io::Write::write_all(&mut encoder, bytes).unwrap();
+        encoder.finish().unwrap()
+    };
+    let after_zeros = |count: usize| [&vec![0; count], log.as_bytes()].concat();
+    let compressed = gzip(log.as_bytes());
+    let directory = tempfile::tempdir().unwrap();
+    for (name, bytes, counts, told) in [
+        ("few-zeros.log", after_zeros(100), 5000..=5000, ""),
+        ("many-zeros.log.gz", gzip(&after_zeros(3 << 20)), 5000..=5000, ""),
+        ("no-trailer.log.gz", compressed[..compressed.len() - 4].to_vec(), 5000..=5000, "is cut off"),
+        ("half.log.gz", compressed[..compressed.len() / 2].to_vec(), 2000..=3000, "is cut off"),
+        ("no-line-break.log", log.trim_end().into(), 5000..=5000, ""),
+        ("cut-number.log", log[..log.len() - 3].into(), 4999..=4999, "(cut)"),
+    ] {
+        let path = directory.path().join(name);
+        std::fs::write(&path, bytes).unwrap();
+        let output = hourmark(&["report", path.to_str().unwrap(), "-o", "json"]);
+        let total = serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()["total"].take();
+        assert!(total["count"].as_u64().is_some_and(|count| counts.contains(&count)), "{name}: {output:?}");
+        assert!(
+            total["min_ms"] == 20.0 && String::from_utf8_lossy(&output.stderr).contains(told),
+            "{name}: {output:?}"
+        );
+    }
+}
+
+#[test]
+fn a_request_for_the_server_as_a_whole_is_not_taken_for_a_gateways_rule() {
+    let file =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/cases/184-asterisk-is-taken-for-a-gateway.log");
+    let output = hourmark(&["report", file.to_str().unwrap()]);
+    assert!(output.status.success() && !format!("{output:?}").contains("gateway. "), "{output:?}");
+}

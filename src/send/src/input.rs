@@ -1,5 +1,6 @@
 //! Opens an input, detects its format, and converts it to one record per line.
 
+use super::cut::{CheckedEnd, UntilCut};
 use super::fields::Fields;
 use super::parquet::Rows;
 use super::pipe::{Stop, is_stop};
@@ -16,6 +17,10 @@ use std::sync::{Arc, OnceLock};
 
 /// A live input fails after this many lines without an event. Programs print other lines when they start.
 pub const LINES_WITHOUT_EVENT_MAX: usize = 100;
+
+/// After `copytruncate`, a program that does not append writes at its old position, so its log begins with zeros. They are skipped. Some
+/// binary formats begin with a few zeros too.
+const HOLE_START: [u8; 16] = [0; 16];
 
 /// Parquet is read from its end, so Parquet from a pipe is held in memory.
 const PIPED_PARQUET_BYTES_MAX: u64 = 256 << 20;
@@ -137,6 +142,9 @@ impl Input {
         let source = prefetched.map_or_else(|| ByteStream::open_until(path, stop), Ok);
         let ByteStream { mut reader, position, length, is_compressed } =
             source.map_err(|error| Failure::new(Exit::Usage, format!("cannot open {name}: {error}")))?;
+        if is_compressed {
+            reader = Box::new(UntilCut { reader, name: Some(name.clone()) });
+        }
         let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);
         let (head, recognised) = read_head(&mut reader, &name, fields).map_err(failed)?;
         let mut uncounted = Uncounted::Nothing;
@@ -153,7 +161,8 @@ impl Input {
             let is_cut = head.len() >= HEAD_BYTES
                 || (length.is_none() && memchr::memchr_iter(b'\n', &head).count() >= LINES_WITHOUT_EVENT_MAX);
             let plan = plan_or_failure(recognised, &name, fields, is_cut && !head.contains(&0))?;
-            (plan.unjoined_lines(Cursor::new(head).chain(reader)), plan)
+            let lines = plan.unjoined_lines(Cursor::new(head).chain(reader));
+            (if plan.layout.is_text_log() { Box::new(CheckedEnd::new(lines)) } else { lines }, plan)
         };
         let plan = fields.applied_to(plan)?;
         let change = Arc::<OnceLock<ColumnsChange>>::default();
@@ -179,7 +188,7 @@ impl Input {
 /// Reads the head of an input. The head of a live input ends with the first event whose fields are unambiguous.
 fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(Vec<u8>, Result<Plan, DetectError>)> {
     let (options, mut head, mut tried, mut has_told) = (fields.options(), Vec::new(), 0, false);
-    let mut wanted = HEAD_BYTES;
+    let (mut wanted, mut is_in_hole) = (HEAD_BYTES, false);
     loop {
         let missing = wanted - head.len();
         let (is_last, is_whole) = match reader.take(missing as u64).read_to_end(&mut head) {
@@ -189,6 +198,14 @@ fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(
             Err(_) if head.len() == tried || head.starts_with(PARQUET_MAGIC) => continue,
             Err(_) => (false, false),
         };
+        if is_in_hole || head.starts_with(&HOLE_START) {
+            let zeros = head.iter().take_while(|byte| **byte == 0).count();
+            head.drain(..zeros);
+            is_in_hole = head.is_empty();
+            if zeros > 0 && !is_whole {
+                continue;
+            }
+        }
         tried = head.len();
         let (recognised, lines) = (options.recognise(&head, is_whole), memchr::memchr_iter(b'\n', &head).count());
         match &recognised {

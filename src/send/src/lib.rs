@@ -17,6 +17,7 @@ mod beginning;
 mod buffer;
 mod chunk;
 mod contents;
+mod cut;
 mod encode;
 mod fields;
 mod flow;

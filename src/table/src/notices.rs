@@ -25,9 +25,11 @@ fn catch_all_route(app: &str, total: &Numbers, routes: &[(&str, &Numbers)]) -> O
     let path = path_of(busiest)?;
     let methods = routes.iter().filter(|(route, _)| path_of(route) == Some(path));
     let count: u128 = methods.clone().map(|(_, numbers)| u128::from(numbers.count)).sum();
-    // The app of an access log is the first segment of its paths.
+    // The app of an access log is the first segment of its paths. `OPTIONS *` and `PRI *` are requests for a server as a whole.
+    if path == app || matches!(*busiest, "OPTIONS *" | "PRI *") {
+        return None;
+    }
     let is_prefix = total.count >= PREFIX_COUNT_MIN
-        && path != app
         && if path == "/" { methods.count() > 1 } else { path.split('/').all(is_prefix_segment) };
     let is_dominant = 100 * count >= DOMINANT_PERCENT * u128::from(total.count);
     (is_dominant && (path.contains('*') || is_prefix)).then(|| {
