@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Why a delivery failed. The receiver may still have got the message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SendError {
-    /// For an operator. Contains no secret and no response body.
+    /// For an operator. Contains no secret, and of the response's body only a short reason.
     pub message: String,
     /// How long the receiver has asked to wait. The caller must limit it.
     pub retry_after: Option<Duration>,

@@ -21,8 +21,8 @@ use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use url::{Position, Url};
 
-/// A monitor reports a failure in a few words. A longer or slower body is ignored.
-const BODY_BYTES_MAX: usize = 256;
+/// A receiver reports a failure in a few sentences. A longer or slower body is ignored.
+const BODY_BYTES_MAX: usize = 4096;
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 /// For each address of a host, so that an unreachable one leaves time for the next. Allows two lost SYN packets.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -161,7 +161,9 @@ async fn exchange(
         let is_get = request.method() == Method::GET;
         let (head, body) = sender.send_request(request).await?.into_parts();
         let mut bytes = Bytes::new();
-        if is_get && let Ok(Ok(body)) = timeout(time_max, Limited::new(body, bytes_max).collect()).await {
+        if (is_get || !head.status.is_success())
+            && let Ok(Ok(body)) = timeout(time_max, Limited::new(body, bytes_max).collect()).await
+        {
             bytes = body.to_bytes();
         }
         Ok(Response::from_parts(head, bytes))

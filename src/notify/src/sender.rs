@@ -136,21 +136,47 @@ fn check_response(destination: &Destination, response: &Response<Bytes>, now: Ev
             _ => Ok(()),
         };
     }
+    let reason = reason_in(response.body());
     let is_rejected = match status {
-        // Webhooks commonly return 400 for a wrong signature, which ends when their owner installs the secret.
-        StatusCode::BAD_REQUEST => !matches!(destination, Destination::Webhook { .. }),
+        // These end when the owner installs the webhook's secret, turns the workflow on again, or changes a setting of the space.
+        StatusCode::BAD_REQUEST => {
+            !matches!(destination, Destination::Webhook { .. } | Destination::Teams { .. })
+                && reason.as_deref() != Some("FAILED_PRECONDITION")
+        }
         StatusCode::PAYLOAD_TOO_LARGE | StatusCode::UNPROCESSABLE_ENTITY => true,
         _ => false,
     };
     let advice = if status.is_redirection() { "; redirects are not followed, so use the final URL" } else { "" };
     Err(SendError {
-        message: format!("the receiver responded with {status}{advice}"),
+        message: match reason {
+            Some(reason) => format!("the receiver responded with {status} ({reason}){advice}"),
+            None => format!("the receiver responded with {status}{advice}"),
+        },
         retry_after: response
             .headers()
             .get(header::RETRY_AFTER)
             .and_then(|value| retry_after(value.to_str().ok()?, now)),
         is_rejected,
     })
+}
+
+/// Returns the code or the short message with which a receiver explains an error.
+///
+/// Anyone who can list receivers sees it, and a URL can lead to any server. So it must be plain words, which no token or address is.
+fn reason_in(body: &[u8]) -> Option<String> {
+    const REASON_BYTES_MAX: usize = 80;
+    let is_plain = |text: &&str| {
+        let is_allowed = |byte: u8| byte.is_ascii_alphabetic() || b" _.,'".contains(&byte);
+        (1..=REASON_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_allowed)
+    };
+    let Ok(json) = serde_json::from_slice::<serde_json::Value>(body) else {
+        // Slack's body is a code such as `channel_is_archived`.
+        let code = str::from_utf8(body).ok().map(str::trim).filter(|code| code.contains('_') && !code.contains(' '));
+        return code.filter(is_plain).map(str::to_owned);
+    };
+    // Those of Teams, Google Chat, PagerDuty and Discord.
+    let places = ["/error/code", "/error/status", "/errors/0", "/message"];
+    places.into_iter().filter_map(|place| json.pointer(place)?.as_str()).find(is_plain).map(str::to_owned)
 }
 
 /// Reads a number of seconds, or an HTTP date.

@@ -194,6 +194,37 @@ async fn an_alert_keeps_its_labels_when_the_cause_changes_and_always_has_an_end(
 }
 
 #[tokio::test]
+async fn a_message_is_dropped_only_if_a_retry_cannot_help_and_the_error_has_the_receivers_reason() {
+    let url = || URL.to_owned();
+    let turned_off =
+        r#"{"error":{"code":"WorkflowTriggerIsNotEnabled","message":"Could not execute workflow 'private'."}}"#;
+    for (destination, body, reason, is_rejected) in [
+        (Destination::Teams { url: url() }, turned_off, " (WorkflowTriggerIsNotEnabled)", false),
+        (Destination::Slack { url: url() }, "invalid_blocks", " (invalid_blocks)", true),
+        (
+            Destination::GoogleChat { url: url() },
+            r#"{"error":{"code":400,"status":"FAILED_PRECONDITION"}}"#,
+            " (FAILED_PRECONDITION)",
+            false,
+        ),
+        (
+            Destination::Discord { url: url() },
+            r#"{"message":"Invalid Form Body","code":50035}"#,
+            " (Invalid Form Body)",
+            true,
+        ),
+        (webhook(), r#"{"message":"the key is sk-12ab"}"#, "", false),
+    ] {
+        let (sender, mut server) = connected();
+        let (sent, _) =
+            tokio::join!(sender.test(&destination, DASHBOARD), server.respond_with("400 Bad Request", body));
+        let error = sent.unwrap_err();
+        let expected = format!("the receiver responded with 400 Bad Request{reason}");
+        assert_eq!((error.message, error.is_rejected), (expected, is_rejected));
+    }
+}
+
+#[tokio::test]
 async fn an_error_says_whether_and_when_to_retry_and_reveals_nothing() {
     let slack = Destination::Slack { url: URL.to_owned() };
     let webhook = webhook();
