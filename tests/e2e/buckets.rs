@@ -1,11 +1,13 @@
 //! What real buckets require of requests, against a stand-in for S3.
 
-use crate::support::{binary, serve};
+use crate::support::{binary, event, serve, single};
 use axum::Router;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use bytes::Bytes;
+use std::collections::BTreeMap;
 use std::process::Command;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 fn run(endpoint: &str, arguments: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String) {
     let mut command = Command::new(binary());
@@ -50,4 +52,69 @@ fn a_system_without_cas_is_told_so() {
     let endpoint = format!("https://{}", serve(Router::new()));
     let (code, error) = run(&endpoint, &["--list"], &[("SSL_CERT_FILE", "/dev/null")]);
     assert!(code == Some(2) && error.contains("SSL_CERT_FILE"), "{error}");
+}
+
+#[test]
+fn the_bucket_can_be_in_the_host_name_instead_of_the_path() {
+    let address =
+        serve(Router::new().fallback(async |uri: Uri| (StatusCode::FORBIDDEN, format!("path={}.", uri.path()))));
+    for (is_virtual, expected) in [("", "path=/bucket."), ("true", "path=/.")] {
+        let (_, error) =
+            run(&format!("http://{address}"), &["--list"], &[("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", is_virtual)]);
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+/// The objects by their keys. `None` stands for an archived one.
+type Objects = Arc<Mutex<BTreeMap<String, Option<Bytes>>>>;
+
+/// Serves a bucket whose archived objects give this status and code. Azure does not overwrite them either.
+fn archiving_bucket(objects: Objects, (status, code): (StatusCode, &'static str)) -> String {
+    serve(Router::new().fallback(async move |method: Method, uri: Uri, body: Bytes| {
+        let mut objects = objects.lock().unwrap();
+        let key = uri.path().trim_start_matches("/bucket").trim_start_matches('/').to_owned();
+        let is_archived = objects.get(&key) == Some(&None);
+        let (status, body) = match method {
+            Method::GET if key.is_empty() => {
+                let query = uri.query().unwrap().replace("%2F", "/");
+                let prefix = query.split('&').find_map(|pair| pair.strip_prefix("prefix=")).unwrap_or_default();
+                let entry = |key: &String| {
+                    format!("<Contents><Key>{key}</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>")
+                };
+                let listed: String = objects.keys().filter(|key| key.starts_with(prefix)).map(entry).collect();
+                (StatusCode::OK, format!("<ListBucketResult>{listed}</ListBucketResult>").into())
+            }
+            Method::DELETE => (StatusCode::NO_CONTENT, objects.remove(&key).map(|_| Bytes::new()).unwrap_or_default()),
+            _ if is_archived && (method == Method::GET || status == StatusCode::CONFLICT) => {
+                (status, format!("<Error><Code>{code}</Code></Error>").into())
+            }
+            Method::PUT => (StatusCode::OK, objects.insert(key, Some(body)).map(|_| Bytes::new()).unwrap_or_default()),
+            _ => objects.get(&key).cloned().flatten().map_or((StatusCode::NOT_FOUND, Bytes::new()), |body| (StatusCode::OK, body)),
+        };
+        (status, [("etag", "\"1\"")], body)
+    }))
+}
+
+#[test]
+fn a_backup_writes_archived_chunks_again() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.post_surely("archive", 1, &event("shop", "2026-11-22T20:15:03Z", "12"));
+    for refusal in [(StatusCode::FORBIDDEN, "InvalidObjectState"), (StatusCode::CONFLICT, "BlobArchived")] {
+        let objects = Objects::default();
+        let endpoint = format!("http://{}", archiving_bucket(objects.clone(), refusal));
+        let back_up = || run(&endpoint, &["--server", &node.http], &[]);
+        assert_eq!(back_up().0, Some(0));
+        objects
+            .lock()
+            .unwrap()
+            .iter_mut()
+            .filter(|(key, _)| key.starts_with("chunks/"))
+            .for_each(|(_, body)| *body = None);
+        let (code, told) = back_up();
+        assert!(code == Some(0) && told.contains("archived"), "{told}");
+        let (code, told) = back_up();
+        assert!(code == Some(0) && !told.contains("archived"), "{told}");
+    }
 }

@@ -5,6 +5,7 @@ use crate::error::Error;
 use crate::manifest::Manifest;
 use crate::name;
 use crate::run::{Context, TRANSFERS_MAX};
+use crate::target::Archived;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use hourmark_model::format::{Record, RestoreId};
@@ -32,7 +33,16 @@ pub async fn read_records(context: &Context, chunk: ChunkReference) -> Result<Ve
 
 /// Reads a file of a backup.
 pub async fn require(context: &Context, path: &str) -> Result<Bytes, Error> {
-    context.get(path).await?.ok_or_else(|| Error::Damaged { path: path.to_owned(), problem: "is missing".to_owned() })
+    let problem = match context.get(path).await {
+        Ok(Some(content)) => return Ok(content),
+        Ok(None) => "is missing",
+        // As a damaged file, it is written again by the next backup that needs it.
+        Err(Error::Target { source, .. }) if source.get_ref().is_some_and(|cause| cause.is::<Archived>()) => {
+            "is in an archive storage class; restore it in the bucket, and remove the lifecycle rule"
+        }
+        Err(error) => return Err(error),
+    };
+    Err(Error::Damaged { path: path.to_owned(), problem: problem.to_owned() })
 }
 
 /// Returns the name of the wanted backup if it exists, or that of the newest one.

@@ -10,6 +10,17 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use std::io;
 
+/// The cause of an error if a file exists, but its storage class does not allow to read it.
+#[derive(Debug, thiserror::Error)]
+#[error("the file is in an archive storage class")]
+pub struct Archived;
+
+impl From<Archived> for io::Error {
+    fn from(archived: Archived) -> io::Error {
+        io::Error::new(io::ErrorKind::PermissionDenied, archived)
+    }
+}
+
 /// The directory of the manifests.
 pub const BACKUPS: &str = "backups";
 /// The directory of the chunks.

@@ -4,7 +4,7 @@ use super::credentials::Settings;
 use super::location::Provider;
 use async_trait::async_trait;
 use bytes::Bytes;
-use hourmark_backup::target::{Listed, Target};
+use hourmark_backup::target::{Archived, Listed, Target};
 use object_store::aws::AmazonS3Builder;
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
@@ -81,8 +81,13 @@ impl Bucket {
 impl Target for Bucket {
     async fn put(&self, path: &str, content: Bytes) -> io::Result<()> {
         let path = self.locate(path)?;
-        self.store.put(&path, content.into()).await.map_err(convert)?;
-        Ok(())
+        let mut stored = self.store.put(&path, content.clone().into()).await;
+        // Azure does not overwrite an archived blob.
+        if stored.as_ref().is_err_and(is_archived) {
+            self.store.delete(&path).await.map_err(convert)?;
+            stored = self.store.put(&path, content.into()).await;
+        }
+        stored.map(drop).map_err(convert)
     }
 
     async fn get(&self, path: &str) -> io::Result<Option<Bytes>> {
@@ -90,6 +95,7 @@ impl Target for Bucket {
         match self.store.get(&path).await {
             Ok(object) => object.bytes().await.map(Some).map_err(convert),
             Err(Error::NotFound { .. }) => Ok(None),
+            Err(error) if is_archived(&error) => Err(Archived.into()),
             Err(error) => Err(convert(error)),
         }
     }
@@ -112,6 +118,12 @@ impl Target for Bucket {
 fn listed(object: &ObjectMeta) -> Option<Listed> {
     let modified_ms = u64::try_from(object.last_modified.timestamp_millis()).unwrap_or(0);
     Some(Listed { name: object.location.filename()?.to_owned(), modified_ms })
+}
+
+/// The codes of S3 and Azure are only in the text of the library's error.
+fn is_archived(error: &Error) -> bool {
+    let text = error.to_string();
+    text.contains("InvalidObjectState") || text.contains("BlobArchived")
 }
 
 /// The kind decides whether the call is retried.

@@ -78,6 +78,7 @@ fn address_variables(provider: Provider) -> Variables {
             ("endpoint", "AWS_ENDPOINT_URL_S3"),
             ("endpoint", "AWS_ENDPOINT_URL"),
             ("checksum_algorithm", "AWS_CHECKSUM_ALGORITHM"),
+            ("virtual_hosted_style_request", "AWS_VIRTUAL_HOSTED_STYLE_REQUEST"),
         ],
         Provider::Google => &[],
         Provider::Azure => &[("account_name", "AZURE_STORAGE_ACCOUNT"), ("endpoint", "AZURE_STORAGE_ENDPOINT")],
@@ -94,6 +95,7 @@ fn identity_variables(provider: Provider, identity: Principal) -> Variables {
         (Provider::S3, Principal::Instance) => &[
             ("web_identity_token_file", "AWS_WEB_IDENTITY_TOKEN_FILE"),
             ("role_arn", "AWS_ROLE_ARN"),
+            ("endpoint_url_sts", "AWS_ENDPOINT_URL_STS"),
             ("container_credentials_relative_uri", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
             ("container_credentials_full_uri", "AWS_CONTAINER_CREDENTIALS_FULL_URI"),
             ("container_authorization_token_file", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
@@ -117,7 +119,7 @@ fn identity_variables(provider: Provider, identity: Principal) -> Variables {
 fn check(setting: &str, value: &str) -> Result<(), &'static str> {
     let consists_of = |marks: &[u8]| value.bytes().all(|byte| byte.is_ascii_alphanumeric() || marks.contains(&byte));
     match setting {
-        "endpoint" if !(consists_of(b"-_.:/[]") && is_url(value)) => {
+        "endpoint" | "endpoint_url_sts" if !(consists_of(b"-_.:/[]") && is_url(value)) => {
             Err("must be a URL without credentials, such as https://storage.example.com:9000")
         }
         "region" | "account_name" if !consists_of(b"-_.") => Err("contains invalid characters"),

@@ -132,7 +132,8 @@ async fn back_up_and_prune(arguments: &Arguments, context: Context) -> Outcome {
     }));
     if chunks_repaired > 0 {
         summary.warnings.push(format!(
-            "replaced damaged chunks in the target: {chunks_repaired}; check its storage, and verify the older backups"
+            "replaced damaged chunks in the target, or archived ones: {chunks_repaired}; check its storage and its lifecycle \
+             rules, and verify the older backups"
         ));
     }
     if let Some(keep) = arguments.keep {
