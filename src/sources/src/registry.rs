@@ -39,6 +39,8 @@ struct Registered {
     schema_type: Option<String>,
     /// The schemas whose types it uses.
     references: Option<Vec<Reference>>,
+    /// Outside the default context, it begins with the context, as in `:.staging:requests-value`.
+    subject: Option<String>,
 }
 
 #[derive(Deserialize, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,7 +97,7 @@ impl Session<'_> {
             return self.get(&["schemas", "guids", &name], None).await;
         }
         // The subject tells the registry in which context to look. A producer may also name its subjects after the records.
-        match self.get(&["schemas", "ids", &name], Some(&format!("{topic}-value"))).await? {
+        match self.get(&["schemas", "ids", &name], Some(("subject", &format!("{topic}-value")))).await? {
             None => self.get(&["schemas", "ids", &name], None).await,
             found => Ok(found),
         }
@@ -103,7 +105,7 @@ impl Session<'_> {
 
     /// Returns each schema that `main` refers to, directly or not, once.
     async fn references(&self, main: &Registered) -> Result<Vec<String>, String> {
-        let mut wanted = main.references.clone().unwrap_or_default();
+        let mut wanted = self.references_of(main, main.subject.as_deref());
         let mut seen = BTreeSet::new();
         let mut schemas = Vec::new();
         let mut bytes = main.schema.len();
@@ -111,27 +113,44 @@ impl Session<'_> {
             if !seen.insert(reference.clone()) {
                 continue;
             }
-            let found =
-                self.get(&["subjects", &reference.subject, "versions", &reference.version.to_string()], None).await?;
+            // An ID also finds a soft-deleted schema, and what only such schemas refer to can be soft-deleted too.
+            let path = ["subjects", &reference.subject, "versions", &reference.version.to_string()];
+            let found = self.get(&path, Some(("deleted", "true"))).await?;
             let found = found.ok_or_else(|| {
-                format!("the registry lacks version {} of a subject that it refers to", reference.version)
+                format!(
+                    "the registry lacks version {} of a subject that it refers to; if the schemas are in a context, end \
+                     --schema-registry with /contexts/NAME",
+                    reference.version
+                )
             })?;
             bytes += found.schema.len();
             if seen.len() > REFERENCES_MAX || bytes > RESPONSE_BYTES_MAX {
                 return Err(format!("its references exceed the limit of {REFERENCES_MAX} schemas or 4 MiB"));
             }
-            wanted.extend(found.references.unwrap_or_default());
+            wanted.extend(self.references_of(&found, Some(&reference.subject)));
             schemas.push(found.schema);
         }
         Ok(schemas)
     }
 
+    /// Returns the references of a schema with this subject. One that names no context is in that of the schema.
+    fn references_of(&self, schema: &Registered, subject: Option<&str>) -> Vec<Reference> {
+        let context = subject.and_then(|subject| Some(subject.strip_prefix(":.")?.split_once(':')?.0));
+        let mut references = schema.references.clone().unwrap_or_default();
+        if let Some(context) = context.filter(|_| !self.url.contains("/contexts/")) {
+            for reference in references.iter_mut().filter(|reference| !reference.subject.starts_with(":.")) {
+                reference.subject.insert_str(0, &format!(":.{context}:"));
+            }
+        }
+        references
+    }
+
     /// Returns `None` if the registry lacks the schema.
-    async fn get(&self, path: &[&str], subject: Option<&str>) -> Result<Option<Registered>, String> {
+    async fn get(&self, path: &[&str], parameter: Option<(&str, &str)>) -> Result<Option<Registered>, String> {
         let mut url = address::parse(self.url)?;
         url.path_segments_mut().expect("an HTTP URL has a path").pop_if_empty().extend(path);
-        if let Some(subject) = subject {
-            url.query_pairs_mut().append_pair("subject", subject);
+        if let Some((name, value)) = parameter {
+            url.query_pairs_mut().append_pair(name, value);
         }
         let password = self.credentials.registry_password.as_ref().map_or("", Secret::reveal);
         let login = self.credentials.registry_user.as_ref().map(|user| STANDARD.encode(format!("{user}:{password}")));
@@ -167,6 +186,7 @@ fn read(status: u16, body: &[u8]) -> Result<Option<Registered>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn a_url_with_credentials_is_rejected_without_repeating_them() {
@@ -174,6 +194,35 @@ mod tests {
         assert_eq!(checked("https://localhost:8081/apis/ccompat/v7/"), Ok(()));
         for url in ["http://alice:hunter2@localhost", "http://localhost?token=hunter2", "alice:hunter2@localhost"] {
             assert!(!checked(url).unwrap_err().contains("hunter2"));
+        }
+    }
+
+    #[tokio::test]
+    #[allow(clippy::disallowed_methods, reason = "the stand-in for the registry needs a real socket")]
+    async fn references_are_found_in_the_context_of_their_schema_even_if_soft_deleted() {
+        let schema = |name: &str, field: &str| {
+            json!({"type": "record", "name": name, "fields": [{"name": "inner", "type": field}]}).to_string()
+        };
+        let respond = async move |uri: axum::http::Uri| {
+            let refers_to = |subject: &str| json!([{"name": subject, "subject": subject, "version": 1}]);
+            let found = match uri.to_string().as_str() {
+                "/schemas/ids/7?subject=requests-value" => {
+                    json!({"schema": schema("A", "B"), "subject": ":.eu:requests-value", "references": refers_to("b")})
+                }
+                "/subjects/:.eu:b/versions/1?deleted=true" => {
+                    json!({"schema": schema("B", "C"), "references": refers_to("c")})
+                }
+                "/subjects/:.eu:c/versions/1?deleted=true" => json!({"schema": schema("C", "long")}),
+                _ => return (axum::http::StatusCode::NOT_FOUND, json!({"error_code": 40401}).to_string()),
+            };
+            (axum::http::StatusCode::OK, found.to_string())
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let fields = [(REGISTRY.to_owned(), format!("http://{}", listener.local_addr().unwrap()))].into();
+        let registry = HttpRegistry(Environment::system(std::env::temp_dir()).unwrap());
+        tokio::select! {
+            _ = axum::serve(listener, axum::Router::new().fallback(respond)).into_future() => panic!("the stand-in has stopped"),
+            found = registry.schema(&fields, "requests", SchemaId::Number(7)) => assert_eq!(found.err(), None),
         }
     }
 
