@@ -101,12 +101,13 @@ impl Selector {
                 METRICS.iter().any(|known| known.name == metric && known.choice.is_some_and(|choice| choice.0 == label))
             }
         };
+        // Grafana's Metrics Drilldown adds this label to every selector.
+        const IGNORE_USAGE: &str = "__ignore_usage__";
         // Grafana writes this for "All".
         let is_wildcard = |matcher: &Matcher| matches!(matcher.op, MatchOp::Re(_)) && matcher.value == ".*";
-        let unmet = self
-            .others
-            .iter()
-            .filter(|matcher| matcher.name != NAME && !has_label(&matcher.name) && !is_wildcard(matcher));
+        let unmet = self.others.iter().filter(|matcher| {
+            ![NAME, IGNORE_USAGE].contains(&matcher.name.as_str()) && !has_label(&matcher.name) && !is_wildcard(matcher)
+        });
         let describe = |matcher: &Matcher| {
             let effect = if matcher.is_match("") { "excludes no events" } else { "selects nothing" };
             let advice = advice(RequestMetric::named(metric), &matcher.name);

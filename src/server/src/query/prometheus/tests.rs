@@ -182,6 +182,7 @@ async fn what_is_read_otherwise_than_written_has_a_warning() {
     );
     assert!(warning("hourmark_response").await.as_str().unwrap().contains("hourmark_responses"));
     assert_eq!(warning("sum_over_time(hourmark_responses[2h])").await, Value::Null);
+    assert_eq!(warning(r#"hourmark_responses{__ignore_usage__=""}"#).await, Value::Null);
     for (query, expected) in [
         (r#"hourmark_responses{version!="7"}"#, "no label version, so its matcher excludes no events"),
         (r#"hourmark_responses{version="7"}"#, "no label version, so its matcher selects nothing"),
