@@ -133,7 +133,7 @@ fn the_demo_reports_the_failover_that_the_api_shows() {
         let address = format!("127.0.0.1:{}", u64::from(port) + 10 * (node - 1));
         eventually(path, || request(&address, "GET", path, &[], &[]).filter(|response| response.status == 200)).body
     };
-    after("type `kill 1`");
+    after("type `kill 2`");
     assert_eq!(get(1, "/v1/cluster")["partitions"].as_array().unwrap().len(), 3);
     let checkout = |node| get(node, "/v1/apps?prefix=checkout")["apps"][0].clone();
     let (partition, leader) =

@@ -50,7 +50,7 @@ Examples:
   hourmark dev -- --max-future off
 
 The nodes serve HTTP on ports 3600, 3610, 3620 and so on. Each node uses the next port for cluster traffic. To see how the cluster \
-handles a failure, type `kill 1` and later `start 1`. The command reports who takes over, and how long writes pause. Without a \
+handles a failure, type `kill 2` and later `start 2`. The command reports who takes over, and how long writes pause. Without a \
 terminal, it reads no input, and prints how to restart a node whose process was killed.")]
 pub struct Arguments {
     /// Load a week of generated data for a small shop, keep sending live traffic, and stage an incident. The data is always temporary

@@ -42,8 +42,9 @@ impl Prompt {
 
 /// The lines of a banner that invite a failover.
 pub fn hint(nodes: usize) -> &'static str {
+    // The first node serves the dashboard and the suggested commands.
     if nodes >= 3 {
-        "Watch a failover: type `kill 1` here to kill node-1, and later `start 1`.\n"
+        "Watch a failover: type `kill 2` here to kill node-2, and later `start 2`.\n"
     } else {
         "Type `kill 1` here to kill node-1, and `start 1` to start it again.\n"
     }
