@@ -144,7 +144,7 @@ fn every_result_of_a_switched_app_says_so_after_switching_back_and_after_a_resto
         let flags = [&top["total"], &top["apps"][0], &top["apps"][1]].map(|row| row["from_buckets"].as_bool());
         assert_eq!(flags, [Some(true), Some(true), None], "{top}");
 
-        let promql = "/api/v1/query?time=2027-01-05T09:00:00Z&query=hourmark_requests_total";
+        let promql = "/api/v1/query?time=2027-01-05T09:00:00Z&query=increase(hourmark_requests_total%5B2h%5D)";
         assert!(node.query(promql)["warnings"].to_string().contains("from_buckets"));
         for command in ["query node-json", "top", "export"] {
             let range = ["--from", "2027-01-05", "--to", "2027-01-06", "--server", &node.http];

@@ -459,8 +459,8 @@ pub const SETTINGS: &[Setting] = &[
         name: "checkpoint_interval",
         what: "How often an aggregator records its progress in the log, if it has made any.",
         why: "With the default, a new leader aggregates at most two seconds of events again. With tens of thousands of \
-              apps this grows to six seconds, because each app in a checkpoint costs time. Longer intervals save \
-              little.",
+              apps this grows to six seconds, because each app in a checkpoint costs time. With labels and trace IDs, a longer \
+              interval writes much less, because each checkpoint has every active series.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(|config| &mut config.base.checkpoint_interval, Duration::from_millis(50)..=MINUTE),

@@ -11,7 +11,7 @@
 use super::window_table::WindowTable;
 
 /// A table may take this many times as much memory as its checkpoint may have bytes. The node's budget for checkpoints allows for that.
-const MEMORY_FACTOR: usize = 8;
+const MEMORY_FACTOR: usize = 6;
 
 /// A table of a few events already takes some of this memory, so a lower limit would save nothing.
 const MEMORY_BYTES_MIN: usize = 64 << 10;
