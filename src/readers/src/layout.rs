@@ -57,7 +57,11 @@ impl Layout {
 
     /// Also reads the weight of each event from this field or column, if one is given. Where it is missing, the weight is 1.
     pub fn with_weights(mut self, field: Option<&str>) -> Layout {
-        let Some(field) = field else { return self };
+        let Some(mut field) = field else { return self };
+        if let Some(nested) = self.reader.as_mut().and_then(|reader| reader.wrapper.as_mut()?.nested.as_mut()) {
+            field = nested.inner_name(field).unwrap_or(field);
+            nested.inherited.push(field.to_owned());
+        }
         match self.mapped_mut().map(|mapped| &mut mapped.shape) {
             Some(Shape::Table(table)) => table.use_weights(field),
             Some(Shape::Objects(objects)) => objects.use_weights(field),

@@ -30,6 +30,9 @@ struct Reading {
     choice: Choice,
 }
 
+/// The readings of a whole line, if it has one, and of the record within it.
+type Unwrapping = (Option<Reading>, Reading);
+
 impl Head<'_> {
     /// Returns the plan for the records below a key, or `None` if each line is the record.
     pub(super) fn nested(&self) -> Option<Result<Plan, DetectError>> {
@@ -43,12 +46,10 @@ impl Head<'_> {
         };
         let has_messages = whole.as_ref().is_some_and(|whole| whole.choice.has_messages);
         let mut wrapper = outer.cloned().unwrap_or_default();
-        wrapper.nested = Some(Nested { path: record.path.clone(), has_messages });
-        // A service that the wrapper names is a better app than one that is guessed from a path or a host.
-        let is_app_given = self.options.mapping.app.is_some() || self.options.mapping.fixed_app.is_some();
-        if !is_app_given && record.service().is_none() && record.choice.tool.is_none() {
-            let service = whole.as_ref().and_then(Reading::service).filter(|name| !name.starts_with(&record.path));
-            wrapper.cells[APP] = wrapper.cells[APP].take().or(service.map(str::to_owned));
+        wrapper.nested = Some(Nested::new(&record.path, has_messages));
+        if self.options.mapping.app.is_none() && self.options.mapping.fixed_app.is_none() {
+            let app = whole.as_ref().and_then(|whole| record.app_in(whole));
+            wrapper.cells[APP] = wrapper.cells[APP].take().or(app.map(str::to_owned));
         }
         let head =
             Head { bytes: Cow::Borrowed(self.original_lines()), steps: self.steps.clone(), wrapped: None, ..*self };
@@ -56,7 +57,7 @@ impl Head<'_> {
     }
 
     /// Returns the readings of the whole line and of its record, if they differ. `None` if the first `count` lines have no request.
-    fn find_record(&self, count: usize) -> Option<Result<Option<(Option<Reading>, Reading)>, DetectError>> {
+    fn find_record(&self, count: usize) -> Option<Result<Option<Unwrapping>, DetectError>> {
         let lines = || self.lines().take(count);
         let has_object = |line: &[u8]| memchr::memrchr(b'{', line).is_some_and(|at| at > 0);
         if !lines().any(has_object) {
@@ -64,10 +65,7 @@ impl Head<'_> {
         }
         let columns = objects::columns(lines())?;
         // Some programs write dots into the names of flat fields.
-        let is_object = |path: &str| {
-            let nested = Nested { path: path.to_owned(), has_messages: false };
-            lines().any(|line| nested.unwrap(line).len() < line.len())
-        };
+        let is_object = |path: &str| lines().any(|line| Nested::new(path, false).object(line).is_some());
         let whole = Reading::of("", &columns, self.options);
         let mut record: Option<Reading> = None;
         loop {
@@ -172,10 +170,25 @@ impl Reading {
 
     /// Returns whether it has what a part of a record lacks.
     fn is_whole(&self) -> bool {
-        self.choice.tool.is_some()
-            || self.choice.columns[TIME].is_some()
-            || self.choice.has_messages
-            || self.service().is_some()
+        self.is_logged_alone() || self.service().is_some()
+    }
+
+    fn is_logged_alone(&self) -> bool {
+        self.choice.tool.is_some() || self.choice.columns[TIME].is_some() || self.choice.has_messages
+    }
+
+    /// Returns the field of the whole line that is a better app than the record's own.
+    fn app_in<'w>(&self, whole: &'w Reading) -> Option<&'w str> {
+        // In an object such as `rpc`, the service is the one that was called.
+        if self.choice.tool.is_some() || (self.service().is_some() && self.is_logged_alone()) {
+            return None;
+        }
+        let is_outside = |name: &&str| within(name, &self.path).is_none();
+        let has_path_as_app = self.name_of(self.choice.columns[APP]).and_then(role_of) == Some(Role::Route);
+        let is_container = |name: &&str| name.ends_with("container_name") || name.ends_with("container.name");
+        let names = whole.columns.iter().map(|column| column.name.as_str());
+        let container = names.filter(is_outside).find(is_container).filter(|_| has_path_as_app);
+        whole.service().filter(is_outside).or(container)
     }
 
     fn has_request(&self) -> bool {

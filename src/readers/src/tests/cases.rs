@@ -181,6 +181,32 @@ fn an_object_is_the_record_only_if_it_has_the_whole_request() {
 }
 
 #[test]
+fn a_record_takes_from_its_wrapper_what_it_lacks() {
+    let time = r#""time":"2026-12-22T20:15:03Z""#;
+    let request = r#""path":"/a","status":200,"duration_ms":5"#;
+    let read = |lines: String| results(lines.as_bytes(), "").unwrap().1.totals;
+    let line = |outer: &str| format!("{{{time},{outer}\"data\":{{\"service\":\"shop\",{request}}}}}\n");
+    assert_eq!(read(line("").repeat(300) + &line(r#""error":"timeout","#)), ["shop 301 1 1505 5"]);
+
+    let sampled = line(r#""samplerate":10,"#);
+    let plan = all_options("").recognise(sampled.as_bytes(), true).unwrap();
+    let mut weights = Vec::new();
+    let layout = plan.layout.with_weights(Some("samplerate"));
+    layout.for_each_named(sampled.as_bytes(), |event, _| weights.push(event.details.weight.get()));
+    assert_eq!(weights, [10]);
+
+    for outer in ["service", "app"] {
+        let call = format!(r#"{{{time},"{outer}":"shop","rpc":{{"service":"cart.v1.Cart",{request}}}}}"#);
+        assert_eq!(read(call), ["shop 1 0 5 5"]);
+    }
+    let pod = r#""kubernetes":{"container_name":"shop","host":"node-1"}"#;
+    assert_eq!(
+        read(format!(r#"{{{time},"log":{{"level":"info","msg":"request",{request}}},{pod}}}"#)),
+        ["shop 1 0 5 5"]
+    );
+}
+
+#[test]
 fn rows_above_another_header_of_a_w3c_log_are_never_dropped_silently() {
     let log = "#Fields: date time s-ip cs-uri-stem sc-status\n2026-12-22 20:15:03 10.0.0.1 /a 200\n\
                #Fields: date time s-ip cs-uri-stem sc-status time-taken\n2026-12-22 20:15:04 10.0.0.1 /a 200 20\n";

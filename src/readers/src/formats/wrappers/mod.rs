@@ -133,8 +133,9 @@ impl Wrapper {
     /// Returns the line that the program wrote, which may be empty. The error is the message for a rejected line.
     #[inline]
     pub fn unwrap<'a>(&self, line: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<&'a [u8], &'static str> {
-        let line = self.peel(line, scratch, |_, _| {})?;
-        Ok(self.nested.as_ref().map_or(line, |nested| nested.unwrap(line)))
+        let Some(nested) = &self.nested else { return self.peel(line, scratch, |_, _| {}) };
+        *scratch = nested.record(self.peel(line, scratch, |_, _| {})?);
+        Ok(scratch)
     }
 
     /// Calls `each` with the name and the value of every field around a line.
