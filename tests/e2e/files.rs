@@ -348,8 +348,12 @@ fn a_damaged_log_gives_its_whole_lines() {
     };
     let after_zeros = |count: usize| [&vec![0; count], log.as_bytes()].concat();
     let compressed = gzip(log.as_bytes());
+    let rows = "2026-12-22T20:15:03Z,shop,20\n".repeat(4);
+    let cut_table = gzip(format!("timestamp,app,duration_ms\n{}", &rows[..rows.len() - 2]).as_bytes());
     let directory = tempfile::tempdir().unwrap();
     for (name, bytes, counts, told) in [
+        ("one-zero.log", after_zeros(1), 5000..=5000, ""),
+        ("cut-row.csv.gz", cut_table[..cut_table.len() - 8].to_vec(), 3..=3, "is cut off"),
         ("few-zeros.log", after_zeros(100), 5000..=5000, ""),
         ("many-zeros.log.gz", gzip(&after_zeros(3 << 20)), 5000..=5000, ""),
         ("no-trailer.log.gz", compressed[..compressed.len() - 4].to_vec(), 5000..=5000, "is cut off"),

@@ -1,7 +1,10 @@
 //! Reads an input that was cut off, as after a killed load test or in a copy of a log that is being written.
 
 use hourmark_console::process::tell;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, Cursor, ErrorKind, Read};
+
+/// A longer line is a document, which must not be held in memory. Its reader notices a cut itself.
+const UNFINISHED_BYTES_MAX: usize = 1 << 20;
 
 /// Enough for the ends of several lines.
 const TAIL_BYTES: usize = 4096;
@@ -12,23 +15,52 @@ const EARLIER_LINES_MIN: usize = 2;
 /// Makes a number invalid, and shows in the error why.
 const CUT_MARK: &[u8] = b"(cut)";
 
-/// Ends a compressed stream where it is cut off, with a warning.
+/// Ends a compressed stream before the line in which it is cut off, with a warning.
 pub struct UntilCut {
-    pub reader: Box<dyn Read + Send>,
-    /// The name of the input; `None` after the cut.
-    pub name: Option<String>,
+    reader: Box<dyn Read + Send>,
+    /// The name of the input; `None` after its end.
+    name: Option<String>,
+    whole_lines: Cursor<Vec<u8>>,
+    unfinished: Vec<u8>,
+}
+
+impl UntilCut {
+    pub fn new(reader: Box<dyn Read + Send>, name: &str) -> UntilCut {
+        UntilCut { reader, name: Some(name.to_owned()), whole_lines: Cursor::default(), unfinished: Vec::new() }
+    }
+
+    /// Makes the first `count` unfinished bytes readable.
+    fn release(&mut self, count: usize) {
+        let rest = self.unfinished.split_off(count);
+        self.whole_lines = Cursor::new(std::mem::replace(&mut self.unfinished, rest));
+    }
 }
 
 impl Read for UntilCut {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let Some(name) = &self.name else { return Ok(0) };
-        match self.reader.read(buffer) {
-            Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
-                tell(format_args!("warning: {name} is cut off, so only the lines before the cut are read"));
-                self.name = None;
-                Ok(0)
+        loop {
+            let count = self.whole_lines.read(buffer)?;
+            let Some(name) = self.name.as_ref().filter(|_| count == 0 && !buffer.is_empty()) else { return Ok(count) };
+            let held = self.unfinished.len();
+            match self.reader.read(buffer) {
+                Ok(0) => {
+                    self.name = None;
+                    self.release(held);
+                }
+                Ok(count) => {
+                    self.unfinished.extend_from_slice(&buffer[..count]);
+                    match memchr::memrchr(b'\n', &buffer[..count]) {
+                        Some(last) => self.release(held + last + 1),
+                        None if held > UNFINISHED_BYTES_MAX => self.release(held + count),
+                        None => {}
+                    }
+                }
+                Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
+                    tell(format_args!("warning: {name} is cut off, so only the lines before the cut are read"));
+                    self.name = None;
+                }
+                Err(error) => return Err(error),
             }
-            other => other,
         }
     }
 }
@@ -107,7 +139,7 @@ mod tests {
         ] {
             let text = format!("first line\n{earlier}{last}");
             let mut read = String::new();
-            CheckedEnd::new(Box::new(io::Cursor::new(text.clone()))).read_to_string(&mut read).unwrap();
+            CheckedEnd::new(Box::new(Cursor::new(text.clone()))).read_to_string(&mut read).unwrap();
             assert_eq!(read, if is_cut { text + "(cut)" } else { text });
         }
     }

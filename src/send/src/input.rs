@@ -18,9 +18,8 @@ use std::sync::{Arc, OnceLock};
 /// A live input fails after this many lines without an event. Programs print other lines when they start.
 pub const LINES_WITHOUT_EVENT_MAX: usize = 100;
 
-/// After `copytruncate`, a program that does not append writes at its old position, so its log begins with zeros. They are skipped. Some
-/// binary formats begin with a few zeros too.
-const HOLE_START: [u8; 16] = [0; 16];
+/// This many bytes tell a hole from the zeros that some binary formats and encodings begin with.
+const HOLE_PROOF_BYTES: usize = 16;
 
 /// Parquet is read from its end, so Parquet from a pipe is held in memory.
 const PIPED_PARQUET_BYTES_MAX: u64 = 256 << 20;
@@ -143,7 +142,7 @@ impl Input {
         let ByteStream { mut reader, position, length, is_compressed } =
             source.map_err(|error| Failure::new(Exit::Usage, format!("cannot open {name}: {error}")))?;
         if is_compressed {
-            reader = Box::new(UntilCut { reader, name: Some(name.clone()) });
+            reader = Box::new(UntilCut::new(reader, &name));
         }
         let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);
         let (head, recognised) = read_head(&mut reader, &name, fields).map_err(failed)?;
@@ -185,6 +184,13 @@ impl Input {
     }
 }
 
+/// After `copytruncate`, a program that does not append writes at its old position, so its log begins with zeros.
+fn starts_with_hole(head: &[u8]) -> bool {
+    let zeros = head.iter().take(HOLE_PROOF_BYTES).take_while(|byte| **byte == 0).count();
+    let is_text = |after: &[u8]| after.iter().all(|byte| *byte == b' ' || byte.is_ascii_graphic());
+    zeros == HOLE_PROOF_BYTES || (zeros > 0 && head.get(zeros..zeros + HOLE_PROOF_BYTES).is_some_and(is_text))
+}
+
 /// Reads the head of an input. The head of a live input ends with the first event whose fields are unambiguous.
 fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(Vec<u8>, Result<Plan, DetectError>)> {
     let (options, mut head, mut tried, mut has_told) = (fields.options(), Vec::new(), 0, false);
@@ -198,7 +204,7 @@ fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(
             Err(_) if head.len() == tried || head.starts_with(PARQUET_MAGIC) => continue,
             Err(_) => (false, false),
         };
-        if is_in_hole || head.starts_with(&HOLE_START) {
+        if is_in_hole || starts_with_hole(&head) {
             let zeros = head.iter().take_while(|byte| **byte == 0).count();
             head.drain(..zeros);
             is_in_hole = head.is_empty();
