@@ -64,7 +64,8 @@ pub fn explain(is_split: bool) -> String {
         "With this setting, new events with the label environment count for {name}. Stored events keep their apps. \
          The old names are not reported as silent.\n\
          The scopes and quotas of keys, the limit of apps and retention rules apply to the new names; \
-         check `hourmark key list`."
+         check `hourmark key list`.\n\
+         Apps that count from histograms must be switched again under their new names; check `hourmark otlp list`."
     )
 }
 

@@ -4,6 +4,7 @@ use crate::alert_targets::{self, warn_of_unmatched};
 use crate::confirm::new_key;
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::{Range, describe_apps};
+use crate::queries::notes;
 use hourmark_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
@@ -158,6 +159,11 @@ impl Listing {
             Format::Csv => csv(&list),
             Format::Json => json(&list),
         })?;
+        if format == Format::Csv
+            && lines(&list).iter().any(|line| line.budget.is_some_and(|budget| budget.from_buckets))
+        {
+            tell(notes::FROM_BUCKETS);
+        }
         list.cut.iter().for_each(|cut| tell(self.range.clock().cut(cut)));
         self.range.tell_if_empty();
         warn_of_unmatched(

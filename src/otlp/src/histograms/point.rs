@@ -154,6 +154,10 @@ impl Point<'_> {
         let last = buckets.len() - 1;
         let max_ns = self.max.and_then(|max| within(&buckets[last], max * unit_ns));
         buckets[last].high_ns = max_ns.unwrap_or(buckets[last].high_ns);
+        // Nothing would bound the slowest requests.
+        if buckets[last].high_ns == ResponseTime::MAX.0 && max_ns.is_none() && sum_ns.is_none() {
+            return Err(Flaw::Invalid);
+        }
         let min_ns = self.min.and_then(|min| within(&buckets[0], min * unit_ns));
         buckets[0].low_ns = min_ns.unwrap_or(buckets[0].low_ns);
 

@@ -182,6 +182,7 @@ fn an_absurd_point_is_rejected_with_its_reason() {
         (Point { counts: vec![2, 0], ..valid.clone() }, Flaw::Invalid),
         (Point { counts: vec![2, 0, 0], bounds: vec![10.0, 1001.0], ..valid.clone() }, Flaw::TooWide),
         (Point { sum: Some(f64::NAN), ..valid.clone() }, Flaw::Invalid),
+        (Point { sum: None, max: None, counts: vec![0, 2], bounds: vec![1.0], ..valid.clone() }, Flaw::Invalid),
         (Point { sum: Some(-1.0), ..valid.clone() }, Flaw::Invalid),
         (Point { sum: Some(1e300), ..valid.clone() }, Flaw::Invalid),
         (Point { exponential: with_scale(i32::MIN, 0), ..valid.clone() }, Flaw::Invalid),
