@@ -30,6 +30,7 @@ mod keys;
 mod labels;
 mod logs;
 mod manual;
+mod mcp;
 mod operation;
 mod otlp;
 mod query_commands;

@@ -320,6 +320,10 @@ impl Node {
         let admin = hourmark_server::admin::endpoints(Arc::new(source), metrics);
         let stored_settings = Arc::new(StoredSettings { cluster: cluster.clone(), current: current.clone() });
 
+        let queries = hourmark_server::query::endpoints(query.clone());
+        let incidents = hourmark_server::incidents::endpoints(incidents, query.clone());
+        let mcp = hourmark_server::mcp::endpoints(queries.routes.clone().merge(incidents.routes.clone()), query);
+
         // Clients are let in last, when the gate knows the cluster's keys and every part runs.
         gate.enter(&cluster);
         kafka.serve(&cluster, &host, &intake, &gate, otlp.span_rules());
@@ -328,8 +332,9 @@ impl Node {
             exports,
             hourmark_server::admin::otlp_endpoints(otlp),
             hourmark_server::kafka::endpoints(cluster.node_id().0, kafka.bad_records.clone()),
-            hourmark_server::query::endpoints(query.clone()),
-            hourmark_server::incidents::endpoints(incidents, query),
+            queries,
+            incidents,
+            mcp,
             admin,
             hourmark_server::admin::warning_endpoints(warnings),
             hourmark_server::admin::replica_endpoints(Arc::new(positions::Positions(cluster.clone()))),

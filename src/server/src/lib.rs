@@ -2,7 +2,7 @@
 //!
 //! [`http`] is the server itself: connections, limits, compression, CORS and error responses. Every request then passes the gate in
 //! [`access`], which checks its API key. The other modules each provide a group of routes as [`http::Endpoints`]: [`ingest`], [`query`],
-//! [`incidents`], [`admin`], [`backup`] and [`dashboard`]. A handler translates between HTTP and the crate that does the work.
+//! [`incidents`], [`admin`], [`backup`], [`mcp`] and [`dashboard`]. A handler translates between HTTP and the crate that does the work.
 
 pub mod access;
 pub mod admin;
@@ -12,6 +12,7 @@ pub mod http;
 pub mod incidents;
 pub mod ingest;
 pub mod kafka;
+pub mod mcp;
 pub mod query;
 #[cfg(test)]
 mod tests;

@@ -14,8 +14,8 @@ static DOCUMENT: OnceLock<Value> = OnceLock::new();
 /// Panics if the answer does not match the description. `fetch` reads the description from the node, if that serves it
 /// already.
 pub fn check(method: &str, path: &str, answer: &Answer, fetch: impl FnOnce() -> Option<Value>) {
-    // Prometheus describes its own API.
-    if path.starts_with("/api/v1/") {
+    // Prometheus and the Model Context Protocol describe their own APIs.
+    if path.starts_with("/api/v1/") || path == "/mcp" {
         return;
     }
     let document = match DOCUMENT.get() {

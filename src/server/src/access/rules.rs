@@ -1,6 +1,6 @@
 //! What each route needs of a key.
 
-use crate::http::is_ingest;
+use crate::http::{MCP_PATH, is_ingest};
 use axum::http::Method;
 use hourmark_auth::{Account, Right};
 use hourmark_backup::protocol;
@@ -53,7 +53,8 @@ impl Requirement {
             (&Method::GET | &Method::HEAD | &Method::POST, _) if is_below("/api/v1") => {
                 Requirement::ForItsApps(Right::Read)
             }
-            (&Method::GET | &Method::HEAD, "/v1/events") => Requirement::ForItsApps(Right::Read),
+            // A client tries other methods too, and must learn that they do not exist.
+            (_, MCP_PATH) | (&Method::GET | &Method::HEAD, "/v1/events") => Requirement::ForItsApps(Right::Read),
             (&Method::GET | &Method::HEAD, "/healthz") => Requirement::Nothing,
             (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/startupz" | "/openapi.json") => Requirement::AnyKey,
             (

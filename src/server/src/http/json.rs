@@ -10,13 +10,25 @@ const BODY_BYTES_MAX: usize = 8 << 20;
 
 /// Reads a body. It must say that it is JSON, which a form on a foreign page cannot.
 pub async fn read_json<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, Problem> {
+    read_json_within(headers, body, BODY_BYTES_MAX).await
+}
+
+/// Like [`read_json`] with another limit, which must be whole KiB.
+pub(crate) async fn read_json_within<T: DeserializeOwned>(
+    headers: &HeaderMap,
+    body: Body,
+    bytes_max: usize,
+) -> Result<T, Problem> {
     let media_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
     if !media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case("application/json")) {
         let detail = "the body must be JSON: send it with Content-Type: application/json";
         return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail));
     }
-    let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
-    let bytes = bytes.map_err(|_| Problem::bad_parameter("body", "is incomplete, or larger than 8 MiB"))?;
+    let bytes = axum::body::to_bytes(body, bytes_max).await;
+    let limit =
+        || if bytes_max >= 1 << 20 { format!("{} MiB", bytes_max >> 20) } else { format!("{} KiB", bytes_max >> 10) };
+    let bytes =
+        bytes.map_err(|_| Problem::bad_parameter("body", format!("is incomplete, or larger than {}", limit())))?;
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
     serde_json::from_slice(bytes).map_err(|error| Problem::bad_parameter("body", without_value(&error.to_string())))
 }

@@ -34,6 +34,8 @@ pub(crate) use compression::Uncompressed;
 pub use error::{PROBLEM_MEDIA_TYPE, Problem};
 pub use gate::{Gate, Peer};
 pub use json::read_json;
+pub(crate) use json::read_json_within;
+pub(crate) use kind::MCP_PATH;
 pub(crate) use kind::is_ingest;
 pub use limits::{Limits, REQUEST_TIMEOUT};
 pub use negotiation::weight;

@@ -247,7 +247,8 @@ fn banner(plans: &[Plan], program: &str, age: u64, hint: &str) -> String {
          List the incidents, and show the error budget of checkout:\n  {program} incidents --server {url}\n  \
          {program} slo list checkout --server {url}\n\
          Rank the routes of checkout:\n  {program} top --app checkout --group-by route --last 10m --server {url}\n\
-         Show the partition and the leader of each app:\n  {program} apps --server {url}\n\n\
+         Show the partition and the leader of each app:\n  {program} apps --server {url}\n\
+         Let an AI assistant ask, through this MCP server:\n  {url}/mcp\n\n\
          {hint}Ctrl-C stops all nodes and deletes the data.\n",
         addresses = super::banner::addresses(plans),
         age = age / MINUTE,

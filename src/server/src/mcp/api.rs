@@ -1,0 +1,132 @@
+//! Reads the HTTP API within the node. The handlers get the caller's key, so they apply its scope and its limits as they always do.
+
+use super::page::quoted;
+use crate::http::Routes;
+use axum::Router;
+use axum::body::Body;
+use axum::http::{Extensions, Request};
+use hourmark_auth::Account;
+use hourmark_model::domain::EventTime;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// How many apps are compared with an unknown name, and how many of them are suggested.
+const COMPARED_APPS: &str = "1000";
+const SUGGESTED_APPS_MAX: usize = 3;
+const SIMILARITY_MIN: f64 = 0.75;
+
+/// The arguments of a tool, by the names of the API's parameters.
+#[derive(Debug, Clone, Default)]
+pub struct Parameters(BTreeMap<&'static str, String>);
+
+/// The API as one caller sees it.
+pub struct Api {
+    routes: Routes,
+    account: Option<Arc<Account>>,
+    /// When the request has arrived.
+    pub now: EventTime,
+}
+
+/// An error response of the API.
+pub struct Refusal {
+    /// The parameter that it blames, if any.
+    pub parameter: Option<String>,
+    /// For the assistant.
+    pub text: String,
+}
+
+impl From<Refusal> for String {
+    fn from(refusal: Refusal) -> String {
+        refusal.text
+    }
+}
+
+impl Parameters {
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    pub fn with(mut self, name: &'static str, value: impl ToString) -> Parameters {
+        self.0.insert(name, value.to_string());
+        self
+    }
+
+    /// Sets a parameter unless the caller has.
+    pub fn or(self, name: &'static str, value: &str) -> Parameters {
+        if self.0.contains_key(name) { self } else { self.with(name, value) }
+    }
+
+    pub fn take(&mut self, name: &str) -> Option<String> {
+        self.0.remove(name)
+    }
+
+    pub fn has_range(&self) -> bool {
+        ["from", "to", "date", "hour"].iter().any(|name| self.0.contains_key(name))
+    }
+
+    /// Selects the latest time of this length, unless the caller has given any part of a range.
+    pub fn or_last(self, length: &str) -> Parameters {
+        if self.has_range() { self } else { self.with("last", length) }
+    }
+}
+
+impl Api {
+    /// `extensions` are those of a request that has passed the gate.
+    pub fn new(queries: Router, extensions: &Extensions, now: EventTime) -> Api {
+        Api { routes: queries.into(), account: extensions.get().cloned(), now }
+    }
+
+    /// Returns the response of `GET /v1/{name}`.
+    pub async fn get(&self, name: &str, parameters: &Parameters) -> Result<Value, Refusal> {
+        let problem = match self.request(name, parameters).await {
+            Ok(response) => return Ok(response),
+            Err(problem) => problem,
+        };
+        let mut text = format!("The query has no result: {}.", quoted(&problem["detail"]));
+        if let Some(app) = parameters.get("app_id").filter(|_| problem["code"] == "unknown_app") {
+            text += &self.similar_apps(app).await;
+        }
+        let parameter = problem["parameter"].as_str().map(str::to_owned);
+        Err(Refusal { parameter, text })
+    }
+
+    /// Returns a sentence with the names that the caller may have meant.
+    pub async fn similar_apps(&self, wanted: &str) -> String {
+        let list = self.request("apps", &Parameters::default().with("limit", COMPARED_APPS)).await.unwrap_or_default();
+        let similarity = |app: &Value| {
+            let (name, wanted) = (app["app_id"].as_str().unwrap_or_default().to_lowercase(), wanted.to_lowercase());
+            if name.contains(&wanted) { 1.0 } else { strsim::jaro(&name, &wanted) }
+        };
+        let mut apps: Vec<_> = items(&list["apps"]).iter().map(|app| (similarity(app), &app["app_id"])).collect();
+        apps.sort_by(|one, other| other.0.total_cmp(&one.0));
+        let similar = apps.iter().take(SUGGESTED_APPS_MAX).filter(|(similarity, _)| *similarity >= SIMILARITY_MIN);
+        match Vec::from_iter(similar.map(|(_, app)| quoted(app))).join(", ") {
+            names if names.is_empty() => " The tool `rank` finds the names of apps.".to_owned(),
+            names => format!(" Similar apps: {names}."),
+        }
+    }
+
+    /// The error is a problem document.
+    async fn request(&self, name: &str, parameters: &Parameters) -> Result<Value, Value> {
+        let failed = |why: &str| serde_json::json!({"detail": why});
+        let pairs =
+            parameters.0.iter().map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC)));
+        let uri = format!("/v1/{name}?{}", Vec::from_iter(pairs).join("&"));
+        let mut request = Request::get(uri).body(Body::empty()).map_err(|_| failed("the arguments are too long"))?;
+        if let Some(account) = &self.account {
+            request.extensions_mut().insert(account.clone());
+        }
+        let (head, body) = self.routes.route(request).await.into_parts();
+        // The limits of queries bound the response.
+        let bytes = axum::body::to_bytes(body, usize::MAX).await.map_err(|_| failed("the response is incomplete"))?;
+        let response = serde_json::from_slice(&bytes).map_err(|_| failed("the response is not JSON"))?;
+        if head.status.is_success() { Ok(response) } else { Err(response) }
+    }
+}
+
+/// Returns the elements of an array, and none for any other value.
+pub fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
