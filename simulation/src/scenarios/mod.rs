@@ -166,6 +166,16 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: time::clock_jump,
     },
     Scenario {
+        name: "clock-far-ahead",
+        about: "after a power cut, the first node to start has a clock that is a year ahead",
+        plan: time::clock_far_ahead,
+    },
+    Scenario {
+        name: "clocks-behind",
+        about: "all clocks are two days behind for some seconds, while events are retained",
+        plan: time::clocks_behind,
+    },
+    Scenario {
         name: "disk-full",
         about: "a leader's disk fills up, then the disk of a random node",
         plan: disks::disk_full,

@@ -15,6 +15,29 @@ pub(super) fn clock_jump(seed: u64) -> Plan {
         .at(40_000, Fault::ClockJump { who: leader(&mut random), by_ms: 600_000, ms: 10_000 })
 }
 
+pub(super) fn clock_far_ahead(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("clock-far-ahead", seed, 15_000);
+    plan.load = Load { producers: 4, exporters: 3, careless: 0, pause_ms: 100, audits: true, ..Load::default() };
+    // Slow disks keep exports in flight for longer, so that the power cut hits them.
+    plan.world.disk_ms = (10, 80);
+    let at_ms = random.random_range(3000..5000);
+    plan.at(at_ms, Fault::ClockJump { who: Who::Node(2), by_ms: 400 * 86_400_000, ms: 25_000 })
+        .at(at_ms, Fault::PowerCut { who: Who::Node(2), down_ms: 200 })
+        .at(at_ms, Fault::PowerCut { who: Who::Node(1), down_ms: 2200 })
+        .at(at_ms, Fault::PowerCut { who: Who::Node(3), down_ms: 6200 })
+}
+
+pub(super) fn clocks_behind(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("clocks-behind", seed, 25_000);
+    plan.load = Load { replays: true, producers: 1, careless: 0, readers: 1, audits: true, ..Load::default() };
+    (1..=3).fold(plan, |plan, node| {
+        let ms = random.random_range(8000..10_000);
+        plan.at(8000, Fault::ClockJump { who: Who::Node(node), by_ms: -2 * 86_400_000, ms })
+    })
+}
+
 pub(super) fn late_flood(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("late-flood", seed, 40_000);

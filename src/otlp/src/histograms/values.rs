@@ -74,7 +74,7 @@ impl Distribution {
     /// Returns the values, bucket by bucket. Neighbors within a bucket are merged into values of up to `weight_max` requests.
     pub fn values(&self, weight_max: NonZeroU16) -> Vec<Value> {
         let mut drafts = self.drafts(weight_max);
-        if let Some(sum_ns) = self.sum_ns {
+        if let Some(sum_ns) = self.sum_ns.filter(|_| !cluster_base::planted::has("ignores-histogram-sum")) {
             fit_sum(&mut drafts, sum_ns);
         }
         // Carrying the errors of rounding keeps the sum.
