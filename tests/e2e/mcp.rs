@@ -73,6 +73,7 @@ fn a_malformed_request_gets_an_error_of_the_protocol() {
     assert_eq!(node.get("/mcp").unwrap().status, 405);
     assert_eq!(post(node, "", &[("origin", "https://elsewhere.example")], &list).status, 403);
 
+    node.post_surely("p", 1, &failure("shop", "/cart", "timeout"));
     for (arguments, why) in [
         (json!({}), "needs the argument app"),
         (json!({"app": "shop", "last": "1h"}), "has no argument"),
@@ -131,7 +132,9 @@ fn results_keep_their_limit_with_many_long_names() {
     for tool in TOOLS {
         call(node, "", tool, range_of(&name(0))).unwrap();
     }
-    assert!(call(node, "", "statistics", range_of("xxx")).unwrap_err().contains("Similar apps: "));
+    for tool in TOOLS {
+        assert!(call(node, "", tool, range_of("xxx")).unwrap_err().contains("Similar apps: "), "{tool}");
+    }
 }
 
 #[test]
@@ -160,12 +163,43 @@ fn without_a_majority_nothing_is_said_to_be_well() {
         let result = &answer.body["result"];
         answer.status == 503 || result["isError"] == true || result.to_string().contains("INCOMPLETE")
     };
-    let problems = || post(node, "", &[], &message("tools/call", json!({"name": "problems"})));
     // Until the API notices, it may still have a result from before the failure.
     eventually("the API notices", || {
         let list = node.get("/v1/attention")?;
         (list.status != 200 || !list.body["unavailable"].is_null() || !list.body["unchecked"].is_null()).then_some(())
     });
-    let answer = problems();
-    assert!(is_honest(&answer), "{answer:?}");
+    for arguments in [json!({}), json!({"from": "-10m"})] {
+        let answer = post(node, "", &[], &message("tools/call", json!({"name": "problems", "arguments": arguments})));
+        assert!(is_honest(&answer), "{answer:?}");
+    }
+}
+
+#[test]
+fn a_result_shows_what_its_error_rate_leaves_out() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let line = |minutes: i64, version: &str, route: &str, status: Option<u16>| {
+        let time = (jiff::Timestamp::now() - jiff::SignedDuration::from_mins(minutes)).to_string();
+        let labels = json!({"version": version});
+        json!({"app_id": "shop", "timestamp": time, "response_time_ms": 20, "route": route, "status": status, "labels": labels}).to_string() + "\n"
+    };
+    let old = line(100, "a", "/old", Some(200)) + &line(40, "a", "/old", Some(200));
+    node.post_surely(
+        "p",
+        1,
+        &(old.repeat(100) + &line(20, "b", "/new", Some(404)).repeat(100) + &line(20, "b", "/new", None)),
+    );
+
+    let found = |tool: &str, expected: &str| {
+        let arguments = json!({"app": "shop", "from": "-3h"});
+        eventually(tool, || call(node, "", tool, arguments.clone()).ok().filter(|text| text.contains(expected)))
+    };
+    let statistics = found("statistics", "Statuses: 200=200 404=100");
+    assert!(statistics.contains("no status or outcome") && statistics.contains(" to now."), "{statistics}");
+    let deploy = found("deploys", "against");
+    assert!(
+        ["Of the new one: 404=100", "\"/new\",0>101", "\"/old\","].iter().all(|part| deploy.contains(part)),
+        "{deploy}"
+    );
 }

@@ -80,20 +80,24 @@ impl Api {
 
     /// Returns the response of `GET /v1/{name}`.
     pub async fn get(&self, name: &str, parameters: &Parameters) -> Result<Value, Refusal> {
-        let problem = match self.request(name, parameters).await {
-            Ok(response) => return Ok(response),
-            Err(problem) => problem,
-        };
-        let mut text = format!("The query has no result: {}.", quoted(&problem["detail"]));
-        if let Some(app) = parameters.get("app_id").filter(|_| problem["code"] == "unknown_app") {
-            text += &self.similar_apps(app).await;
+        self.request(name, parameters).await.map_err(|problem| Refusal {
+            parameter: problem["parameter"].as_str().map(str::to_owned),
+            text: format!("The query has no result: {}.", quoted(&problem["detail"])),
+        })
+    }
+
+    /// Fails if an app has no events at all. Most queries would return an empty list, which sounds like good news.
+    pub async fn check_app(&self, app: &str) -> Result<(), String> {
+        match self.request("summary", &Parameters::default().with("app_id", app).with("last", "1h")).await {
+            Err(problem) if problem["code"] == "unknown_app" => {
+                Err(format!("No app has the name {}.{}", quoted(&app.into()), self.similar_apps(app).await))
+            }
+            _ => Ok(()),
         }
-        let parameter = problem["parameter"].as_str().map(str::to_owned);
-        Err(Refusal { parameter, text })
     }
 
     /// Returns a sentence with the names that the caller may have meant.
-    pub async fn similar_apps(&self, wanted: &str) -> String {
+    async fn similar_apps(&self, wanted: &str) -> String {
         let list = self.request("apps", &Parameters::default().with("limit", COMPARED_APPS)).await.unwrap_or_default();
         let similarity = |app: &Value| {
             let (name, wanted) = (app["app_id"].as_str().unwrap_or_default().to_lowercase(), wanted.to_lowercase());

@@ -3,7 +3,7 @@
 //! A deploy is judged by the hour before and the hour after it. Over a longer time, a version would be blamed for every later fault.
 
 use super::api::{Api, Parameters, items};
-use super::page::{Omitted, Outcome, Page, number, percent, quantile, quoted};
+use super::page::{Omitted, Outcome, Page, number, percent, quantile, quoted, statuses};
 use super::problems::incident_lines;
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR};
 use serde_json::Value;
@@ -48,15 +48,24 @@ async fn judge(api: &Api, app: &str, deploy: &Value, page: &mut Page) -> Result<
     page.add_caveats(&comparison);
     let [from, to] = ["from", "to"].map(|end| comparison[end].as_str().unwrap_or_default());
     page.line(format!("Version {version} against {}, from {from} to {to}:", quoted(&deploy["previous"])));
+    if api.now.0 < time.0 + MS_PER_HOUR {
+        page.line("Note: The hour after the deploy is not over yet.");
+    }
 
     let total = &comparison["total"];
     if total["current"].is_null() || total["baseline"].is_null() {
         page.line("One of them had no requests in that time, so they cannot be compared.");
     } else {
-        let changed = items(&comparison["routes"]).iter().filter(|route| !verdicts(route).is_empty());
+        if let (Some(old), Some(new)) = (statuses(&total["baseline"]), statuses(&total["current"])) {
+            page.line(format!("Statuses of the old version: {old}. Of the new one: {new}. A 4xx is not an error."));
+        }
+        let is_changed =
+            |route: &&Value| !verdicts(route).is_empty() || route["current"].is_null() || route["baseline"].is_null();
+        let changed = items(&comparison["routes"]).iter().filter(is_changed);
         let routes = changed.map(|route| row(&quoted(&route["route"]), route));
         let rows = Vec::from_iter([row("total", total)].into_iter().chain(routes));
-        let header = "route,count,error_%,median,p95,p99,significant_changes (each cell: old>new; only changed routes)";
+        let header = "Each cell is old>new. A change that is not significant can be chance. Only changed, new and removed routes are listed.\n\
+                      route,count,error_%,median,p95,p99,significant_changes";
         page.list(header, &rows, Omitted::NONE, "Use `statistics` with a route and a label.");
     }
 

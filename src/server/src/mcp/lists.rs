@@ -47,7 +47,8 @@ pub async fn calls(api: &Api, mut given: Parameters) -> Outcome {
         page.line("No calls were recorded. They come from the client spans of OpenTelemetry.");
     }
     let header = format!(
-        "A row with an operation is one of the largest parts of the row without. Parallel calls overlap in time.\n\
+        "Rows with an operation are included in the row of their target. Parallel calls overlap in time. Values per \
+         request are too low if calls were recorded in only a part of the range.\n\
          {title},operation,calls_per_request,ms_per_request,{STATISTICS}"
     );
     page.list(header, &rows, Omitted::of(&response), "Name a route.");
@@ -79,7 +80,10 @@ pub async fn examples(api: &Api, given: Parameters) -> Outcome {
     };
     let rows = Vec::from_iter(all.iter().take(EXAMPLES_MAX).map(row));
     page.line(match (rows.is_empty(), is_of_failures) {
-        (true, _) => "No examples were kept. Only requests with a trace ID or an error message can be examples.",
+        (true, _) => {
+            "No examples were kept. Only requests with a trace ID or an error message can be examples, and a route \
+            must be written as `rank` lists it."
+        }
         (false, true) => {
             "One example of each kind of error among the latest failures. They say nothing about frequency."
         }
@@ -131,7 +135,7 @@ pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
         page.line("No objective applies to any requests in this range.");
     }
     let header = "A request is bad if it fails, or does not finish within below_ms.\n\
-                  app,route,environment,objective_%,below_ms,count,bad,bad_at_most,budget_left_%";
+                  app,route,environment,objective_%,below_ms,count,bad,bad_upper_bound,budget_left_%";
     page.list(header, &rows, Omitted::NONE, "Name an app.");
     Ok(page.finish())
 }

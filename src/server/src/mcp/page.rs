@@ -1,6 +1,6 @@
 //! The text of a result. It has a limit, says what was cut, and keeps stored text within quotes. Pure.
 
-use hourmark_model::domain::EventTime;
+use hourmark_model::domain::{EventTime, Hour};
 use serde_json::Value;
 use std::fmt::Write as _;
 
@@ -21,7 +21,7 @@ pub const QUANTILES: &str = "0.95,0.99";
 
 /// The fields that limit what a response means, wherever in it they are true.
 const FLAGS: [(&str, &str); 3] = [
-    ("estimated", "Some numbers are estimates from sampled requests."),
+    ("estimated", "Some numbers are estimates from sampled requests, so small differences can be chance."),
     (
         "from_buckets",
         "Some numbers come from histogram buckets. Their percentiles are rough estimates, so even a large change of one \
@@ -54,8 +54,16 @@ impl Page {
     /// Adds the caveats of a response that it does not have yet.
     pub fn add_caveats(&mut self, response: &Value) {
         let mut caveats = Vec::from_iter(
-            FLAGS.iter().filter(|(flag, _)| has_flag(response, flag)).map(|(_, text)| (*text).to_owned()),
+            FLAGS
+                .iter()
+                .filter(|(flag, _)| has_any(response, &|row| row[flag] == true))
+                .map(|(_, text)| (*text).to_owned()),
         );
+        if has_any(response, &|row| {
+            row["outcome_count"].as_u64().is_some_and(|known| Some(known) < row["count"].as_u64())
+        }) {
+            caveats.push("Some requests have no status or outcome, and error_% leaves them out.".to_owned());
+        }
         if let Some(window) = response["cut"]["window"].as_str().filter(|window| *window != "1m") {
             caveats.push(format!("The range was rounded to windows of {window}."));
         }
@@ -168,7 +176,16 @@ pub fn number(value: Option<f64>) -> String {
 
 /// Formats a fraction as a percentage, without its sign.
 pub fn percent(fraction: &Value) -> String {
-    number(fraction.as_f64().map(|fraction| 100.0 * fraction))
+    // Rounding must not turn "nearly all" into "all".
+    number(
+        fraction.as_f64().map(|fraction| if fraction < 1.0 { (100.0 * fraction).min(99.9) } else { 100.0 * fraction }),
+    )
+}
+
+/// Lists the counts of a row's statuses, such as `200=95 404=5`. Client errors are not among its errors.
+pub fn statuses(row: &Value) -> Option<String> {
+    let all = row["statuses"].as_object().filter(|all| !all.is_empty())?;
+    Some(Vec::from_iter(all.iter().map(|(status, count)| format!("{status}={count}"))).join(" "))
 }
 
 /// Returns the cells of [`STATISTICS`].
@@ -201,13 +218,16 @@ pub fn changes(row: &Value) -> String {
 }
 
 fn range(label: &str, times: &Value) -> Option<String> {
-    Some(format!("{label} {} to {}.", times["from"].as_str()?, times["to"].as_str()?))
+    // A range without an end has the last possible time.
+    let to = Some(times["to"].as_str()?).filter(|to| Hour::parse_border(to) < Some(EventTime::end()));
+    Some(format!("{label} {} to {}.", times["from"].as_str()?, to.unwrap_or("now")))
 }
 
-fn has_flag(value: &Value, flag: &str) -> bool {
+/// Returns whether any object within a value meets a condition.
+fn has_any(value: &Value, holds: &dyn Fn(&Value) -> bool) -> bool {
     match value {
-        Value::Object(fields) => value[flag] == true || fields.values().any(|inner| has_flag(inner, flag)),
-        Value::Array(elements) => elements.iter().any(|inner| has_flag(inner, flag)),
+        Value::Object(fields) => holds(value) || fields.values().any(|inner| has_any(inner, holds)),
+        Value::Array(elements) => elements.iter().any(|inner| has_any(inner, holds)),
         _ => false,
     }
 }
@@ -222,6 +242,13 @@ mod tests {
     fn invisible_characters_are_escaped() {
         let text = json!("a \"b\"\n\u{e0041}\u{200b}\u{202e}\u{fe0f}\u{2028}\u{3164}ü語'");
         assert_eq!(quoted(&text), r#""a \"b\"\u000a\udb40\udc41\u200b\u202e\ufe0f\u2028\u3164ü語'""#);
+    }
+
+    #[test]
+    fn a_range_without_an_end_ends_now() {
+        let to = |to: &str| range("Range:", &json!({"from": "2026-01-01T00:00:00Z", "to": to})).unwrap();
+        assert!(to("2262-01-01T00:00:00Z").ends_with(" to now."));
+        assert!(to("2026-01-02T00:00:00Z").ends_with(" to 2026-01-02T00:00:00Z."));
     }
 
     proptest! {

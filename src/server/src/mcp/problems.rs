@@ -3,7 +3,7 @@
 use super::api::{Api, Parameters, items};
 use super::lists::one_of_each_error;
 use super::page::{Omitted, Outcome, Page, quoted};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// More sentences do not fit into a result.
 const PROBLEMS_MAX: usize = 30;
@@ -27,9 +27,28 @@ pub fn incident_lines(response: &Value) -> Vec<String> {
     items(&response["incidents"]).iter().map(line).collect()
 }
 
+/// Adds a warning if a response of `/v1/attention` lacks apps, and returns whether it does.
+fn warn_of_gap(attention: &Value, page: &mut Page) -> bool {
+    let gap = [&attention["unavailable"], &attention["unchecked"]["detail"]].into_iter().find(|why| why.is_string());
+    if let Some(why) = gap {
+        page.line(format!(
+            "INCOMPLETE: not all apps could be checked, so there may be further problems: {}",
+            quoted(why)
+        ));
+    }
+    gap.is_some()
+}
+
 async fn past(api: &Api, given: &Parameters) -> Outcome {
-    let response = api.get("incidents", given).await?;
+    // An incident is recorded only for an app that can be checked.
+    let mut app = Parameters::default().with("limit", 1);
+    if let Some(name) = given.get("app_id") {
+        app = app.with("app_id", name);
+    }
+    let (response, attention) = futures::join!(api.get("incidents", given), api.get("attention", &app));
+    let response = response?;
     let mut page = Page::of(api.now, &response);
+    warn_of_gap(&attention.unwrap_or_else(|refusal| json!({"unavailable": refusal.text})), &mut page);
     let [from, to] = [("from", "7 days before the end"), ("to", "now")]
         .map(|(name, default)| given.get(name).map_or(default.to_owned(), |time| quoted(&time.into())));
     let lines = incident_lines(&response);
@@ -44,18 +63,12 @@ async fn past(api: &Api, given: &Parameters) -> Outcome {
 async fn current(api: &Api, given: &Parameters) -> Outcome {
     let response = api.get("attention", given).await?;
     let mut page = Page::of(api.now, &response);
-    let gap = [&response["unavailable"], &response["unchecked"]["detail"]].into_iter().find(|why| why.is_string());
-    if let Some(why) = gap {
-        page.line(format!(
-            "INCOMPLETE: not all apps could be checked, so there may be further problems: {}",
-            quoted(why)
-        ));
-    }
+    let has_gap = warn_of_gap(&response, &mut page);
     let (checked, flagged) = (&response["app_count"], &response["flagged_count"]);
     let at = response["at"].as_str().unwrap_or_default();
     page.line(match given.get("app_id") {
-        _ if *checked == 0 && gap.is_some() => "No app was checked.".to_owned(),
-        Some(app) if *checked == 0 => format!("This app has no recent requests.{}", api.similar_apps(app).await),
+        _ if *checked == 0 && has_gap => "No app was checked.".to_owned(),
+        Some(_) if *checked == 0 => "This app has no recent requests.".to_owned(),
         None if *checked == 0 => "No app has recent requests, so none was checked.".to_owned(),
         _ => format!("At {at}, {flagged} of {checked} checked apps had a problem."),
     });
@@ -72,7 +85,8 @@ async fn current(api: &Api, given: &Parameters) -> Outcome {
     // The errors of the other apps only say that a call has failed.
     let is_origin = |finding: &&Value| finding["origin"].is_null() || finding["origin"]["app_id"] == finding["app_id"];
     let failing = items(&response["apps"]).iter().filter(|finding| finding["problem"] == "failing");
-    for finding in failing.filter(is_origin).take(ORIGINS_MAX) {
+    // During an outage, each query could wait for its whole timeout.
+    for finding in failing.filter(is_origin).take(if has_gap { 0 } else { ORIGINS_MAX }) {
         let [app, since] = ["app_id", "since"].map(|field| finding[field].as_str().unwrap_or_default());
         let selection = Parameters::default().with("app_id", app).with("from", since);
         // The problems are worth more than their examples, so a failure here only leaves these out.

@@ -2,6 +2,7 @@
 
 use super::api::{Api, Parameters, items};
 use super::page::{self, Omitted, Outcome, Page, QUANTILES, STATISTICS, changes, quoted};
+use hourmark_model::domain::{Hour, MS_PER_HOUR};
 use serde_json::Value;
 
 /// An hour by minute fits into a result. A series is never cut, because that would lose its newest rows.
@@ -22,6 +23,9 @@ pub async fn statistics(api: &Api, given: Parameters) -> Outcome {
     let mut page = Page::of(api.now, &response);
     page.line(STATISTICS);
     page.line(page::statistics(&response));
+    if let Some(statuses) = page::statuses(&response) {
+        page.line(format!("Statuses: {statuses}"));
+    }
     if given.get("compare").is_some() {
         let before = &response["change"]["before"];
         if !before.is_null() {
@@ -50,7 +54,7 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
             response => response?,
         };
         let points = items(&response["points"]);
-        if points.len() > POINTS_MAX {
+        if points.len() > POINTS_MAX || (step.ends_with('m') && lacks_start(&response)) {
             continue;
         }
         let mut page = Page::of(api.now, &response);
@@ -71,11 +75,20 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
     Err("This range has too many steps. Use a shorter one.".to_owned())
 }
 
+/// Returns whether the API has left out the start of a range, because it no longer has such short windows there.
+fn lacks_start(response: &Value) -> bool {
+    let start = |range: &str| response["cut"][range]["from"].as_str().and_then(Hour::parse_border);
+    start("asked").zip(start("answered")).is_some_and(|(asked, answered)| answered.0 > asked.0 + MS_PER_HOUR)
+}
+
 pub async fn rank(api: &Api, given: Parameters) -> Outcome {
     if given.get("limit").and_then(|limit| limit.parse::<u64>().ok()).is_some_and(|limit| limit > ROWS_MAX) {
         return Err(format!("limit can be at most {ROWS_MAX}."));
     }
     let mut given = given.or_last("1h").or("by", "p95").or("limit", "10").with("q", QUANTILES);
+    if given.get("group_by") == Some("app") {
+        given.take("group_by");
+    }
     if given.get("app_id").is_some() {
         given = given.or("group_by", "route");
     }
@@ -106,6 +119,11 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
     let rows = Vec::from_iter(items(&response[list]).iter().map(row));
     let titles: String = names.iter().map(|(title, _)| format!("{title},")).collect();
     let header = format!("Ranked by {}:\n{titles}{columns}", given.get("by").unwrap_or_default());
-    page.list(header, &rows, Omitted::beyond(&response[total], &rows), "Raise limit, or use app or contains.");
+    page.list(
+        header,
+        &rows,
+        Omitted::beyond(&response[total], &rows),
+        "Use app or contains, or raise limit if it has cut the list.",
+    );
     Ok(page.finish())
 }

@@ -118,7 +118,10 @@ pub fn named(name: &str) -> Option<&'static Tool> {
 
 impl Tool {
     pub async fn call(&self, api: &Api, arguments: &Value) -> Outcome {
-        (self.run)(api, self.parameters(arguments)?).await
+        let parameters = self.parameters(arguments)?;
+        let Some(app) = parameters.get("app_id") else { return (self.run)(api, parameters).await };
+        let (known, outcome) = futures::join!(api.check_app(app), (self.run)(api, parameters.clone()));
+        known.and(outcome)
     }
 
     fn all_arguments(&self) -> impl Iterator<Item = Argument> {
@@ -160,7 +163,8 @@ impl Tool {
                 Value::Null => continue,
                 Value::String(text) if text.is_empty() => continue,
                 Value::String(text) if text.len() <= ARGUMENT_BYTES_MAX => text.clone(),
-                Value::Bool(_) | Value::Number(_) => value.to_string(),
+                // JSON Schema takes 9.0 for an integer.
+                Value::Bool(_) | Value::Number(_) => value.to_string().trim_end_matches(".0").to_owned(),
                 _ => return Err(format!("{name} must be one value of up to {ARGUMENT_BYTES_MAX} bytes.")),
             };
             parameters = parameters.with(if name == "app" { "app_id" } else { name }, text);
