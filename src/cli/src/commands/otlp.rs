@@ -12,7 +12,7 @@ use hourmark_model::domain::SamplingRate;
 
 const PATH: &str = "/v1/otlp/settings";
 
-/// Leave out spans such as probes, declare sampling rates, and count histograms
+/// Exclude spans, declare sampling rates, and count histograms
 ///
 /// These settings apply to what any node receives over OTLP from then on. They need no restart.
 #[derive(Debug, clap::Args)]
