@@ -1,20 +1,27 @@
 #!/usr/bin/env python3
 """Measures how many OTLP spans per second three nodes ingest, until a query has every request.
 
-    tests/benches/otlp.py [--spans 2M] [--connections 16] [--rounds 3]
+    tests/benches/otlp.py [--spans 2M] [--connections 16] [--rounds 3] [--histograms]
 
 Each export is uncompressed protobuf over HTTP, with 512 spans of one service, as an SDK sends it. A span has about 400 bytes and the
 attributes of the Java agent. Every span is a server span and so a request, which is the hardest case.
 
 Exports are encoded in advance, and each gets a new span ID before it is sent, so that none is a duplicate. `client_cores` is the CPU that
 this script takes from the nodes, and `cpu_us` is the nodes' CPU time per span. Each run has a new cluster and a warm-up.
+
+With --histograms, the runs alternate with those of switched apps, whose exports have as many requests in histograms with default buckets.
+A "span" of those runs is one such request.
 """
 
 import argparse
+import bisect
+import collections
 import itertools
 import os
 import random
 import socket
+import struct
+import subprocess
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -27,6 +34,7 @@ from support.side_by_side import Results, count
 EXPORT_SPANS = 512
 SERVICES = 32
 ROUTES = [f"/api/v1/{noun}{rest}" for noun in ["carts", "orders", "products", "users", "payments"] for rest in ["", "/{id}", "/{id}/items"]]
+BOUNDS = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10]
 # Marks the span ID that is replaced in each export.
 PLACEHOLDER = b"\xffspanid\xff"
 
@@ -62,16 +70,41 @@ def export(service: int) -> bytes:
     return field(1, field(1, attributes(1, resource)) + field(2, scope))
 
 
-def head(body: bytes) -> bytes:
-    return b"POST /v1/traces HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-protobuf\r\nContent-Length: %d\r\n\r\n" % len(body)
+def point(route: str, status: int, seconds: list[float]) -> bytes:
+    def double(number: int, value: float) -> bytes:
+        return fixed64(number, int.from_bytes(struct.pack("<d", value), "little"))
+
+    counts = collections.Counter(bisect.bisect_left(BOUNDS, value) for value in seconds)
+    buckets = field(6, struct.pack("<15Q", *(counts[place] for place in range(15)))) + field(7, struct.pack("<14d", *BOUNDS))
+    times = fixed64(2, time.time_ns() - 5 * 10**9) + fixed64(3, time.time_ns())
+    numbers = fixed64(4, len(seconds)) + double(5, sum(seconds)) + double(11, min(seconds)) + double(12, max(seconds))
+    values = {"http.request.method": "GET", "http.route": route, "http.response.status_code": status, "url.scheme": "http"}
+    return times + numbers + buckets + attributes(9, values)
+
+
+def histogram_export(service: int) -> bytes:
+    draw = random.Random(service)
+    series = collections.defaultdict(list)
+    for _ in range(EXPORT_SPANS):
+        series[draw.choice(ROUTES), 500 if draw.random() < 0.02 else 200].append(draw.lognormvariate(17, 1) / 1e9)
+    histogram = b"".join(field(1, point(*key, seconds)) for key, seconds in series.items()) + field(2, 1)
+    metric = field(1, "http.server.request.duration") + field(3, "s") + field(9, histogram)
+    resource = {"service.name": f"service-{service}", "host.name": f"web-{service}", "telemetry.sdk.language": "java"}
+    # The version of the scope makes each export new.
+    return field(1, field(1, attributes(1, resource)) + field(2, field(1, field(2, PLACEHOLDER)) + field(2, metric)))
+
+
+def head(body: bytes, signal: str = "traces") -> bytes:
+    headers = f"Host: localhost\r\nContent-Type: application/x-protobuf\r\nContent-Length: {len(body)}"
+    return f"POST /v1/{signal} HTTP/1.1\r\n{headers}\r\n\r\n".encode()
 
 
 class Request:
     """An encoded HTTP request. All but its start is in a file, which `sendfile` sends without copying it."""
 
-    def __init__(self, body: bytes, directory: str) -> None:
+    def __init__(self, body: bytes, signal: str, directory: str) -> None:
         before, _, after = body.partition(PLACEHOLDER)
-        self.start = head(body) + before
+        self.start = head(body, signal) + before
         self.rest_bytes = len(after)
         self.rest, _ = tempfile.mkstemp(dir=directory)
         os.write(self.rest, after)
@@ -127,13 +160,16 @@ def ingest(cluster: harness.Cluster, exports: list[Request], numbers: range, con
     return cluster.result("/v1/top?by=count&from=-2h")["total"]["count"]
 
 
-def measure(options: argparse.Namespace) -> dict[str, float]:
-    bodies = [export(service) for service in range(SERVICES)]
+def measure(options: argparse.Namespace, signal: str) -> dict[str, float]:
+    bodies = [export(service) if signal == "traces" else histogram_export(service) for service in range(SERVICES)]
     total = max(1, options.spans // EXPORT_SPANS)
     warm_up = total // 10 + 1
     with tempfile.TemporaryDirectory() as directory, harness.Cluster(3, options.base_port, directory) as cluster:
         cluster.wait_level(harness.LEVEL_BREAKDOWNS)
-        exports = [Request(body, directory) for body in bodies]
+        if signal == "metrics":
+            switch = ["otlp", "histograms", "--app", "*", "--from", "-1h", "--force", "--server", f"127.0.0.1:{cluster.nodes[0].http}"]
+            subprocess.run([harness.BINARY, *switch], check=True, stdout=subprocess.DEVNULL)
+        exports = [Request(body, signal, directory) for body in bodies]
         before = ingest(cluster, exports, range(1, 1 + warm_up), options.connections)
 
         def clocks() -> list[float]:
@@ -159,10 +195,12 @@ def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25300)
     parser.add_argument("--spans", type=count, default="2M", help="spans in each run")
     parser.add_argument("--connections", type=int, default=16, help="exports in flight")
+    parser.add_argument("--histograms", action="store_true", help="also send the requests as histograms")
     options = parser.parse_args()
     harness.BINARY = side_by_side.hourmark(options.binary)
     results = Results(options)
-    results.turns({"otlp": lambda: measure(options)})
+    histograms = {"histograms": lambda: measure(options, "metrics")} if options.histograms else {}
+    results.turns({"otlp": lambda: measure(options, "traces")} | histograms)
     results.finish()
 
 
