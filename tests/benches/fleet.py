@@ -82,7 +82,7 @@ DUCKDB_CREATE = """CREATE TABLE fleet AS SELECT app_id AS app, method || ' ' || 
     FROM read_ndjson('{file}', columns = {{{columns}{extra.fields}}})"""
 DUCKDB_STATISTICS = "count(*) n, count_if(status >= 500), avg(us), min(us), max(us), approx_quantile(us, [0.5, 0.9, 0.95, 0.99]) p"
 PEERS = ["clickhouse", "duckdb"]
-# The ratios of the best peer to Hourmark. No result with labels and trace IDs is published yet, so these floors follow from the goals.
+# The ratios of the best peer to Hourmark. The published result has no concurrent load, so these floors follow from the goals.
 RATIOS = {
     "load_s": Expected(0.7, goal=0.7),
     "disk_mb": Expected(1.35, goal=1.35),
