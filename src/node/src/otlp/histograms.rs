@@ -36,7 +36,7 @@ pub struct Switch<'a> {
 impl Switch<'_> {
     /// See [`HistogramSwitch::apply`].
     pub fn apply(&self, periods: &mut Vec<HistogramPeriod>) -> Result<Range<Minute>, Problem> {
-        self.requested.apply(self.apps, self.at, periods).map_err(refusal)
+        self.requested.apply(self.apps, self.at, periods).map_err(rejection)
     }
 
     fn filter(&self) -> AppFilter {
@@ -46,7 +46,7 @@ impl Switch<'_> {
 }
 
 impl Otlp {
-    /// Returns the switches with their minutes, and warnings. Fails if requests would count twice, or if an app would fall silent.
+    /// Returns the switches with their minutes, and warnings. Fails if requests would count twice, or if an app would lose its requests.
     pub(super) async fn check_switches<'a>(
         &self,
         requested: &'a BTreeMap<String, HistogramSwitch>,
@@ -64,14 +64,14 @@ impl Otlp {
             let at =
                 from.transpose().map_err(|error| Problem::bad_parameter("from", error))?.map_or(soonest, Minute::at);
             if at < soonest && !requested.enabled {
-                return Err(refusal(format!(
+                return Err(rejection(format!(
                     "apps can be switched back from {soonest} on, so that no request counts twice"
                 )));
             }
             let switch = Switch { apps, requested, at };
             let added = switch.apply(&mut periods)?;
             if self.has_events(switch.filter(), added.start..added.end.min(soonest)).await? {
-                return Err(refusal(format!(
+                return Err(rejection(format!(
                     "{apps:?} has events after {}, whose requests would count twice: leave out the time",
                     added.start
                 )));
@@ -141,7 +141,7 @@ fn check_senders(switch: &Switch<'_>, senders: &BTreeMap<String, HistogramSender
     let flawed = own.find_map(|(app, sender)| Some((app, sender.advice.as_ref()?)));
     match flawed.filter(|_| switch.requested.metric.is_none()) {
         Some((app, advice)) => {
-            Err(refusal(format!("{app:?} would fall silent. {advice}. To switch anyway, use --force")))
+            Err(rejection(format!("{app:?} would lose its requests. {advice}. To switch anyway, use --force")))
         }
         None => Ok(warning),
     }
@@ -156,6 +156,6 @@ fn widened(periods: &[HistogramPeriod], wider: &[HistogramPeriod]) -> Vec<Histog
     periods.iter().map(widen).collect()
 }
 
-fn refusal(why: String) -> Problem {
+fn rejection(why: String) -> Problem {
     Problem::bad_parameter("histograms", why)
 }

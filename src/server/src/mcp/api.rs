@@ -30,16 +30,16 @@ pub struct Api {
 }
 
 /// An error response of the API.
-pub struct Refusal {
+pub struct ApiError {
     /// The parameter that it blames, if any.
     pub parameter: Option<String>,
     /// For the assistant.
     pub text: String,
 }
 
-impl From<Refusal> for String {
-    fn from(refusal: Refusal) -> String {
-        refusal.text
+impl From<ApiError> for String {
+    fn from(error: ApiError) -> String {
+        error.text
     }
 }
 
@@ -79,8 +79,8 @@ impl Api {
     }
 
     /// Returns the response of `GET /v1/{name}`.
-    pub async fn get(&self, name: &str, parameters: &Parameters) -> Result<Value, Refusal> {
-        self.request(name, parameters).await.map_err(|problem| Refusal {
+    pub async fn get(&self, name: &str, parameters: &Parameters) -> Result<Value, ApiError> {
+        self.request(name, parameters).await.map_err(|problem| ApiError {
             parameter: problem["parameter"].as_str().map(str::to_owned),
             text: format!("The query has no result: {}.", quoted(&problem["detail"])),
         })

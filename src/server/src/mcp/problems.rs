@@ -48,7 +48,7 @@ async fn past(api: &Api, given: &Parameters) -> Outcome {
     let (response, attention) = futures::join!(api.get("incidents", given), api.get("attention", &app));
     let response = response?;
     let mut page = Page::of(api.now, &response);
-    warn_of_gap(&attention.unwrap_or_else(|refusal| json!({"unavailable": refusal.text})), &mut page);
+    warn_of_gap(&attention.unwrap_or_else(|error| json!({"unavailable": error.text})), &mut page);
     let [from, to] = [("from", "7 days before the end"), ("to", "now")]
         .map(|(name, default)| given.get(name).map_or(default.to_owned(), |time| quoted(&time.into())));
     let lines = incident_lines(&response);

@@ -50,7 +50,7 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
     for step in &STEPS[first..] {
         let response = match api.get("series", &given.clone().with("step", step)).await {
             // The range has too many steps, or is older than the minutes.
-            Err(refusal) if refusal.parameter.as_deref() == Some("step") => continue,
+            Err(error) if error.parameter.as_deref() == Some("step") => continue,
             response => response?,
         };
         let points = items(&response["points"]);
