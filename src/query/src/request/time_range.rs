@@ -156,6 +156,11 @@ impl TimeRange {
         self.from.is_some() && self.from == self.to
     }
 
+    /// Returns its time zone.
+    pub fn zone(&self) -> &Zone {
+        &self.zone
+    }
+
     /// Returns the day on which a minute begins in its time zone.
     pub fn day_of(&self, minute: Minute) -> Date {
         self.date(minute.start()).unwrap_or(Date::MAX)

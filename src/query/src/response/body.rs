@@ -1,8 +1,9 @@
 //! Writes a response as JSON, or its rows as CSV.
 
 use crate::cache::responses::SerializedResponse;
+use hourmark_model::zone::Zone;
 use hourmark_table::csv::Dialect;
-use hourmark_table::{Row, to_csv};
+use hourmark_table::{Cell, Row, Value, to_csv};
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -33,6 +34,34 @@ pub struct Csv {
     pub next: Option<String>,
     /// The field `overflowed` of the response.
     pub overflowed: Option<bool>,
+}
+
+/// A row whose CSV ends with its start in a time zone, because the other times are in UTC. Its JSON is that of the row.
+#[derive(Serialize)]
+#[serde(transparent)]
+pub struct WithLocalTime<R> {
+    row: R,
+    #[serde(skip)]
+    local_time: Option<String>,
+}
+
+impl<R> WithLocalTime<R> {
+    /// Adds the column if there is a `zone`. `start` returns a time in RFC 3339.
+    pub fn new(row: R, start: impl FnOnce(&R) -> &str, zone: Option<&Zone>) -> WithLocalTime<R> {
+        let local_time = zone.map(|zone| {
+            let local = start(&row).parse().map(|start| zone.rules.to_datetime(start));
+            local.map(|local| local.strftime("%F %T").to_string()).unwrap_or_default()
+        });
+        WithLocalTime { row, local_time }
+    }
+}
+
+impl<R: Row> Row for WithLocalTime<R> {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        let mut cells = self.row.cells();
+        cells.extend(self.local_time.iter().map(|time| Cell::new("local_time", Value::text(time))));
+        cells
+    }
 }
 
 /// A response that has rows.

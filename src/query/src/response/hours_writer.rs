@@ -1,11 +1,12 @@
 //! Serializes a page of hours piece by piece while the hours are read. The largest page has 40 MB and takes a second of a core.
 
 use super::HourResponse;
-use super::body::{Body, Csv, Encoding, FIXED_COLUMNS};
+use super::body::{Body, Csv, Encoding, FIXED_COLUMNS, WithLocalTime};
 use crate::cache::responses::SerializedResponse;
 use crate::request::hour_cursor;
 use crate::state::HourRow;
 use hourmark_model::domain::{AppId, Hour, OutcomeKind, Quantile, SketchConfig};
+use hourmark_model::zone::Zone;
 use hourmark_table::{Cut, Format, Table, write_json};
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -16,6 +17,7 @@ pub struct HoursWriter {
     app: AppId,
     quantiles: Vec<Quantile>,
     outcome: Option<OutcomeKind>,
+    zone: Option<Zone>,
     cut: Option<Cut>,
     sketch: SketchConfig,
     encoding: Encoding,
@@ -43,12 +45,29 @@ impl HoursWriter {
             body.extend_from_slice(br#","hours":["#);
         }
         let (app, sketch, hasher) = (app.clone(), sketch.clone(), Xxh3Default::new());
-        HoursWriter { app, quantiles, outcome: None, cut, sketch, encoding, table: None, body, hasher, hashed_bytes: 0 }
+        HoursWriter {
+            app,
+            quantiles,
+            outcome: None,
+            zone: None,
+            cut,
+            sketch,
+            encoding,
+            table: None,
+            body,
+            hasher,
+            hashed_bytes: 0,
+        }
     }
 
     /// Returns a page that reports only the successes or only the failures of each hour; with `None`, all its events.
     pub fn with_outcome(self, outcome: Option<OutcomeKind>) -> HoursWriter {
         HoursWriter { outcome, ..self }
+    }
+
+    /// Returns a page whose CSV also has each hour in this time zone.
+    pub fn with_zone(self, zone: Option<Zone>) -> HoursWriter {
+        HoursWriter { zone, ..self }
     }
 
     /// Returns the outcome that the page is limited to.
@@ -63,6 +82,7 @@ impl HoursWriter {
             let only = self.outcome.map(|kind| row.stored.rollup.only(kind).unwrap_or_default());
             let rollup = only.as_ref().unwrap_or(&row.stored.rollup);
             let hour = HourResponse::new(&self.app, row.hour, row.version, rollup, &self.quantiles, &self.sketch);
+            let hour = WithLocalTime::new(hour, |hour| &hour.hour, self.zone.as_ref());
             let table = self.table.get_or_insert_with(|| Table::new(format, &hour).expect(INFALLIBLE));
             table.add(&hour).expect(INFALLIBLE);
         }

@@ -41,7 +41,7 @@ fn unknown(name: &str, mut valid: Vec<&str>) -> Problem {
         return Problem::bad_parameter(name, "unknown parameter; this endpoint has none");
     }
     valid.sort_unstable();
-    let advice = if name == "format" { ". For CSV, send the header `Accept: text/csv`" } else { "" };
+    let advice = if name == "format" { ". Queries accept only `format=csv`" } else { "" };
     Problem::bad_parameter(name, format!("unknown parameter; the valid ones are {}{advice}", valid.join(", ")))
 }
 

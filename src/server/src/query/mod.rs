@@ -78,10 +78,11 @@ pub fn endpoints(query: Query) -> Endpoints {
         .route("/v1/labels/values", get(labels::label_values))
         .route("/v1/deploys", get(deploys::deploys))
         .route("/v1/exemplars", get(exemplars::exemplars))
-        .route("/v1/events", get(events::read_events))
-        .route("/v1/events/retention", get(events::retained_events))
         .route("/v1/calls", get(calls::calls))
         .route("/v1/compare", get(compare::compare))
+        .route_layer(axum::middleware::map_request(respond::accept_format))
+        .route("/v1/events", get(events::read_events))
+        .route("/v1/events/retention", get(events::retained_events))
         .with_state(query.clone())
         .merge(export::routes(query.clone()))
         .merge(prometheus::routes(query.clone()));
@@ -146,7 +147,7 @@ fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
             response.headers.insert("Cache-Control".to_owned(), cache.clone());
         }
         for response in description::answers(operation, &["200"]) {
-            response.description += ". With `Accept: text/csv`, the response is CSV, and `next`, `as_of` and \
+            response.description += ". With `Accept: text/csv` or `format=csv`, the response is CSV, and `next`, `as_of` and \
                                    `overflowed` are in the headers `Hourmark-Next`, `Hourmark-As-Of` and \
                                    `Hourmark-Overflowed`. The header `Hourmark-From-Buckets` stands for `from_buckets`";
         }
@@ -269,6 +270,7 @@ async fn hours(
         let With::<RangeParameters, HoursParameters> { shared: range, others: parameters } = With::read(&uri)?;
         let app = app(&caller, app_path(path)?, parameters.app_id)?;
         let requested = TimeRange::parse(&range, query.conditions().now())?;
+        let zone = range.tz.is_some().then(|| requested.zone().clone());
         let mut range = requested.hours();
         if let Some(cursor) = &parameters.cursor {
             range.start = range.start.max(request::parse_hour_cursor(cursor)?);
@@ -285,7 +287,7 @@ async fn hours(
             requested.cut(Resolution::Hour),
             &query.settings().sketch,
         );
-        let writer = writer.with_outcome(request::parse_outcome(parameters.outcome.as_deref())?);
+        let writer = writer.with_outcome(request::parse_outcome(parameters.outcome.as_deref())?).with_zone(zone);
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
         match query.hours(selection, &consistency, writer).await {
             Ok((result, as_of)) => exchange.respond(result, as_of.as_ref()),

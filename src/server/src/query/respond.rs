@@ -1,6 +1,7 @@
 //! Turns the result of a query into a response, and records metrics for it.
 
 use crate::http::{Problem, weight};
+use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -23,6 +24,19 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Says that a result includes events that were generated from histograms.
 pub const FROM_BUCKETS_HEADER: &str = "hourmark-from-buckets";
+
+/// Turns the parameter `format=csv` into the header `Accept`, because spreadsheets and `pandas.read_csv` are only given a URL.
+pub async fn accept_format(mut request: Request) -> Request {
+    const PARAMETER: &str = "format=csv";
+    let pairs = || request.uri().query().unwrap_or_default().split('&');
+    if pairs().any(|pair| pair == PARAMETER) {
+        let others: Vec<_> = pairs().filter(|pair| *pair != PARAMETER).collect();
+        let uri = format!("{}?{}", request.uri().path(), others.join("&"));
+        *request.uri_mut() = uri.parse().expect("a URI stays valid without one of its parameters");
+        request.headers_mut().insert(header::ACCEPT, HeaderValue::from_static("text/csv"));
+    }
+    request
+}
 
 /// A request in flight.
 pub struct Exchange<'a> {

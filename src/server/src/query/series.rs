@@ -18,7 +18,7 @@ use hourmark_query::request;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
 use hourmark_query::request::{Consistency, ConsistencyName};
-use hourmark_query::response::body::{Body, Csv, Encoding, FIXED_COLUMNS};
+use hourmark_query::response::body::{Body, Csv, Encoding, FIXED_COLUMNS, WithLocalTime};
 use hourmark_query::response::overview::{Point, SeriesResponse};
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::rows::{Row, TotalRows};
@@ -141,7 +141,9 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
                 Body::Json(query.compute(move || SerializedResponse::of(&series)).await)
             }
             Encoding::Csv => {
-                let points = measure_points(&query, rows, &periods, &measures, |point| point).await?;
+                let zone = shared.range.tz.is_some().then(|| range.zone().clone());
+                let to_row = move |point| WithLocalTime::new(point, |point: &Point| &point.times.from, zone.as_ref());
+                let points = measure_points(&query, rows, &periods, &measures, to_row).await?;
                 let rows = query.compute(move || Csv::of(&points, &["from", "to", FIXED_COLUMNS])).await;
                 Body::Csv(Csv { overflowed, ..rows })
             }
@@ -158,7 +160,7 @@ async fn measure_points<T: Send + 'static>(
     rows: Vec<Row>,
     periods: &Spans,
     measures: &Measures,
-    convert: fn(Point) -> T,
+    convert: impl Fn(Point) -> T + Clone + Send + 'static,
 ) -> Result<Vec<T>, Problem> {
     let share_points = rows.len().div_ceil(query.cores()).max(SHARE_POINTS_MIN);
     let share_count = rows.len().div_ceil(share_points);
@@ -167,6 +169,7 @@ async fn measure_points<T: Send + 'static>(
     for _ in 0..share_count {
         let share: Vec<_> = steps.by_ref().take(share_points).collect();
         let measures = measures.clone();
+        let convert = convert.clone();
         shares.push(query.compute(move || {
             let points = share.iter().map(|(period, row)| {
                 row.measure(&measures).map(|measured| convert(Point { times: Times::from(period), measured }))

@@ -195,6 +195,20 @@ async fn a_route_is_found_by_any_of_its_paths_and_an_overflow_is_reported() {
 }
 
 #[tokio::test]
+async fn a_url_alone_gets_csv_with_the_local_time_of_each_row() {
+    let fake = fake();
+    for path in ["/v1/hours?app_id=shop&", "/v1/series?app_id=shop&step=hour&"] {
+        let utc = get(&fake, &format!("{path}format=csv")).await;
+        let local = get(&fake, &format!("{path}format=csv&tz=-05:00")).await;
+        let (utc, local) = (lines(&utc), lines(&local));
+        assert_eq!(local[0], format!("{},local_time", utc[0]));
+        let row = utc.iter().position(|line| line.starts_with("2026-11-22 20:00:00,")).unwrap();
+        assert_eq!(local[row], format!("{},2026-11-22 15:00:00", utc[row]));
+    }
+    assert_eq!(ask(&fake.router(), "/v1/top?format=xml").await.refusal(), (400, "bad_parameter".to_owned()));
+}
+
+#[tokio::test]
 async fn csv_has_errors_last_and_route_names_as_text() {
     let fake = fake();
     let numbers = "count,late,average_ms,min_ms,max_ms,median_ms,sum_ms,q1,error_count,error_rate,outcome_count,statuses,sample_count";
