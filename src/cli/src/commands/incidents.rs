@@ -199,9 +199,12 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
         let time = clock.minute(&finding.since);
         if finding.began_earlier { format!("before {time}") } else { time }
     });
-    let until = incidents.iter().map(|incident| match (&incident.until, incident.ending) {
-        (Some(until), Some(Ending::Recovered)) => Cell::from(clock.minute(until)),
-        (Some(until), Some(ending)) => Cell::from(format!("{} ({})", clock.minute(until), ending_name(ending))),
+    let state = incidents.iter().map(|incident| match (&incident.until, incident.ending) {
+        (Some(until), Some(ending)) => {
+            let is_same_day = clock.at(until).date() == clock.at(&incident.finding.since).date();
+            let time = if is_same_day { clock.at(until).strftime("%R").to_string() } else { clock.minute(until) };
+            Cell::from(format!("{} {time}", if ending == Ending::Recovered { "ended" } else { ending_name(ending) }))
+        }
         _ => {
             let taken = incident.acknowledged.as_ref().map(|taken| format!(", acknowledged{}", taken.by_whom()));
             let taken = taken.unwrap_or_default() + if incident.muted { ", muted" } else { "" };
@@ -219,16 +222,17 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
             incidents.iter().map(|incident| incident.notice.as_ref().unwrap_or(&incident.finding.problem).clone()),
         ),
         Column::left(format!("since ({})", clock.zone()), NEEDED, since),
-        Column::left("until", NEEDED, until),
+        Column::left("state", NEEDED, state),
         // `incidents show` has the cause too.
         Column::left("cause", 1, findings().map(finding_view::cause)),
-        Column::left("detail", NEEDED, findings().map(|finding| finding.detail.clone())),
     ];
     // An older node reports no severity.
     if incidents.iter().any(|incident| !incident.severity.is_empty()) {
         columns.insert(2, Column::left("severity", NEEDED, incidents.iter().map(|incident| incident.severity.clone())));
     }
-    table::text(&Column::left("id", NEEDED, incidents.iter().map(|incident| incident.id.clone())), &columns, screen)
+    let ids = Column::left("id", NEEDED, incidents.iter().map(|incident| incident.id.clone()));
+    let details: Vec<_> = findings().map(|finding| finding.detail.as_str()).collect();
+    table::text_with_details(&ids, &columns, &details, screen)
 }
 
 fn csv(incidents: &[IncidentView]) -> String {
@@ -273,6 +277,26 @@ mod tests {
     }
 
     #[test]
+    fn an_incident_has_two_lines_at_80_columns_and_no_width_cuts_its_message() {
+        let detail = "cart-2 fails 59% of its requests (mostly 503), the other instances none";
+        let open = json!({
+            "id": "9f2c4e07b1d85a36", "app_id": "storefront", "problem": "failing", "since": "2026-11-22T20:05:00Z",
+            "began_earlier": false, "of_route": false, "current": {"count": 9}, "detail": detail, "severity": "critical",
+        });
+        let mut closed = open.clone();
+        closed["until"] = json!("2026-11-22T20:30:00Z");
+        closed["ending"] = json!("recovered");
+        let incidents: Vec<IncidentView> = serde_json::from_value(json!([open, closed])).unwrap();
+        for width in 40..140 {
+            let table = text(&incidents, &Clock::new(None), &Screen::plain(width, false));
+            let words = table.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(words.matches(detail).count() == 2 && words.contains("ended 20:30"), "{table}");
+            assert!(table.lines().all(|line| line.len() <= width), "{table}");
+            assert!(width < 80 || table.lines().count() == 5, "{table}");
+        }
+    }
+
+    #[test]
     fn a_closed_incident_shows_its_end_in_the_time_zone_and_its_app_as_text() {
         let incidents = json!([{
             "id": "9f2c4e07b1d85a36", "app_id": "=a\u{202e}", "problem": "quieter", "since": "2026-11-22T20:05:00Z",
@@ -282,8 +306,8 @@ mod tests {
         let incidents: Vec<IncidentView> = serde_json::from_value(incidents).unwrap();
         let table = text(&incidents, &Clock::new("+01:00".parse().ok()), &Screen::plain(140, false));
         assert_eq!(
-            table.lines().nth(1).unwrap(),
-            r"9f2c4e07b1d85a36  =a\u{202e}  quieter  2026-11-22 21:05  2026-11-22 21:30 (dismissed)  all routes  few"
+            table.lines().skip(1).collect::<Vec<_>>(),
+            [r"9f2c4e07b1d85a36  =a\u{202e}  quieter  2026-11-22 21:05  dismissed 21:30  all routes", "  few"]
         );
         let csv = csv(&incidents);
         assert!(csv.contains(",until,ending\n'=a") && csv.ends_with(",2026-11-22T20:30:00Z,dismissed\n"), "{csv}");

@@ -155,7 +155,7 @@ impl Range {
     }
 
     /// Whether `--date` or `--hour` selects the range.
-    pub fn has_date(&self) -> bool {
+    fn has_date(&self) -> bool {
         self.date.is_some() || self.hour.is_some()
     }
 

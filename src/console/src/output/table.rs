@@ -89,6 +89,33 @@ impl Column {
 /// Up to two fifths of the screen's width are reserved for the names. Longer names also get any width that the other columns leave unused,
 /// and are clipped beyond that.
 pub fn text(names: &Column, columns: &[Column], screen: &Screen) -> String {
+    // The names are repeated in each block, so that every block can be read on its own.
+    let blocks = blocks(names, columns, screen);
+    blocks.iter().map(|block| lines(names, block, screen).concat()).collect::<Vec<_>>().join("\n")
+}
+
+/// Renders a table in which each row is followed by an indented sentence from `details`, which is wrapped instead of clipped.
+///
+/// Needed columns that do not fit are written before the sentence, so their cells must be clear without a title.
+pub fn text_with_details(names: &Column, columns: &[Column], details: &[&str], screen: &Screen) -> String {
+    assert_eq!(details.len() + 1, names.cells.len(), "each row has one detail");
+    let blocks = blocks(names, columns, screen);
+    let lines = lines(names, &blocks[0], screen);
+    let indented = Screen { width: screen.width - GAP, ..*screen };
+    let mut text = lines[0].clone();
+    for (row, detail) in (1..).zip(details) {
+        text += &lines[row];
+        let moved = blocks[1..].iter().flatten().map(|(column, _)| column.cells[row].text.as_str());
+        let parts: Vec<_> = moved.chain([*detail]).filter(|part| !part.is_empty()).collect();
+        if !parts.is_empty() {
+            text.extend(indented.wrap(&parts.join("; ")).lines().map(|line| format!("{:GAP$}{line}\n", "")));
+        }
+    }
+    text
+}
+
+/// Returns the columns that are shown, with their widths, in groups that fit beside the names. There is at least one group.
+fn blocks<'a>(names: &Column, columns: &'a [Column], screen: &Screen) -> Vec<Vec<(&'a Column, usize)>> {
     let room = screen.width - names.width().min(screen.width * 2 / 5);
 
     // Choose the columns in order of importance, so that the least important columns are the ones that do not fit.
@@ -111,14 +138,14 @@ pub fn text(names: &Column, columns: &[Column], screen: &Screen) -> String {
             None => blocks.push(vec![column]),
         }
     }
+    blocks
+}
 
-    // Repeat the names in each block, so that every block can be read on its own.
-    let block = |others: &Vec<(&Column, usize)>| {
-        let first = (names, names.width().min(screen.width - width_of(others)));
-        let all = [&[first][..], others].concat();
-        (0..names.cells.len()).map(|row| line(&all, row, screen)).collect::<String>()
-    };
-    blocks.iter().map(block).collect::<Vec<_>>().join("\n")
+/// Returns the line of titles, and a line for each row.
+fn lines(names: &Column, others: &[(&Column, usize)], screen: &Screen) -> Vec<String> {
+    let first = (names, names.width().min(screen.width - width_of(others)));
+    let all = [&[first][..], others].concat();
+    (0..names.cells.len()).map(|row| line(&all, row, screen)).collect()
 }
 
 fn width_of(columns: &[(&Column, usize)]) -> usize {

@@ -103,18 +103,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let is_in_hours =
         step == Step::Quarter && format == Format::Table && found.cut.as_ref().is_some_and(Cut::is_in_hours);
     let shown = if is_in_hours { Step::Hour } else { step };
-    let has_date = arguments.range.has_date();
     let has_zone = arguments.range.tz.is_some();
-    let view = View {
-        app,
-        filter,
-        step: shown,
-        has_quantiles,
-        has_date,
-        has_zone,
-        clock: &clock,
-        screen: Screen::of_stdout(),
-    };
+    let view = View { app, filter, step: shown, has_quantiles, has_zone, clock: &clock, screen: Screen::of_stdout() };
     output::print(&view.render(&found, format)?)?;
     if let Some(cut) = &found.cut {
         tell(fetch::note(&client, arguments, step, cut).await);

@@ -24,8 +24,6 @@ pub struct View<'a> {
     pub step: Step,
     /// Whether quantiles were named.
     pub has_quantiles: bool,
-    /// Whether the range is a date or one of its hours. Such a table keeps the average, minimum, median and maximum at any width.
-    pub has_date: bool,
     /// Whether a time zone was named.
     pub has_zone: bool,
     pub clock: &'a Clock,
@@ -78,9 +76,7 @@ impl View<'_> {
         }
         for statistic in Statistic::all(rows) {
             let mut column = statistic.column(rows, self.has_quantiles);
-            if self.has_date
-                && matches!(statistic, Statistic::Average | Statistic::Min | Statistic::Median | Statistic::Max)
-            {
+            if matches!(statistic, Statistic::Average | Statistic::Min | Statistic::Median | Statistic::Max) {
                 column.rank = NEEDED;
             }
             columns.push(column);

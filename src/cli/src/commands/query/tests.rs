@@ -13,10 +13,10 @@ const HOURS: [&str; 2] =
 const DAY: &str = r#""from": "2026-11-22T00:00:00Z", "to": "2026-11-23T00:00:00Z", "hours": 2"#;
 
 fn render(heads: &[&str], step: Step, format: Format, has_charts: bool) -> String {
-    render_on(Screen::plain(80, has_charts), false, heads, step, format)
+    render_on(Screen::plain(80, has_charts), heads, step, format)
 }
 
-fn render_on(screen: Screen, has_date: bool, heads: &[&str], step: Step, format: Format) -> String {
+fn render_on(screen: Screen, heads: &[&str], step: Step, format: Format) -> String {
     let rollup = |head: &&str| {
         let text = format!(
             r#"{{"app_id": "checkout", {head}, "count": 1234, "late": 0,
@@ -28,18 +28,9 @@ fn render_on(screen: Screen, has_date: bool, heads: &[&str], step: Step, format:
     };
     let clock = &Clock::new("Europe/Paris".parse().ok());
     let found = Found { rollups: heads.iter().map(rollup).collect(), ..Found::default() };
-    View {
-        app: "checkout",
-        filter: &Filter::default(),
-        step,
-        has_quantiles: false,
-        has_date,
-        has_zone: false,
-        clock,
-        screen,
-    }
-    .render(&found, format)
-    .unwrap()
+    View { app: "checkout", filter: &Filter::default(), step, has_quantiles: false, has_zone: false, clock, screen }
+        .render(&found, format)
+        .unwrap()
 }
 
 #[test]
@@ -54,9 +45,9 @@ fn a_table_is_for_people_and_has_a_curve_where_that_works() {
 }
 
 #[test]
-fn the_table_of_a_date_has_the_basic_statistics_at_any_width() {
+fn a_table_has_the_basic_statistics_at_any_width() {
     for width in [40, 55, 80] {
-        let table = render_on(Screen::plain(width, false), true, &HOURS, Step::Hour, Format::Table);
+        let table = render_on(Screen::plain(width, false), &HOURS, Step::Hour, Format::Table);
         assert!(["count", "average", "min", "median", "max"].iter().all(|title| table.contains(title)), "{table}");
     }
 }

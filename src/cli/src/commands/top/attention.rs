@@ -114,13 +114,11 @@ fn problems_text(list: &List, clock: &Clock, screen: &Screen) -> String {
             Column::left("route", NEEDED, findings().map(finding_view::cause)),
         ]);
     } else {
-        columns.extend([
-            Column::left("detail", NEEDED, findings().map(|finding| finding.detail.clone())),
-            Column::left("cause", NEEDED, findings().map(finding_view::cause)),
-        ]);
+        columns.push(Column::left("cause", NEEDED, findings().map(finding_view::cause)));
     }
     let names = Column::left("app", NEEDED, findings().map(|finding| finding.app_id.clone()));
-    title + &table::text(&names, &columns, screen)
+    let details: Vec<_> = findings().map(|finding| finding.detail.as_str()).collect();
+    title + &table::text_with_details(&names, &columns, &details, screen)
 }
 
 /// Formats the number that shows a problem, for a node that sends no `detail`.
@@ -158,7 +156,7 @@ mod tests {
         ]);
         let table = text(&flagged, &Clock::new(None), &Screen::plain(100, false));
         for cause in ["all routes", "/pay", "version =2 on /pay"] {
-            assert!(table.contains(&format!("rejecting  2026-11-21 20:05  40% 4xx  {cause}\n")), "{table}");
+            assert!(table.contains(&format!("rejecting  2026-11-21 20:05  {cause}\n  40% 4xx\n")), "{table}");
         }
         assert!(csv(&flagged).ends_with(",/pay,false,9,,,,,,version,'=2,9f2c4e07b1d85a36,'=a\n"));
     }
