@@ -44,7 +44,8 @@ pub(super) enum DialError {
     NoTls,
     #[error(transparent)]
     Certificate(io::Error),
-    #[error("the handshake failed")]
+    /// A peer that starts or stops closes new connections, which is no failure.
+    #[error("{}", if .0.is_disconnect() { "the peer is not accepting connections" } else { "the handshake failed" })]
     Handshake(#[source] ReadError),
     #[error("{0}")]
     Refused(String),

@@ -24,6 +24,9 @@ use std::time::Duration;
 /// How long to wait for the details of a single node, once another has described the cluster.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long to wait for a partition's leader. An election takes less, and must not look like a lost majority during a rolling restart.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Show the status of nodes and partitions
 ///
 /// Lists each node with its disk usage, and each partition with its leader, replicas and lag. If the cluster
@@ -70,7 +73,14 @@ pub fn run(arguments: &Arguments) -> Outcome {
 
 async fn execute(arguments: &Arguments) -> Outcome {
     let client = arguments.connection.client_with(arguments.timeout)?;
-    let view = cluster_view::fetch(&client, arguments.timeout.duration).await?;
+    let deadline = tokio::time::Instant::now() + ELECTION_TIMEOUT.min(arguments.timeout.duration);
+    let view = loop {
+        let view = cluster_view::fetch(&client, arguments.timeout.duration).await?;
+        if cluster_view::led(&view) == view.partitions.len() || tokio::time::Instant::now() >= deadline {
+            break view;
+        }
+        tokio::time::sleep(ELECTION_TIMEOUT / 10).await;
+    };
     let format = arguments.output.format();
     let (own_views, sources, notifications) =
         join3(own_views(&client, &view), sources(&client, &view), notifications(&client, &view)).await;

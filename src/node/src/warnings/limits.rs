@@ -50,14 +50,15 @@ pub fn disk(Room { used_bytes, left_bytes, full_at_ms }: Room, now_ms: u64) -> O
 
 /// `end_seconds` is 0 if there is no such certificate. `lifetime_seconds` is how long the certificate is valid in total.
 pub fn certificate(what: &str, end_seconds: u64, lifetime_seconds: u64, now_ms: u64) -> Option<NearLimit> {
-    let warning_ms = WARNING_MS.min(lifetime_seconds.saturating_mul(1000) / u64::from(LIFETIME_DIVISOR));
+    let warning_ms = warning_ms(lifetime_seconds.saturating_mul(1000));
     let end_ms = end_seconds.checked_mul(1000).filter(|end| (1..=now_ms + warning_ms).contains(end))?;
     let detail = format!("{what} {}; see \"A certificate is expiring\" in the runbook", expiry(end_ms, now_ms));
     Some(NearLimit { limit: Limit::Certificate, key: None, detail, is_urgent: end_ms <= now_ms + NOTICE_MS })
 }
 
 pub fn key(name: &str, created_ms: u64, end_ms: u64, now_ms: u64) -> Option<NearLimit> {
-    (now_ms.saturating_sub(EXPIRED_KEY_MS)..=now_ms + WARNING_MS).contains(&end_ms).then(|| NearLimit {
+    let warning_ms = warning_ms(end_ms.saturating_sub(created_ms));
+    (now_ms.saturating_sub(EXPIRED_KEY_MS)..=now_ms + warning_ms).contains(&end_ms).then(|| NearLimit {
         limit: Limit::Key,
         key: Some(name.to_owned()),
         detail: format!(
@@ -67,6 +68,11 @@ pub fn key(name: &str, created_ms: u64, end_ms: u64, now_ms: u64) -> Option<Near
         // Whoever creates a key for a few days knows when it ends.
         is_urgent: end_ms <= now_ms + NOTICE_MS && end_ms > created_ms + NOTICE_MS,
     })
+}
+
+/// Returns how long before its end a certificate or a key is reported. A short-lived one must not be a warning from the start.
+fn warning_ms(lifetime_ms: u64) -> u64 {
+    WARNING_MS.min(lifetime_ms / u64::from(LIFETIME_DIVISOR))
 }
 
 pub fn producers(count: u64, max: u64) -> Option<NearLimit> {
@@ -144,7 +150,8 @@ mod tests {
             assert_eq!(all.map(urgency), [expected; 3], "{days}");
         }
         assert_eq!([certificate("it", 0, 0, NOW), key("old", 0, NOW - 8 * DAY_MS, NOW)], [None, None]);
-        assert_eq!(urgency(key("temporary", NOW, NOW + DAY_MS, NOW)), Some(false));
+        let after = |days| urgency(key("temporary", NOW, NOW + 8 * DAY_MS, NOW + days * DAY_MS));
+        assert_eq!([0, 5, 6].map(after), [None, None, Some(false)]);
     }
 
     #[test]
