@@ -134,7 +134,8 @@ fn the_readme_reads_an_hour_from_another_node_and_after_a_failover() {
         format!("trap 'kill $(jobs -pr); wait' EXIT\n{}{}{}", start.script, send_and_read.script, failover.script);
     let script = with_ports(&script, 3710, base_port);
 
-    let printed = run_script(&script, tempfile::tempdir().unwrap().path(), base_port);
+    // The reader's default port belongs to the demo, so a command without `--server` must fail here.
+    let printed = run_script(&script, tempfile::tempdir().unwrap().path(), reserve_ports(1));
     // The hour's state depends on how long the nodes have been running.
     assert_shows(&printed, &(send_and_read.output.replace("open", "…") + &failover.output));
     assert!(!printed.contains("permanently"), "{printed}");
@@ -153,7 +154,9 @@ fn assert_shows(printed: &str, shown: &str) {
 #[test]
 fn the_readme_runs_a_simulation() {
     let block = console_blocks("README.md").pop().unwrap();
-    assert_shows(&run_script(&block.script, tempfile::tempdir().unwrap().path(), reserve_ports(1)), &block.output);
+    let directory = tempfile::tempdir().unwrap();
+    assert_shows(&run_script(&block.script, directory.path(), reserve_ports(1)), &block.output);
+    assert!(fs::read_to_string(directory.path().join("run.html")).unwrap().contains("split-and-crash"));
 }
 
 #[cfg(feature = "simulation")]
