@@ -9,6 +9,7 @@ Compress them with pngquant.
 """
 
 import argparse
+import itertools
 import os
 import re
 import subprocess
@@ -22,6 +23,12 @@ from playwright.sync_api import Browser, expect
 PORT = 21500
 APP_PAGE_PX_MAX = 2200
 PHONE: dict[str, Any] = {"height": 844, "device_scale_factor": 2, "is_mobile": True}
+RECORD_OUTAGES = """
+window.outages = new Set();
+const outage = /No app is sending|Silent|Quieter|Telemetry|No events|no recent events|No connection|unavailable/g;
+new MutationObserver(() => document.body?.textContent.match(outage)?.forEach(text => window.outages.add(text)))
+  .observe(document, { subtree: true, childList: true, characterData: true });
+"""
 
 
 def screenshot(browser: Browser, path: Path, url: str, **options: Any) -> None:
@@ -42,6 +49,35 @@ def timeline_screenshot(browser: Browser, directory: Path) -> None:
     with tab(browser, width=1440, height=800) as page:
         page.goto(page_file.resolve().as_uri())
         page.screenshot(path=directory / "timeline.png")
+
+
+def check_split_timeline(browser: Browser, directory: Path) -> None:
+    """Fails if the README's simulation, which passes, shows red or two working leaders of one group."""
+    page_file = directory / "split.html"
+    subprocess.run([harness.BINARY, "simulate", "--scenario", "split-and-crash", "--seed", "7", "--html", page_file], check=True)
+    for width in 1440, 390:
+        with tab(browser, width=width, height=800) as page:
+            page.goto(page_file.resolve().as_uri())
+            page.screenshot(path=directory / f"split-{width}.png")
+            expect(page.locator("#chart [fill='var(--bad)']")).to_have_count(0)
+            tips = page.locator("#chart rect[data-tip]").evaluate_all("bars => bars.map(bar => bar.dataset.tip)")
+            assert any("is cut off and cannot commit" in tip for tip in tips), "no leader is shown as replaced"
+            terms = [found.groups() for tip in tips if (found := re.fullmatch(r"n\d leads (.+), (\S+) s to (\S+) s", tip))]
+            ordered = sorted((group, float(start), float(end)) for group, start, end in terms)
+            assert ordered and all(one[0] != later[0] or one[2] <= later[1] for one, later in itertools.pairwise(ordered)), ordered
+
+
+def check_demo_start(browser: Browser, directory: Path, url: str) -> None:
+    """Keeps the overview open from the demo's first response until its staged faults are listed. Fails if it ever shows an outage."""
+    with tab(browser, width=1440) as page:
+        page.add_init_script(RECORD_OUTAGES)
+        page.goto(url)
+        expect(page.locator("main")).to_contain_text("Loading the demo")
+        page.screenshot(path=directory / "loading.png")
+        for problem in "Failing", "Slower":
+            page.locator(".findings li", has_text=problem).get_by_role("link", name="Details").first.wait_for(timeout=600_000)
+        outages = page.evaluate("[...window.outages]")
+        assert not outages, outages
 
 
 def check_app_pages(browser: Browser, url: str) -> None:
@@ -74,13 +110,11 @@ def main() -> None:
     keys, keyboard = os.openpty()
     with chromium() as browser:
         timeline_screenshot(browser, directory)
+        check_split_timeline(browser, directory)
         with cluster(1, PORT) as empty:
             screenshot(browser, directory / "empty", empty.urls[0])
         with demo(keyboard) as url:
-            with tab(browser) as page:
-                page.goto(url)
-                for problem in "Failing", "Slower":
-                    page.locator(".findings li", has_text=problem).get_by_role("link", name="Details").first.wait_for(timeout=120_000)
+            check_demo_start(browser, directory, url)
             findings = {finding["problem"]: finding for finding in reversed(harness.get(f"{url}/v1/attention")[1]["apps"])}
             slower, failing = findings["slower"], findings["failing"]
             views: dict[str, tuple[dict[str, str], dict[str, Any]]] = {

@@ -98,7 +98,14 @@ fn the_demo_loads_labeled_history_and_leaves_no_data() {
     });
     assert!(top["app_count"] == 10 && top["total"]["late"] == 0, "{top}");
     assert!(top["total"]["error_count"].as_u64() > Some(0), "{top}");
-    assert_eq!(get("/v1/cluster").unwrap().body["notice"], "Demo: all data is generated");
+    // The list is read first, so a notice that still says "Loading" was there for the list too.
+    let attention = get("/v1/attention").unwrap().body;
+    let notice = get("/v1/cluster").unwrap().body["notice"].clone();
+    if notice == "Loading the demo's history" {
+        assert!(attention["unavailable"].as_str().unwrap().starts_with("Loading the demo"), "{attention}");
+    } else {
+        assert_eq!(notice, "Demo: all data is generated");
+    }
 
     signal(dev.0.id(), "-TERM");
     assert!(eventually("its end", || dev.0.try_wait().unwrap()).success());
@@ -134,6 +141,11 @@ fn the_demo_reports_the_failover_that_the_api_shows() {
         eventually(path, || request(&address, "GET", path, &[], &[]).filter(|response| response.status == 200)).body
     };
     after("type `kill 2`");
+    assert_eq!(get(1, "/v1/cluster")["notice"], "Demo: all data is generated");
+    // Closed incidents are listed too, so this covers the whole time of loading.
+    let incidents = get(1, "/v1/incidents")["incidents"].clone();
+    let is_staged = |incident: &serde_json::Value| incident["problem"] != "silent" && incident["problem"] != "quieter";
+    assert!(incidents.as_array().unwrap().iter().all(is_staged), "{incidents}");
     assert_eq!(get(1, "/v1/cluster")["partitions"].as_array().unwrap().len(), 3);
     let checkout = |node| get(node, "/v1/apps?prefix=checkout")["apps"][0].clone();
     let (partition, leader) =

@@ -33,6 +33,9 @@ pub trait RoundInputs: Send + Sync {
     /// Returns the rollups; `None` while the cluster keeps no minutes.
     fn rollups(&self) -> Option<Box<dyn RollupSource>>;
 
+    /// Returns whether the first round has to wait.
+    fn is_paused(&self) -> bool;
+
     /// Returns the setting `severity_by_harm`.
     fn judges_harm(&self) -> bool;
 
@@ -99,6 +102,9 @@ async fn evaluate(
 ) {
     let mut evaluator = Evaluator::default();
     sleep(FIRST_ROUND_DELAY).await;
+    while inputs.is_paused() {
+        sleep(POLL_INTERVAL).await;
+    }
     for number in 1.. {
         let began = Instant::now();
         let outcome = round(&incidents, &mut evaluator, &inputs).await;

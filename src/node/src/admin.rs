@@ -2,6 +2,7 @@
 
 use super::checks::Checks;
 use super::exposure::Exposure;
+use crate::notice::Notices;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{DiskUsage, Environment};
@@ -14,6 +15,7 @@ use hourmark_server::admin::{Progress, Source};
 use hourmark_settings::ClusterSettings;
 use hourmark_store::{Account, PartitionState, Store, damaged_files, events};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -35,7 +37,7 @@ pub struct NodeSource {
     /// Knows what is open to the network.
     pub exposure: Exposure,
     /// The dashboard's notice.
-    pub notice: Option<String>,
+    pub notices: Arc<Notices>,
     /// Tells how much disk space is used.
     pub environment: Environment,
 }
@@ -78,7 +80,7 @@ impl Source for NodeSource {
     }
 
     fn notice(&self) -> Option<String> {
-        self.notice.clone()
+        self.notices.current()
     }
 
     async fn disk_used_bytes(&self) -> Option<u64> {

@@ -53,6 +53,10 @@ impl RoundInputs for Inputs {
         Some(Box::new(self.query.detection_source()?))
     }
 
+    fn is_paused(&self) -> bool {
+        self.query.detection_pause().is_some()
+    }
+
     fn judges_harm(&self) -> bool {
         self.settings.severity_by_harm(&self.settings.get().unwrap_or_default().settings) == Some(true)
     }

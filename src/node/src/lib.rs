@@ -43,7 +43,7 @@ mod warnings;
 pub use certificates::ReadFile;
 pub use hourmark_recovery::{AcceptedLoss, MissingPartitions};
 pub use hourmark_settings::current_settings::restored_retention;
-pub use notice::NOTICE_FILE;
+pub use notice::{LOADING_FILE, NOTICE_FILE};
 
 use admin::NodeSource;
 use append::ClusterAppend;
@@ -271,7 +271,8 @@ impl Node {
 
         // Reads come before writes, which ask them whether an app is new.
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
-        let query = start_reads(config, environment, &host, open, settings, &current, &metrics);
+        let notices = Arc::new(notice::Notices::read(&config.data_dir, &read_file));
+        let query = notices.pause(start_reads(config, environment, &host, open, settings, &current, &metrics));
         let (incidents, query) = incidents::start(config, environment, &cluster, &http_address, query, &metrics);
         host.serve_attention(query.clone(), incidents.clone());
         let commands = start_erasing(config, environment, &cluster, &store, incidents.clone(), &metrics, &kafka);
@@ -314,7 +315,7 @@ impl Node {
             checks: start_checks(environment, &cluster, &store, &host),
             settings,
             exposure: Exposure::announce(node_config, &gate, &cluster, &metrics.access),
-            notice: notice::read(&config.data_dir, &read_file),
+            notices,
             environment: environment.clone(),
         };
         let admin = hourmark_server::admin::endpoints(Arc::new(source), metrics);

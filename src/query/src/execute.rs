@@ -44,6 +44,8 @@ pub struct Query {
     /// Returns the incidents and objectives of the cluster.
     pub(crate) known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>,
     pub(crate) evaluator: Option<AskEvaluator>,
+    /// Returns why no app may be checked for problems at the moment.
+    detection_pause: Option<Arc<dyn Fn() -> Option<String> + Send + Sync>>,
 }
 
 pub(crate) struct Inner {
@@ -97,7 +99,13 @@ impl Query {
             metrics: metrics.query.clone(),
             overload: metrics.overload.clone(),
         };
-        Query { inner: Arc::new(inner), ticket: None, known: Arc::new(Arc::default), evaluator: None }
+        Query {
+            inner: Arc::new(inner),
+            ticket: None,
+            known: Arc::new(Arc::default),
+            evaluator: None,
+            detection_pause: None,
+        }
     }
 
     /// Returns a handle whose list of apps that need attention includes the cluster's incidents and objectives, and can come from
@@ -105,6 +113,17 @@ impl Query {
     #[must_use]
     pub fn with_incidents(self, known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>, evaluator: AskEvaluator) -> Query {
         Query { known, evaluator: Some(evaluator), ..self }
+    }
+
+    /// Returns a handle that checks no app for problems while `reason` returns a sentence.
+    #[must_use]
+    pub fn with_detection_pause(self, reason: Arc<dyn Fn() -> Option<String> + Send + Sync>) -> Query {
+        Query { detection_pause: Some(reason), ..self }
+    }
+
+    /// Returns why no app may be checked for problems at the moment.
+    pub fn detection_pause(&self) -> Option<String> {
+        self.detection_pause.as_ref()?()
     }
 
     /// Returns a handle for one request with this API key. What the request reserves is released when all clones are dropped.

@@ -43,6 +43,9 @@ impl Query {
             let unavailable = Some(reason.to_owned());
             (AttentionResponse { at: to_second(at), unavailable, ..AttentionResponse::default() }, Vec::new())
         };
+        if let Some(reason) = self.detection_pause() {
+            return Ok(unavailable(&format!("{reason}. Apps are checked for problems afterwards.")));
+        }
         let Some(minutes_from) = self.conditions().minutes_from() else {
             return Ok(unavailable(
                 "Apps cannot be checked because minutes are not enabled: upgrade all nodes, and run `hourmark settings \

@@ -50,7 +50,9 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
         Ok(match name {
             "certificate" => certificate,
             "key" => key,
-            _ if name.ends_with(hourmark_node::NOTICE_FILE) => return Err(ErrorKind::NotFound.into()),
+            _ if name.ends_with(hourmark_node::NOTICE_FILE) || name.ends_with(hourmark_node::LOADING_FILE) => {
+                return Err(ErrorKind::NotFound.into());
+            }
             _ => authority.unwrap_or_default(),
         })
     });

@@ -38,6 +38,8 @@ export const session = {
   key: withStorage(() => sessionStorage.getItem(KEY_ITEM) ?? localStorage.getItem(KEY_ITEM)) ?? "",
   /** Whether queries read this node's own replicas, which may be behind. */
   isLocal: false,
+  /** Whether `hourmark dev --demo` is still sending its history, so that an empty range means nothing. */
+  isDemoLoading: false,
   /** How far the node's clock is ahead of the browser's. */
   clockOffsetMs: 0,
 };

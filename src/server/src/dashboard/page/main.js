@@ -19,6 +19,7 @@ import { overviewView } from "./views/overview.js";
 import { routesView } from "./views/routes.js";
 
 const REFRESH_MS = 5000;
+const DEMO_LOADING_NOTICE = "Loading the demo's history";
 const RETRY_MS = 2000;
 /** The pause is this many times as long as the queries took, so that a wall display cannot keep a large cluster busy. */
 const PAUSE_FACTOR = 10;
@@ -230,6 +231,10 @@ async function watchHealth() {
   renderHeader(currentState(), cluster);
   if (cluster) showWarnings();
   if (shownSubject === "login") return;
+  if (cluster && session.isDemoLoading !== (cluster.notice === DEMO_LOADING_NOTICE)) {
+    session.isDemoLoading = !session.isDemoLoading;
+    refresh();
+  }
   if (hasLostLeader && !session.isLocal) {
     // The queries in flight would wait for their deadline.
     session.isLocal = true;
@@ -241,7 +246,7 @@ async function watchHealth() {
     showOutage();
   }
   clearTimeout(healthTimer);
-  healthTimer = setTimeout(() => document.hidden || watchHealth(), session.isLocal ? RETRY_MS : REFRESH_MS);
+  healthTimer = setTimeout(() => document.hidden || watchHealth(), session.isLocal || session.isDemoLoading ? RETRY_MS : REFRESH_MS);
 }
 
 function reload() {

@@ -15,6 +15,7 @@ use hourmark_console::output;
 use hourmark_console::process::{program, tell};
 use hourmark_model::domain::{Annotation, Event, LabelName};
 use hourmark_model::format::BatchBuilder;
+use hourmark_node::{LOADING_FILE, NOTICE_FILE};
 use indicatif::{ProgressBar, ProgressStyle};
 use ledger::Ledger;
 use serde_json::Value;
@@ -26,6 +27,9 @@ use traffic::{DAY, HOUR, INCIDENT_AGE, INCIDENT_LENGTH, INCIDENT_PERIOD, Instanc
 
 /// The dashboard's label.
 const NOTICE: &str = "Demo: all data is generated";
+
+/// The label until the history is complete. The dashboard recognizes it.
+const LOADING_NOTICE: &str = "Loading the demo's history";
 
 /// A little more than a week, so that the last hours can be compared with the week before.
 const HISTORY: u64 = 7 * DAY + 4 * HOUR;
@@ -45,19 +49,32 @@ const TRACED_STEP: u64 = 5 * MINUTE;
 /// The traffic counts as live once it is fewer than so many seconds behind.
 const LAG_MAX: u64 = 15;
 
+/// Two rounds of detection. No incident ever opens if the user has turned minutes off.
+const INCIDENTS_TIMEOUT: Duration = Duration::from_secs(40);
+
 /// Checkout meets this objective, except during the staged incident.
 const OBJECTIVE: &str = r#"{"app_id": "checkout", "objective": 99, "below_ms": 2500}"#;
 
 /// How long a query may wait, which includes aggregating the history on a slow machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Gives each node the notice for its dashboard. Call this before the nodes start.
+/// Gives each node the notices for its dashboard, which also pauses its detection. Call this before the nodes start.
 pub fn label(plans: &[Plan]) -> Outcome {
     for plan in plans {
-        let path = plan.data_dir.join(hourmark_node::NOTICE_FILE);
-        std::fs::create_dir_all(&plan.data_dir)
-            .and_then(|()| std::fs::write(&path, NOTICE))
-            .map_err(|error| Failure::io(format!("writing {}", path.display()), &error))?;
+        for (file, text) in [(NOTICE_FILE, NOTICE), (LOADING_FILE, LOADING_NOTICE)] {
+            let path = plan.data_dir.join(file);
+            std::fs::create_dir_all(&plan.data_dir)
+                .and_then(|()| std::fs::write(&path, text))
+                .map_err(|error| Failure::io(format!("writing {}", path.display()), &error))?;
+        }
+    }
+    Ok(())
+}
+
+fn begin_detection(plans: &[Plan]) -> Outcome {
+    for plan in plans {
+        let path = plan.data_dir.join(LOADING_FILE);
+        std::fs::remove_file(&path).map_err(|error| Failure::io(format!("removing {}", path.display()), &error))?;
     }
     Ok(())
 }
@@ -81,6 +98,8 @@ pub async fn run(plans: &[Plan], hint: &str, recovered: &Notify) -> Outcome {
         bar.set_position(feed.next - first);
     }
     feed.settle().await?;
+    begin_detection(plans)?;
+    feed.wait_for_incidents().await?;
     bar.finish_and_clear();
     feed.client.change_once::<Value>(Method::Put, "/v1/objectives", OBJECTIVE, &new_key(), TIMEOUT).await?;
     output::print(&banner(plans, &program(), INCIDENT_AGE + now().saturating_sub(start), hint))?;
@@ -110,21 +129,29 @@ struct Feed {
 }
 
 impl Feed {
-    /// Sends live traffic until the cluster has aggregated the history, and no longer takes the time of loading it for a silence.
+    /// Sends live traffic until the cluster has aggregated everything up to the last seconds.
     async fn settle(&mut self) -> Result<(), Error> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             self.catch_up().await?;
             // A query waits until all acknowledged events are aggregated.
             self.client.ask::<Value>("/v1/top?last=1h&limit=1", TIMEOUT).await?;
-            let open = self.client.ask::<Value>("/v1/incidents?open=true", TIMEOUT).await?;
-            let is_false = |incident: &Value| incident["problem"] == "silent" || incident["problem"] == "quieter";
-            let is_settled =
-                now() < self.next + LAG_MAX && !open["incidents"].as_array().into_iter().flatten().any(is_false);
-            if is_settled || Instant::now() >= deadline {
+            if now() < self.next + LAG_MAX || Instant::now() >= deadline {
                 return Ok(());
             }
-            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// Sends live traffic until the staged faults are incidents, which the banner suggests listing.
+    async fn wait_for_incidents(&mut self) -> Result<(), Error> {
+        let deadline = Instant::now() + INCIDENTS_TIMEOUT;
+        loop {
+            self.catch_up().await?;
+            let open = self.client.ask::<Value>("/v1/incidents?open=true&limit=1", TIMEOUT).await?;
+            if open["incidents"][0].is_object() || Instant::now() >= deadline {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_millis(500)).await;
         }
     }
 
@@ -214,7 +241,7 @@ fn labeled_batch(sequence: u64, events: impl Iterator<Item = (Event<'static>, In
 
 /// Fails unless `cluster`, the response of `/v1/cluster`, has only the demo's nodes. Their settings could make them join another cluster.
 fn check_is_own(cluster: &Value, nodes: usize) -> Outcome {
-    if cluster["notice"] == NOTICE && cluster["nodes"].as_array().is_some_and(|all| all.len() == nodes) {
+    if cluster["notice"] == LOADING_NOTICE && cluster["nodes"].as_array().is_some_and(|all| all.len() == nodes) {
         return Ok(());
     }
     let message = "the nodes belong to an existing cluster, so no generated events were sent; remove `join` and \
@@ -265,8 +292,8 @@ mod tests {
 
     #[test]
     fn generated_events_go_only_to_the_nodes_of_the_demo() {
-        assert!(check_is_own(&json!({"notice": NOTICE, "nodes": [{}]}), 1).is_ok());
-        assert!(check_is_own(&json!({"notice": NOTICE, "nodes": [{}, {}]}), 1).is_err());
+        assert!(check_is_own(&json!({"notice": LOADING_NOTICE, "nodes": [{}]}), 1).is_ok());
+        assert!(check_is_own(&json!({"notice": LOADING_NOTICE, "nodes": [{}, {}]}), 1).is_err());
         assert!(check_is_own(&json!({"nodes": [{}]}), 1).is_err());
     }
 }

@@ -138,6 +138,7 @@ function gettingStarted() {
 
 /** @param {State} state @param {Extent} extent */
 export function emptyRange(state, { span, isComplete }) {
+  if (session.isDemoLoading) return message("clock", "Loading the demo", h("p", {}, "This page opens when a week of history has arrived."));
   const showAll = h("a.button", { href: link({ app: "", route: "", search: "", env: "" }) }, "Show all apps");
   if (!span) {
     if (state.app) return message("search", "App not found", h("p", {}, "This app has no events, or its data was deleted."), showAll);
