@@ -26,7 +26,7 @@ PHONE: dict[str, Any] = {"height": 844, "device_scale_factor": 2, "is_mobile": T
 RECORD_OUTAGES = """
 window.outages = new Set();
 const outage = /No app is sending|Silent|Quieter|Telemetry|No events|no recent events|No connection|unavailable/g;
-new MutationObserver(() => document.body?.textContent.match(outage)?.forEach(text => window.outages.add(text)))
+new MutationObserver(() => document.body?.innerText.match(outage)?.forEach(text => window.outages.add(text)))
   .observe(document, { subtree: true, childList: true, characterData: true });
 """
 
