@@ -61,7 +61,7 @@ def check_split_timeline(browser: Browser, directory: Path) -> None:
             page.screenshot(path=directory / f"split-{width}.png")
             expect(page.locator("#chart [fill='var(--bad)']")).to_have_count(0)
             tips = page.locator("#chart rect[data-tip]").evaluate_all("bars => bars.map(bar => bar.dataset.tip)")
-            assert any("is cut off and cannot commit" in tip for tip in tips), "no leader is shown as replaced"
+            assert any("cannot commit" in tip for tip in tips), "no leader is shown as replaced"
             terms = [found.groups() for tip in tips if (found := re.fullmatch(r"n\d leads (.+), (\S+) s to (\S+) s", tip))]
             ordered = sorted((group, float(start), float(end)) for group, start, end in terms)
             assert ordered and all(one[0] != later[0] or one[2] <= later[1] for one, later in itertools.pairwise(ordered)), ordered

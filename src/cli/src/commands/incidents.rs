@@ -16,6 +16,10 @@ use hourmark_console::process::{quoted, tell};
 use hourmark_console::runtime::block_on;
 use hourmark_detect::{Ending, FindingView, IncidentId, IncidentView};
 
+/// The usual width of the ID, the problem, the severity, the start and the state, with their gaps.
+const OTHER_COLUMNS_WIDTH: usize = 68;
+const APP_WIDTH_MIN: usize = 12;
+
 /// List open and past incidents with their causes
 ///
 /// The cluster opens an incident when an app has a problem, and closes it when the app has recovered. The list has the incidents
@@ -214,8 +218,10 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
             }
         }
     });
+    // One long name must not push the other columns of every incident into the second line.
+    let app_width_max = screen.width.saturating_sub(OTHER_COLUMNS_WIDTH).max(APP_WIDTH_MIN);
     let mut columns = vec![
-        Column::left("app", NEEDED, findings().map(|finding| finding.app_id.clone())),
+        Column::left("app", NEEDED, findings().map(|finding| screen.clip(&finding.app_id, app_width_max))),
         Column::left(
             "problem",
             NEEDED,
@@ -223,8 +229,7 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
         ),
         Column::left(format!("since ({})", clock.zone()), NEEDED, since),
         Column::left("state", NEEDED, state),
-        // `incidents show` has the cause too.
-        Column::left("cause", 1, findings().map(finding_view::cause)),
+        Column::left("cause", NEEDED, findings().map(cause_beside_detail)),
     ];
     // An older node reports no severity.
     if incidents.iter().any(|incident| !incident.severity.is_empty()) {
@@ -233,6 +238,12 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
     let ids = Column::left("id", NEEDED, incidents.iter().map(|incident| incident.id.clone()));
     let details: Vec<_> = findings().map(|finding| finding.detail.as_str()).collect();
     table::text_with_details(&ids, &columns, &details, screen)
+}
+
+/// Returns the cause, unless the detail begins with it, as in "cart-2 fails 59% of its requests".
+fn cause_beside_detail(finding: &FindingView) -> String {
+    let is_named = finding.cause.as_ref().is_some_and(|cause| finding.detail.starts_with(&format!("{} ", cause.value)));
+    if is_named { String::new() } else { finding_view::cause(finding) }
 }
 
 fn csv(incidents: &[IncidentView]) -> String {
@@ -277,20 +288,25 @@ mod tests {
     }
 
     #[test]
-    fn an_incident_has_two_lines_at_80_columns_and_no_width_cuts_its_message() {
+    fn an_incident_has_two_lines_at_80_columns_and_no_width_drops_its_message_or_cause() {
         let detail = "cart-2 fails 59% of its requests (mostly 503), the other instances none";
         let open = json!({
             "id": "9f2c4e07b1d85a36", "app_id": "storefront", "problem": "failing", "since": "2026-11-22T20:05:00Z",
             "began_earlier": false, "of_route": false, "current": {"count": 9}, "detail": detail, "severity": "critical",
+            "cause": {"label": "instance", "value": "cart-2"},
         });
         let mut closed = open.clone();
         closed["until"] = json!("2026-11-22T20:30:00Z");
         closed["ending"] = json!("recovered");
+        closed["app_id"] = json!("payments-gateway-europe-west1-production-canary");
+        closed["detail"] = json!("p95 871 ms, usually 156 ms");
+        closed["cause"] = json!({"label": "version", "value": "1.31.1"});
         let incidents: Vec<IncidentView> = serde_json::from_value(json!([open, closed])).unwrap();
         for width in 40..140 {
             let table = text(&incidents, &Clock::new(None), &Screen::plain(width, false));
             let words = table.split_whitespace().collect::<Vec<_>>().join(" ");
-            assert!(words.matches(detail).count() == 2 && words.contains("ended 20:30"), "{table}");
+            let parts = [detail, "p95 871 ms, usually 156 ms", "version 1.31.1", "ended 20:30"];
+            assert!(parts.iter().all(|part| words.contains(part)), "{table}");
             assert!(table.lines().all(|line| line.len() <= width), "{table}");
             assert!(width < 80 || table.lines().count() == 5, "{table}");
         }

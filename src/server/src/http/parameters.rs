@@ -41,7 +41,8 @@ fn unknown(name: &str, mut valid: Vec<&str>) -> Problem {
         return Problem::bad_parameter(name, "unknown parameter; this endpoint has none");
     }
     valid.sort_unstable();
-    let advice = if name == "format" { ". Queries accept only `format=csv`" } else { "" };
+    let advice =
+        if name == "format" { ". `format=csv` works only in queries of statistics, such as /v1/top" } else { "" };
     Problem::bad_parameter(name, format!("unknown parameter; the valid ones are {}{advice}", valid.join(", ")))
 }
 
