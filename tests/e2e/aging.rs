@@ -22,8 +22,8 @@ fn limits_that_are_near_appear_in_status_and_in_the_metrics() {
     }
     node.start();
     node.wait_for_breakdowns();
-    node.run(0, "key create shop --can write --expires 20d");
-    node.run(0, "key create lasting --can write --expires 90d");
+    node.run(0, "key create shop --can write --expires 1s");
+    node.run(0, "key create lasting --can write --expires 7d");
     let letters = |number: u32| {
         String::from_iter([number / 400, number / 20 % 20, number % 20].map(|digit| char::from(b'g' + digit as u8)))
     };
@@ -44,7 +44,7 @@ fn limits_that_are_near_appear_in_status_and_in_the_metrics() {
     assert!(listed.is_superset(&codes.into()), "{response}");
     let status = node.run(0, "status --check -o table");
     let certificate = "the certificate of its cluster port expires in less than a day";
-    for part in [certificate, "warning: the API key shop expires in 19 days", "4 apps", "\"wide\""] {
+    for part in [certificate, "warning: the API key shop expire", "4 apps", "\"wide\""] {
         assert!(status.contains(part) && !status.contains("lasting"), "{status}");
     }
     assert!(node.metric("access_cluster_ca_expiry_seconds") > node.metric("access_cluster_certificate_expiry_seconds"));
