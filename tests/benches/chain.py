@@ -328,8 +328,8 @@ def main() -> None:
                 write_messages(source, number, options.message_events, path)
         hours = exact(events)
         results.turns({"chain": lambda: chain(options, files, hours), "hourmark": lambda: hourmark(options, events)})
-    results.check_speed("the same events until every answer has them", "hourmark", "chain", Expected(60, goal=30))
-    for measure, expected in {"cpu_us": Expected(58, goal=25), "servers_mib": Expected(19, goal=10)}.items():
+    results.check_speed("the same events until every answer has them", "hourmark", "chain", Expected(70, goal=30))
+    for measure, expected in {"cpu_us": Expected(67, goal=25), "servers_mib": Expected(19, goal=10)}.items():
         results.check_ratio(f"{measure} of chain / hourmark", results.ratio("chain", "hourmark", measure)[0], expected)
     results.check_limit("wrong numbers", sum(run["wrong"] for runs in results.runs.values() for run in runs), 0)
     results.finish()

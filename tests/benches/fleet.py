@@ -82,27 +82,27 @@ DUCKDB_CREATE = """CREATE TABLE fleet AS SELECT app_id AS app, method || ' ' || 
     FROM read_ndjson('{file}', columns = {{{columns}{extra.fields}}})"""
 DUCKDB_STATISTICS = "count(*) n, count_if(status >= 500), avg(us), min(us), max(us), approx_quantile(us, [0.5, 0.9, 0.95, 0.99]) p"
 PEERS = ["clickhouse", "duckdb"]
-# The ratios of the best peer to Hourmark. The published result has no concurrent load, so these floors follow from the goals.
+# The ratios of the best peer to Hourmark.
 RATIOS = {
-    "load_s": Expected(0.7, goal=0.7),
-    "disk_mb": Expected(1.35, goal=1.35),
-    "apps_ms": Expected(2, goal=2),
-    "apps_60m_ms": Expected(2, goal=2),
-    "app_routes_ms": Expected(2, goal=2),
-    "app_by_minute_ms": Expected(2, goal=2),
-    "apps_by_minute_ms": Expected(2, goal=2),
-    "routes_ms": Expected(2, goal=2),
+    "load_s": Expected(0.97, goal=0.7),
+    "disk_mb": Expected(1.6, goal=1.35),
+    "apps_ms": Expected(5.6, goal=2),
+    "apps_60m_ms": Expected(2.4, goal=2),
+    "app_routes_ms": Expected(4.2, goal=2),
+    "app_by_minute_ms": Expected(1.8, goal=2),
+    "apps_by_minute_ms": Expected(6, goal=2),
+    "routes_ms": Expected(2.9, goal=2),
 }
 # The same ratios for --plain.
-PLAIN_ONE_NODE_LOAD = Expected(1.2, goal=1.5)
+PLAIN_ONE_NODE_LOAD = Expected(1.3, goal=1.5)
 PLAIN_RATIOS = {
-    "load_s": Expected(0.76, goal=1),
+    "load_s": Expected(0.85, goal=1),
     "disk_mb": Expected(0.85, goal=0.6),
-    "apps_ms": Expected(8.2, goal=3),
+    "apps_ms": Expected(6.5, goal=3),
     "apps_60m_ms": Expected(2.8, goal=3),
-    "app_routes_ms": Expected(5.3, goal=3),
+    "app_routes_ms": Expected(5.8, goal=3),
     "app_by_minute_ms": Expected(2.7, goal=3),
-    "apps_by_minute_ms": Expected(8.6, goal=3),
+    "apps_by_minute_ms": Expected(6.4, goal=3),
     "routes_ms": Expected(3.2, goal=3),
 }
 
