@@ -2,6 +2,7 @@
 
 use crate::support::{assert_generated, single};
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 const HEADER: &str = "\
 # HTTP endpoints
@@ -29,6 +30,25 @@ fn the_endpoint_reference_is_the_openapi_document() {
         page += &format!("\n### {name}\n{}{}", paragraph(&schema["description"]), describe_schema(schema));
     }
     assert_generated("docs/reference/http-endpoints.md", &page);
+}
+
+/// The tables of error codes are written by hand, because they say what to do. This keeps them complete.
+#[test]
+fn the_manual_explains_each_error_code_of_the_openapi_document() {
+    let cluster = single(&[]);
+    let api = cluster.nodes[0].get("/openapi.json").unwrap().body;
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/http-api.md")).unwrap();
+    let explained = join(manual.lines().filter_map(|line| Some(line.split('|').nth(2)?.to_owned())), "");
+    let operations = entries(&api["paths"]).flat_map(|(_, item)| entries(item));
+    let errors = operations.flat_map(|(_, operation)| entries(&operation["responses"]));
+    let errors = errors.filter(|(status, _)| status.starts_with(['4', '5']));
+    let descriptions = join(errors.map(|(_, response)| text(&response["description"])), ";");
+    // A description looks like "`a` or `b`: their meaning; `c`".
+    let lists = descriptions.split(';').filter(|part| part.trim_start().starts_with('`'));
+    let codes: BTreeSet<_> =
+        lists.flat_map(|part| part.split(':').next().unwrap().split('`').skip(1).step_by(2)).collect();
+    let missing: Vec<_> = codes.iter().filter(|code| !explained.contains(&format!("`{code}`"))).collect();
+    assert!(codes.len() > 30 && missing.is_empty(), "of {} codes, the manual lacks {missing:?}", codes.len());
 }
 
 fn describe_operation(operation: &Value) -> String {
