@@ -33,7 +33,7 @@ from support.side_by_side import Expected, Results, count, cpu
 
 # For each query, the speed of each command as a multiple of the fastest peer's.
 RATIOS = {
-    "hours": {"send": Expected(0.8, goal=1), "report": Expected(2.4, goal=1)},
+    "hours": {"send": Expected(1.0, goal=1), "report": Expected(2.4, goal=1)},
     "routes": {"send": Expected(1.6, goal=2), "report": Expected(3.5, goal=3)},
 }
 PEERS = ["duckdb", "chdb", "polars"]

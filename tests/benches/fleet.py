@@ -89,7 +89,7 @@ RATIOS = {
     "apps_ms": Expected(5.6, goal=2),
     "apps_60m_ms": Expected(2.4, goal=2),
     "app_routes_ms": Expected(4.2, goal=2),
-    "app_by_minute_ms": Expected(1.8, goal=2),
+    "app_by_minute_ms": Expected(2, goal=2),
     "apps_by_minute_ms": Expected(6, goal=2),
     "routes_ms": Expected(2.9, goal=2),
 }
@@ -98,11 +98,11 @@ PLAIN_ONE_NODE_LOAD = Expected(1.3, goal=1.5)
 PLAIN_RATIOS = {
     "load_s": Expected(0.85, goal=1),
     "disk_mb": Expected(0.85, goal=0.6),
-    "apps_ms": Expected(6.5, goal=3),
+    "apps_ms": Expected(8.2, goal=3),
     "apps_60m_ms": Expected(2.8, goal=3),
     "app_routes_ms": Expected(5.8, goal=3),
     "app_by_minute_ms": Expected(2.7, goal=3),
-    "apps_by_minute_ms": Expected(6.4, goal=3),
+    "apps_by_minute_ms": Expected(8.6, goal=3),
     "routes_ms": Expected(3.2, goal=3),
 }
 

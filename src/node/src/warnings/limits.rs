@@ -152,6 +152,8 @@ mod tests {
         assert_eq!([certificate("it", 0, 0, NOW), key("old", 0, NOW - 8 * DAY_MS, NOW)], [None, None]);
         let after = |days| urgency(key("temporary", NOW, NOW + 8 * DAY_MS, NOW + days * DAY_MS));
         assert_eq!([0, 5, 6].map(after), [None, None, Some(false)]);
+        let detail = key("shop", 0, NOW + 19 * DAY_MS, NOW).unwrap().detail;
+        assert!(detail.starts_with("the API key shop expires in 19 days"), "{detail}");
     }
 
     #[test]
