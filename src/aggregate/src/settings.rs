@@ -12,7 +12,7 @@ pub struct Settings {
     pub lateness_ms: u64,
     /// How often a partition with new events is checkpointed. With very many apps the interval is up to three times as long.
     pub checkpoint_interval: Duration,
-    /// A checkpoint is made earlier once its deltas take about this many bytes, or once its table takes eight times as much memory. An
+    /// A checkpoint is made earlier once its deltas take about this many bytes, or once its table takes six times as much memory. An
     /// aggregator has two tables. Checkpoints of twice the size were no faster.
     pub checkpoint_bytes: usize,
     /// Bytes of entries that are aggregated before other messages are handled.

@@ -60,9 +60,10 @@ impl OpenApps {
         self.apps.len()
     }
 
-    /// Returns the bytes of memory that it has allocated, without [those of each app](OpenApp::memory_bytes).
+    /// Returns the bytes of memory that it uses, without [those of each app](OpenApp::memory_bytes).
     pub fn memory_bytes(&self) -> usize {
-        self.apps.capacity() * size_of::<OpenApp>() + self.index.allocation_size()
+        // The spare capacity of this one large allocation is never written, so it takes no pages.
+        self.apps.len() * size_of::<OpenApp>() + self.index.allocation_size()
     }
 
     /// All apps, ascending by name.

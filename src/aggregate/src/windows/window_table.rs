@@ -271,7 +271,7 @@ impl WindowTable {
         self.bytes
     }
 
-    /// Returns the bytes of memory that the table has allocated.
+    /// Returns the bytes of memory that the table uses.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.memory_bytes + self.apps.memory_bytes()
     }

@@ -499,3 +499,18 @@ proptest! {
         }
     }
 }
+
+/// A table that ends early repeats all its apps in the next checkpoint, and writes wait for those checkpoints.
+#[test]
+fn the_spare_room_for_further_apps_does_not_count_as_memory() {
+    let (mut table, mut watermark) = (WindowTable::default(), Watermark::new(0, 0));
+    let mut memory_before = 0;
+    for apps in 1..=1100 {
+        let next = entry(vec![part(&[(&format!("app-{apps}"), 0, 1)])]);
+        aggregate(&mut table, &next, &Acceptance::All, &mut watermark).unwrap();
+        let memory = table.memory_bytes();
+        assert!(memory > memory_before, "app {apps} takes no memory");
+        assert!(apps < 100 || memory < memory_before * 11 / 10, "app {apps} raises {memory_before} to {memory}");
+        memory_before = memory;
+    }
+}
