@@ -395,7 +395,10 @@ def restart(cluster: harness.Cluster, day: Day) -> dict:
         node.start()
     if (events := counted(cluster, day.span)) != day.events:
         raise SystemExit(f"{events} of {day.events} events are counted after a restart")
-    return {"disk_mb": disk_bytes / 1e6, "restart_s": time.monotonic() - begun}
+    seconds = time.monotonic() - begun
+    metrics = fetch(cluster.urls[0] + "/metrics").decode().splitlines()
+    minute_bytes = sum(float(line.split()[-1]) for line in metrics if line.startswith("hourmark_partition_minute_rollups_bytes{"))
+    return {"disk_mb": disk_bytes / 1e6, "minutes_mb": minute_bytes / 1e6, "restart_s": seconds}
 
 
 def hourmark(options: argparse.Namespace, day: Day) -> dict:

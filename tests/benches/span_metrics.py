@@ -12,12 +12,14 @@ Every system gets the same spans, as uncompressed protobuf over HTTP. The loads 
 The systems take turns, and each round reverses their order:
 
     one-node, three-nodes   Hourmark with default settings
+    rare-checkpoints        three nodes with --checkpoint-interval 15s (not run by default)
     exponential             the pair with exponential histograms, by service, route, status, version and instance
     buckets                 the same with the connector's default buckets
     no-instances            like exponential, but the connector merges a service's instances (not run by default)
 
 `cpu_us` is the CPU time of all processes per span, which is also seconds per million spans. It is counted until the processes are idle
-again. The errors are those of the worst service. docs/reference/performance.md says what favors each side.
+again. `request_bytes` is what one node writes to its disk for each request in that time. The errors are those of the worst service.
+docs/reference/performance.md says what favors each side.
 """
 
 import argparse
@@ -25,19 +27,21 @@ import asyncio
 import contextlib
 import functools
 import math
+import statistics
 import time
 from collections.abc import Callable, Iterable, Iterator
 
 import fleet
 import span_pair
-from pods import INTERVAL_SECONDS, WARM_UP_SECONDS, allow_many_connections, post
+from pods import INTERVAL_SECONDS, WARM_UP_SECONDS, allow_many_connections, post, written_bytes
 from span_traffic import REQUEST_SPANS, Sender, Summary, accuracy
 from support import harness, side_by_side
 from support.side_by_side import Expected, Results, count, cpu
 
 from otlp import EXPORT_SPANS
 
-NODES = {"one-node": 1, "three-nodes": 3}
+# The number of nodes, and their flags.
+NODES = {"one-node": (1, []), "three-nodes": (3, []), "rare-checkpoints": (3, ["--checkpoint-interval", "15s"])}
 SERVICE_PODS = 10
 POD_EXPORT_SPANS = 10 * REQUEST_SPANS
 LARGE_SENDERS = 20
@@ -73,6 +77,10 @@ class Nodes:
     def cpu_seconds(self) -> list[float]:
         return [cpu(node.process.pid) for node in self.cluster.nodes]
 
+    def node_bytes(self) -> float:
+        """Returns how many bytes an average node has written to its disk."""
+        return statistics.mean(written_bytes(node.process.pid) for node in self.cluster.nodes)
+
     def rank(self) -> list[dict]:
         # The range begins before the measured spans, and after those of the warm-up.
         start = fleet.iso(int(self.started) // 60 * 60 - 120)
@@ -92,7 +100,8 @@ System = Nodes | span_pair.Pair
 def running(name: str, options: argparse.Namespace) -> Iterator[System]:
     base_port = options.base_port + 30 * options.systems.index(name)
     if name in NODES:
-        with fleet.running(options.binary, NODES[name], base_port) as cluster:
+        nodes, flags = NODES[name]
+        with fleet.running(options.binary, nodes, base_port, flags) as cluster:
             yield Nodes(cluster)
     else:
         with span_pair.running(name, base_port) as pair:
@@ -140,13 +149,16 @@ def warm_up(system: System, senders: list[Sender], interval_seconds: int) -> Non
 
 
 @contextlib.contextmanager
-def cpu_measured(system: System, spans: int) -> Iterator[dict[str, float]]:
-    """Yields figures to which it adds the CPU time of the block, and of the work that the block leaves behind."""
+def cost_measured(system: System, spans: int) -> Iterator[dict[str, float]]:
+    """Yields figures to which it adds the cost of the block, and of the work that the block leaves behind."""
     figures: dict[str, float] = {}
     before = sum(system.cpu_seconds())
+    bytes_before = system.node_bytes() if isinstance(system, Nodes) else 0
     yield figures
     settle(system)
     figures["cpu_us"] = (sum(system.cpu_seconds()) - before) / spans * 1e6
+    if isinstance(system, Nodes):
+        figures["request_bytes"] = (system.node_bytes() - bytes_before) / (spans / REQUEST_SPANS)
 
 
 def query(system: System, senders: list[Sender]) -> dict[str, float]:
@@ -160,7 +172,7 @@ def measure_pods(name: str, options: argparse.Namespace) -> dict[str, float]:
         warm_up(system, senders, INTERVAL_SECONDS)
         # With the default --seconds, the connector flushes once for a minute of traffic, as it does by default.
         system.begin(options.seconds + SLACK_SECONDS)
-        with cpu_measured(system, options.pods * exports * POD_EXPORT_SPANS) as figures:
+        with cost_measured(system, options.pods * exports * POD_EXPORT_SPANS) as figures:
             send(system, [map(sender.export, [POD_EXPORT_SPANS] * exports) for sender in senders], INTERVAL_SECONDS)
             if system.flush():
                 raise SystemExit(f"the senders fell behind, so the CPU time of {name} would include a second flush: use fewer --pods")
@@ -185,7 +197,7 @@ def compare_large(options: argparse.Namespace, results: Results) -> None:
         for number in range(options.rounds):
             requests = [[sender.export(EXPORT_SPANS) for _ in range(exports)] for sender in senders]
             for name in reversed(systems) if number % 2 else systems:
-                with cpu_measured(systems[name], LARGE_SENDERS * exports * EXPORT_SPANS) as figures:
+                with cost_measured(systems[name], LARGE_SENDERS * exports * EXPORT_SPANS) as figures:
                     send(systems[name], requests)
                 turns[name].append(figures)
         for name, system in systems.items():
