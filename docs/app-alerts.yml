@@ -16,6 +16,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.app_id }}: {{ $value | humanizePercentage }} of the requests of the last 5 minutes failed"
+          description: "More than 5% of the requests failed in the last 5 minutes."
 
       - alert: AppLatencyHigh
         expr: |
@@ -25,6 +26,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.app_id }}: the p99 of the last 5 minutes is {{ $value | humanizeDuration }}"
+          description: "The p99 of the last 5 minutes is above 1 second, with at least 100 requests."
 
       # An app without events has no series, so this rule compares with the hour before. It resolves when that hour is silent too.
       - alert: AppSilent
@@ -35,6 +37,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.app_id }} has sent no events for 10 minutes"
+          description: "The app sent no events for 10 minutes, but at least 100 in the hour before."
 
   # The objective is that 99.9% of the requests in 30 days succeed, so the error budget is 0.001. Each threshold is a burn rate times that
   # budget. The long range shows that the loss matters, and the short range that it is still going on.
@@ -53,6 +56,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.app_id }}: {{ $value | humanizePercentage }} of the requests of the last hour failed"
+          description: "More than 1.44% of the requests failed, both in the last hour and in the last 5 minutes."
 
       # 5% of the budget in 6 hours.
       - alert: AppErrorBudgetMediumBurn
@@ -66,6 +70,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.app_id }}: {{ $value | humanizePercentage }} of the requests of the last 6 hours failed"
+          description: "More than 0.6% of the requests failed, both in the last 6 hours and in the last 30 minutes."
 
       # 10% of the budget in 3 days.
       - alert: AppErrorBudgetSlowBurn
@@ -79,3 +84,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.app_id }}: {{ $value | humanizePercentage }} of the requests of the last 3 days failed"
+          description: "More than 0.1% of the requests failed, both in the last 3 days and in the last 6 hours."
