@@ -387,8 +387,8 @@ pub const SETTINGS: &[Setting] = &[
         what: "Number of log partitions among which apps are divided. Use 12 for a cluster that may grow to \
                36 nodes. Fixed when the cluster is created; joining nodes ignore it. To change it, restore a backup \
                into a new cluster.",
-        why: "The default is one partition for each node of a three-node cluster. One partition handles about ten \
-              million events per second. Each additional partition makes log entries smaller and costs CPU time. \
+        why: "The default is one partition for each node of a three-node cluster. \
+              Each additional partition makes log entries smaller and costs CPU time. \
               `hourmark dev` and `hourmark bench --spawn` create a single partition if the machine has fewer cores \
               than there would be leaders.",
         empty_default: "",
