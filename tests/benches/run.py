@@ -9,7 +9,7 @@ Needs Linux, Python 3.11 and about 15 GB of temporary space, and installs its Py
 `span-metrics` also needs Go, and `failover` needs root. `scaling` needs root and cgroup v1, and is skipped without them unless it is named.
 
 Progress goes to stderr, and the results to stdout. If a part fails, the others still run, and the exit status is 1.
-A ratio fails below its floor, which is a fifth below the published ratio. A missed goal is only reported.
+A ratio fails below its floor, which is a fifth below the best published ratio. A missed goal is only reported.
 """
 
 import argparse
