@@ -86,11 +86,11 @@ PEERS = ["clickhouse", "duckdb"]
 RATIOS = {
     "load_s": Expected(0.97, goal=0.7),
     "disk_mb": Expected(1.6, goal=1.35),
-    "apps_ms": Expected(5.6, goal=2),
+    "apps_ms": Expected(6.6, goal=2),
     "apps_60m_ms": Expected(2.4, goal=2),
     "app_routes_ms": Expected(4.2, goal=2),
-    "app_by_minute_ms": Expected(2, goal=2),
-    "apps_by_minute_ms": Expected(6, goal=2),
+    "app_by_minute_ms": Expected(3, goal=2),
+    "apps_by_minute_ms": Expected(8.4, goal=2),
     "routes_ms": Expected(2.9, goal=2),
 }
 # The same ratios for --plain.
@@ -99,7 +99,7 @@ PLAIN_RATIOS = {
     "load_s": Expected(0.85, goal=1),
     "disk_mb": Expected(0.85, goal=0.6),
     "apps_ms": Expected(8.2, goal=3),
-    "apps_60m_ms": Expected(2.8, goal=3),
+    "apps_60m_ms": Expected(2.9, goal=3),
     "app_routes_ms": Expected(5.8, goal=3),
     "app_by_minute_ms": Expected(2.7, goal=3),
     "apps_by_minute_ms": Expected(8.6, goal=3),
@@ -564,7 +564,7 @@ def compare_labels(options: argparse.Namespace, results: Results) -> None:
     check_isolation(results, results.runs["hourmark"] + results.runs["labels"])
     results.check_ratio("ingest rate with labels / without", results.ratio("hourmark", "labels", "load_s")[0], Expected(0.54, goal=0.5))
     growth = results.ratio("labels", "hourmark", "disk_mb")[0]
-    results.check_ratio("disk with labels / without", growth, Expected(2.1, goal=2, is_cost=True))
+    results.check_ratio("disk with labels / without", growth, Expected(1.7, goal=2, is_cost=True))
 
 
 def compare_traces(options: argparse.Namespace, results: Results) -> None:

@@ -51,7 +51,7 @@ IDLE_CORES = 0.04
 SETTLE_SECONDS_MAX = 90
 # Hourmark's CPU time relative to the pair with exponential histograms.
 RATIOS = {
-    "pods": {"one-node": Expected(0.53, goal=0.4, is_cost=True), "three-nodes": Expected(0.85, goal=0.67, is_cost=True)},
+    "pods": {"one-node": Expected(0.53, goal=0.4, is_cost=True), "three-nodes": Expected(0.82, goal=0.67, is_cost=True)},
     "large": {"one-node": Expected(0.38, goal=0.4, is_cost=True), "three-nodes": Expected(0.63, goal=0.67, is_cost=True)},
 }
 
