@@ -7,10 +7,6 @@ mod dependencies;
 mod features;
 mod imports;
 mod links;
-mod reexports;
-mod released_interface;
-mod released_patterns;
-mod released_signatures;
 
 use std::path::{Path, PathBuf};
 
