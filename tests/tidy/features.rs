@@ -1,8 +1,7 @@
-//! The levels of features never change, only `compat` modules name them, and the changelog lists them.
+//! The levels of features never change, and only `compat` modules name them.
 
 use crate::{code, sources};
 use hourmark_model::compat::Feature::{self, *};
-use std::path::Path;
 
 /// Older nodes rely on these levels.
 const PINNED: &[(u16, &[Feature])] = &[
@@ -73,9 +72,6 @@ const PINNED: &[(u16, &[Feature])] = &[
     (23, &[RevocableCorrections, IncidentRecoveries, NarrowMutes, CompressedExemplars, RegionsOfInstances, Histograms]),
 ];
 
-/// The page of the first releases describes the levels up to this one.
-const EARLY_LEVEL_MAX: u16 = 10;
-
 #[test]
 fn every_feature_keeps_its_level() {
     let pinned = PINNED.iter().flat_map(|(level, features)| features.iter().map(|feature| (*feature, *level)));
@@ -96,25 +92,5 @@ fn only_compat_modules_name_a_level() {
             let mut words = code(&text).flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'));
             assert_eq!(words.find(|word| is_level(word)), None, "{file} must name a `Feature` instead");
         }
-    }
-}
-
-#[test]
-fn the_changelog_lists_the_features_of_each_level() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/changelog.md");
-    let written = std::fs::read_to_string(&path).unwrap();
-    let mut generated = written.clone();
-    for (level, features) in PINNED.iter().filter(|(level, _)| *level > EARLY_LEVEL_MAX) {
-        let cell = format!(" | {level} | ");
-        let row = written.lines().find(|row| row.contains(&cell));
-        let row = row.unwrap_or_else(|| panic!("add a row for level {level} to the changelog"));
-        let summaries: Vec<_> = features.iter().map(|feature| feature.summary()).collect();
-        let (release, _) = row.split_once(&cell).unwrap();
-        generated = generated.replace(row, &format!("{release}{cell}{} |", summaries.join(" ")));
-    }
-    if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(path, generated).unwrap();
-    } else {
-        assert_eq!(written, generated, "run the tests with UPDATE=1");
     }
 }

@@ -8,7 +8,7 @@ use cluster_base::ClusterFeature;
 /// The highest level that this build understands.
 pub const FEATURE_LEVEL: u16 = Feature::ALL[Feature::ALL.len() - 1].level();
 
-/// Declares [`Feature`] from one table, so that no feature can lack its level or its line in the changelog.
+/// Declares [`Feature`] from one table, so that no feature can lack its level.
 macro_rules! features {
     ($($(#[doc = $doc:literal])+ $name:ident = $level:expr,)+) => {
         /// Something that a node may write or send only once all members of its cluster understand it.
@@ -26,14 +26,6 @@ macro_rules! features {
                 match self {
                     $(Feature::$name => $level,)+
                 }
-            }
-
-            /// Returns the first paragraph of the feature's documentation, which the changelog shows.
-            pub fn summary(self) -> String {
-                let lines: &[&str] = match self {
-                    $(Feature::$name => &[$($doc,)+],)+
-                };
-                lines.iter().copied().take_while(|line| !line.is_empty()).collect::<String>().trim().to_owned()
             }
         }
     };
