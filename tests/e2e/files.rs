@@ -148,7 +148,7 @@ fn of_several_files_each_counts_once_and_a_stranger_costs_one_line() {
 #[test]
 fn the_urls_of_the_manual_take_what_agents_send() {
     let cluster = single(&[]);
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guides/log-shippers.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guides/files.md")).unwrap();
     let own = r#""service":"APP","took":0.25"#;
     for (agent, media_type, body) in [
         ("Vector", "application/x-ndjson", format!(r#"{{"host":"h",{own},"source_type":"file","timestamp":"2026-03-01T10:00:00.123456789Z"}}"#)),
