@@ -70,9 +70,11 @@ pub const SITUATIONS: &[Situation] = &[
     ),
     required("member_abandoned", "a node joins, and stays away for good without being removed"),
     required("all_slept", "all nodes and clients sleep for hours or days"),
+    optional("slept_with_lead", "all nodes sleep while every partition must take that for a repair of its clocks"),
     required("most_clocks_behind", "a majority of several clocks is behind by more than ten minutes"),
     required("sequence_forgotten", "a full table of producers has forgotten a sequence, and rejects its retry"),
     optional("body_was_duplicate", "a repeated request without a sequence number is recognized by its body"),
+    optional("body_repeated_after_sleep", "a body from before a sleep is recognized after it"),
     required("export_retried", "an OTLP export whose outcome is unknown is retried and acknowledged"),
     required("kafka_batch_retried", "a Kafka producer sends a batch again, and it is acknowledged"),
     required("kafka_batch_moved", "a Kafka batch is acknowledged after an attempt at another node"),
@@ -181,6 +183,8 @@ pub(crate) fn on_observation(observation: Observation<'_>) {
         Observation::FilesScrubbed => reached("files_scrubbed"),
         Observation::EntryQuarantined { .. } => reached("quarantine_entered"),
         Observation::CheckpointApplied { .. } => reached("checkpoint_applied"),
+        Observation::CheckpointDivided => reached("checkpoint_divided"),
+        Observation::ExemplarsDropped => reached("exemplars_dropped"),
         Observation::CheckpointOutcomeUnknown => reached("checkpoint_interrupted"),
         Observation::ConsumerStalled => reached("aggregator_stalled"),
         Observation::ReadShared => reached("shared_read"),
@@ -229,6 +233,8 @@ pub(crate) fn on_observation(observation: Observation<'_>) {
         Observation::SnapshotInstalled { .. }
         | Observation::EntryApplied { .. }
         | Observation::EntryConsuming { .. }
+        | Observation::ClockCheckpointed { .. }
+        | Observation::LabelsDropped { .. }
         | Observation::StoreOpened { .. }
         | Observation::LogDamaged
         | Observation::IncarnationRejected => {}

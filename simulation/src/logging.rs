@@ -3,7 +3,7 @@
 //! The same subscriber tracks which machine is running, because turmoil reveals that only through a span.
 
 use crate::kernel::time;
-use crate::{observe, trace};
+use crate::trace;
 use cluster::HISTORY;
 use std::fmt::{Debug, Write};
 use std::path::Path;
@@ -48,16 +48,6 @@ impl Subscriber for MessageSubscriber {
     fn event(&self, event: &Event<'_>) {
         let mut message = Message::default();
         event.record(&mut message);
-        // `Observation` is released, and has no variants for these.
-        if event.metadata().fields().field("exemplars_dropped").is_some() {
-            observe::exemplars_dropped();
-        }
-        if event.metadata().fields().field("checkpoint_divided").is_some() {
-            crate::coverage::reached("checkpoint_divided");
-        }
-        if message.text.ends_with("its events will lose labels") {
-            observe::labels_dropped();
-        }
         let level = *event.metadata().level();
         let line = format!("{} {level}: {}{}", time::running(), message.text, message.fields);
         // Debug messages are not recorded, so that a verbose run has the same trace as a quiet one.

@@ -3,12 +3,11 @@
 //! This is the simulator's only view inside a node: who leads, what is applied, what is purged, which rare situation was reached.
 //! It also injects panics into aggregators, at the observation that names the entry they are about to aggregate.
 
-use crate::coverage;
 use crate::invariants::Watch;
 use crate::kernel::time;
-use crate::timeline;
-use cluster::Offset;
+use crate::{coverage, exceptions, timeline};
 use cluster::history::{self, Observation};
+use cluster::{Offset, PartitionId};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -30,7 +29,10 @@ struct Observer {
     has_client_panicked: bool,
     /// How many checkpoints were so large that they have given up their exemplars and links.
     exemplar_drops: u64,
-    has_dropped_labels: bool,
+    /// The hours of each app in which a checkpoint has given up its labels.
+    dropped_labels: BTreeMap<String, BTreeSet<u64>>,
+    /// The newest checkpoint of each partition, with the `repair_after_ms` of [`Observation::ClockCheckpointed`].
+    leads: BTreeMap<PartitionId, (Offset, Option<u64>)>,
     /// The machines whose process belongs to another cluster.
     foreign: BTreeSet<String>,
     /// The machines that have joined a cluster since the world last asked.
@@ -39,6 +41,28 @@ struct Observer {
     panics: BTreeMap<(Offset, u32), u32>,
     /// Entries at which every aggregator panics, by offset and checksum.
     poisoned: BTreeSet<(Offset, u32)>,
+}
+
+impl Observer {
+    fn note(&mut self, machine: &str, observation: Observation<'_>) {
+        match observation {
+            Observation::NodeJoined => self.joined.push(machine.to_owned()),
+            Observation::ExemplarsDropped => {
+                exceptions::applied("large_checkpoint");
+                self.exemplar_drops += 1;
+            }
+            Observation::LabelsDropped { name, hour } => {
+                exceptions::applied("very_large_checkpoint");
+                self.dropped_labels.entry(name.to_owned()).or_default().insert(hour.into());
+            }
+            Observation::ClockCheckpointed { partition, offset, repair_after_ms } => {
+                // Followers and restarted nodes repeat older checkpoints.
+                let newest = self.leads.entry(partition).or_insert((offset, repair_after_ms));
+                *newest = (*newest).max((offset, repair_after_ms));
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Ends the observation when it is dropped.
@@ -88,27 +112,21 @@ pub fn has_client_panicked() -> bool {
     OBSERVER.with_borrow(|observer| observer.has_client_panicked)
 }
 
-/// Reports that a checkpoint has given up its exemplars and links, as one that exceeds the size of an entry does by design.
-pub fn exemplars_dropped() {
-    OBSERVER.with_borrow_mut(|observer| observer.exemplar_drops += 1);
-    coverage::reached("exemplars_dropped");
-    crate::exceptions::applied("large_checkpoint");
-}
-
-/// Returns how often [`exemplars_dropped`] was called. No exemplar or link is lost that was sent since this number last changed.
+/// Returns how many checkpoints have given up their exemplars and links. None is lost that was sent since this number last changed.
 pub fn exemplar_drops() -> u64 {
     OBSERVER.with_borrow(|observer| observer.exemplar_drops)
 }
 
-/// Reports that a checkpoint has given up all of its labels.
-pub fn labels_dropped() {
-    OBSERVER.with_borrow_mut(|observer| observer.has_dropped_labels = true);
-    crate::exceptions::applied("very_large_checkpoint");
+/// Returns the hours of an app in which a checkpoint has given up its labels.
+pub fn hours_with_dropped_labels(app: &str) -> BTreeSet<u64> {
+    OBSERVER.with_borrow(|observer| observer.dropped_labels.get(app).cloned().unwrap_or_default())
 }
 
-/// Returns whether [`labels_dropped`] was called.
-pub fn has_dropped_labels() -> bool {
-    OBSERVER.with_borrow(|observer| observer.has_dropped_labels)
+/// Returns the time beyond which a jump counts as a repair in all partitions, in ms since the epoch. `None` if any has no lead.
+pub fn repair_after_ms(partitions: u16) -> Option<u64> {
+    OBSERVER.with_borrow(|observer| {
+        (0..partitions).try_fold(0, |latest_ms, id| Some(observer.leads.get(&PartitionId(id))?.1?.max(latest_ms)))
+    })
 }
 
 /// Says whether the process of a machine belongs to another cluster, so that its observations mean nothing.
@@ -141,9 +159,7 @@ fn dispatch(observation: Observation<'_>) {
     if let Observation::EntryApplied { .. } = observation {
         assert!(!machine.is_empty(), "an entry is applied outside of all machines: has turmoil's span changed?");
     }
-    if observation == Observation::NodeJoined {
-        OBSERVER.with_borrow_mut(|observer| observer.joined.push(machine.clone()));
-    }
+    OBSERVER.with_borrow_mut(|observer| observer.note(&machine, observation));
     coverage::on_observation(observation);
     timeline::on_observation(&machine, observation);
     let watch = OBSERVER.with_borrow(|observer| observer.watch.clone());

@@ -77,6 +77,15 @@ pub enum Observation<'a> {
     EntryQuarantined { offset: Offset },
     /// The checkpoint at `offset` has been applied. It covers the entries up to and including `through`.
     CheckpointApplied { partition: PartitionId, offset: Offset, through: Offset },
+    /// The checkpoint at `offset` has left the clock of `partition` with a lead, so that a jump beyond `repair_after_ms`, in ms since the
+    /// epoch, counts as a repair and makes nothing older. `None` without a lead.
+    ClockCheckpointed { partition: PartitionId, offset: Offset, repair_after_ms: Option<u64> },
+    /// A checkpoint is too large for the log, so its entries are consumed again in smaller parts.
+    CheckpointDivided,
+    /// The checkpoint of a single entry is too large, and gives up its exemplars and links.
+    ExemplarsDropped,
+    /// That checkpoint is still too large, and gives up all labels of the series `name` in an hour since the epoch.
+    LabelsDropped { name: &'a str, hour: u32 },
     /// A consumer stops because it cannot know whether its checkpoint was appended.
     CheckpointOutcomeUnknown,
     /// A consumer has stopped and will be restarted. `panicked_at` is the entry that it was processing, if any.

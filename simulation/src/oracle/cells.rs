@@ -2,7 +2,7 @@
 
 use super::details::{Details, Labels};
 use crate::counts::{Counts, Kind, Minute};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 /// Events of an app that no query can tell apart, except by their values.
@@ -107,6 +107,16 @@ impl Bounds {
         Bounds { least: select(&self.least), most: select(&self.most), is_final: self.is_final }
     }
 
+    /// Returns the bounds for queries by label, if any event of these hours may have lost its labels.
+    pub fn with_optional_labels(&self, hours: &BTreeSet<u64>) -> Bounds {
+        let may_lose = |cell: &Cell| cell.labels != Labels::default() && hours.contains(&cell.minute.hour());
+        let mut most = self.most.clone();
+        for (cell, count) in self.most.iter().filter(|(cell, _)| may_lose(cell)) {
+            *most.entry(Cell { labels: Labels::default(), ..*cell }).or_default() += count;
+        }
+        Bounds { most, ..self.filtered(|cell| !may_lose(cell)) }
+    }
+
     /// Returns whether `parts` add up to `whole`. The whole was queried later, so it may have more events while clients still send.
     pub fn add_up(&self, parts: Counts, whole: Counts) -> bool {
         if self.is_final { parts == whole } else { whole.without(parts).is_some() }
@@ -125,5 +135,19 @@ mod tests {
         let holds = |found: &[(&'static str, u64)]| bounds.check(found.iter().copied(), |cell| cell.route).is_ok();
         assert!(holds(&[("/a", 2)]) && holds(&[("/a", 3)]));
         assert!(!holds(&[]) && !holds(&[("/a", 1)]) && !holds(&[("/a", 4)]) && !holds(&[("/a", 2), ("/b", 1)]));
+    }
+
+    #[test]
+    fn only_the_events_of_the_excused_hours_may_lose_their_labels() {
+        let labels = Labels { version: Some("1"), instance: None };
+        let cell =
+            |hour: u64| Cell { minute: Minute(60 * hour), route: None, labels, kind: Kind::Failure, status: None };
+        let cells = AppCells::from([(cell(0), 2), (cell(1), 3)]);
+        let bounds = Bounds { least: cells.clone(), most: cells, is_final: true }.with_optional_labels(&[0].into());
+        let holds = |with: u64, without: u64| {
+            bounds.check([(Some("1"), with), (None, without)], |cell| Some(cell.labels.version)).is_ok()
+        };
+        assert!(holds(5, 0) && holds(4, 1) && holds(3, 2));
+        assert!(!holds(2, 3) && !holds(6, 0));
     }
 }

@@ -142,8 +142,8 @@ fn check(actor: &Actor, host: &str, app: &str, audit: &Audit, bounds: &Bounds) -
     routes_add_up(&place, &audit.routes, bounds)?;
     outcomes_add_up(&place, [&audit.ok["total"], &audit.error["total"], &audit.routes["total"]], bounds)?;
     minutes_add_up(&place, &audit.minutes, first_hour_with_minutes(&shared.plan, shared.now_ms()), bounds)?;
-    if let Some(labels) = audit.labels.as_ref().filter(|_| !observe::has_dropped_labels()) {
-        labels_add_up(&place, labels, bounds)?;
+    if let Some(labels) = &audit.labels {
+        labels_add_up(&place, labels, &bounds.with_optional_labels(&observe::hours_with_dropped_labels(app)))?;
     }
     let Minutes { range, app: series, .. } = &audit.minutes;
     let mut had_minutes = shared.had_minutes.borrow_mut();

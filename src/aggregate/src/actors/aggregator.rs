@@ -372,9 +372,9 @@ impl State {
             tracing::info!(
                 through = in_flight.through.0,
                 bytes,
-                checkpoint_divided = true,
                 "a checkpoint is too large for the log; aggregating its events again in smaller parts"
             );
+            history::record(Observation::CheckpointDivided);
             self.begin_again();
             return Ok(());
         }

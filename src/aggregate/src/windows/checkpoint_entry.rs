@@ -11,6 +11,7 @@ use super::cells::{CellKey, WindowKey};
 use super::runs::{AppEncoder, Selection};
 use super::window_table::WindowTable;
 use bytes::Bytes;
+use cluster_base::history::{self, Observation};
 use hourmark_model::domain::{Hour, SketchConfig};
 use hourmark_model::format::{Breakdowns, Cell, Checkpoint, Entry, MinuteLimits};
 use hourmark_model::segment::{self, Bucket, PageWriter, Runs};
@@ -63,17 +64,19 @@ pub fn encode(head: &Checkpoint, table: &WindowTable, format: Format, sketch: &S
         return encoded;
     }
     if encoded.1.len() > format.bytes_max && has_exemplars {
-        tracing::warn!(
-            through = head.through,
-            exemplars_dropped = true,
-            "a checkpoint is too large; its events will have no exemplars"
-        );
+        tracing::warn!(through = head.through, "a checkpoint is too large; its events will have no exemplars");
+        history::record(Observation::ExemplarsDropped);
         encoded = encode_with(head, table, format, Detail::Labels(usize::MAX), Runs::new(), sketch);
     }
     for (detail, lost) in FALLBACKS {
         if encoded.1.len() > format.bytes_max && (table.has_labels() || detail < Detail::RoutesAndMinutes) {
             tracing::warn!(through = head.through, "a checkpoint is too large; its events will lose {lost}");
             encoded = encode_with(head, table, format, detail, Runs::new(), sketch);
+            if detail == Detail::RoutesAndMinutes {
+                for (app, hour, _) in &encoded.0.deltas {
+                    history::record(Observation::LabelsDropped { name: app.as_str(), hour: hour.0 });
+                }
+            }
         }
     }
     encoded

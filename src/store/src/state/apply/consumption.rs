@@ -86,9 +86,15 @@ impl Shared {
             share.used_up.notify_one();
         }
         let consumed = inner.summary.reached();
+        let clock = inner.summary.clock();
         drop(inner);
         drop(recent);
 
+        history::record(Observation::ClockCheckpointed {
+            partition: self.id,
+            offset: position.offset,
+            repair_after_ms: clock.step_ms_max().map(|step_ms| clock.marked_ms().saturating_add(step_ms)),
+        });
         self.announce_checkpoint(position, checkpoint, consumed);
         Ok(CheckpointResult::Applied.encode())
     }
