@@ -28,7 +28,7 @@ from support import harness
 from support.waiting import wait_until
 
 DOCS = Path(harness.ROOT) / "docs"
-GUIDE = (DOCS / "guides/alerting.md").read_text().split("\n## Prometheus rules\n")[1]
+GUIDE = (DOCS / "guides/alerting.md").read_text().split("\n## Prometheus rules\n")[1].split("\n## ")[0]
 WAIT_SECONDS = 60
 # Relative to the start of the test. The future minutes keep the result the same while the clock advances.
 MINUTES = range(-70, 6)

@@ -1,4 +1,4 @@
-//! Finds incidents and their causes. `docs/reference/detection.md` states the rules, and `tuning` has their thresholds.
+//! Finds incidents and their causes. `docs/guides/alerting.md` states the rules, and `tuning` has their thresholds.
 //!
 //! A [`check`] has no state of its own. It reads rollups from a [`RollupSource`] (`input`), and is told which incidents are [`Known`]
 //! (`records`). Each of its stages has a directory, and all use the statistics in `measures`:

@@ -1,4 +1,4 @@
-//! Decides whether a problem does enough harm to wake someone. Pure. `docs/reference/detection.md` has these rules as one table.
+//! Decides whether a problem does enough harm to wake someone. Pure. `docs/guides/alerting.md` has these rules as one table.
 //!
 //! The rules count only the requests of production. An incident never becomes less severe while it is open.
 
