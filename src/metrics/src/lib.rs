@@ -486,8 +486,7 @@ mod tests {
         for page in sections.iter().flat_map(|section| std::fs::read_dir(manual.join(section)).unwrap()) {
             let path = page.unwrap().path();
             // These pages name the metrics of apps, and are checked against the PromQL API.
-            let is_about_apps =
-                ["grafana.md", "alerting.md", "calls.md", "promql.md"].iter().any(|name| path.ends_with(name));
+            let is_about_apps = ["grafana.md", "alerting.md", "calls.md"].iter().any(|name| path.ends_with(name));
             if path.extension().is_none_or(|kind| kind != "md") || is_about_apps {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! The limits of one query, and the reasons to reject it. `docs/reference/promql.md` lists these numbers.
+//! The limits of one query, and the reasons to reject it. `docs/reference/limits.md` lists these numbers.
 
 /// Bytes of a query.
 pub const QUERY_BYTES_MAX: usize = 16 * 1024;
