@@ -46,7 +46,7 @@ def variants(address: str) -> dict[str, dict]:
 
 
 def manuals_configuration(address: str) -> str:
-    guide = (ROOT / "docs/guides/opentelemetry.md").read_text()
+    guide = (ROOT / "docs/guides/opentelemetry.md").read_text().split("\n## Use a collector\n")[1].split("\n## ")[0]
     [configuration] = re.findall(r"```yaml\n(.*?)```", guide, re.DOTALL)
     return configuration.replace("127.0.0.1:3600", address).replace("127.0.0.1:4318", f"127.0.0.1:{COLLECTOR_PORT}")
 

@@ -35,7 +35,7 @@ fn catch_all_route(app: &str, total: &Numbers, routes: &[(&str, &Numbers)]) -> O
     (is_dominant && (path.contains('*') || is_prefix)).then(|| {
         format!(
             "Nearly all requests of {app} are on {path}, which looks like the routing rule of a gateway. To get routes from the \
-             paths, delete the attribute http.route in a Collector. See \"Gateways\" in docs/reference/spans.md."
+             paths, delete the attribute http.route in a Collector. See \"Gateways\" in docs/guides/opentelemetry.md."
         )
     })
 }
