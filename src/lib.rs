@@ -170,8 +170,8 @@ pub mod ingest {
     pub mod intake {
         pub use hourmark_ingest::Body;
         pub use hourmark_ingest::intake::{
-            BodyHash, Checked, DETAILS_DROPPED, Declared, Error, Intake, Receipt, Sent, Settings, Source, Submission,
-            Translation, catching_panics,
+            BodyHash, Checked, Declared, Error, Intake, Receipt, Sent, Settings, Source, Submission, Translation,
+            catching_panics,
         };
     }
 

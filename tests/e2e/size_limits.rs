@@ -1,6 +1,6 @@
-//! Imports through a proxy that limits the size of requests.
+//! Requests that are too large for a proxy or for a batch.
 
-use crate::support::{Node, event, hourmark, request, serve, single};
+use crate::support::{Node, Nodes, event, hourmark, request, serve, single};
 use axum::Router;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, StatusCode, Uri};
@@ -45,5 +45,59 @@ fn an_import_completes_and_counts_once_whatever_limits_its_attempts_meet() {
         let output = send(500);
         assert!(String::from_utf8_lossy(&output.stderr).contains("was sent before"), "{output:?}");
         assert_eq!(serde_json::from_slice::<Value>(&output.stdout).unwrap()["accepted"], 0);
+    }
+}
+
+/// Posts a table, which must be rejected for its size, and then imports it twice with `hourmark send` and these flags.
+fn reject_and_send(cluster: &Nodes, table: &str, query: &str, flags: &str) {
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let headers = [("content-type", "text/csv")];
+    let response = request(&node.http, "POST", &format!("/v1/events{query}"), &headers, table.as_bytes()).unwrap();
+    assert_eq!(response.refusal(), (413, "too_large"), "{response:?}");
+    assert!(response.body["detail"].as_str().unwrap().contains("split"), "{response:?}");
+    assert_eq!(node.query("/v1/apps")["apps"], json!([]));
+
+    let file = cluster.directory.path().join("table.csv");
+    std::fs::write(&file, table).unwrap();
+    let events = table.lines().count() - 1;
+    for expected in [[events, 0], [0, events]] {
+        let totals: Value = serde_json::from_str(&node.run(0, &format!("send {}{flags}", file.display()))).unwrap();
+        assert_eq!(json!([totals["accepted"], totals["duplicate"]]), json!(expected));
+    }
+}
+
+#[test]
+fn a_request_that_fits_only_without_its_outcomes_is_rejected_and_send_keeps_them() {
+    let cluster = single(&[]);
+    // A row takes nine bytes of a batch, and two more for its status.
+    let row = |number: u64| {
+        let time = 1_772_359_200_000 + number % 2 * 3_000_000;
+        format!("a,{time},{}.123457,{}\n", 300 + number % 7, if number.is_multiple_of(100) { 500 } else { 200 })
+    };
+    let table = format!("app,time,took_ms,status\n{}", (0..420_000).map(row).collect::<String>());
+    reject_and_send(&cluster, &table, "", "");
+    let hour = cluster.nodes[0].query("/v1/apps/a/hours/2026-03-01T10");
+    assert_eq!(json!([hour["count"], hour["errors"]]), json!([420_000, 4200]), "{hour}");
+}
+
+#[test]
+fn a_request_whose_routes_or_labels_do_not_fit_is_rejected_and_send_keeps_them() {
+    // No app reaches its limit of routes or label values, but together they have 5 MB of names.
+    let row = |number: u32| {
+        let name: String = format!("{number:05}").bytes().map(|digit| char::from(digit - b'0' + b'g')).collect();
+        format!("app-{},2026-03-01T10:15:03Z,1,{}\n", number % 25, format!("/{name}-page-of-the-shop").repeat(10))
+    };
+    let rows: String = (0..22_500).map(row).collect();
+    for (column, query, flags, rows_by) in
+        [("route", "", "", "group_by=route"), ("x", "?label=x%3Dx", " --label x=x", "group_by=x")]
+    {
+        let cluster = single(&["--partitions", "1"]);
+        let table = format!("app,time,took_ms,{column}\n{rows}");
+        reject_and_send(&cluster, &table, query, &format!("{flags} --body-bytes 16MiB"));
+        for app in ["app-0", "app-24"] {
+            let path = format!("/v1/top?app_id={app}&from=2026-03-01T10:00:00Z&to=2026-03-01T11:00:00Z&{rows_by}");
+            assert_eq!(cluster.nodes[0].query(&path)["overflowed"], false);
+        }
     }
 }

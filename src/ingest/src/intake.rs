@@ -60,10 +60,6 @@ const WAITING_SHARE: u64 = 8;
 const WEIGHTS_UNSUPPORTED: &str = "it has weights, which require feature level 5, and nothing was stored: run \
                                    `hourmark status` to find the nodes that need an upgrade";
 
-/// The warning for a request that fits into its batches only without routes and outcomes.
-pub const DETAILS_DROPPED: &str = "routes and outcomes were not stored: the request is too large with them, so its \
-                                   events count only for their apps. Send smaller requests to keep them";
-
 /// The limits of ingestion.
 #[derive(Debug, Clone)]
 pub struct Settings {

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use hourmark_ingest::intake::{Content, Declared, Sent, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
 use hourmark_model::domain::{ProducerId, Sequence};
+use hourmark_model::format::Overflow;
 use hourmark_readers::{Encoding as Compression, Sink};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -125,6 +126,11 @@ impl Traces {
 }
 
 impl Source for Traces {
+    fn overflow(&self) -> Overflow {
+        // An exporter drops a rejected export instead of dividing it.
+        Overflow::Merge
+    }
+
     fn bytes(&self) -> usize {
         self.message.len()
     }

@@ -2,7 +2,7 @@
 
 use crate::protocol::Encoding;
 use crate::wire::{bytes_field, varint_field};
-use hourmark_ingest::intake::{CALLS_DROPPED, DETAILS_DROPPED, TOO_MANY_CALLERS};
+use hourmark_ingest::intake::{CALLS_DROPPED, TOO_MANY_CALLERS};
 use hourmark_readers::{Field, Reason, Rejections};
 use serde_json::json;
 
@@ -21,9 +21,9 @@ pub struct PartialSuccess {
 }
 
 impl PartialSuccess {
-    /// SDKs log the message, so it explains only the first rejection, or that routes, weights or calls were lost.
+    /// SDKs log the message, so it explains only the first rejection, or that weights or calls were lost.
     pub(crate) fn of(rejections: &Rejections) -> PartialSuccess {
-        let is_loss = |warning: &&String| *warning == DETAILS_DROPPED || warning.starts_with(UNWEIGHTED);
+        let is_loss = |warning: &&String| warning.starts_with(UNWEIGHTED);
         let message = match rejections.listed.first() {
             Some((span, reason)) => format!("span {span} of the request was rejected: {}", explain(*reason)),
             None => rejections

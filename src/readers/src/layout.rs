@@ -20,7 +20,7 @@ use crate::reference::{self, Syntax};
 use crate::sink::Sink;
 use bytes::Bytes;
 use hourmark_model::domain::{Event, EventTime, ResponseTime, RouteKind, RouteTemplates};
-use hourmark_model::format::BatchBuilder;
+use hourmark_model::format::{BatchBuilder, Overflow};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -327,11 +327,18 @@ impl Layout {
     /// Like [`Layout::encode_counting`] for one of many parts of an input, and passes the events to `inspect` before it encodes them. The
     /// sets of labels are [kept](BatchBuilder::set_keeps_label_sets) for the next parts. Not part of the stable interface.
     #[doc(hidden)]
-    pub fn encode_inspecting(&self, text: &[u8], inspect: &mut dyn FnMut(&BatchBuilder)) -> (Encoded, LeftOutSummary) {
+    pub fn encode_inspecting(
+        &self,
+        text: &[u8],
+        overflow: Overflow,
+        inspect: &mut dyn FnMut(&BatchBuilder),
+    ) -> (Encoded, LeftOutSummary) {
         self.pool.with_builder(|builder| {
             builder.set_retained(self.is_retained);
             builder.set_keeps_label_sets(true);
-            self.encode_into(text, Sink::unlimited(builder), &mut |sink| inspect(sink.events()))
+            let mut sink = Sink::unlimited(builder);
+            sink.set_overflow(overflow);
+            self.encode_into(text, sink, &mut |sink| inspect(sink.events()))
         })
     }
 

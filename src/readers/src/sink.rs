@@ -17,7 +17,7 @@ use hourmark_model::domain::{
     LABEL_NAME_BYTES_MAX, LossRisk, Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight,
     app_in_environment,
 };
-use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets};
+use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets, Overflow};
 use std::collections::BTreeMap;
 
 /// The partition, the number of events and the batch of each partition that has events, ascending by partition.
@@ -82,6 +82,7 @@ impl<'s> Sink<'s> {
     ) -> Sink<'s> {
         builder.clear();
         builder.routes().templates = RouteTemplates::default();
+        builder.set_overflow(Overflow::Merge);
         Sink {
             builder,
             // A batch cannot hold later times.
@@ -116,6 +117,11 @@ impl<'s> Sink<'s> {
     #[doc(hidden)]
     pub fn use_templates(&mut self, templates: RouteTemplates) {
         self.builder.routes().templates = templates;
+    }
+
+    /// Says what becomes of the routes and labels that do not fit into a batch.
+    pub fn set_overflow(&mut self, overflow: Overflow) {
+        self.builder.set_overflow(overflow);
     }
 
     /// Says what the routes of the following events are. Not part of the stable interface.
@@ -380,6 +386,7 @@ impl<'s> Sink<'s> {
             return self.reject(1, Reason::InvalidBatch, "");
         }
         batch.restrict_annotations(self.annotations);
+        batch.set_overflow(self.builder.overflow());
         if self.splits_environments && batch.labels().has_environments() {
             return self.push_each(&batch);
         }

@@ -6,6 +6,7 @@
 use super::contents::Contents;
 use bytes::Bytes;
 use hourmark_client::{LineError, Receipt};
+use hourmark_model::format::Overflow;
 use hourmark_readers as readers;
 use hourmark_readers::{Layout, Rejections};
 use std::borrow::Cow;
@@ -27,10 +28,10 @@ pub struct Encoded {
 }
 
 /// Encodes and counts lines of up to [`LINES_BYTES_MAX`] bytes, a large body, or a single line.
-pub fn encode(lines: Bytes, layout: Layout) -> (Encoded, Contents) {
+pub fn encode(lines: Bytes, layout: Layout, overflow: Overflow) -> (Encoded, Contents) {
     let mut contents = Contents::default();
     let (readers::Encoded { batch, events, rejections }, left_out) =
-        layout.encode_inspecting(&lines, &mut |events| contents = Contents::of(events));
+        layout.encode_inspecting(&lines, overflow, &mut |events| contents = Contents::of(events));
     let rejected_lines = list_rejected(&lines, &layout, &rejections);
     let encoded = Encoded { batch, lines, layout, events, rejected_lines, warnings: rejections.warnings };
     (encoded, contents.with_left_out(left_out))
@@ -104,7 +105,7 @@ mod tests {
     const SLOTS_ALL_ALIKE: [PartitionId; SLOTS as usize] = [PartitionId(0); SLOTS as usize];
 
     fn encode(lines: Bytes) -> Encoded {
-        super::encode(lines, Layout::default()).0
+        super::encode(lines, Layout::default(), Overflow::Exceed).0
     }
 
     fn line(app: &str, time: u64) -> String {

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use hourmark_client::Error;
 use hourmark_console::body_format::BodyFormat;
 use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_model::format::Overflow;
 use hourmark_readers::Archive;
 use std::io;
 use std::path::Path;
@@ -34,7 +35,7 @@ fn first_apps(file: &Path, fields: &Fields, body_bytes: usize) -> Option<(Body, 
     let mut chunker = Chunker::new(lines, body_bytes).not_counting(uncounted).joining(&plan.layout);
     loop {
         let Piece::Body(body) = chunker.next_piece().ok()?? else { continue };
-        let batch = encode(body.bytes.clone(), plan.layout.clone()).0.batch;
+        let batch = encode(body.bytes.clone(), plan.layout.clone(), Overflow::Merge).0.batch;
         if !batch.is_empty() {
             return Some((body, first_event_of_each_app(&batch)?));
         }

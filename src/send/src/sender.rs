@@ -8,7 +8,7 @@ use cluster_base::environment::Tasks;
 use hourmark_client::{Client, Error, Events, Receipt, Rejection};
 use hourmark_console::body_format::BodyFormat;
 use hourmark_console::process::tell;
-use hourmark_model::format::Batch;
+use hourmark_model::format::{Batch, Overflow};
 use hourmark_readers::{Layout, without_annotations, without_details, without_labels};
 use std::cell::Cell;
 use std::io::{self, Write as _};
@@ -51,9 +51,9 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Encodes lines as a batch.
+    /// Encodes lines as a batch, for a follower, which cannot halve them.
     pub fn batch(lines: Bytes, layout: Layout) -> Prepared {
-        Prepared::of(encode(lines, layout).0)
+        Prepared::of(encode(lines, layout, Overflow::Merge).0)
     }
 
     fn lines(lines: Bytes) -> Prepared {
@@ -84,12 +84,12 @@ impl Sender<'_> {
         self.tasks.in_turn(move || Prepared::batch(lines, layout)).await
     }
 
-    /// Like [`Sender::prepare`], and counts what the lines contain.
+    /// Like [`Sender::prepare`], and counts what the lines contain. A batch keeps all routes and labels, so it may be too large.
     pub async fn prepare_counting(&self, lines: Bytes, layout: &Layout) -> (Prepared, Contents) {
         let sends_lines = self.sends_lines(layout);
         let layout = layout.clone();
         let prepare = move || {
-            let (mut encoded, contents) = encode(lines.clone(), layout);
+            let (mut encoded, contents) = encode(lines.clone(), layout, Overflow::Exceed);
             // The summary reports these with their counts.
             encoded.warnings.retain(|warning| !warning.contains(LEFT_OUT_WARNING));
             (if sends_lines { Prepared::lines(lines) } else { Prepared::of(encoded) }, contents)

@@ -1,8 +1,8 @@
-//! Reads the events of a source into a request. If the request is too large with all that it has, less of it is kept.
+//! Reads the events of a source into a request. A request that is too large is rejected, unless it fits without its calls.
 
 use super::calls::{CALLS_DROPPED, TOO_MANY_CALLERS};
 use super::source::{BodyHash, Content, Hashing, Source};
-use super::{DETAILS_DROPPED, Error, Shared, WEIGHTS_UNSUPPORTED};
+use super::{Error, Shared, WEIGHTS_UNSUPPORTED};
 use crate::admission::Permit;
 use crate::request::{Request, partition_of};
 use cluster_base::PartitionId;
@@ -35,7 +35,7 @@ struct Reading<'a> {
 }
 
 impl Shared {
-    /// Reads a source with as much of each event as the log stores and a batch can hold.
+    /// Reads a source with as much of each event as the log stores.
     pub(super) fn read(
         &self,
         source: &dyn Source,
@@ -63,15 +63,7 @@ impl Shared {
             _ => {}
         }
 
-        // Versions that ignored routes and outcomes accepted a request that is too large with them, so its sender must keep working.
-        let (mut request, hash, naming) = match read {
-            Err(Error::BatchTooLarge(too_large)) if kept.details && content != Content::Calls => {
-                let mut plain = reading.attempt(Kept { details: false, calls: false })?.ok_or(too_large)?;
-                plain.0.rejections.warnings.push(DETAILS_DROPPED.to_owned());
-                plain
-            }
-            read => read?.ok_or_else(|| Error::Unsupported(WEIGHTS_UNSUPPORTED.to_owned()))?,
-        };
+        let (mut request, hash, naming) = read?.ok_or_else(|| Error::Unsupported(WEIGHTS_UNSUPPORTED.to_owned()))?;
         request.rejections.warnings.extend(warning.map(str::to_owned));
 
         // Counted here, because the client may hang up or be rejected before it gets a receipt.
@@ -92,6 +84,7 @@ impl Reading<'_> {
             builder.set_retained(log.retains_events());
             let mut sink = Sink::new(builder, self.parsing.limits, Expired::by(expiry.as_deref()), &partition_of);
             sink.use_templates(log.route_templates());
+            sink.set_overflow(self.source.overflow());
             if !kept.details {
                 sink.drop_details();
             }

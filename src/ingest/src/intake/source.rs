@@ -5,7 +5,7 @@ use crate::request::PartitionEvents;
 use crate::request::read_body;
 use bytes::Bytes;
 use hourmark_model::domain::RouteKind;
-use hourmark_model::format::Batch;
+use hourmark_model::format::{Batch, Overflow};
 use hourmark_readers::{Format, Layout, Sink};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use xxhash_rust::xxh3::Xxh3Default;
@@ -32,6 +32,11 @@ pub trait Source: Send + Sync + 'static {
     #[doc(hidden)]
     fn content(&self) -> Content {
         Content::Requests
+    }
+
+    /// Returns what becomes of routes and labels that do not fit into a batch. By default, the request is rejected as too large.
+    fn overflow(&self) -> Overflow {
+        Overflow::Exceed
     }
 
     /// Whether the same events with other labels have the same hash. Not part of the stable interface.

@@ -500,16 +500,12 @@ async fn the_released_calls_for_a_table_give_the_same_receipt_and_hash_as_the_si
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_is_too_large_only_with_its_details_is_stored_without_them() {
+async fn a_request_that_is_too_large_only_with_its_details_is_rejected() {
     // Each event takes 255 bytes of its partition's batch, and 3 more for its details.
     let apps = (0..).map(|app| format!("{app:0250}")).filter(|app| slot_of(app).is_multiple_of(PARTITIONS));
     let rest = format!(r#""timestamp":{NOON_MS},"response_time_ms":1,"route":"/a","status":500"#);
     let lines: String = apps.take(16_400).map(|app| format!(r#"{{"app_id":"{app}",{rest}}}"#) + "\n").collect();
     let site = Site::new();
-    for counts in [(16_400, 0), (0, 16_400)] {
-        let receipt = site.send_as(&lines, Some(("p", 1))).await.unwrap();
-        assert_eq!((receipt.accepted, receipt.duplicate), counts);
-        assert_eq!(receipt.rejections.warnings, [DETAILS_DROPPED]);
-    }
-    assert!(site.log.details().is_empty());
+    assert!(matches!(site.send_as(&lines, Some(("p", 1))).await, Err(Error::BatchTooLarge(_))));
+    assert_eq!(site.log.appends(), 0);
 }

@@ -20,7 +20,7 @@ use crate::records::{Headers, Record};
 use hourmark_ingest::intake::{Content, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Source};
 use hourmark_model::domain::{Details, Event};
-use hourmark_model::format::{Batch, BatchBuilder, Detail, RecordCounts};
+use hourmark_model::format::{Batch, BatchBuilder, Detail, Overflow, RecordCounts};
 use hourmark_otlp::{Encoding, read_exports};
 use hourmark_readers::{Rejections, Sink};
 use serde_json::value::RawValue;
@@ -246,6 +246,11 @@ impl Values {
 impl Source for Values {
     fn bytes(&self) -> usize {
         self.lines.len() + size_of_val(&self.starts[..]) + self.export_bytes
+    }
+
+    fn overflow(&self) -> Overflow {
+        // Most clients drop a rejected batch instead of dividing it.
+        Overflow::Merge
     }
 
     fn content(&self) -> Content {

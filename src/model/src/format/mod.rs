@@ -35,7 +35,7 @@ pub use backup::{
     RollupsRecord,
 };
 pub use batch::{
-    BATCH_BYTES_MAX, Batch, BatchBuilder, Detail, LabelSet, LabelSets, LabelTable, WEIGHTED_BATCH_BYTES_MAX,
+    BATCH_BYTES_MAX, Batch, BatchBuilder, Detail, LabelSet, LabelSets, LabelTable, Overflow, WEIGHTED_BATCH_BYTES_MAX,
 };
 pub use block::{Block, Encoded, Unpacked};
 pub use cell::{Breakdowns, Cell, MinuteLimits};

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use hourmark_ingest::intake::catching_panics;
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
 use hourmark_model::domain::{Annotation, Details, Event, EventTime, NS_PER_MS, Outcome};
+use hourmark_model::format::Overflow;
 use hourmark_readers::{Encoding as Compression, FullEvent, Sink};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -71,6 +72,11 @@ struct Histograms {
 }
 
 impl Source for Histograms {
+    fn overflow(&self) -> Overflow {
+        // An exporter drops a rejected export instead of dividing it.
+        Overflow::Merge
+    }
+
     fn bytes(&self) -> usize {
         self.message.len() + self.division.events as usize * EVENT_BYTES
     }

@@ -8,12 +8,11 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use hourmark_auth::RequestQuota;
-use hourmark_ingest::intake::{DETAILS_DROPPED, Intake, Receipt, Translation};
+use hourmark_ingest::intake::{Intake, Receipt, Translation};
 use hourmark_model::domain::format_duration;
 use hourmark_model::format::Token;
 use hourmark_readers::Reason;
 use serde::{Serialize, Serializer};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Rejected lines that are listed by default, if they fit.
 const ERRORS_LISTED_DEFAULT: usize = 100;
@@ -48,8 +47,7 @@ pub struct ReceiptResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, example = "JMeter (app: label; timestamp: timeStamp; response time: elapsed in ms)")]
     read_as: Option<String>,
-    /// Warnings about accepted events that look wrong, such as a response time of several days, or that were stored
-    /// without their routes and outcomes.
+    /// Warnings about accepted events that look wrong, such as a response time of several days.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
@@ -120,9 +118,6 @@ pub fn of_problem(mut problem: Problem, key: &RequestQuota, errors_max: Option<u
 pub fn of_receipt(intake: &Intake, receipt: Receipt, translation: Translation, errors_max: Option<usize>) -> Response {
     let Translation { read_as, hint, is_strict, .. } = translation;
     let Receipt { accepted, duplicate, rejections, token } = receipt;
-    if accepted > 0 && rejections.warnings.iter().any(|warning| warning == DETAILS_DROPPED) {
-        log_dropped_details();
-    }
     let error = |&(line, reason): &(u64, Reason)| {
         let message = rejections.message(line, reason) + &by_the_clock(intake, reason).unwrap_or_default();
         let message = shortened(message, TEXT_BYTES_MAX);
@@ -164,15 +159,6 @@ pub fn of_receipt(intake: &Intake, receipt: Receipt, translation: Translation, e
 fn with_problem(mut response: Response, problem: Problem) -> Response {
     response.extensions_mut().insert(problem);
     response
-}
-
-/// Logs the 1st, 2nd, 4th, 8th such request and so on, because many senders never read the response.
-fn log_dropped_details() {
-    static REQUESTS: AtomicU64 = AtomicU64::new(0);
-    let requests = REQUESTS.fetch_add(1, Ordering::Relaxed) + 1;
-    if requests.is_power_of_two() {
-        tracing::warn!(requests, "{DETAILS_DROPPED}");
-    }
 }
 
 impl ReceiptResponse {

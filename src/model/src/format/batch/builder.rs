@@ -37,6 +37,7 @@ pub struct BatchBuilder {
     keeps_all_annotations: bool,
     keeps_label_sets: bool,
     is_retained: bool,
+    overflow: Overflow,
     /// Scratch memory: the events, grouped by app. Like the following fields it is kept only to save allocations.
     grouped: Vec<Grouped>,
     /// Scratch memory: their details, if any event has some.
@@ -49,6 +50,16 @@ pub struct BatchBuilder {
     order: Vec<(u16, u32)>,
     /// Scratch memory: where the next event of each app goes.
     places: Vec<u32>,
+}
+
+/// What becomes of routes and labels that do not fit into a batch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Overflow {
+    /// The rarest ones are merged into `(other)`. This is for events that would be lost if their batch were rejected.
+    #[default]
+    Merge,
+    /// All are encoded, so the batch exceeds [`Batch::bytes_max`], and its events have to be divided.
+    Exceed,
 }
 
 /// An event with the number of its app.
@@ -71,6 +82,7 @@ pub(super) struct Optional<'a> {
     pub labels: &'a [LabelSet],
     pub label_table: &'a LabelTable<'a>,
     pub annotations: Option<(&'a AnnotationTable<'a>, &'a [AnnotationRef])>,
+    pub overflow: Overflow,
 }
 
 impl BatchBuilder {
@@ -84,6 +96,16 @@ impl BatchBuilder {
     #[doc(hidden)]
     pub fn set_retained(&mut self, is_retained: bool) {
         self.is_retained = is_retained;
+    }
+
+    /// Says what becomes of the routes and labels that do not fit into a batch.
+    pub fn set_overflow(&mut self, overflow: Overflow) {
+        self.overflow = overflow;
+    }
+
+    /// Returns what [`BatchBuilder::set_overflow`] has set.
+    pub fn overflow(&self) -> Overflow {
+        self.overflow
     }
 
     /// Says whether the sets of labels outlive a batch, so that their texts are parsed only once. [`BatchBuilder::labels`] then also has
@@ -252,8 +274,14 @@ impl BatchBuilder {
     /// Encodes all events and leaves the builder empty.
     pub fn finish(&mut self) -> Bytes {
         let mut batches = self.finish_by(|_| 0);
-        let none =
-            Optional { details: &[], routes: &[], labels: &[], label_table: &LabelTable::default(), annotations: None };
+        let none = Optional {
+            details: &[],
+            routes: &[],
+            labels: &[],
+            label_table: &LabelTable::default(),
+            annotations: None,
+            overflow: self.overflow,
+        };
         batches.pop().map_or_else(|| encode(std::iter::empty(), &[], 0, none), |(_, _, batch)| batch)
     }
 
@@ -296,6 +324,7 @@ impl BatchBuilder {
                 labels: self.grouped_labels.get(places.clone()).unwrap_or_default(),
                 label_table: &label_table,
                 annotations: Some(&annotation_table).zip(self.grouped_annotations.get(places.clone())),
+                overflow: self.overflow,
             };
             let batch = encode(directory, &self.grouped[places], self.names.total_bytes(), optional);
             batches.push((apps[0].0, count, batch));
@@ -419,11 +448,15 @@ pub(super) fn encode_with<'a>(
     }
     put_events(&mut out);
     let bytes_max = Batch::bytes_max(&out);
+    let names_end_max = match optional.overflow {
+        Overflow::Merge => bytes_max,
+        Overflow::Exceed => usize::MAX,
+    };
     // The URLs of a scanner must leave room for the labels.
     let reserved = if optional.labels.is_empty() { 0 } else { bytes_max / 4 };
-    details::put(&mut out, details, columns, optional.routes, bytes_max - reserved);
+    details::put(&mut out, details, columns, optional.routes, names_end_max - reserved);
     if let Some(column) =
-        labels::encode(optional.label_table, optional.labels, &counts, bytes_max.saturating_sub(out.len()))
+        labels::encode(optional.label_table, optional.labels, &counts, names_end_max.saturating_sub(out.len()))
     {
         out[0] = VERSION_WITH_DETAILS;
         out[SCALE_AT] |= labels::LABELS << 4;

@@ -41,7 +41,7 @@ pub(super) fn columns(details: &[Detail]) -> u8 {
 }
 
 /// Appends the columns. `routes`: the names that the details refer to. If the names would make `out` longer than `bytes_max`, the routes
-/// with the fewest events become [`Route::OTHER`]: a scanner's URLs must not get a request rejected.
+/// with the fewest events become [`Route::OTHER`].
 pub(super) fn put(out: &mut Vec<u8>, details: &[Detail], columns: u8, routes: &[&[u8]], bytes_max: usize) {
     if columns & OUTCOMES != 0 {
         column::put(out, details, |detail| detail.outcome.code().into());

@@ -21,7 +21,7 @@ const VALUES_MAX_BY_ATTEMPT: [usize; 5] = [10 * LABEL_VALUES_MAX, LABEL_VALUES_M
 
 /// Encodes the column; `None` if no event has labels. `counts`: the number of events of each app.
 ///
-/// Labels must not get a request rejected. If they take more than `bytes_max`, those with the most values lose their rarest ones to
+/// If the labels take more than `bytes_max`, those with the most values lose their rarest ones to
 /// `(other)`. If that is not enough either, the batch has no labels.
 pub(super) fn encode(
     table: &LabelTable<'_>,

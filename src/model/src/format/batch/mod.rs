@@ -26,7 +26,7 @@ mod names;
 mod routes;
 mod split;
 
-pub use builder::BatchBuilder;
+pub use builder::{BatchBuilder, Overflow};
 pub use details::Detail;
 pub use label_sets::{LabelSet, LabelSets, LabelTable};
 
@@ -65,6 +65,8 @@ pub struct Batch<'a> {
     plain_end: usize,
     /// Whether `bytes` are outdated.
     is_changed: bool,
+    /// Applies when it is encoded again.
+    overflow: Overflow,
     has_companions: bool,
     /// Each app with the number of its events.
     apps: Vec<(&'a str, usize)>,
@@ -132,6 +134,7 @@ impl<'a> Batch<'a> {
             values_start,
             plain_end,
             is_changed: false,
+            overflow: Overflow::Merge,
             has_companions,
             apps,
             events,
@@ -201,6 +204,11 @@ impl<'a> Batch<'a> {
     /// Returns the size limit of an encoded batch that begins with these bytes.
     pub fn bytes_max(bytes: &[u8]) -> usize {
         if Batch::has_weights(bytes) { WEIGHTED_BATCH_BYTES_MAX } else { BATCH_BYTES_MAX }
+    }
+
+    /// Says what becomes of the routes and labels that no longer fit when it is encoded again.
+    pub fn set_overflow(&mut self, overflow: Overflow) {
+        self.overflow = overflow;
     }
 
     /// Forgets all optional fields, for a cluster that cannot store them yet.

@@ -49,6 +49,7 @@ impl Batch<'_> {
                 labels: &[],
                 label_table: &LabelTable::default(),
                 annotations: None,
+                overflow: self.overflow,
             };
             return Some(encode(
                 self.apps.iter().map(|(app, count)| (app.as_bytes(), *count as u32)),
@@ -145,6 +146,7 @@ impl Batch<'_> {
             labels: &select(&self.labels, runs),
             label_table: &self.label_table,
             annotations: Some((&self.annotation_table, &annotations)),
+            overflow: self.overflow,
         };
         // A part of the values may allow a larger scale than all of them. Usually the first run rules that out.
         let scales = runs.iter().map(|run| scale_of(&self.events[run.places.clone()]));
