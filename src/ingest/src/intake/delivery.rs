@@ -102,6 +102,16 @@ impl Checked<'_> {
         self.delivery.is_paced.load(Ordering::Relaxed)
     }
 
+    /// Returns the events and the rejected lines, by this node's clock.
+    pub fn request(&self) -> &Request {
+        &self.request
+    }
+
+    /// Drops the identity, so that the client can use its sequence for another request.
+    pub fn without_identity(self) -> Self {
+        Checked { identified: None, ..self }
+    }
+
     /// Stores the events, and returns when they are durable. Without an identity, they count again if the client sends them again.
     pub async fn deliver(self) -> Result<Receipt, Error> {
         let Checked { delivery, request, identified } = self;
