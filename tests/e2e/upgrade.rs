@@ -1,6 +1,7 @@
 //! Data directories of earlier releases, with their responses. The scripts in `tests/golden` made them.
 
 mod release_0_6;
+mod release_0_7;
 
 use crate::support::{Node, eventually, hourmark, single, unpack, without_placement};
 use serde_json::{Value, json};

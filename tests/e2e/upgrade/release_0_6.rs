@@ -45,12 +45,7 @@ fn backups_with_a_used_reserve_restore_their_producers() {
 
 #[test]
 fn a_directory_with_a_corrected_clock_keeps_its_retained_events_and_its_requests() {
-    check_directory(WITH_CORRECTION, |node, directory| {
-        check_corrected_requests(node, directory);
-        let expected = by_app(&read(directory, "events.ndjson"));
-        assert_eq!(expected.len(), 102);
-        assert_eq!(retained_events(node, &[]), expected);
-    });
+    check_directory(WITH_CORRECTION, check_corrected_directory);
 }
 
 #[test]
@@ -59,7 +54,7 @@ fn backups_with_a_corrected_clock_restore_their_requests() {
 }
 
 /// Calls `check` for a node that has opened a fixture, and again after the node has stored its own state and restarted.
-fn check_directory(version: &str, check: fn(&Node, &Path)) {
+pub(super) fn check_directory(version: &str, check: fn(&Node, &Path)) {
     let directory = unpack(version);
     let mut node = Node::moved(&directory.path().join("data"));
     for _ in 0..2 {
@@ -78,8 +73,16 @@ fn check_workers_and_pods(node: &Node, directory: &Path) {
     check_summaries(node, directory);
 }
 
+/// Asserts that a node has the requests of [`WITH_CORRECTION`], and also its retained events, which a backup lacks.
+pub(super) fn check_corrected_directory(node: &Node, directory: &Path) {
+    check_corrected_requests(node, directory);
+    let expected = by_app(&read(directory, "events.ndjson"));
+    assert_eq!(expected.len(), 102);
+    assert_eq!(retained_events(node, &[]), expected);
+}
+
 /// Asserts that a node remembers the requests that [`WITH_CORRECTION`] received while its clock was ahead.
-fn check_corrected_requests(node: &Node, directory: &Path) {
+pub(super) fn check_corrected_requests(node: &Node, directory: &Path) {
     assert_eq!(node.post_surely("golden", 0, &read(directory, "request-0.ndjson")).body["duplicate"], 100);
     let body = read(directory, "body.ndjson");
     let headers = [("content-type", "application/x-ndjson")];
@@ -98,6 +101,6 @@ fn check_summaries(node: &Node, directory: &Path) {
     node.run(0, "verify --timeout 120s");
 }
 
-fn read(directory: &Path, name: &str) -> String {
+pub(super) fn read(directory: &Path, name: &str) -> String {
     std::fs::read_to_string(directory.join(name)).unwrap()
 }
