@@ -13,6 +13,7 @@ import urllib.request
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BINARY = os.environ.get("HOURMARK_BINARY", os.path.join(ROOT, "target/release/hourmark"))
+HOST = "127.0.0.1"  # Only a script with a network of its own may change this.
 LEVEL_BREAKDOWNS = 5  # The feature level of errors, routes and minutes.
 LEVEL_KAFKA = 6  # The feature level of sources and Kafka producers.
 LEVEL_BACKUPS = 7  # The feature level of backups and restores.
@@ -42,12 +43,12 @@ class Node:
     def __init__(self, number, http, data_dir, join, extra=()):
         self.number, self.http, self.join, self.extra = number, http, join, list(extra)
         self.data_dir, self.process = data_dir, None
-        self.url = f"http://127.0.0.1:{http}"
+        self.url = f"http://{HOST}:{http}"
         self.log = open(os.path.join(os.path.dirname(data_dir), f"node-{number}.log"), "ab")
 
     def start(self):
-        command = [BINARY, "start", "--data-dir", self.data_dir, "--http-addr", f"127.0.0.1:{self.http}",
-                   "--cluster-addr", f"127.0.0.1:{self.http + 1}", "--node-name", f"node-{self.number}", *self.extra]
+        command = [BINARY, "start", "--data-dir", self.data_dir, "--http-addr", f"{HOST}:{self.http}",
+                   "--cluster-addr", f"{HOST}:{self.http + 1}", "--node-name", f"node-{self.number}", *self.extra]
         for address in self.join:
             command += ["--join", address]
         self.process = subprocess.Popen(command, stderr=self.log, stdout=self.log)
@@ -62,7 +63,7 @@ class Cluster:
 
     def __init__(self, nodes=3, base_port=24600, directory=None, extra=()):
         self.directory = directory or tempfile.mkdtemp(prefix="hourmark-acceptance-")
-        first = f"127.0.0.1:{base_port + 1}"
+        first = f"{HOST}:{base_port + 1}"
         self.nodes = [Node(i + 1, base_port + 10 * i, os.path.join(self.directory, f"data-{i + 1}"),
                            [] if i == 0 else [first], extra) for i in range(nodes)]
         say(f"data and logs in {self.directory}")
