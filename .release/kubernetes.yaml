@@ -1,5 +1,8 @@
 # A three-node cluster, with a separate machine and volume for each node. Build the image from the Containerfile, push it to your
-# registry, and set the image name below. Clients inside the Kubernetes cluster connect to http://hourmark:3600.
+# registry, and set the image name below. Clients inside the Kubernetes cluster connect to https://hourmark:3600.
+#
+# Create the Secrets hourmark-admin and hourmark-tls BEFORE you apply this file. No pod starts without them. To upgrade a cluster that has
+# no TLS, do not apply this file. See "Without Helm" in docs/operations/kubernetes.md.
 #
 # If you have scaled the cluster, set `replicas` to its current number of pods BEFORE you apply this file. To shrink the cluster, drain and
 # remove the last node, then lower `replicas`, then delete that pod's claim. See docs/operations/kubernetes.md.
@@ -24,8 +27,8 @@ spec:
   ports:
     # This port also carries gRPC and TLS, so a service mesh must not treat it as HTTP/1.1.
     - {name: http, port: 3600, targetPort: http, appProtocol: tcp}
-    - {name: otlp-grpc, port: 4317, targetPort: otlp-grpc, appProtocol: grpc}
-    - {name: otlp-http, port: 4318, targetPort: otlp-http, appProtocol: http}
+    - {name: otlp-grpc, port: 4317, targetPort: otlp-grpc, appProtocol: tcp}
+    - {name: otlp-http, port: 4318, targetPort: otlp-http, appProtocol: tcp}
 ---
 # DNS names for the nodes, which must be able to find each other before they are ready.
 apiVersion: v1
@@ -93,6 +96,9 @@ spec:
             - --advertise-cluster-addr=$(POD).$(DOMAIN):3601
             # The first three pods create the cluster. The list never has more, so that scaling restarts no pod.
             - --join=hourmark-0.$(DOMAIN):3601,hourmark-1.$(DOMAIN):3601,hourmark-2.$(DOMAIN):3601
+            - --tls-cert=/tls/$(POD).pem
+            - --tls-key=/tls/$(POD).key
+            - --cluster-ca=/tls/ca.pem
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -105,12 +111,17 @@ spec:
               value: hourmark-nodes.$(NAMESPACE).svc.cluster.local
             - {name: HOURMARK_MEMORY_MAX, value: 512MiB}
             - {name: HOURMARK_PARTITIONS, value: "12"}
+            - name: HOURMARK_ADMIN_KEY
+              valueFrom: {secretKeyRef: {name: "hourmark-admin", key: key}}
             # Only an additional node of a cluster with TLS needs this Secret.
             - name: HOURMARK_JOIN_TOKEN
               valueFrom: {secretKeyRef: {name: hourmark-join-token, key: token, optional: true}}
             # Commands in `kubectl exec` use the pod's name, because a certificate may have no IP address.
             - name: HOURMARK_SERVER
-              value: http://$(POD).$(DOMAIN):3600
+              value: https://$(POD).$(DOMAIN):3600
+            - {name: HOURMARK_CA, value: /tls/ca.pem}
+            - name: HOURMARK_KEY
+              valueFrom: {secretKeyRef: {name: "hourmark-admin", key: key}}
           ports:
             - {name: http, containerPort: 3600}
             - {name: cluster, containerPort: 3601}
@@ -147,6 +158,13 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tls, mountPath: /tls, readOnly: true}
+      volumes:
+        - name: tls
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: "hourmark-tls"}
   volumeClaimTemplates:
     # Kubernetes adds apiVersion and kind if they are missing, which Argo CD reports as a difference.
     - apiVersion: v1

@@ -26,6 +26,7 @@ storage:
 settings:
   # Enough for 36 nodes. An existing cluster keeps its number of partitions.
   partitions: 12
+  # On a network that you trust, `insecure: true` lets everyone in. The chart then creates neither a key nor certificates.
 
 # Whether a pod waits for room in the zone that has the fewest pods. Otherwise Kubernetes only prefers that zone.
 requireZones: false
@@ -34,10 +35,10 @@ tolerations: []
 podAnnotations: {}
 clusterDomain: cluster.local
 
-# A Secret whose entry `key` is an admin key. Setting it enables authentication.
+# A Secret whose entry `key` is an admin key. If this is empty, the chart creates the Secret NAME-admin.
 adminKeySecret: ""
 
-# Either value enables TLS for clients and between nodes.
+# The certificates for clients and between nodes. Without either value, the chart creates the Secrets NAME-tls and NAME-ca-key.
 tls:
   # A Secret with ca.pem, and with POD.pem and POD.key for each pod, as `hourmark certs` writes them.
   secret: ""
@@ -52,7 +53,7 @@ monitoring:
   enabled: false
   # The labels by which your Prometheus selects both objects.
   labels: {}
-  # A Secret whose entry `key` is an API key that can read all apps. It is required with adminKeySecret.
+  # A Secret whose entry `key` is an API key that can read all apps. It is required if the cluster has an admin key.
   keySecret: ""
 
 backup:

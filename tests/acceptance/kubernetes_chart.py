@@ -3,8 +3,8 @@
 
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/kubernetes_chart.py OLD_BINARY [STORY...]
 
-OLD_BINARY is the previous release. The stories are `templates`, `trial`, `manifest` and `lifecycle`. Between two disruptions, they wait
-only for Helm and kubectl. A failure keeps the logs and the volumes.
+OLD_BINARY is the previous release. The stories are `templates`, `trial`, `open_chart`, `open_manifest`, `manifest` and `lifecycle`. Between
+two disruptions, they wait only for Helm and kubectl. A failure keeps the logs and the volumes.
 """
 import itertools
 import json
@@ -32,8 +32,10 @@ from support import harness, load
 ROOT = Path(harness.ROOT)
 CHART = ROOT / ".release/chart"
 MANIFEST = ROOT / ".release/kubernetes.yaml"
-# The last manifest that was not generated from the chart, that of 0.4.0.
-RELEASED_MANIFEST = "00025ead5ecd47989df0c58e3894f1166417c809:.release/kubernetes.yaml"
+# The last release whose chart and manifest started an open cluster, 0.7.0.
+OPEN_COMMIT = "9f3856df96326cb1a5489ea6fe81f1a10ef27519"
+# Without access to Kubernetes, the chart needs the names of existing Secrets.
+OWN_SECRETS = "adminKeySecret=hourmark-admin,tls.secret=hourmark-tls"
 PAGE = ROOT / "docs/operations/kubernetes.md"
 VALUES_FILE = "hourmark-values.yaml"
 TIMEOUT = f"--timeout={WAIT_SECONDS}s"
@@ -48,7 +50,7 @@ STARTED = time.monotonic()
 
 
 def main() -> None:
-    stories = {story.__name__: story for story in (templates, trial, manifest, lifecycle)}
+    stories = {story.__name__: story for story in (templates, trial, open_chart, open_manifest, manifest, lifecycle)}
     if len(sys.argv) < 2 or not set(sys.argv[2:]) <= stories.keys():
         sys.exit(__doc__)
     kubernetes_plane.install()
@@ -73,28 +75,31 @@ def main() -> None:
 def templates(_: Kubelet) -> None:
     """The manifest is current, the optional objects are valid, and harmful values are rejected."""
     assert run(ROOT / ".release/manifest") == MANIFEST.read_text(), "run: .release/manifest >.release/kubernetes.yaml"
+    assert "kind: Secret" not in MANIFEST.read_text()
     built_in = "networkPolicy=true,backup.target=s3://b,backup.serviceAccount=b,nodeSelector.disk=ssd,tolerations[0].operator=Exists," \
         "imagePullSecrets[0].name=p,podAnnotations.a=b,storage.className=local,settings.kafka_addr=0.0.0.0:9092"
-    kubectl("apply", "--dry-run=server", "--warnings-as-errors", "--filename=-", stdin=render(built_in))
+    kubectl("apply", "--dry-run=server", "--warnings-as-errors", "--filename=-", stdin=render(f"{built_in},{OWN_SECRETS},replicas=1"))
     custom = "tls.certManager=true,adminKeySecret=a,monitoring.enabled=true,monitoring.keySecret=m"
     run("helm", "lint", "--strict", CHART, f"--set={built_in},{custom}")
     assert set(re.findall(r'job="(\w+)"', render(custom))) == {"other"}, "the alert rules must select the release's job"
     three, six = (render(f"{custom},replicas={count}", "--show-only=templates/statefulset.yaml") for count in (3, 6))
     kubectl("apply", "--dry-run=server", "--warnings-as-errors", "--filename=-", stdin=six)
     assert three.replace("replicas: 3", "replicas: 6") == six, "scaling would restart the pods"
-    assert "65532" not in render(built_in, "--api-versions=security.openshift.io/v1")
+    assert "65532" not in render(f"{built_in},{OWN_SECRETS}", "--api-versions=security.openshift.io/v1")
     assert_rejected("two nodes tolerate no failure", render, "replicas=2")
     assert_rejected("replicaCount", render, "replicaCount=6")
     assert_rejected("only one of", render, "tls.certManager=true,tls.secret=s")
     assert_rejected("set memoryMaxMiB", render, "settings.memory_max=1GiB")
-    assert_rejected("set monitoring.keySecret", render, "monitoring.enabled=true,adminKeySecret=a")
+    assert_rejected("set monitoring.keySecret", render, "monitoring.enabled=true")
 
 
 def trial(kubelet: Kubelet) -> None:
-    """One node grows to three, and gets larger volumes."""
-    witness = Witness(kubelet, "http")
+    """One node with the chart's own Secrets grows to three, and gets larger volumes."""
+    witness = Witness(kubelet, "https")
     helm("replicas=1")
+    use_credentials(kubelet)
     step("growing to three nodes")
+    create_join_token(kubelet)
     helm("replicas=3")
     step("enlarging the volumes")
     pods = kubelet.current()
@@ -111,35 +116,74 @@ def trial(kubelet: Kubelet) -> None:
     load.count_all(witness, exactly=witness.load.acked)
 
 
-def manifest(kubelet: Kubelet) -> None:
-    """An installation of the released manifest that has grown to six pods applies the generated manifest, and then moves to Helm."""
+def open_chart(kubelet: Kubelet) -> None:
+    """A release with the defaults of 0.7.0 upgrades with `insecure`, and then gets the chart's Secrets."""
     witness = Witness(kubelet, "http")
-    released = run("git", "-c", f"safe.directory={ROOT}", "show", RELEASED_MANIFEST, cwd=ROOT)
-    kubectl("apply", "--filename=-", stdin=released.replace("hourmark:VERSION", "hourmark:old"))
+    run("helm", "install", "hourmark", released_chart(OPEN_COMMIT, kubelet.directory), "--set=image=hourmark:old", "--wait", TIMEOUT)
+    assert_rejected("settings.insecure=true", helm, "image=hourmark:VERSION")
+    assert_images(kubelet, ["hourmark:old"] * 3)
+    step("upgrading")
+    helm("image=hourmark:VERSION,settings.insecure=true")
+    assert_images(kubelet, ["hourmark:VERSION"] * 3)
+    witness.finish(partitions=12)
+    step("closing the cluster")
+    helm("settings.insecure=false")
+    witness.url = "https://hourmark:3600"
+    use_credentials(kubelet)
+    wait_until("TLS to be required", lambda: witness.ask("/v1/cluster")[1]["security"]["nodes_encrypted"])
+    load.count_all(witness, exactly=witness.load.acked)
+
+
+def open_manifest(kubelet: Kubelet) -> None:
+    """An installation of 0.7.0's manifest that has grown to six pods upgrades with `insecure`, and then moves to Helm."""
+    witness = Witness(kubelet, "http")
+    released = run("git", "-c", f"safe.directory={ROOT}", "show", f"{OPEN_COMMIT}:.release/kubernetes.yaml", cwd=ROOT)
+    kubectl("apply", "--filename=-", stdin=released.replace("hourmark:VERSION", "hourmark:old").replace('"12"', '"3"'))
     wait_for_pods(3)
     kubectl("scale", "statefulset/hourmark", "--replicas=6")
     wait_for_pods(6)
     wait_until("the old cluster to be healthy", lambda: is_healthy(kubelet))
-    step("applying the generated manifest")
-    follow_manual("Without Helm", kubelet.directory)
+    step("upgrading")
+    assert_rejected('"hourmark-tls" not found', lambda: follow_manual("Without Helm", kubelet.directory))
+    run_commands(re.sub(r"REGISTRY/\S+", "hourmark:VERSION", commands_below("Without Helm")[1]), kubelet.directory)
+    kubectl("rollout", "status", "statefulset/hourmark", TIMEOUT)
     assert_images(kubelet, ["hourmark:VERSION"] * 6)
+    step("moving to Helm")
+    adopt = ("--take-ownership", "--force-conflicts")
+    assert_rejected("would stop hourmark-3", helm, "replicas=3,settings.insecure=true", *adopt)
+    helm("replicas=6,settings.insecure=true", *adopt)
     step("joining three partitions with a node that asks for twelve")
     replace_volume(kubelet, "hourmark-0")
     wait_for_pods(6)
-    step("moving to Helm")
-    adopt = ("--take-ownership", "--force-conflicts")
-    assert_rejected("would stop hourmark-3", helm, "replicas=3", *adopt)
-    helm("replicas=6", *adopt)
     witness.finish(partitions=3)
     kubelet.pod("hourmark-0").execute("verify")
 
 
+def manifest(kubelet: Kubelet) -> None:
+    """The manifest starts a closed cluster with the manual's Secrets, which grows to four pods and upgrades."""
+    follow_manual("Create the Secrets", kubelet.directory)
+    witness = Witness(kubelet, "https")
+    kubectl("apply", "--filename=-", stdin=MANIFEST.read_text().replace("hourmark:VERSION", "hourmark:old"))
+    wait_for_pods(3)
+    use_credentials(kubelet)
+    create_join_token(kubelet)
+    kubectl("scale", "statefulset/hourmark", "--replicas=4")
+    wait_for_pods(4)
+    wait_until("the old cluster to be healthy", lambda: is_healthy(kubelet))
+    step("upgrading")
+    follow_manual("Without Helm", kubelet.directory)
+    assert_images(kubelet, ["hourmark:VERSION"] * 4)
+    witness.finish(partitions=12)
+    kubectl("delete", f"--filename={MANIFEST}")
+
+
 def lifecycle(kubelet: Kubelet) -> None:
     """A cluster with TLS and keys is installed, upgraded, scaled and drained, loses each volume, shrinks, and is backed up."""
-    create_credentials(kubelet.directory)
+    follow_manual("Create the Secrets", kubelet.directory)
     witness = Witness(kubelet, "https")
     # Early flushes shorten the log, so that a new replica needs a snapshot.
-    helm("tls.secret=hourmark-tls,adminKeySecret=hourmark-admin,requireZones=true,settings.write_out_interval=20s")
+    helm(f"{OWN_SECRETS},requireZones=true,settings.write_out_interval=20s")
+    use_credentials(kubelet)
     security = witness.ask("/v1/cluster")[1]["security"]
     assert security["needs_key"] and security["https"] and security["nodes_encrypted"], security
     send_history(kubelet.pod("hourmark-0"))
@@ -150,7 +194,7 @@ def lifecycle(kubelet: Kubelet) -> None:
     step("scaling to six pods")
     founders = kubelet.current()
     # The used token stays in its Secret, and must not keep out the nodes that get a new volume.
-    create_secret("hourmark-join-token", {"token": kubelet.pod("hourmark-0").execute("join-token", "--uses=3").strip()})
+    create_join_token(kubelet)
     helm("replicas=6")
     assert_rejected("would stop hourmark-3", helm, "replicas=3")
     assert kubelet.current()[:3] == founders, "scaling restarted a pod"
@@ -227,13 +271,28 @@ def back_up(kubelet: Kubelet) -> None:
         run(harness.BINARY, "verify", target, env=bucket.environment)
 
 
-def create_credentials(directory: Path) -> None:
-    """Creates the Secrets as the manual says, and makes all requests of this program use them."""
-    follow_manual("Create the Secrets", directory)
-    key = kubectl("get", "secret/hourmark-admin", "--template={{.data.key | base64decode}}")
-    opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=directory / "certs/ca.pem")))
-    opener.addheaders = [("Authorization", f"Bearer {key}")]
+def use_credentials(kubelet: Kubelet) -> None:
+    """Gets the CA and a key as the manual says, checks that the cluster needs the key, and makes all requests of this program use both."""
+    get_ca, create_key = commands_below("Connect clients")[0].splitlines()
+    run_commands(get_ca, kubelet.directory)
+    context = ssl.create_default_context(cafile=kubelet.directory / "ca.pem")
+    opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=context))
     urllib.request.install_opener(opener)
+    wait_until("a request without a key to be rejected", lambda: harness.get("https://hourmark:3600/v1/apps")[0] == 401)
+    key = kubelet.pod("hourmark-0").execute(*create_key.partition("/hourmark ")[2].split()).strip()
+    opener.addheaders = [("Authorization", f"Bearer {key}")]
+
+
+def create_join_token(kubelet: Kubelet) -> None:
+    create_secret("hourmark-join-token", {"token": kubelet.pod("hourmark-0").execute("join-token", "--uses=3").strip()})
+
+
+def released_chart(commit: str, directory: Path) -> Path:
+    archive = directory / "released.tar"
+    paths = (".release/chart", "docs/prometheus-alerts.yml")
+    run("git", "-c", f"safe.directory={ROOT}", "archive", f"--output={archive}", commit, *paths, cwd=ROOT)
+    run("tar", "--extract", "--file", archive, "--directory", directory)
+    return directory / ".release/chart"
 
 
 def send_history(pod: Pod) -> None:
@@ -244,7 +303,7 @@ def send_history(pod: Pod) -> None:
         route = "".join(generator.choices(string.ascii_letters + " " * 8, k=190))
         event = {"app_id": f"history-{app}", "timestamp": f"2026-02-{day:02}T10:00:00Z", "response_time_ms": 1, "route": route}
         lines.append(json.dumps(event) + "\n")
-    run(*pod.command(), "send", env=pod.environment(), stdin="".join(lines))
+    run(*pod.command(), "send", env=pod.environment(pod.container), stdin="".join(lines))
 
 
 def follow_manual(heading: str, directory: Path) -> None:
@@ -268,6 +327,8 @@ def uninstall(kubelet: Kubelet) -> None:
     run("helm", "uninstall", "hourmark", "--ignore-not-found")
     kubectl("delete", "persistentvolumeclaim", "--selector=app.kubernetes.io/name=hourmark", TIMEOUT)
     kubectl("delete", "secret", "--all")
+    shutil.rmtree(kubelet.directory / "certs", ignore_errors=True)
+    urllib.request.install_opener(urllib.request.build_opener())
     wait_until("the pods and volumes to go", lambda: not kubelet.current() and not kubelet.volumes)
 
 

@@ -150,11 +150,15 @@ class Pod(threading.Thread):
 
     def execute(self, *arguments: str) -> str:
         """Does what `kubectl exec POD -- /hourmark ARGUMENTS` does."""
-        return run(*self.command(), *arguments, env=self.environment())
+        return run(*self.command(), *arguments, env=self.environment(self.container))
 
     def run(self) -> None:
         self.connect()
         self.prepare_root()
+        for container in self.spec.get("initContainers", []):
+            # It runs in the root of the node, so it must have the same image and data volume.
+            assert container["image"] == self.container["image"] and container["volumeMounts"] == self.container["volumeMounts"][:1]
+            run(*self.command(), *container["args"], env=self.environment(container))
         while not self.deleted.is_set():
             self.run_container()
             self.deleted.wait(RESTART_SECONDS if self.spec["restartPolicy"] == "Always" else None)
@@ -162,7 +166,7 @@ class Pod(threading.Thread):
         self.request("DELETE", f"pods/{self.name}", {"gracePeriodSeconds": 0, "preconditions": {"uid": self.metadata["uid"]}})
 
     def run_container(self) -> None:
-        environment = self.environment()
+        environment = self.environment(self.container)
         arguments = [expand(argument, environment) for argument in self.container["args"]]
         with self.log.open("ab") as log:
             self.process = subprocess.Popen([*self.command(), *arguments], env=environment, stdout=log, stderr=log)
@@ -257,13 +261,13 @@ class Pod(threading.Thread):
         assert secret or reference.get("optional"), f"{self.name} needs the Secret {reference}"
         return {key: base64.b64decode(value).decode() for key, value in secret.get("data", {}).items()}
 
-    def environment(self) -> dict[str, str]:
+    def environment(self, container: Json) -> dict[str, str]:
         variables = dict(re.findall(r"(HOURMARK_\w+)=(\S+)", Path(ROOT, ".release/Containerfile").read_text()), PATH=os.environ["PATH"])
         fields = {f"metadata.{name}": self.metadata[name] for name in ("name", "namespace")}
         fields |= {f"metadata.labels['{name}']": value for name, value in self.metadata["labels"].items()}
-        for source in self.container.get("envFrom", []):
+        for source in container.get("envFrom", []):
             variables |= self.secret(source["secretRef"])
-        for variable in self.container["env"]:
+        for variable in container.get("env", []):
             match variable.get("valueFrom"):
                 case {"fieldRef": reference}:
                     variables[variable["name"]] = fields[reference["fieldPath"]]

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Checks that a release of the Helm chart disturbs neither other releases nor a parent chart, and upgrades in place. Needs root.
+"""Checks that a release of the Helm chart is closed, disturbs neither other releases nor a parent chart, and upgrades in place. Needs root.
 
     tests/acceptance/kubernetes_releases.py [STORY...]
 
-Needs promtool on the PATH, and PyYAML. The stories `alerts`, `dependency` and `fields` only render the chart. `upgrades`, `timeout`,
-`crash` and `limits` have a control plane. No pod runs, so no binary is needed: kubernetes_chart.py operates real nodes.
+Needs promtool on the PATH, and PyYAML. The stories `alerts`, `dependency` and `fields` only render the chart. The others have a control
+plane. No pod runs, so no binary is needed: kubernetes_chart.py operates real nodes.
 """
+import base64
 import contextlib
 import re
 import shutil
@@ -20,13 +21,24 @@ from typing import Any
 
 import kubernetes_plane
 import yaml
-from kubernetes_chart import CHART, ROOT, VALUES_FILE, assert_rejected, commands_below, kubectl, run_commands
+from kubernetes_chart import (
+    CHART,
+    OPEN_COMMIT,
+    OWN_SECRETS,
+    VALUES_FILE,
+    assert_rejected,
+    commands_below,
+    create_secret,
+    kubectl,
+    released_chart,
+    run_commands,
+)
 from kubernetes_plane import ControlPlane, Json, run, wait_until
 
 # The first release with a chart, 0.5.0. It named the objects of a dependency after the release.
 RELEASED_COMMIT = "361e3d5a25c1c8c02ec82c91a524e8cab400d96d"
 # These values need no custom resources.
-BUILT_IN = {"networkPolicy": True, "backup": {"target": "s3://backups"}}
+BUILT_IN = {"networkPolicy": True, "backup": {"target": "s3://backups"}, "settings": {"insecure": True}}
 EVERYTHING = BUILT_IN | {"tls": {"certManager": True}, "monitoring": {"enabled": True}}
 
 # The samples of each node, by its number. Prometheus has no series of a pod that is gone.
@@ -57,7 +69,7 @@ Samples = dict[int, list[tuple[str, dict[str, str], int]]]
 
 
 def main() -> None:
-    stories = {story.__name__: story for story in (alerts, dependency, fields, upgrades, timeout, crash, limits)}
+    stories = {story.__name__: story for story in (alerts, dependency, fields, secrets, open_release, upgrades, timeout, crash, limits)}
     if not set(sys.argv[1:]) <= stories.keys():
         sys.exit(__doc__)
     kubernetes_plane.install()
@@ -73,7 +85,8 @@ def alerts(directory: Path) -> None:
     """One Prometheus has the rules and the series of two releases with the same name, and each cluster raises its own alerts."""
     monitors = {}
     for namespace in "production", "staging":
-        objects = render("hourmark", CHART, f"--namespace={namespace}", "--set=monitoring.enabled=true")
+        values = f"{OWN_SECRETS},monitoring.enabled=true,monitoring.keySecret=prometheus"
+        objects = render("hourmark", CHART, f"--namespace={namespace}", f"--set={values}")
         monitors[namespace] = only(objects, "PodMonitor")
         rules = only(objects, "PrometheusRule")["spec"]
         (directory / f"{namespace}.yml").write_text(yaml.safe_dump(rules))
@@ -136,21 +149,87 @@ def dependency(directory: Path) -> None:
 def fields(_: Path) -> None:
     """The objects have what Azure's workload identity and Argo CD need."""
     labels = r"backup.podLabels.azure\.workload\.identity/use=true,backup.podLabels.app\.kubernetes\.io/name=hourmark"
-    objects = render("hourmark", CHART, f"--set=backup.target=az://backups,backup.serviceAccount=backup,{labels}")
+    objects = render("hourmark", CHART, f"--set=backup.target=az://backups,backup.serviceAccount=backup,{labels},{OWN_SECRETS}")
     [found] = pod_labels(only(objects, "CronJob"))
     assert found == {"app.kubernetes.io/name": "hourmark-backup", "azure.workload.identity/use": "true"}, found
     [claim] = only(objects, "StatefulSet")["spec"]["volumeClaimTemplates"]
     assert (claim.get("apiVersion"), claim.get("kind")) == ("v1", "PersistentVolumeClaim"), claim
 
 
+def secrets(directory: Path) -> None:
+    """A default installation creates a key and certificates, which no upgrade, scaling or reinstallation changes."""
+    assert_rejected("each run would replace", render, "hourmark", str(CHART))
+    plane = ControlPlane(directory / "plane")
+    run("helm", "install", "hourmark", CHART)
+    created = stored_secrets()
+    assert created.keys() == {"hourmark-admin", "hourmark-tls", "hourmark-ca-key"}, created.keys()
+    check_certificates(created["hourmark-tls"], 3, directory)
+    before = stateful_sets()
+    spec = str(before["hourmark"])
+    assert all(part in spec for part in ("--cluster-ca", "--tls-cert", "HOURMARK_ADMIN_KEY", "hourmark-admin", "hourmark-tls")), spec
+    assert "INSECURE" not in spec and "hourmark-ca-key" not in spec, spec
+
+    run("helm", "install", "other", CHART, "--namespace=other", "--create-namespace")
+    others = {text for entries in stored_secrets("other").values() for text in entries.values()}
+    assert others and not others & {text for entries in created.values() for text in entries.values()}, "two releases share a secret"
+
+    upgrade()
+    assert (stored_secrets(), stateful_sets()) == (created, before), "an upgrade without changes would restart the pods"
+    upgrade("--set=image=hourmark:next")
+    assert stored_secrets() == created, "an upgrade has changed a Secret"
+    assert_rejected("require TLS permanently", upgrade, "--set=settings.insecure=true")
+
+    wait_until("the claims", lambda: "data-hourmark-2" in kubectl("get", "persistentvolumeclaims"))
+    run("helm", "uninstall", "hourmark")
+    run("helm", "install", "hourmark", CHART)
+    assert stored_secrets() == created, "a reinstallation has changed a Secret"
+
+    assert_rejected("hourmark-join-token", upgrade, "--set=replicas=4")
+    create_secret("hourmark-join-token", {"token": "token"})
+    upgrade("--set=replicas=4")
+    files = stored_secrets()["hourmark-tls"]
+    assert files.items() > created["hourmark-tls"].items(), "scaling has changed a certificate"
+    check_certificates(files, 4, directory)
+
+    kubectl("delete", "secret", "hourmark-ca-key")
+    assert_rejected("would reject a new CA", upgrade, "--set=replicas=4")
+    plane.close()
+
+
+def open_release(directory: Path) -> None:
+    """A release of 0.7.0 without a key or TLS is upgraded only with `insecure`, and is closed when that is removed."""
+    plane = ControlPlane(directory / "plane")
+    released = released_chart(OPEN_COMMIT, directory)
+    run("helm", "install", "hourmark", released)
+    before = stateful_sets()
+    for flag in "--reset-values", "--reuse-values", "--set=adminKeySecret=own", "--set=tls.secret=own":
+        assert_rejected("settings.insecure=true", upgrade, flag)
+    assert stateful_sets() == before and not stored_secrets(), "a rejected upgrade has changed the release"
+
+    wait_until("the claims", lambda: "data-hourmark-2" in kubectl("get", "persistentvolumeclaims"))
+    run("helm", "uninstall", "hourmark")
+    assert_rejected("settings.insecure=true", run, "helm", "install", "hourmark", str(CHART))
+    run("helm", "install", "hourmark", released)
+
+    upgrade("--set=settings.insecure=true")
+    expected = before["hourmark"][1]
+    spec = stateful_sets()["hourmark"][1]
+    spec["template"]["spec"]["containers"][0]["env"].remove({"name": "HOURMARK_INSECURE", "value": "true"})
+    assert spec == expected and not stored_secrets(), "the open cluster differs from that of 0.7.0"
+    upgrade("--reset-values")
+    check_certificates(stored_secrets()["hourmark-tls"], 3, directory)
+
+    run("helm", "install", "closed", released, f"--set={OWN_SECRETS}")
+    before = stateful_sets()
+    run("helm", "upgrade", "closed", CHART)
+    assert stateful_sets() == before, "the upgrade has changed a release that has its own Secrets"
+    plane.close()
+
+
 def upgrades(directory: Path) -> None:
     """Releases of the chart of 0.5.0 keep their StatefulSets, and a release cannot be renamed by accident."""
     plane = ControlPlane(directory / "plane")
-    archive = directory / "released.tar"
-    paths = (".release/chart", "docs/prometheus-alerts.yml")
-    run("git", "-c", f"safe.directory={ROOT}", "archive", f"--output={archive}", RELEASED_COMMIT, *paths, cwd=ROOT)
-    run("tar", "--extract", "--file", archive, "--directory", directory)
-    released = directory / ".release/chart"
+    released = released_chart(RELEASED_COMMIT, directory)
 
     # With --reuse-values, the templates do not get the defaults of new values.
     run("helm", "install", "alone", released, f"--values={write(directory / 'alone.yaml', BUILT_IN)}")
@@ -188,21 +267,21 @@ def timeout(directory: Path) -> None:
     plane = ControlPlane(directory / "plane")
     with ready_pods(plane):
         follow("Kubernetes", directory)
-    change_values(directory, image="hourmark:next", adminKeySecret="hourmark-admin")
+    change_values(directory, image="hourmark:next", adminKeySecret="own-key")
     # No new pod becomes ready meanwhile.
     assert_times_out("Upgrade", directory)
 
     def assert_upgraded(count: int) -> None:
         containers = [pod["spec"]["containers"][0] for pod in plane.items("pods")]
         assert [container["image"] for container in containers] == ["hourmark:next"] * count, containers
-        assert all("hourmark-admin" in str(container["env"]) for container in containers), "the admin key is gone"
+        assert all("own-key" in str(container["env"]) for container in containers), "the admin key is gone"
 
     with ready_pods(plane):
         kubectl("rollout", "status", "statefulset/hourmark", "--timeout=5m")
         assert_upgraded(3)
         # The manual warns of both flags, and says how to create the file.
         for flag in "--reuse-values", "--reset-then-reuse-values":
-            assert "hourmark:next" not in run("helm", "upgrade", "hourmark", CHART, flag, "--set=replicas=6", "--dry-run=server")
+            assert "hourmark:next" not in run("helm", "upgrade", "hourmark", CHART, flag, "--set=cpu=1", "--dry-run=server")
         assert run("helm", "get", "values", "hourmark", "--output", "yaml") == (directory / VALUES_FILE).read_text()
 
         change_values(directory, replicas=6)
@@ -269,6 +348,27 @@ def limits(directory: Path) -> None:
     for pod in plane.items("pods"):
         assert pod["spec"]["containers"][0]["resources"]["limits"] == {"cpu": "2", "memory": "2Gi"}, pod
     plane.close()
+
+
+def upgrade(*flags: str) -> None:
+    run("helm", "upgrade", "hourmark", CHART, *flags)
+
+
+def stored_secrets(namespace: str = "default") -> dict[str, dict[str, str]]:
+    """Returns the decoded entries of each Secret that the chart has created."""
+    listed = yaml.safe_load(kubectl("get", "secrets", f"--namespace={namespace}", "--selector=app.kubernetes.io/name", "--output=json"))
+    return {one["metadata"]["name"]: {key: base64.b64decode(text).decode() for key, text in one["data"].items()} for one in listed["items"]}
+
+
+def check_certificates(files: dict[str, str], count: int, directory: Path) -> None:
+    """Checks that each pod has a certificate of the CA, for both ends of a connection and for the names that clients use."""
+    pods = [f"hourmark-{number}" for number in range(count)]
+    assert files.keys() == {"ca.pem"} | {f"{pod}.{extension}" for pod in pods for extension in ("pem", "key")}, files.keys()
+    (directory / "ca.pem").write_text(files["ca.pem"])
+    for pod in pods:
+        for purpose, host in ("sslclient", "hourmark"), ("sslserver", f"{pod}.hourmark-nodes.default.svc.cluster.local"):
+            flags = ["-x509_strict", "-CAfile", "ca.pem", "-purpose", purpose, "-verify_hostname", host]
+            run("openssl", "verify", *flags, stdin=files[f"{pod}.pem"], cwd=directory)
 
 
 def follow(heading: str, directory: Path, block: int = 0, wait: str = "5m") -> None:

@@ -34,9 +34,27 @@ Service also exists while the volumes are enlarged. A Service of 0.5.0 does not 
 {app.kubernetes.io/name: {{ include "hourmark.name" . }}}
 {{- end }}
 
+{{/* Each is empty unless the chart itself creates the admin key, or the certificates. */}}
+{{- define "hourmark.createsKey" -}}
+{{ if not (or .Values.settings.insecure .Values.adminKeySecret) }}true{{ end }}
+{{- end }}
+{{- define "hourmark.createsTls" -}}
+{{ if not (or .Values.settings.insecure .Values.tls.secret .Values.tls.certManager) }}true{{ end }}
+{{- end }}
+
+{{/* The Secret of the admin key, if there is one. */}}
+{{- define "hourmark.keySecret" -}}
+{{ if include "hourmark.createsKey" . }}{{ include "hourmark.name" . }}-admin{{ else }}{{ .Values.adminKeySecret }}{{ end }}
+{{- end }}
+
+{{/* The Secret of all certificates. It is empty without TLS, and with cert-manager, which has a Secret for each pod. */}}
+{{- define "hourmark.tlsSecret" -}}
+{{ if include "hourmark.createsTls" . }}{{ include "hourmark.name" . }}-tls{{ else }}{{ .Values.tls.secret }}{{ end }}
+{{- end }}
+
 {{/* Is empty without TLS. */}}
 {{- define "hourmark.hasTls" -}}
-{{ if or .Values.tls.secret .Values.tls.certManager }}true{{ end }}
+{{ if or (include "hourmark.tlsSecret" .) .Values.tls.certManager }}true{{ end }}
 {{- end }}
 
 {{- define "hourmark.scheme" -}}
@@ -45,10 +63,25 @@ Service also exists while the volumes are enlarged. A Service of 0.5.0 does not 
 
 {{/* The Secret and the entry that have the CA's certificate. */}}
 {{- define "hourmark.caSecret" -}}
-{{ .Values.tls.secret | default (printf "%s-0-tls" (include "hourmark.name" .)) }}
+{{ include "hourmark.tlsSecret" . | default (printf "%s-0-tls" (include "hourmark.name" .)) }}
 {{- end }}
 {{- define "hourmark.caEntry" -}}
-{{ if .Values.tls.secret }}ca.pem{{ else }}ca.crt{{ end }}
+{{ if .Values.tls.certManager }}ca.crt{{ else }}ca.pem{{ end }}
+{{- end }}
+
+{{/* Takes the chart's context and a pod's name, and lists the names of its certificate. The cluster identifies a node by the first. */}}
+{{- define "hourmark.dnsNames" -}}
+{{- $context := first . }}
+{{- $name := include "hourmark.name" $context }}
+{{- $namespace := $context.Release.Namespace }}
+{{- $domain := printf "%s.svc.%s" $namespace $context.Values.clusterDomain -}}
+- {{ last . }}
+- {{ last . }}.{{ $name }}-nodes.{{ $domain }}
+- {{ $name }}
+- {{ $name }}.{{ $namespace }}
+- {{ $name }}.{{ $namespace }}.svc
+- {{ $name }}.{{ $domain }}
+- localhost
 {{- end }}
 
 {{/* Formats the value of a setting. Without toJson, a large number would get an exponent. */}}
@@ -61,7 +94,7 @@ Service also exists while the volumes are enlarged. A Service of 0.5.0 does not 
 {{- if include "hourmark.hasTls" . }}
 - {name: HOURMARK_CA, value: /tls/ca.pem}
 {{- end }}
-{{- with .Values.adminKeySecret }}
+{{- with include "hourmark.keySecret" . }}
 - name: HOURMARK_KEY
   valueFrom: {secretKeyRef: {name: {{ quote . }}, key: key}}
 {{- end }}

@@ -1,7 +1,6 @@
 {{- if .Values.tls.certManager }}
 {{- $name := include "hourmark.name" . }}
-{{- $labels := include "hourmark.labels" . }}
-{{- $domain := printf "%s.svc.%s" .Release.Namespace .Values.clusterDomain -}}
+{{- $labels := include "hourmark.labels" . -}}
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
@@ -40,15 +39,7 @@ metadata:
   labels: {{ $labels }}
 spec:
   secretName: {{ $name }}-{{ . }}-tls
-  # The cluster identifies a node by the first name.
-  dnsNames:
-    - {{ $name }}-{{ . }}
-    - {{ $name }}-{{ . }}.{{ $name }}-nodes.{{ $domain }}
-    - {{ $name }}
-    - {{ $name }}.{{ $.Release.Namespace }}
-    - {{ $name }}.{{ $.Release.Namespace }}.svc
-    - {{ $name }}.{{ $domain }}
-    - localhost
+  dnsNames: {{- include "hourmark.dnsNames" (list $ (printf "%s-%d" $name .)) | nindent 4 }}
   usages: [digital signature, server auth, client auth]
   # A year, so that the renewal comes long before the nodes warn of the last 30 days.
   duration: 8760h0m0s

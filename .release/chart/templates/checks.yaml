@@ -10,7 +10,7 @@
 {{- if hasKey .Values.settings "memory_max" }}
   {{- fail "set memoryMaxMiB instead of settings.memory_max, so that the pod's memory limit follows it" }}
 {{- end }}
-{{- if and .Values.monitoring.enabled .Values.adminKeySecret (not .Values.monitoring.keySecret) }}
+{{- if and .Values.monitoring.enabled (include "hourmark.keySecret" .) (not .Values.monitoring.keySecret) }}
   {{- fail "Prometheus needs an API key: set monitoring.keySecret" }}
 {{- end }}
 {{- /* Kubernetes would accept the StatefulSet, but not its pods: one of their labels has the name and 11 more characters. */}}
@@ -19,7 +19,8 @@
 {{- end }}
 
 {{- /* Volumes and nodes are named after the StatefulSet. */}}
-{{- range (lookup "v1" "Service" .Release.Namespace "").items }}
+{{- $services := lookup "v1" "Service" .Release.Namespace "" }}
+{{- range $services.items }}
   {{- $installed := trimSuffix "-nodes" .metadata.name }}
   {{- if and (include "hourmark.ownsNodes" (list $ .)) (ne $installed $name) }}
     {{- fail (printf "the name %s would replace the cluster %s with an empty one: set fullnameOverride=%s" $name $installed $installed) }}
@@ -51,5 +52,46 @@ StatefulSet, the claims also cover a reinstallation, and a removed node's volume
       {{- $remedy := printf "raise replicas, or run `hourmark drain %s` and `hourmark remove %s` and wait until it exits" $node $node }}
       {{- fail (printf "replicas=%d would stop %s, which may hold data: %s" $replicas $node $remedy) }}
     {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- $createsKey := include "hourmark.createsKey" . }}
+{{- $createsTls := include "hourmark.createsTls" . }}
+{{- $remedy := "set adminKeySecret and tls.secret or tls.certManager, or set settings.insecure=true for a network that you trust" }}
+{{- /* Even an empty list has fields, so the lookup is empty only if Helm renders without a connection. */}}
+{{- if and (or $createsKey $createsTls) (not $services) }}
+  {{- fail (print "without access to Kubernetes, as in `helm template`, each run would replace the key and the certificates: " $remedy) }}
+{{- end }}
+
+{{- /*
+An existing cluster gets a new key or CA only when the operator turns off `insecure`. Otherwise the first pod to restart would lock out its
+clients, or would be rejected by the other nodes. The claim covers a reinstallation.
+*/}}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $spec := toJson $running.spec }}
+{{- $storedCa := lookup "v1" "Secret" .Release.Namespace (print $name "-ca-key") }}
+{{- if or $running (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name)) }}
+  {{- $wasInsecure := contains `{"name":"HOURMARK_INSECURE","value":"true"}` $spec }}
+  {{- if and $createsTls (not $storedCa) }}
+    {{- if contains "--cluster-ca" $spec }}
+      {{- fail (printf "the nodes of %s would reject a new CA: set tls.secret or tls.certManager, or restore %s-ca-key" $name $name) }}
+    {{- else if not $wasInsecure }}
+      {{- fail (printf "the existing cluster %s would get TLS, which locks out its clients: %s" $name $remedy) }}
+    {{- end }}
+  {{- end }}
+  {{- $storedKey := lookup "v1" "Secret" .Release.Namespace (print $name "-admin") }}
+  {{- if and $createsKey (not (or $storedKey $wasInsecure (contains "HOURMARK_ADMIN_KEY" $spec))) }}
+    {{- fail (printf "the existing cluster %s would get an admin key, which locks out clients without a key: %s" $name $remedy) }}
+  {{- end }}
+  {{- if and $storedCa (not $wasInsecure) (not (include "hourmark.hasTls" .)) }}
+    {{- fail (printf "the nodes of %s require TLS permanently: remove settings.insecure, or set tls.secret=%s-tls" $name $name) }}
+  {{- end }}
+{{- end }}
+
+{{- /* A pod whose claim exists has joined before. */}}
+{{- if and $running (include "hourmark.hasTls" .) (gt $replicas (int $running.spec.replicas)) }}
+  {{- $lastClaim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-%d" $name (sub $replicas 1)) }}
+  {{- if not (or $lastClaim (lookup "v1" "Secret" .Release.Namespace (print $name "-join-token"))) }}
+    {{- fail (printf "new nodes need the Secret %s-join-token: see \"Add nodes\" in docs/operations/kubernetes.md" $name) }}
   {{- end }}
 {{- end }}

@@ -34,6 +34,19 @@ spec:
           # zones, use DoNotSchedule from the start.
           whenUnsatisfiable: {{ if .Values.requireZones }}DoNotSchedule{{ else }}ScheduleAnyway{{ end }}
           labelSelector: {matchLabels: {{ $labels }}}
+      {{- if eq (int .Values.replicas) 1 }}
+      # A single node waits for this command before it creates a cluster. The command leaves a volume with data unchanged.
+      initContainers:
+        - name: init
+          image: {{ .Values.image }}
+          args: [init]
+          resources:
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {{ include "hourmark.limits" . }}
+          {{- include "hourmark.containerSecurity" . | nindent 10 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+      {{- end }}
       containers:
         - name: hourmark
           image: {{ .Values.image }}
@@ -68,7 +81,7 @@ spec:
             {{- range $setting, $value := .Values.settings }}
             - {name: HOURMARK_{{ upper $setting }}, value: {{ include "hourmark.setting" $value | quote }}}
             {{- end }}
-            {{- with .Values.adminKeySecret }}
+            {{- with include "hourmark.keySecret" . }}
             - name: HOURMARK_ADMIN_KEY
               valueFrom: {secretKeyRef: {name: {{ quote . }}, key: key}}
             {{- end }}
@@ -119,8 +132,8 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              {{- if .Values.tls.secret }}
-              - secret: {name: {{ quote .Values.tls.secret }}}
+              {{- with include "hourmark.tlsSecret" . }}
+              - secret: {name: {{ quote . }}}
               {{- else }}
               - secret: {name: {{ include "hourmark.caSecret" . }}, items: [{key: ca.crt, path: ca.pem}]}
               {{- /* The list includes future pods, so that scaling up to 36 nodes restarts no pod. */}}
