@@ -119,6 +119,11 @@ pub trait StateMachine: Send + Sync + 'static {
         true
     }
 
+    /// Returns how many bytes a payload takes from the log's allowance besides its own size, because the state makes unusually much of it.
+    fn surcharge_bytes(&self, _payload: &Bytes) -> u64 {
+        0
+    }
+
     /// Captures the whole state at one position, for another replica. The snapshot does not change while the machine applies further
     /// entries.
     async fn snapshot(&self) -> io::Result<Snapshot>;

@@ -3,6 +3,8 @@
 //! An entry takes its space in the log immediately. The product needs space for the entry later, and measures the disk only periodically.
 //! So each measurement grants a number of bytes. The entries of all groups use up the grant, including groups that other nodes lead. Only
 //! the leader holds back appends, and only the appends of clients. Without a grant there is no limit.
+//!
+//! An entry counts with its size and its [surcharge](cluster_base::StateMachine::surcharge_bytes).
 
 use cluster_base::environment::lock;
 use std::sync::{Arc, Mutex};
@@ -27,7 +29,7 @@ pub(crate) struct Allowed {
 
 #[derive(Default)]
 struct Counts {
-    /// The payload bytes of all entries that the log has accepted since it was opened.
+    /// The payload bytes of all entries that the log has accepted since it was opened, and the surcharges of those that were applied.
     logged_bytes: u64,
     /// The payload bytes that are allowed and not applied yet. Payloads that are already logged briefly count twice.
     in_flight_bytes: u64,

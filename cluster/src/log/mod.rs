@@ -321,6 +321,13 @@ impl GroupLog {
         Ok(())
     }
 
+    /// Takes the surcharge of an applied entry from the [`Allowance`].
+    pub(crate) fn note_surcharge(&self, bytes: u64) {
+        if bytes > 0 {
+            self.shared.allowance.note_logged(bytes);
+        }
+    }
+
     /// Saves a vote of at most [`VOTE_BYTES_MAX`] bytes; durable when it returns.
     pub async fn save_vote(&self, vote: Bytes) -> io::Result<()> {
         if vote.len() > VOTE_BYTES_MAX {

@@ -9,6 +9,7 @@ use super::leaderships::Leaderships;
 use super::read_barrier::{self, Caller, ReadError};
 use super::rebuild;
 use super::rounds::{self, Proposal};
+use crate::log::Space;
 use crate::raft::{Group, GroupContext, View};
 use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
@@ -127,6 +128,12 @@ impl Replica {
     /// The largest payload of one append, in bytes.
     pub fn payload_bytes_max(&self) -> usize {
         self.inner.context.payload_bytes_max()
+    }
+
+    /// Returns whether the log is in the last quarter of its files, cannot get another file, and has no room for this many bytes.
+    pub fn lacks_room_for(&self, bytes: usize) -> bool {
+        let log = &self.inner.context.log;
+        log.space() == Space::Full && !log.admits_entry(bytes)
     }
 
     /// Returns the term in which this node leads and may serve, or `None` if it may not serve.

@@ -147,6 +147,11 @@ impl Applier {
             access.deferred.finish().await;
         }
 
+        let surcharge_bytes = match &payload {
+            Payload::Data(payload) => self.shared.machine.surcharge_bytes(payload),
+            Payload::Membership(_) | Payload::Blank => 0,
+        };
+
         // A long entry runs on a blocking thread, so that the entry does not stall the node's other tasks.
         let committed = Committed { position: at, payload };
         let begun = if pace == Pace::Long {
@@ -156,6 +161,8 @@ impl Applier {
             self.shared.machine.apply(committed).map(Begun::Done)
         };
         let begun = begun.inspect_err(|error| self.fail(at, error))?;
+        // Only now does a measurement of the disk include the entry.
+        self.shared.log.note_surcharge(surcharge_bytes);
         tracing::debug!(
             target: HISTORY,
             group = self.shared.group.0,

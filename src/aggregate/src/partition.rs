@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::{Committed, Offset, PartitionId, ReaderPosition, Term};
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Selection, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits};
 use hourmark_model::segment::WindowSet;
 use hourmark_scan::FilledHours;
@@ -29,6 +29,16 @@ pub trait Partition: Send + Sync + 'static {
 
     /// The largest entry that the log takes, in bytes.
     fn entry_bytes_max(&self) -> usize;
+
+    /// Returns whether the backlog is large, and a full disk has left the log without room for this many bytes.
+    fn is_crowded(&self, _bytes: usize) -> bool {
+        false
+    }
+
+    /// Returns the applied commands after `consumed` that will erase whole hours, with their offsets, in the order of the log.
+    fn pending_erasures(&self) -> Vec<(Offset, Selection)> {
+        Vec::new()
+    }
 
     /// Checks that the state would accept this checkpoint now; the error says why not. To be called before each proposal, because
     /// a committed checkpoint that builds on `consumed` but miscounts its events stops every replica.
@@ -117,6 +127,9 @@ pub enum ProposeError {
     /// It was not appended, for example because the disk is full. The same bytes may be proposed again.
     #[error("the checkpoint was not appended: {0}")]
     NotAppended(String),
+    /// It was not appended, because the log is almost full and a later command erases some of its events.
+    #[error("the checkpoint has to make room for an erasure")]
+    ErasureWaits,
     /// It may have been appended, or may still be.
     #[error("the outcome of the proposal is unknown: {0}")]
     Unknown(String),

@@ -1,5 +1,6 @@
 //! Tests the actors with a log in memory: aggregation, restarts and leader changes.
 
+mod full_disk;
 mod history;
 mod limits;
 mod reads;
@@ -14,7 +15,9 @@ use cluster_base::environment::{
 };
 use cluster_base::{Committed, LogPosition, NodeId, Payload, ReaderPosition};
 use futures::future::BoxFuture;
-use hourmark_model::domain::{Acceptance, AppId, EventTime, Hour, MinuteRetention, ResponseTime, Rollup, SketchConfig};
+use hourmark_model::domain::{
+    Acceptance, AppId, EventTime, Hour, MinuteRetention, ResponseTime, Rollup, Selection, SketchConfig,
+};
 use hourmark_model::format::{
     BatchBuilder, Checkpoint, CheckpointResult, Consumed, ENTRY_BYTES_MAX, Entry, EventsEntry, Part, Tally,
 };
@@ -37,6 +40,9 @@ struct Script {
     proposals_rejected: AtomicU32,
     checks_rejected: AtomicU32,
     entry_bytes_max: AtomicUsize,
+    /// The bytes that the log has left, while the disk is full.
+    room_bytes: Mutex<Option<usize>>,
+    erasures: Mutex<Vec<(Offset, Selection)>>,
     minutes: Mutex<Option<MinuteRetention>>,
     lag_bound: watch::Sender<ReaderPosition>,
 }
@@ -64,6 +70,8 @@ impl Script {
             proposals_rejected: AtomicU32::new(0),
             checks_rejected: AtomicU32::new(0),
             entry_bytes_max: AtomicUsize::new(ENTRY_BYTES_MAX),
+            room_bytes: Mutex::default(),
+            erasures: Mutex::default(),
             minutes: Mutex::default(),
             lag_bound: watch::Sender::default(),
         })
@@ -138,6 +146,14 @@ impl Partition for Script {
 
     fn entry_bytes_max(&self) -> usize {
         self.entry_bytes_max.load(Relaxed)
+    }
+
+    fn is_crowded(&self, bytes: usize) -> bool {
+        lock(&self.room_bytes).is_some_and(|room| room < bytes)
+    }
+
+    fn pending_erasures(&self) -> Vec<(Offset, Selection)> {
+        lock(&self.erasures).clone()
     }
 
     fn check(&self, checkpoint: &Checkpoint) -> Result<(), String> {

@@ -4,13 +4,13 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{AppendError, Cluster, Committed, Offset, ReaderPosition, Replica, Term};
 use hourmark_aggregate::ProposeError;
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Selection, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits};
 use hourmark_model::segment::WindowSet;
 use hourmark_query::Conditions as _;
 use hourmark_scan::FilledHours;
 use hourmark_settings::current_settings::CurrentSettings;
-use hourmark_store::PartitionState;
+use hourmark_store::{PartitionState, space};
 use std::collections::BTreeMap;
 use std::io;
 use tokio::sync::watch;
@@ -44,6 +44,14 @@ impl hourmark_aggregate::Partition for LedPartition {
 
     fn entry_bytes_max(&self) -> usize {
         self.replica.payload_bytes_max()
+    }
+
+    fn is_crowded(&self, bytes: usize) -> bool {
+        self.replica.lacks_room_for(bytes) && space::has_large_backlog(&self.state)
+    }
+
+    fn pending_erasures(&self) -> Vec<(Offset, Selection)> {
+        space::pending_erasures(&self.state)
     }
 
     fn check(&self, checkpoint: &Checkpoint) -> Result<(), String> {

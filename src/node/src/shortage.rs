@@ -3,11 +3,15 @@
 //! What a write costs is known only after its flush, and writes arrive faster than the disk is measured. So the node accepts only as many
 //! as would fit beside the reserve in the worst case. Further writes wait while a checkpoint and a flush show the real cost.
 //!
+//! If the reserve is gone all the same, a deletion gets the [`ballast`].
+//!
 //! Before writes stop, the node gives up its oldest retained events, and tells the evaluator about it.
 //!
 //! Retained events are a copy of what the rollups have counted, so they are worth less than the writes that a full disk would reject.
 //!
 //! Between nodes, the request is a sealed layout (version 135, CRC32C) without content. The response has a boolean in postcard.
+
+mod ballast;
 
 use super::warnings::DiskOutlook;
 use super::{peers, retained};
@@ -48,6 +52,10 @@ const REMEMBERED_FOR: Duration = Duration::from_mins(5);
 
 /// Writes count as stopped for this long after one was too large, unless another one is accepted. Senders retry sooner.
 const STOPPED_FOR: Duration = Duration::from_mins(1);
+
+/// How long a deletion in one partition waits with the ballast for those in other partitions, whose backlog would otherwise be flushed into
+/// the freed space. After that time they are probably stuck, and need what this deletion frees.
+const BALLAST_WAIT_MAX: Duration = Duration::from_mins(2);
 
 /// How long the evaluator waits for the other nodes.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -106,8 +114,9 @@ impl DiskWatch {
         tasks.spawn("reclaimed space", reclaim_when_full(self.store.clone(), full.clone()));
         tasks.spawn("disk watch", async move {
             let mut large_writes = LargeWrites::default();
+            let mut deleting_since = None;
             loop {
-                if let Err(error) = self.look(&full, &mut large_writes).await {
+                if let Err(error) = self.look(&full, &mut large_writes, &mut deleting_since).await {
                     tracing::warn!(%error, "cannot keep disk space free; retrying");
                     sleep(PAUSE_MIN).await;
                 }
@@ -116,15 +125,24 @@ impl DiskWatch {
     }
 
     /// Measures the disk, acts on a shortage, and returns when it is time to look again.
-    async fn look(&self, full: &Notify, large_writes: &mut LargeWrites) -> io::Result<()> {
+    async fn look(
+        &self,
+        full: &Notify,
+        large_writes: &mut LargeWrites,
+        deleting_since: &mut Option<Instant>,
+    ) -> io::Result<()> {
         let allowance = self.cluster.allowance();
         let unmeasured = allowance.begin_measurement();
         let wanted_bytes = GROWTH_FACTOR_MAX * allowance.take_wanted_bytes();
         let (disk, store) = (self.environment.disk.clone(), self.store.clone());
         // In this order, a flush that ends in between is counted twice. In the other order, it would be missed.
-        let measure = move || io::Result::Ok((space::needs(&store)?, disk.usage()?));
-        let (needs, usage) = self.environment.tasks.blocking(measure).await?;
+        let measure = move || io::Result::Ok((space::needs(&store)?, disk.usage()?, ballast::held_bytes(&*disk)?));
+        let (needs, usage, held_bytes) = self.environment.tasks.blocking(measure).await?;
         let mut reserves = Reserves::of(&usage, needs, self.segment_bytes);
+        // Writes must not take the space of a ballast that was released.
+        let ballast_bytes = ballast::wanted_bytes(usage.used_bytes.saturating_sub(held_bytes));
+        reserves.writes += ballast_bytes.saturating_sub(held_bytes);
+        reserves.events += ballast_bytes.saturating_sub(held_bytes);
         let keeps_reserve = !cluster::planted::has("keeps-no-reserve");
         if !keeps_reserve {
             reserves.writes = 0;
@@ -139,6 +157,16 @@ impl DiskWatch {
         self.metrics.disk_reserve_bytes.set(reserves.writes);
         let free_bytes = usage.free_bytes.saturating_add(freed);
         let accepts_writes = self.cluster.keep_free(reserves.writes, free_bytes);
+        let is_short = free_bytes < reserves.writes || self.store.is_disk_full();
+        let next_bytes = match self.is_deletion_ready(deleting_since) {
+            _ if !is_short => ballast_bytes,
+            true => 0,
+            false => held_bytes,
+        };
+        if next_bytes != held_bytes {
+            let disk = self.environment.disk.clone();
+            self.environment.tasks.blocking(move || ballast::resize(&*disk, next_bytes)).await?;
+        }
         let unreserved_bytes = free_bytes.saturating_sub(reserves.writes);
         if keeps_reserve {
             allowance.grant(unmeasured, unreserved_bytes.saturating_sub(needs.uncertain) / GROWTH_FACTOR_MAX);
@@ -172,6 +200,14 @@ impl DiskWatch {
             return Ok(());
         }
         self.wait_for_less_than((usage.free_bytes / 2).max(2 * reserves.events)).await
+    }
+
+    /// Returns whether a deletion waits for nothing but disk space. `since` is when a deletion was first seen.
+    fn is_deletion_ready(&self, since: &mut Option<Instant>) -> bool {
+        let states = self.store.partitions();
+        *since = states.iter().any(space::is_deleting).then(|| since.unwrap_or_else(Instant::now));
+        let are_all_executed = || states.iter().all(|state| space::pending_erasures(state).is_empty());
+        since.is_some_and(|since| since.elapsed() >= BALLAST_WAIT_MAX || are_all_executed())
     }
 
     /// Requests the checkpoints and the flush that replace the worst case by the real cost.

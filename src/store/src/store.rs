@@ -410,12 +410,24 @@ impl Store {
                     self.shared.is_disk_full.store(true, Ordering::Relaxed);
                     tracing::error!(%error, "cannot flush rollups; retrying");
                     history::record(Observation::StoreDiskFull);
+                    self.flush_deletions().await;
                     self.wait_for_space().await;
                 }
                 Err(error) => {
                     self.shared.environment.tasks.fail(format!("cannot flush rollups: {error}"));
                     return;
                 }
+            }
+        }
+    }
+
+    /// Flushes each partition with a deletion alone, so that the deletion can free the space that the other partitions need.
+    async fn flush_deletions(&self) {
+        for state in self.partitions().into_iter().filter(space::is_deleting) {
+            match self.flush_partitions(try_lock_rows(vec![state]).await).await {
+                Err(Error::Rows(error)) if is_exhausted(&error) => {}
+                Err(error) => return self.shared.environment.tasks.fail(format!("cannot flush rollups: {error}")),
+                Ok(_) => {}
             }
         }
     }

@@ -7,25 +7,26 @@
 //! - It may die at any time: the next aggregator aggregates everything after `consumed` again. It ends itself when a
 //!   checkpoint was skipped, or its outcome is unknown. A checkpoint that the log rejects for now is proposed again.
 //! - If a checkpoint is too large for the log, it forgets both tables, and aggregates their entries again into smaller tables.
+//! - It does the same, with [condensed](crate::windows::condensing) events, if an erasure waits behind a backlog on a full disk.
 
 use super::arguments::Arguments;
 use super::messages::{AggregatorMessage, Read, Wanted};
-use crate::partition::{Partition, ProposeError};
+use super::proposal::{Proposal, is_gone};
+use crate::partition::ProposeError;
 use crate::windows::checkpoint_entry;
+use crate::windows::condensing::Condensing;
 use crate::windows::erasures::Erasures;
 use crate::windows::filling::{Filling, Overtaken};
 use crate::windows::table_limit::TableLimit;
 use crate::windows::window_table::WindowTable;
 use bytes::Bytes;
-use cluster_base::environment::Backoff;
 use cluster_base::history::{self, Observation};
-use cluster_base::{Committed, Offset, Payload, ReaderPosition, Term};
+use cluster_base::{Committed, Offset, Payload, ReaderPosition};
 use futures::FutureExt;
-use hourmark_metrics::AggregateMetrics;
 use hourmark_model::domain::SketchConfig;
 use hourmark_model::format::{Checkpoint, CheckpointResult};
 use hourmark_scan::{OpenExemplars, OpenSelection, OpenSeries, OpenTable, OpenWindows};
-use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus};
+use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -43,11 +44,6 @@ const SMALL_PULL_PAUSE: Duration = Duration::from_millis(10);
 /// How long after a read the aggregator expects another read. During this time it keeps up with the log, so that reads
 /// need not wait.
 const READS_EXPECTED_FOR: Duration = Duration::from_secs(10);
-
-/// Pause after the log first rejects a checkpoint. It doubles with each rejection.
-const REJECTED_PAUSE_MIN: Duration = Duration::from_millis(50);
-/// The longest pause between two proposals of a checkpoint.
-const REJECTED_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// After a backfill, hours that ended long ago are sealed this soon. Sealing too early does no harm there, because the requests of a
 /// backfill that continues are not late.
@@ -165,10 +161,6 @@ fn payload_bytes(entry: &Committed) -> usize {
 fn due_after(interval: Duration, apps: usize) -> Duration {
     let intervals = (apps / APPS_AN_INTERVAL).clamp(1, INTERVALS_MAX);
     interval * u32::try_from(intervals).expect("few intervals")
-}
-
-fn is_gone(aggregator: &ActorRef<AggregatorMessage>) -> bool {
-    matches!(aggregator.get_status(), ActorStatus::Stopping | ActorStatus::Stopped)
 }
 
 /// Spawns a task that wakes the aggregator when entries have been applied. At most one wake is in flight: the
@@ -339,6 +331,7 @@ impl State {
             term: self.arguments.term,
             timeout: self.arguments.settings.propose_timeout,
             metrics: self.arguments.metrics.clone(),
+            condensed_until: self.filling.condensing.end(),
         };
         let (aggregator, tasks) = (myself.clone(), self.arguments.environment.tasks.clone());
         self.arguments.environment.tasks.spawn(history::CHECKPOINT_TASK, async move {
@@ -368,6 +361,12 @@ impl State {
         self.arguments.progress.set_waits_for_log(false);
         let bytes_max = self.arguments.partition.entry_bytes_max();
         self.filling.limit = TableLimit::after(&in_flight.table, bytes, bytes_max);
+        if result == Err(ProposeError::ErasureWaits) {
+            tracing::info!("the disk is full; aggregating the backlog again without the details of erased events");
+            self.filling.condensing = Condensing(self.arguments.partition.pending_erasures().into());
+            self.begin_again();
+            return Ok(());
+        }
         if bytes > bytes_max && in_flight.table.can_be_divided() {
             tracing::info!(
                 through = in_flight.through.0,
@@ -401,7 +400,8 @@ impl State {
 
     /// Forgets all entries that are not in the stored rollups, as a new aggregator would. Reads wait until they are aggregated again.
     fn begin_again(&mut self) {
-        self.filling = Filling { limit: self.filling.limit, ..Filling::new(&self.arguments) };
+        let condensing = self.filling.condensing.clone();
+        self.filling = Filling { limit: self.filling.limit, condensing, ..Filling::new(&self.arguments) };
         self.base = self.filling.aggregated;
         self.arguments.progress.aggregated(self.base);
         self.bound_lag();
@@ -453,7 +453,8 @@ impl State {
             Wanted::Windows(selection, _) => erasures.hold_up(selection),
             Wanted::Series(..) | Wanted::Exemplars(..) => erasures.erases(),
         });
-        self.filling.aggregated >= read.after && !is_blocked
+        // Condensed events must not be read before their erasure.
+        self.filling.aggregated >= read.after.max(self.filling.condensing.end()) && !is_blocked
     }
 
     fn serve_reads(&mut self) {
@@ -490,45 +491,6 @@ impl State {
                 let pages = tables.map(|(base, table, _)| OpenSeries { base, page: table.page(&selection, sketch) });
                 let _ = reply.send(pages.collect());
             }
-        }
-    }
-}
-
-/// A checkpoint that is being proposed to the log.
-struct Proposal {
-    partition: Arc<dyn Partition>,
-    term: Term,
-    timeout: Duration,
-    metrics: AggregateMetrics,
-}
-
-impl Proposal {
-    /// Proposes the same bytes until the log returns a result or the aggregator has ended. The log may reject them
-    /// because its disk is full or leadership is changing, or it may be slow to merge them. Restarting the aggregator
-    /// would not help in these cases.
-    async fn propose_with_retries(
-        &self,
-        entry: Bytes,
-        aggregator: &ActorRef<AggregatorMessage>,
-    ) -> Result<CheckpointResult, ProposeError> {
-        let bytes = entry.len();
-        let bytes_max = self.partition.entry_bytes_max();
-        if bytes > bytes_max {
-            return Err(ProposeError::Unfit(format!(
-                "its size of {bytes} bytes exceeds the log's limit of {bytes_max}"
-            )));
-        }
-        self.metrics.checkpoint_bytes.inc_by(bytes as u64);
-        let mut backoff = Backoff::new(REJECTED_PAUSE_MIN, REJECTED_PAUSE_MAX);
-        loop {
-            match self.partition.propose(self.term, entry.clone(), Instant::now() + self.timeout).await {
-                Err(ProposeError::NotAppended(reason)) if !is_gone(aggregator) => {
-                    self.metrics.checkpoints_failed.inc();
-                    tracing::debug!(reason, "the log cannot accept a checkpoint at the moment");
-                }
-                result => break result,
-            }
-            sleep(backoff.next_wait()).await;
         }
     }
 }

@@ -7,4 +7,5 @@ pub mod node_supervisor;
 pub mod pace;
 pub mod partition_supervisor;
 pub mod progress;
+pub mod proposal;
 pub mod registry;

@@ -1,5 +1,6 @@
 //! The table that an aggregator is filling, and how log entries are aggregated into it.
 
+use super::condensing::Condensing;
 use super::erasures::Erasures;
 use super::exemplars::Thresholds;
 use super::imports::Imports;
@@ -48,6 +49,8 @@ pub struct Filling {
     pub thresholds: Thresholds,
     /// What commands mean for reads of the table.
     pub erasures: Erasures,
+    /// Which events are condensed, because the disk is full and they are about to be erased.
+    pub condensing: Condensing,
 }
 
 impl Filling {
@@ -64,6 +67,7 @@ impl Filling {
             label_places: LabelPlaces::default(),
             thresholds: Thresholds::default(),
             erasures: Erasures::new(arguments.partition.expiry()),
+            condensing: Condensing::default(),
         }
     }
 
@@ -76,6 +80,7 @@ impl Filling {
             label_places: std::mem::take(&mut self.label_places),
             thresholds: std::mem::take(&mut self.thresholds),
             erasures: self.erasures.clone(),
+            condensing: self.condensing.clone(),
             ..*self
         }
     }
@@ -230,7 +235,10 @@ impl Filling {
             Admission { routes: &mut self.places, stored_routes, labels: &mut self.label_places, stored_labels };
         let history = History { imports: &mut self.imports, earlier, admission, thresholds: &mut self.thresholds };
         let result = acceptance.map(|acceptance| {
-            self.table.aggregate_after(history, events, &acceptance, &mut self.watermark, &arguments.settings.sketch)
+            let condensed = self.condensing.apply(offset, events, &acceptance);
+            let (events, acceptance) =
+                condensed.as_ref().map_or((events, &acceptance), |(entry, parts)| (entry, parts));
+            self.table.aggregate_after(history, events, acceptance, &mut self.watermark, &arguments.settings.sketch)
         });
         arguments.progress.not_aggregating();
         result

@@ -3,6 +3,7 @@
 pub mod breakdown;
 pub mod cells;
 pub mod checkpoint_entry;
+pub mod condensing;
 pub mod erasures;
 pub mod exemplars;
 pub mod filling;

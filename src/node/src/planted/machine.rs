@@ -73,6 +73,10 @@ impl StateMachine for Faulty {
         self.machine.admits(payload)
     }
 
+    fn surcharge_bytes(&self, payload: &Bytes) -> u64 {
+        self.machine.surcharge_bytes(payload)
+    }
+
     async fn snapshot(&self) -> io::Result<Snapshot> {
         self.machine.snapshot().await
     }

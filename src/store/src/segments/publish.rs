@@ -38,6 +38,9 @@ impl Row {
     }
 }
 
+/// Segments of a bucket in memory, and the segment that a flush has made of them, unless all their data was erased.
+type Replacement = (Bucket, Vec<Listed>, Option<Arc<Segment>>);
+
 /// Opens a listed file by its number, or returns `None` to leave the file out.
 pub type LoadFile<'a> = dyn FnMut(&Files, Bucket, u64) -> Result<Option<Segment>, Error> + 'a;
 
@@ -92,12 +95,34 @@ pub fn put_rows(batch: &mut RowBatch, (partition, generation): (PartitionId, Gen
 impl Shared {
     /// Merges the runs of each changed bucket into one segment, except the runs of an import. Adds the rows of these buckets to the batch
     /// of a flush.
+    ///
+    /// If the files do not fit on the disk, none of them stays. They would be of no use, and a deletion may need their space.
     pub(crate) fn write_segments(
         &self,
         changes: &ListChanges,
         generation: Generation,
         batch: &mut RowBatch,
     ) -> Result<(), Error> {
+        let mut replacements = Vec::new();
+        let written = self.write_files(changes, &mut replacements).inspect_err(|_| {
+            // No row lists these files, so a file that cannot be removed now is removed after the next start.
+            let numbers = replacements.iter().filter_map(|(.., new)| new.as_ref()?.number());
+            numbers.for_each(|number| _ = self.files.remove(number));
+        })?;
+        for (bucket, inputs, new) in replacements {
+            self.lock().segments.replace(bucket, &inputs, new);
+        }
+
+        // The names of the new files must be durable before any row lists them.
+        if !written.is_empty() {
+            self.files.sync()?;
+        }
+        put_rows(batch, (self.id, generation), &written);
+        Ok(())
+    }
+
+    /// Writes the segments that are in memory, and returns the changed buckets as they are to be listed.
+    fn write_files(&self, changes: &ListChanges, replacements: &mut Vec<Replacement>) -> Result<Buckets, Error> {
         let mut written = Buckets::new();
         let running = self.lock().summary.running_hour();
         for (bucket, all) in &changes.buckets {
@@ -109,7 +134,7 @@ impl Shared {
             for run in in_memory.extract_if(.., is_unmerged).collect::<Vec<_>>() {
                 let Location::Run(pages) = run.segment.location() else { unreachable!("it is a run") };
                 let file = self.files.write_run(*bucket, pages)?.map(Listed::new);
-                self.lock().segments.replace(*bucket, &[run], file.as_ref().map(|new| Arc::clone(&new.segment)));
+                replacements.push((*bucket, vec![run], file.as_ref().map(|new| Arc::clone(&new.segment))));
                 stored.extend(file);
             }
 
@@ -117,20 +142,14 @@ impl Shared {
             if in_memory.iter().any(|listed| listed.is_run() || !listed.tombstones.is_empty()) {
                 let writer = MergeToFile::new(&self.files, *bucket, &in_memory, &self.sketch).complete()?;
                 let merged = writer.finish_in_row_if_small()?.map(Listed::new);
-                self.lock().segments.replace(*bucket, &in_memory, merged.as_ref().map(|new| Arc::clone(&new.segment)));
+                replacements.push((*bucket, in_memory, merged.as_ref().map(|new| Arc::clone(&new.segment))));
                 stored.extend(merged);
             } else {
                 stored.extend(in_memory);
             }
             written.insert(*bucket, stored);
         }
-
-        // The names of the new files must be durable before any row lists them.
-        if !written.is_empty() {
-            self.files.sync()?;
-        }
-        put_rows(batch, (self.id, generation), &written);
-        Ok(())
+        Ok(written)
     }
 
     /// Removes the files that no row lists and no reader uses; durable on return. Returns true if no unlisted file is left.

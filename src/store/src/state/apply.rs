@@ -7,7 +7,7 @@
 mod consumption;
 mod merging;
 
-use super::tail::{Enveloped, TailEntry, TailKind};
+use super::tail::{Enveloped, TailEntry, TailKind, surcharge_bytes};
 use super::{Condition, Inner, PartitionState, Shared};
 use crate::dedup::{Decision, Identities, PartApps};
 use crate::delete::command::ScopedCommand;
@@ -82,6 +82,10 @@ impl StateMachine for PartitionState {
     /// Rejects entries whose stamp is far ahead of the current time.
     fn admits(&self, payload: &Bytes) -> bool {
         Entry::stamp_of(payload).is_none_or(|stamp_ms| self.shared.admits_stamp(stamp_ms))
+    }
+
+    fn surcharge_bytes(&self, payload: &Bytes) -> u64 {
+        EventsEntry::decode(payload).map_or(0, |entry| surcharge_bytes(&entry))
     }
 
     async fn snapshot(&self) -> io::Result<Snapshot> {

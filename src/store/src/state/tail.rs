@@ -6,13 +6,21 @@ use crate::dedup::{Decision, PartApps};
 use crate::delete::command::ScopedCommand;
 use bytes::Bytes;
 use cluster_base::{LogPosition, Offset};
-use hourmark_model::domain::Acceptance;
+use hourmark_model::domain::{Acceptance, Expiry, Selection};
 use hourmark_model::format::{
-    Checkpoint, ClockMark, Envelope, EventsEntry, ProducerCapacity, RestoreStep, RetentionMark, Tally,
+    Batch, Checkpoint, ClockMark, Envelope, EventsEntry, ProducerCapacity, RestoreStep, RetentionMark, Tally,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::Instant;
+
+/// The disk space that one byte of an entry with events may eventually need, for its checkpoint and its flush. Of the measured inputs, new
+/// apps with short names and one event each need the most: 31 times their size. Long, distinct routes need 9 times their size.
+pub const GROWTH_FACTOR_MAX: u64 = 32;
+
+/// The disk space that a [repeated byte](Batch::repeated_bytes) may need. It can be in a day, in minutes and in exemplars, each in the
+/// checkpoint and in a segment. A small day goes into the redo file and sled instead, which rewrites whole pages.
+const REPEATED_FACTOR_MAX: u64 = 8;
 
 /// The kind of a tail entry.
 #[derive(Debug, Clone)]
@@ -46,6 +54,8 @@ pub struct Enveloped {
     pub events: u64,
     /// The number of events in the parts that count.
     pub accepted: u64,
+    /// See [`surcharge_bytes`].
+    pub surcharge_bytes: u64,
     /// When this replica applied the entry. Used only for metrics.
     pub applied_at: Instant,
     /// The entry's command, unless the entry is a duplicate.
@@ -75,6 +85,12 @@ pub struct Tail {
     marks: VecDeque<RetentionMark>,
 }
 
+/// Returns how much larger an entry has to count, so that [`GROWTH_FACTOR_MAX`] also covers the text that the store repeats.
+pub fn surcharge_bytes(entry: &EventsEntry) -> u64 {
+    let parts = entry.parts.iter().filter(|part| part.events > 1);
+    parts.map(|part| Batch::repeated_bytes(&part.batch)).sum::<u64>() / (GROWTH_FACTOR_MAX / REPEATED_FACTOR_MAX)
+}
+
 impl Enveloped {
     /// Combines an entry of events with its deduplication result. `batches` has the batch of every part, or is empty.
     pub fn of(entry: &EventsEntry, batches: Vec<Bytes>, envelope: Envelope, decision: &Decision) -> Enveloped {
@@ -92,6 +108,7 @@ impl Enveloped {
             acceptance,
             events: entry.events(),
             accepted,
+            surcharge_bytes: surcharge_bytes(entry),
             applied_at: Instant::now(),
             command: None,
             batches,
@@ -108,6 +125,7 @@ impl Enveloped {
             acceptance,
             events: 0,
             accepted: 0,
+            surcharge_bytes: 0,
             applied_at: Instant::now(),
             command,
             batches: Vec::new(),
@@ -157,7 +175,8 @@ impl Tail {
         self.events
     }
 
-    /// Returns the size of the entries that a checkpoint will turn into rows and segments. Checkpoint entries are not included.
+    /// Returns the size of the entries that a checkpoint will turn into rows and segments, with their surcharges. Checkpoint entries are
+    /// not included.
     pub fn input_bytes(&self) -> u64 {
         self.input_bytes
     }
@@ -197,6 +216,23 @@ impl Tail {
         self.entries.iter().take_while(|entry| entry.events() == 0).find(|entry| entry.is_command())
     }
 
+    /// Returns the commands that will certainly erase whole hours, with their offsets. `expiry` is the last one before the tail.
+    pub fn erasures<'a>(&'a self, mut expiry: &'a Expiry) -> Vec<(Offset, Selection)> {
+        let mut erasures = Vec::new();
+        // A restore may change which expiries are outdated.
+        for entry in self.entries.iter().take_while(|entry| self.has_commands() && entry.restore_step().is_none()) {
+            let Some(scoped) = entry.command() else { continue };
+            let Some(selection) = scoped.command.erases(expiry) else { continue };
+            if let Selection::Expired(next) = selection {
+                expiry = next;
+            }
+            if scoped.series.is_none() {
+                erasures.push((entry.position.offset, selection.clone()));
+            }
+        }
+        erasures
+    }
+
     /// Counts the events in the entries that a checkpoint covers. The result must equal the checkpoint's own tally.
     ///
     /// Fails if the checkpoint's quarantined entries do not match the tail, or if the checkpoint covers a command that it cannot execute.
@@ -231,7 +267,11 @@ impl Tail {
 
 impl TailEntry {
     fn input_bytes(&self) -> u64 {
-        if self.events() > 0 || self.restore_step().is_some() { self.bytes } else { 0 }
+        match &self.kind {
+            TailKind::Enveloped(events) if events.events > 0 => self.bytes + events.surcharge_bytes,
+            TailKind::RestoreStep(_) => self.bytes,
+            _ => 0,
+        }
     }
 
     fn is_command(&self) -> bool {

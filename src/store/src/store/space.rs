@@ -5,12 +5,15 @@
 
 use super::{Store, StoreShared};
 use crate::state::PartitionState;
+use cluster_base::Offset;
+use hourmark_model::domain::Selection;
 use std::io;
 use std::sync::atomic::Ordering;
 
-/// The disk space that one byte of an entry with events may eventually need, for its checkpoint and its flush. Of the measured inputs, new
-/// apps with short names and one event each need the most: 31 times their size. Long, distinct routes need 9 times their size.
-pub const GROWTH_FACTOR_MAX: u64 = 32;
+pub use crate::state::tail::GROWTH_FACTOR_MAX;
+
+/// A backlog is large if it may need more disk space than this. The checkpoints of a smaller one take at most 2 MiB.
+const LARGE_BACKLOG_BYTES: u64 = 16 << 20;
 
 /// The bytes that sled may write for one changed row, because sled rewrites whole pages. Rows of new apps with names of 200 bytes take
 /// 2.2 KiB.
@@ -58,6 +61,22 @@ pub fn needs(store: &Store) -> io::Result<Needs> {
 /// Returns whether a checkpoint of this partition would lower [`Needs::uncertain`].
 pub fn waits_for_checkpoint(state: &PartitionState) -> bool {
     state.shared.lock().tail.input_bytes() > 0
+}
+
+/// Returns whether the checkpoints of this partition's backlog could use up the room that a full log keeps for deletions.
+pub fn has_large_backlog(state: &PartitionState) -> bool {
+    GROWTH_FACTOR_MAX * state.shared.lock().tail.input_bytes() > LARGE_BACKLOG_BYTES
+}
+
+/// Returns the committed commands that will erase whole hours once the events before them are in checkpoints, with their offsets.
+pub fn pending_erasures(state: &PartitionState) -> Vec<(Offset, Selection)> {
+    let inner = state.shared.lock();
+    inner.tail.erasures(&inner.summary.erasures.expiry)
+}
+
+/// Returns whether an erasure or an expiry has been executed, but has not freed its space yet.
+pub fn is_deleting(state: &PartitionState) -> bool {
+    !state.shared.lock().tombstones.0.is_empty()
 }
 
 /// Compacts sled on a full disk. A copy is costly, so it is repeated only if its result could differ.

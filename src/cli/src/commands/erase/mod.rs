@@ -7,7 +7,7 @@ use crate::environments::{is_split, on_or_off};
 use clap::{Arg, ArgGroup};
 use file::FileHours;
 use hourmark_api::{AppRange, EraseRequest, EraseResponse, Erasure};
-use hourmark_client::{Client, Method, encode, join_tokens};
+use hourmark_client::{Client, Error, Method, encode, join_tokens};
 use hourmark_console::connection::Connection;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
@@ -121,7 +121,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let (requests, file_events) = arguments.requests(&client).await?;
     let expected = arguments.events.or(file_events).filter(|_| !arguments.force);
     // Also with --yes, because only a dry run counts the details.
-    let mut found = send(&client, &requests, true, arguments).await?;
+    let counted = send(&client, &requests, true, arguments).await;
+    if confirmation.yes && !confirmation.dry_run && expected.is_none() && counted.as_ref().is_err_and(cannot_count) {
+        tell(
+            "The disk is too full for a dry run, so calls, exemplars and retained events are erased without being counted.",
+        );
+        return arguments.show(&client, &send(&client, &requests, false, arguments).await?).await;
+    }
+    let mut found = counted?;
     if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.rollups.events)) {
         return Err(Failure::new(Exit::Failed, not_the_files(events, found.rollups.events)));
     }
@@ -140,6 +147,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
         tell("To import this file again, use `hourmark send` with --again.");
     }
     Ok(())
+}
+
+fn cannot_count(error: &Error) -> bool {
+    matches!(error, Error::Refused(response) if response.code == "cannot_count")
 }
 
 fn is_empty(erasure: &Erasure) -> bool {
@@ -336,7 +347,7 @@ impl Arguments {
 }
 
 /// Sends all requests, and adds up their responses.
-async fn send(client: &Client, requests: &[Request], dry_run: bool, arguments: &Arguments) -> Result<Erasure, Failure> {
+async fn send(client: &Client, requests: &[Request], dry_run: bool, arguments: &Arguments) -> Result<Erasure, Error> {
     let series = arguments.series().map_or(String::new(), |(name, text)| format!("&{name}={}", encode(text)));
     let mut all = EraseResponse { dry_run, ..EraseResponse::default() };
     let mut all_incidents = 0;

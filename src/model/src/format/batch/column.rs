@@ -1,5 +1,8 @@
 //! Writes and reads a column of varints. Their lengths follow no pattern, so neither takes a branch for each byte.
 
+#[path = "repeats.rs"]
+mod repeats;
+
 use crate::format::codec::{Error, Reader, VARINT_BYTES_MAX, write_varint};
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, u8x64};
@@ -67,7 +70,18 @@ fn is_short(number: u64) -> bool {
 
 /// Removes and returns the first `count` varints of a column, which must have that many.
 #[inline]
-pub(super) fn split_off<'a>(column: &mut &'a [u8], mut count: usize) -> &'a [u8] {
+pub(super) fn split_off<'a>(column: &mut &'a [u8], count: usize) -> &'a [u8] {
+    length(column, count).and_then(|end| column.split_off(..end)).expect("the column has that many varints")
+}
+
+/// Skips `count` varints without checking them.
+pub(super) fn skip(reader: &mut Reader<'_>, count: usize) -> Result<(), Error> {
+    reader.take(length(reader.peek(), count).ok_or(reader.invalid("count"))?).map(drop)
+}
+
+/// Returns the bytes of the first `count` varints of a column; `None` if it has fewer.
+#[inline]
+fn length(column: &[u8], mut count: usize) -> Option<usize> {
     const ONES: u64 = u64::from_le_bytes([1; 8]);
     let mut end = 0;
     for word in column.as_chunks::<8>().0 {
@@ -80,10 +94,10 @@ pub(super) fn split_off<'a>(column: &mut &'a [u8], mut count: usize) -> &'a [u8]
         end += word.len();
     }
     while count > 0 {
-        count -= usize::from(column[end] < 0x80);
+        count -= usize::from(*column.get(end)? < 0x80);
         end += 1;
     }
-    column.split_off(..end).expect("these bytes were read")
+    Some(end)
 }
 
 /// Reads a varint for each item. `set` returns false for an invalid number, which the error calls `what`.

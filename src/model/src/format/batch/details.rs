@@ -11,9 +11,9 @@ use crate::domain::{Outcome, Route, Weight};
 use crate::format::codec::{Error, Reader, put_bytes, put_varint};
 use std::num::NonZeroU16;
 
-const OUTCOMES: u8 = 1;
+pub(super) const OUTCOMES: u8 = 1;
 pub(super) const WEIGHTS: u8 = 2;
-const ROUTES: u8 = 4;
+pub(super) const ROUTES: u8 = 4;
 
 /// The names of a batch may always take this many bytes. If the batch is too large then, its events are the reason.
 const NAMES_BYTES_MIN: usize = 256 << 10;

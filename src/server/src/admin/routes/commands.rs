@@ -64,6 +64,7 @@ impl From<CommandError> for Problem {
         match error {
             CommandError::OldNodes(_) => conflict("feature_level"),
             CommandError::Conflict => conflict("settings_changed"),
+            CommandError::CannotCount => conflict("cannot_count"),
             CommandError::TooLarge => Problem::bad_parameter("body", error),
             CommandError::Unavailable(_) => Problem::unavailable(error.to_string(), RETRY_AFTER),
         }

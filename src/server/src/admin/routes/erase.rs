@@ -121,7 +121,7 @@ struct AppsParameters {
     responses(
         (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -159,7 +159,7 @@ async fn erase_app(
     responses(
         (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -197,7 +197,7 @@ async fn erase_apps(
     responses(
         (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
     )
 )]

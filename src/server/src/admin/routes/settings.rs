@@ -94,7 +94,7 @@ pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Jso
     responses(
         (status = 200, description = "All partitions have applied the settings", body = AllSettingsUpdate),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`, `settings_changed`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`, `settings_changed`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the settings may or may not have changed", body = Problem, content_type = "application/problem+json")
     )
 )]
