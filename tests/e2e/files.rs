@@ -1,8 +1,9 @@
 //! Files as people have them, through `hourmark send` and through `POST /v1/events`.
 
-use crate::support::{Node, hourmark, request, single};
+use crate::support::{Node, binary, event, hourmark, request, single};
 use serde_json::Value;
 use std::path::Path;
+use std::process::Command;
 
 const QUICK: [&str; 4] = ["--checkpoint-interval", "100ms", "--max-future", "off"];
 
@@ -379,4 +380,46 @@ fn a_request_for_the_server_as_a_whole_is_not_taken_for_a_gateways_rule() {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/cases/184-asterisk-is-taken-for-a-gateway.log");
     let output = hourmark(&["report", file.to_str().unwrap()]);
     assert!(output.status.success() && !format!("{output:?}").contains("gateway. "), "{output:?}");
+}
+
+/// Sends a file with only these variables. Returns the exit code, and the numbers of accepted and of duplicate events.
+fn send_as(node: &Node, file: &Path, variables: &[(&str, &str)]) -> [u64; 3] {
+    let mut command = Command::new(binary());
+    command.env_clear().envs(variables.iter().copied()).arg("send").arg(file).args(["--server", &node.http]);
+    let output = command.output().unwrap();
+    let totals: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let code = u64::try_from(output.status.code().unwrap()).unwrap();
+    [code, totals["accepted"].as_u64().unwrap(), totals["duplicate"].as_u64().unwrap()]
+}
+
+#[test]
+fn a_file_counts_once_whoever_sends_it_again() {
+    let cluster = single(&QUICK);
+    let node = &cluster.nodes[0];
+    let file = cluster.directory.path().join("events");
+    let lines =
+        |app, count| (1..=count).map(|took| event(app, "2026-03-01T10:15:03Z", &format!("{took}"))).collect::<String>();
+    let (user, sudo) = (&[("USER", "ada")][..], &[("USER", "root"), ("SUDO_USER", "ada")][..]);
+    let (other, nobody) = (&[("USER", "bob")][..], &[][..]);
+
+    std::fs::write(&file, lines("a", 500)).unwrap();
+    assert_eq!(send_as(node, &file, user), [0, 500, 0]);
+    for variables in [sudo, other, nobody, user] {
+        assert_eq!(send_as(node, &file, variables), [0, 0, 500], "{variables:?}");
+    }
+    std::fs::write(&file, lines("a", 600)).unwrap();
+    assert_eq!(send_as(node, &file, &[("USER", "eve")]), [1, 0, 0]);
+
+    // Up to 0.7.0, the producer is a hash of the file and of the user's name.
+    for (app, name, senders) in [("b", "ada", [user, sudo]), ("c", "root", [user, other]), ("d", "", [nobody, nobody])]
+    {
+        let text = lines(app, 500);
+        std::fs::write(&file, &text).unwrap();
+        let hash = xxhash_rust::xxh3::xxh3_128(format!("{text}{name}").as_bytes());
+        node.post_surely(&format!("file-{hash:032x}"), 0, &text);
+        for variables in senders {
+            assert_eq!(send_as(node, &file, variables), [0, 0, 500], "{name}: {variables:?}");
+        }
+    }
+    assert_eq!(hours(node), ["a", "b", "c", "d"].map(|app| format!("{app} 2026-03-01T10 500 125250")));
 }

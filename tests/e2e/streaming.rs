@@ -96,7 +96,9 @@ fn the_first_interrupt_stops_a_send_that_is_waiting_for_the_cluster() {
         send.write(&line);
         eventually("the retry notice", || send.told().contains("retrying").then_some(()));
         let (code, told) = send.interrupt();
-        assert!(code == Some(1) && told.contains("interrupted") && told.contains("--resume-at 0"), "{told}");
+        assert!(code == Some(1) && told.contains("interrupted"), "{told}");
+        // A file may have no producer yet, and is simply sent again.
+        assert!(input != "-" || told.contains("--resume-at 0"), "{told}");
         assert_eq!(told.contains("lines from 1 on were read but not acknowledged"), input == "-", "{told}");
     }
 }

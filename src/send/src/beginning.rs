@@ -22,7 +22,7 @@
 use super::fields::Fields;
 use super::input::Input;
 use super::sender::Sender;
-use super::{Arguments, BODY_BYTES};
+use super::{Arguments, BODY_BYTES, users};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use hourmark_client::{Client, Error};
@@ -46,6 +46,8 @@ pub const DISTINCT_EVENTS: usize = 4;
 /// The first events of a file.
 pub struct Beginning {
     producer: String,
+    /// Its producers for the [earlier users](users::earlier).
+    earlier_producers: Vec<String>,
     /// The sequence number for each checkpoint that the file reaches.
     sequences: Vec<u64>,
     inode: u64,
@@ -90,16 +92,18 @@ impl Beginning {
         if !records.iter().any(|(_, is_event)| *is_event) {
             return None;
         }
-        let user = std::env::var("USER").unwrap_or_default();
         let app = fields.fixed_app.as_deref().unwrap_or_default();
-        let producer = format!("head-{:032x}", xxh3_128(&[records[0].0, user.as_bytes(), app.as_bytes()].join(&b'\n')));
+        let producer_of = |user: &str| {
+            format!("head-{:032x}", xxh3_128(&[records[0].0, user.as_bytes(), app.as_bytes()].join(&b'\n')))
+        };
+        let earlier_producers = users::earlier().iter().map(|user| producer_of(user)).collect();
         let hashes = records.iter().scan(0, |hash, (line, _)| {
             *hash = xxh3_64_with_seed(line, *hash);
             Some(*hash >> 1)
         });
         let sequences =
             (1..).zip(hashes).filter(|(count, _)| CHECKPOINTS.contains(count)).map(|(_, hash)| hash).collect();
-        Some(Beginning { producer, sequences, inode })
+        Some(Beginning { producer: producer_of(users::SHARED), earlier_producers, sequences, inode })
     }
 
     /// Returns the number of events at the last checkpoint that the file reaches.
@@ -121,7 +125,20 @@ impl Beginning {
         owner: &str,
         reading: Reading,
     ) -> Result<usize, Error> {
-        let sender = &arguments.sender(client, self.producer.clone(), BODY_BYTES);
+        let mut shared = 0;
+        for producer in self.earlier_producers.iter().chain([&self.producer]) {
+            let sender = arguments.sender(client, producer.clone(), BODY_BYTES);
+            shared = shared.max(self.claim_with(&sender, owner, reading).await?);
+            // A file that is rejected must not become the owner for the other users. A follower may go on after a conflict.
+            if shared > 0 && reading == Reading::Once && !arguments.again {
+                break;
+            }
+        }
+        Ok(shared)
+    }
+
+    /// Like [`Beginning::claim`] for one of its producers.
+    async fn claim_with(&self, sender: &Sender<'_>, owner: &str, reading: Reading) -> Result<usize, Error> {
         let ends = &in_blanks(xxh3_64(owner.as_bytes()));
         let conflicts = async |sequence: u64, continues: bool| {
             // A follower may have claimed the file when it was shorter.

@@ -37,6 +37,7 @@ mod report;
 mod sender;
 mod source;
 mod uncounted;
+mod users;
 
 pub use chunk::{Chunker, Piece};
 pub use fields::Fields;
@@ -92,7 +93,7 @@ const LARGE_FILE_BYTES: u64 = 16 << 20;
 /// Failed requests are retried, on the next server if there are several, and each event still counts once. The numbers of accepted,
 /// duplicate and rejected events go to stdout. Rejected lines are reported on stderr, and make the exit code 1.
 ///
-/// If the same user sends an unchanged file again, its events are not counted twice. A file that has grown or changed since is
+/// If you send an unchanged file again, its events are not counted twice. A file that has grown or changed since is
 /// rejected. Neither applies to input from a pipe.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

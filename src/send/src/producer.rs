@@ -8,7 +8,7 @@ use super::flow::Flow;
 use super::follow::first_event_of_each_app;
 use super::input::Input;
 use super::ledger::Ledger;
-use super::{BODY_BYTES, InputFacts, Run, source, tasks};
+use super::{BODY_BYTES, InputFacts, Run, source, tasks, users};
 use bytes::Bytes;
 use hourmark_client::Error;
 use hourmark_console::body_format::BodyFormat;
@@ -17,17 +17,13 @@ use hourmark_model::format::Overflow;
 use hourmark_readers::Archive;
 use std::io;
 use std::path::Path;
+use twox_hash::XxHash3_128;
 
 /// The start of each producer that comes from the content of a file.
 const PREFIX: &str = "file-";
 
-/// A way to hash a file, followed by some text.
-type Fingerprint = fn(&Path, &str) -> io::Result<u128>;
-
-/// The producer by which the cluster recognises a file that this user sends again.
-fn producer_of(file: &Path, fingerprint: Fingerprint) -> io::Result<String> {
-    Ok(format!("{PREFIX}{:032x}", fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
-}
+/// A way to hash a file.
+type Fingerprint = fn(&Path) -> io::Result<XxHash3_128>;
 
 /// Returns the first body with events of a file, and a batch with one event of each of its apps.
 fn first_apps(file: &Path, fields: &Fields, body_bytes: usize) -> Option<(Body, Bytes)> {
@@ -58,14 +54,14 @@ impl Run<'_> {
         if input.length.is_none() || arguments.producer.is_some() {
             return Ok(None);
         }
-        let of_bytes = self.hash(path, source::fingerprint).await?;
+        let of_bytes = self.identify(path, source::fingerprint).await?;
         // Hashing the content means decompressing the file twice, so only archives pay for that.
         let is_archive = arguments.fields.replay || input.plan.archive != Archive::No;
         // Versions before 0.4.0 hash the compressed bytes. If the cluster knows that producer, another one would count twice.
         if !(is_archive && input.is_compressed) || self.is_used(arguments.for_selected_lines(&of_bytes)).await? {
             return Ok(Some(of_bytes));
         }
-        self.hash(path, source::fingerprint_of_content).await.map(Some)
+        self.identify(path, source::fingerprint_of_content).await.map(Some)
     }
 
     /// Fails if another import began like this file. `whole` is the producer that comes from its content.
@@ -90,7 +86,7 @@ impl Run<'_> {
         }
         // Rotation compresses a log that was sent already. Under its earlier producer, all of its events are duplicates.
         if input.is_compressed && facts.is_of_content {
-            let of_content = self.hash(facts.path, source::fingerprint_of_content).await?;
+            let of_content = self.identify(facts.path, source::fingerprint_of_content).await?;
             if self.claim(&beginning, &of_content, facts, input).await? {
                 self.producer = of_content;
                 return Ok(());
@@ -154,14 +150,27 @@ impl Run<'_> {
             .push(Flow::new(&sender, arguments, facts, input, body_bytes, None).how_to_continue(&Ledger::default()));
     }
 
-    async fn hash(&mut self, file: &Path, fingerprint: Fingerprint) -> Result<String, Failure> {
+    /// Returns the producer of a file: the one under which an older version has sent it, or else the one that all users share.
+    async fn identify(&mut self, file: &Path, fingerprint: Fingerprint) -> Result<String, Failure> {
         let (tasks, path) = (tasks(), file.to_owned());
-        tokio::select! {
-            hashed = tasks.blocking(move || producer_of(&path, fingerprint)) => {
-                hashed.map_err(|error| Failure::io(format!("reading {}", file.display()), &error))
+        let hasher = tokio::select! {
+            hashed = tasks.blocking(move || fingerprint(&path)) => {
+                hashed.map_err(|error| Failure::io(format!("reading {}", file.display()), &error))?
             }
-            () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
+            () = self.signals.next() => return Err(Failure::new(Exit::Failed, "interrupted")),
+        };
+        let producer_of = |user: &str| {
+            let mut hasher = hasher.clone();
+            hasher.write(user.as_bytes());
+            format!("{PREFIX}{:032x}", hasher.finish_128())
+        };
+        for user in users::earlier() {
+            let producer = producer_of(&user);
+            if self.is_used(self.arguments.for_selected_lines(&producer)).await? {
+                return Ok(producer);
+            }
         }
+        Ok(producer_of(users::SHARED))
     }
 
     /// Returns whether the first sequence number of a producer was used for anything but this check.

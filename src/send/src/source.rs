@@ -86,11 +86,11 @@ pub fn decompressed(mut raw: impl Read + Send + 'static) -> io::Result<(Box<dyn 
     })
 }
 
-/// A hash of a file's bytes and of `more`.
+/// Returns a hasher that has read a file's bytes.
 ///
 /// Nothing can be sent before it is known. Hashing is sequential but reading is not, so two threads read alternate blocks and pass the
 /// hasher back and forth.
-pub fn fingerprint(path: &Path, more: &str) -> io::Result<u128> {
+pub fn fingerprint(path: &Path) -> io::Result<XxHash3_128> {
     let file = &File::open(path)?;
     let (to_even, from_odd) = channel();
     let (to_odd, from_even) = channel();
@@ -99,21 +99,18 @@ pub fn fingerprint(path: &Path, more: &str) -> io::Result<u128> {
         let odd = scope.spawn(move || hash_alternate_blocks(file, 1, from_even, to_even));
         (hash_alternate_blocks(file, 0, from_odd, to_odd), odd.join().expect("hashing does not panic"))
     });
-    let mut hasher = even?.or(odd?).expect("one thread has reached the end of the file");
-    hasher.write(more.as_bytes());
-    Ok(hasher.finish_128())
+    Ok(even?.or(odd?).expect("one thread has reached the end of the file"))
 }
 
 /// Returns the [`fingerprint`] that a file would have without its compression.
-pub fn fingerprint_of_content(path: &Path, more: &str) -> io::Result<u128> {
+pub fn fingerprint_of_content(path: &Path) -> io::Result<XxHash3_128> {
     let mut content = ByteStream::open(Some(path))?.reader;
     let mut hasher = XxHash3_128::new();
     let mut block = vec![0; HASHED_BYTES];
     while let count @ 1.. = content.read(&mut block)? {
         hasher.write(&block[..count]);
     }
-    hasher.write(more.as_bytes());
-    Ok(hasher.finish_128())
+    Ok(hasher)
 }
 
 /// Hashes every other block from `first` on. Returns the hasher if the file ends in one of these blocks.
@@ -195,7 +192,9 @@ mod tests {
         for length in (0..300).chain([1020, 1024, HASHED_BYTES - 4, HASHED_BYTES, HASHED_BYTES + 1, bytes.len()]) {
             std::fs::write(file.path(), &bytes[..length]).unwrap();
             let expected = xxhash_rust::xxh3::xxh3_128(&[&bytes[..length], b"user".as_slice()].concat());
-            assert_eq!(fingerprint(file.path(), "user").unwrap(), expected, "{length}");
+            let mut hasher = fingerprint(file.path()).unwrap();
+            hasher.write(b"user");
+            assert_eq!(hasher.finish_128(), expected, "{length}");
         }
     }
 
