@@ -2,8 +2,8 @@
 
 use crate::support::{HANG_GUARD, Node, Nodes, eventually, hourmark, request, reserve_address, single};
 use hourmark_kafka::codec::{
-    ErrorCode, MetadataRequest, ProducePartition, ProduceRequest, Request, SaslHandshakeRequest, Topic,
-    decode_response, encode_request,
+    ErrorCode, MetadataRequest, ProducePartition, ProduceRequest, ProducedPartition, Request, SaslHandshakeRequest,
+    Topic, decode_response, encode_request,
 };
 use hourmark_kafka::records::Record;
 use hourmark_kafka::testing::BatchSpec;
@@ -38,14 +38,18 @@ impl Connection {
 
     /// Sends a batch of keys and values, with the timestamp [`NOON_MS`].
     fn produce(&mut self, pairs: &[(&str, &str)]) -> ErrorCode {
+        self.produce_as(BatchSpec::default(), pairs).error
+    }
+
+    fn produce_as(&mut self, spec: BatchSpec, pairs: &[(&str, &str)]) -> ProducedPartition {
         let mut records = Vec::new();
         for (offset, (key, value)) in (0_i64..).zip(pairs) {
             let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
             records.push(Record { offset, timestamp_ms: NOON_MS, key, value });
         }
-        let partitions = vec![ProducePartition { index: 0, records: BatchSpec::default().encode(&records) }];
+        let partitions = vec![ProducePartition { index: 0, records: spec.encode(&records) }];
         let topics = vec![Topic { name: "requests".to_owned(), partitions }];
-        self.call(ProduceRequest { acks: -1, topics }, 8).topics[0].partitions[0].error
+        self.call(ProduceRequest { acks: -1, topics }, 8).topics.remove(0).partitions.remove(0)
     }
 
     fn call<R: Request>(&mut self, message: R, version: i16) -> R::Response {
@@ -154,9 +158,9 @@ fn status_shows_a_node_with_another_mapping_and_what_it_has_discarded() {
     first.start();
     let mut second = Node::new(directory.path(), "n2", Some(&first.cluster), &[TOPICS, "--kafka-addr", &ports[1]]);
     second.start();
-    for port in &ports {
-        eventually("an acknowledgement", || {
-            (Connection::open(port).produce(&[("shop", r#"{"took_ms":1}"#)]) == ErrorCode::NONE).then_some(())
+    for (port, expected) in ports.iter().zip([ErrorCode::NONE, ErrorCode::INVALID_RECORD]) {
+        eventually("a final response", || {
+            (Connection::open(port).produce(&[("shop", r#"{"took_ms":1}"#)]) == expected).then_some(())
         });
     }
     let stderr = eventually("a failed check", || {
@@ -189,4 +193,36 @@ fn a_batch_that_a_quota_can_never_admit_gets_an_error_that_no_client_retries() {
     let error =
         eventually("a final error", || Some(produce()).filter(|error| *error != ErrorCode::NOT_ENOUGH_REPLICAS));
     assert_eq!(error, ErrorCode::INVALID_RECORD);
+}
+
+#[test]
+fn a_batch_with_only_bad_records_is_rejected_each_time_and_its_producer_continues() {
+    let port = reserve_address();
+    let cluster = single(&[TOPICS, "--kafka-addr", &port]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let spec = |producer_epoch| BatchSpec { producer_id: 9, producer_epoch, base_sequence: 0, ..Default::default() };
+    let bad = [("shop", ""), ("shop", r#"{"service":"shop","ts":1767268800,"duration_ms":1}"#), ("shop", "Obj\x01")];
+    let mut connection = Connection::open(&port);
+    for connection in [&mut Connection::open(&port), &mut connection] {
+        let ProducedPartition { error, message, .. } = connection.produce_as(spec(0), &bad);
+        assert_eq!(error, ErrorCode::INVALID_RECORD);
+        assert!(message.as_ref().unwrap().contains("record 1: ") && message.unwrap().contains("response_time_ms"));
+    }
+    assert_eq!(node.query("/v1/kafka/bad-records")["records"].as_array().unwrap().len(), 6);
+
+    // Java and librdkafka continue with a new epoch, but franz-go and kafkajs use the rejected sequence again.
+    assert_eq!(connection.produce_as(spec(1), &[("shop", VALID)]).error, ErrorCode::NONE);
+    assert_eq!(Connection::open(&port).produce_as(spec(0), &[("shop", VALID)]).error, ErrorCode::NONE);
+    assert_eq!(node.query("/v1/apps/shop/hours/2026-01-01T12")["count"], 2);
+}
+
+#[test]
+fn tombstones_and_records_beyond_the_age_limit_are_acknowledged() {
+    let port = reserve_address();
+    let _cluster = single(&[TOPICS, "--kafka-addr", &port, "--event-age-max", "1d"]);
+    let mut connection = Connection::open(&port);
+    assert_eq!(connection.produce(&[("shop", "")]), ErrorCode::NONE);
+    assert_eq!(connection.produce(&[("shop", "text"), ("shop", VALID)]), ErrorCode::NONE);
+    assert_eq!(connection.produce(&[("shop", "text")]), ErrorCode::INVALID_RECORD);
 }

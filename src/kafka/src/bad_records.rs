@@ -1,4 +1,4 @@
-//! Keeps a sample of the records that did not become events. Kafka cannot report them to the producer, so the operator has to see them.
+//! Keeps a sample of the records that did not become events. A producer is not told of those among good ones.
 
 use crate::values::Values;
 use cluster_base::environment::{WallClock, lock};

@@ -2,10 +2,11 @@
 //!
 //! **A failed batch ends the connection. If the client will retry it, no later idempotent batch is acknowledged.** librdkafka would take
 //! that acknowledgement to cover the failed batch, and Java would keep sending until the partitions have forgotten the failed batch's
-//! place. The client sends all unacknowledged batches again on a new connection.
+//! place. The client sends all unacknowledged batches again on a new connection. A batch that only has bad records leaves the connection
+//! open.
 
 use super::context::{Context, Pass, Peer, Refusal};
-use super::produce::{Batches, Produced, produce};
+use super::produce::{Aftermath, Batches, Produced, produce};
 use super::session::{Sasl, Session};
 use crate::codec::{
     Header, Malformed, ProduceRequest, Request, decode_header, decode_request, encode_response, read_size, read_up_to,
@@ -213,8 +214,8 @@ async fn write_replies(writer: &mut (impl AsyncWrite + Unpin), mut queued: mpsc:
                 if awaits_retry && produced.is_idempotent {
                     break;
                 }
-                if produced.has_failed() {
-                    awaits_retry |= produced.will_be_retried();
+                if produced.aftermath != Aftermath::Continue {
+                    awaits_retry |= produced.aftermath == Aftermath::AwaitRetry;
                     queued.close();
                 }
                 if !expects_response {

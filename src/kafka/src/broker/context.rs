@@ -33,7 +33,7 @@ pub struct Context {
     pub bad_records: BadRecords,
     /// The port's own metrics. Events count in those of `intake`.
     pub metrics: KafkaMetrics,
-    /// Counts the acknowledged records.
+    /// Counts the records that were read.
     pub counts: Arc<Mutex<RecordCounts>>,
     /// The same as metrics.
     pub record_metrics: RecordMetrics,
@@ -44,7 +44,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// Fails for a topic that is not listed. Its records are probably not events, so acknowledging them would lose them.
+    /// Fails for a topic that is not listed. Its records are probably meant for a Kafka broker.
     pub(super) fn check_topic(&self, name: &str) -> Result<(), String> {
         match self.topics.iter().any(|topic| topic == "*" || topic == name) {
             true => Ok(()),
@@ -60,6 +60,8 @@ impl Context {
 pub struct Peer {
     /// Its `host:port`.
     pub address: String,
+    /// Whether it is on this machine.
+    pub is_local: bool,
     /// Whether it uses TLS.
     pub is_encrypted: bool,
 }

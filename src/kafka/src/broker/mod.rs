@@ -1,8 +1,8 @@
 //! Serves Kafka producers. Each record batch becomes one submission to [`Intake`](hourmark_ingest::Intake).
 //!
 //! **What an acknowledgement promises.** The events of the batch are fsynced on a majority. A batch with a producer ID counts once,
-//! however often and to whichever nodes it is sent. Invalid records do not fail their batch; they go to
-//! [`BadRecords`](crate::bad_records::BadRecords).
+//! however often and to whichever nodes it is sent. Invalid records go to [`BadRecords`](crate::bad_records::BadRecords), and fail
+//! their batch only if it has no valid one.
 
 mod connection;
 mod context;

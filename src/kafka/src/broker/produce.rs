@@ -10,8 +10,9 @@ use bytes::Bytes;
 use cluster_base::environment::lock;
 use futures::future::join_all;
 use hourmark_auth::{Account, Denied, RequestQuota};
-use hourmark_ingest::{AppendError, Error, Overloaded, Permit, Source, Submission};
+use hourmark_ingest::{AppendError, Error, Overloaded, Permit, Request, Source, Submission};
 use hourmark_metrics::Resource;
+use hourmark_readers::Reason;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -28,6 +29,9 @@ const QUOTA_WAIT_MIN: Duration = Duration::from_millis(5);
 /// Clients retry after this error, which says that nothing was stored.
 const RETRY: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
 
+/// A reason can quote its record.
+const REASON_BYTES_MAX: usize = 500;
+
 const REGROUPED: &str = "a retry has other records than the first attempt with its sequence, so some records may count twice; \
                          use a client that resends its batches unchanged, such as sarama 1.48 or later";
 
@@ -36,6 +40,17 @@ pub(super) struct Produced {
     pub(super) response: ProduceResponse,
     /// Whether any batch has a producer ID.
     pub(super) is_idempotent: bool,
+    pub(super) aftermath: Aftermath,
+}
+
+/// What an outcome means for its connection. The batch with the greatest one decides for its request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Aftermath {
+    Continue,
+    /// No further request is read. Those that have started get their responses.
+    Close,
+    /// As `Close`, but no further idempotent batch gets a response, because the client will send this one again.
+    AwaitRetry,
 }
 
 impl Produced {
@@ -44,26 +59,7 @@ impl Produced {
         let failure = Failure::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, reason);
         let reject = |partition: ProducePartition| failure.clone().of(partition.index);
         let topics = request.topics.into_iter().map(|topic| topic.map(reject)).collect();
-        Produced { response: ProduceResponse { topics }, is_idempotent: false }
-    }
-
-    pub(super) fn has_failed(&self) -> bool {
-        self.errors().any(|error| error != ErrorCode::NONE)
-    }
-
-    /// Whether the client will send one of the batches again.
-    pub(super) fn will_be_retried(&self) -> bool {
-        let retried = [
-            RETRY,
-            ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
-            ErrorCode::CORRUPT_MESSAGE,
-            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
-        ];
-        self.errors().any(|error| retried.contains(&error))
-    }
-
-    fn errors(&self) -> impl Iterator<Item = ErrorCode> {
-        self.response.topics.iter().flat_map(|topic| &topic.partitions).map(|batch| batch.error)
+        Produced { response: ProduceResponse { topics }, is_idempotent: false, aftermath: failure.aftermath }
     }
 }
 
@@ -73,6 +69,7 @@ struct Failure {
     error: ErrorCode,
     message: String,
     is_out_of_memory: bool,
+    aftermath: Aftermath,
 }
 
 /// A request whose batches are checked and identified.
@@ -114,11 +111,13 @@ pub(super) async fn produce(context: &Context, batches: Batches, pass: Pass, pee
             stores.push(target.acknowledge(batch, peer));
         }
     }
-    let mut outcomes = join_all(stores).await.into_iter();
+    let outcomes = join_all(stores).await;
     drop(pass);
+    let aftermath = outcomes.iter().map(|(_, aftermath)| *aftermath).max().unwrap_or(Aftermath::Continue);
+    let mut outcomes = outcomes.into_iter().map(|(outcome, _)| outcome);
     let topics =
         topics.into_iter().map(|(name, count)| Topic { name, partitions: outcomes.by_ref().take(count).collect() });
-    Produced { response: ProduceResponse { topics: topics.collect() }, is_idempotent }
+    Produced { response: ProduceResponse { topics: topics.collect() }, is_idempotent, aftermath }
 }
 
 /// The partition that a batch was sent to, and the key that it was sent with.
@@ -130,7 +129,7 @@ struct Target<'a> {
 }
 
 impl Target<'_> {
-    async fn acknowledge(self, batch: Result<Batch, Failure>, peer: &Peer) -> ProducedPartition {
+    async fn acknowledge(self, batch: Result<Batch, Failure>, peer: &Peer) -> (ProducedPartition, Aftermath) {
         let stored = match batch {
             Ok(batch) => self.store(batch, peer).await,
             Err(failure) => Err(failure),
@@ -138,7 +137,10 @@ impl Target<'_> {
         let intake = &self.context.intake;
         intake.metrics().requests.inc();
         let Err(failure) = stored else {
-            return ProducedPartition { index: self.index, error: ErrorCode::NONE, message: None };
+            return (
+                ProducedPartition { index: self.index, error: ErrorCode::NONE, message: None },
+                Aftermath::Continue,
+            );
         };
         self.context.metrics.batches_failed.inc();
         if [RETRY, ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND].contains(&failure.error) {
@@ -151,7 +153,8 @@ impl Target<'_> {
         } else {
             self.context.warnings.warn(&peer.address, &failure.message);
         }
-        failure.of(self.index)
+        let aftermath = failure.aftermath;
+        (failure.of(self.index), aftermath)
     }
 
     async fn store(&self, batch: Batch, peer: &Peer) -> Result<(), Failure> {
@@ -160,7 +163,7 @@ impl Target<'_> {
             .map_err(|why| Failure::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))?;
         let intake = &self.context.intake;
         let deadline = Instant::now() + intake.settings().deadline;
-        let Batch { records: batch, turn } = batch;
+        let Batch { records: batch, mut turn } = batch;
         let producer = turn.as_ref().map(|turn| turn.identity.clone());
         if batch.is_transactional() || batch.is_control() {
             return Err(Failure::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, NO_TRANSACTIONS));
@@ -182,13 +185,26 @@ impl Target<'_> {
                 outcome => break outcome?,
             }
         };
-        if let Some(turn) = turn
+        if let Some(turn) = &mut turn
             && !turn.may_be_stored().await
         {
-            return Err(Failure::new(RETRY, "an earlier batch of this producer has failed"));
+            // Later responses must not be withheld. After a final error, librdkafka gives the unacknowledged batches of all its
+            // partitions a new epoch, so those that were stored would count twice.
+            let failure = Failure::new(RETRY, "an earlier batch of this producer has failed");
+            return Err(Failure { aftermath: Aftermath::Close, ..failure });
         }
+        let rejection = self.rejection_of(&values, checked.request());
+        let checked = if rejection.is_some() {
+            // As in Kafka, a rejected batch does not use up its sequence. franz-go and kafkajs give it to their next batch.
+            checked.without_identity()
+        } else {
+            if let Some(turn) = turn {
+                turn.clear();
+            }
+            checked
+        };
         let receipt = checked.deliver().await?;
-        if producer.is_none() {
+        if producer.is_none() && rejection.is_none() {
             self.context.metrics.batches_not_idempotent.inc();
         }
         self.context.bad_records.report(&self.topic, self.index, &values, &receipt.rejections);
@@ -198,7 +214,24 @@ impl Target<'_> {
         if counts.discarded > 0 {
             self.context.warnings.warn_of_discarded(&peer.address, counts.discarded);
         }
-        Ok(())
+        rejection.map_or(Ok(()), Err)
+    }
+
+    /// Returns the error for a batch that has a bad record and no good one.
+    ///
+    /// A record that is only older than the operator allows is good here. An earlier attempt may have stored it and the batches behind
+    /// it, which the client would send under a new epoch after an error.
+    fn rejection_of(&self, values: &Values, request: &Request) -> Option<Failure> {
+        let has_age_max = self.context.intake.settings().age_max.is_some();
+        let is_too_old = |reason| reason == Reason::Expired || (has_age_max && reason == Reason::TimestampOutOfRange);
+        if !request.partitions.is_empty() || request.rejections.tallies.keys().any(|(_, reason)| is_too_old(*reason)) {
+            return None;
+        }
+        let (offset, reason) = values.first_bad_record(&request.rejections)?;
+        let reason = &reason[..reason.floor_char_boundary(REASON_BYTES_MAX)];
+        let message = format!("the batch has no valid event; record {offset}: {reason}");
+        // A producer with `acks=0` would lose the requests that are unread when the connection closes.
+        Some(Failure { aftermath: Aftermath::Continue, ..Failure::new(ErrorCode::INVALID_RECORD, message) })
     }
 
     /// Returns the values of a batch, and a permit that has reserved them.
@@ -253,7 +286,14 @@ fn read_values(
 
 impl Failure {
     fn new(error: ErrorCode, message: impl Into<String>) -> Failure {
-        Failure { error, message: message.into(), is_out_of_memory: false }
+        let retried = [
+            RETRY,
+            ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+            ErrorCode::CORRUPT_MESSAGE,
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+        ];
+        let aftermath = if retried.contains(&error) { Aftermath::AwaitRetry } else { Aftermath::Close };
+        Failure { error, message: message.into(), is_out_of_memory: false, aftermath }
     }
 
     fn of(self, index: i32) -> ProducedPartition {

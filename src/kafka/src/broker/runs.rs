@@ -9,12 +9,13 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The topic partitions that are followed at a time. Beyond it, all runs start again.
 const PRODUCERS_MAX: usize = 1024;
 
-/// The newest batch of each producer on a connection.
+/// The newest batch on a connection for each producer ID, hash of a topic and partition.
 #[derive(Debug, Default)]
-pub(super) struct Runs(BTreeMap<ProducerId, Newest>);
+pub(super) struct Runs(BTreeMap<(i64, u64, i32), Newest>);
 
 #[derive(Debug)]
 struct Newest {
+    epoch: i16,
     /// The sequence of a batch that would continue its run.
     next: KafkaSequence,
     cleared: oneshot::Receiver<()>,
@@ -31,9 +32,10 @@ impl Runs {
     /// Returns the turn of a batch, if it is idempotent. Must be called in the order in which the batches were sent.
     pub(super) fn turn(&mut self, batch: &RecordBatch, topic: &str, partition: i32) -> Option<Turn> {
         let first = u32::try_from(batch.base_sequence).ok().filter(|_| batch.producer_id >= 0)?;
-        let producer =
-            ProducerId::of_kafka(batch.producer_id, batch.producer_epoch, xxh3_64(topic.as_bytes()), partition);
-        let previous = self.0.remove(&producer);
+        let topic_hash = xxh3_64(topic.as_bytes());
+        let producer = ProducerId::of_kafka(batch.producer_id, batch.producer_epoch, topic_hash, partition);
+        let key = (batch.producer_id, topic_hash, partition);
+        let previous = self.0.remove(&key).filter(|previous| previous.epoch == batch.producer_epoch);
         let continued = previous.as_ref().map(|previous| previous.next).filter(|next| next.first == first);
         let sequence = continued.unwrap_or(KafkaSequence { first, run: 0 });
         if self.0.len() >= PRODUCERS_MAX {
@@ -41,7 +43,7 @@ impl Runs {
         }
         let (cleared, receiver) = oneshot::channel();
         let next = sequence.after(batch.count.unsigned_abs());
-        self.0.insert(producer.clone(), Newest { next, cleared: receiver });
+        self.0.insert(key, Newest { epoch: batch.producer_epoch, next, cleared: receiver });
         Some(Turn {
             identity: (producer, sequence.into()),
             previous: previous.map(|previous| previous.cleared),
@@ -51,17 +53,19 @@ impl Runs {
 }
 
 impl Turn {
-    /// Called when the batch has passed its checks. Returns whether all earlier ones have too, so that it may be stored.
+    /// Returns whether all earlier batches have passed their checks, so that this one may be stored.
     ///
     /// Kafka stores nothing behind a rejected batch. Clients rely on that, and send the later batches again under a new epoch.
-    pub(super) async fn may_be_stored(self) -> bool {
-        if let Some(previous) = self.previous
-            && previous.await.is_err()
-        {
-            return false;
+    pub(super) async fn may_be_stored(&mut self) -> bool {
+        match self.previous.take() {
+            Some(previous) => previous.await.is_ok(),
+            None => true,
         }
+    }
+
+    /// Lets the next batch be stored. If a turn is dropped instead, the later batches fail.
+    pub(super) fn clear(self) {
         // The connection may have ended.
         let _ = self.cleared.send(());
-        true
     }
 }

@@ -96,7 +96,7 @@ impl Node {
 
     fn connect(&self) -> Client {
         let (client, server) = tokio::io::duplex(1 << 20);
-        let peer = Peer { address: "client.test:1".to_owned(), is_encrypted: false };
+        let peer = Peer { address: "client.test:1".to_owned(), is_local: true, is_encrypted: false };
         self.context.environment.tasks.spawn("test", serve(self.context.clone(), server, peer, self.stop.subscribe()));
         Client(client)
     }
@@ -262,6 +262,35 @@ async fn nothing_is_stored_behind_an_idempotent_batch_that_is_rejected_for_good(
         assert_eq!(error, ErrorCode::NOT_ENOUGH_REPLICAS);
     }
     assert_eq!(node.counts(), [0; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_of_bad_records_holds_back_only_the_batches_behind_it() {
+    let node = Node::new(None);
+    let spec = |producer_epoch| BatchSpec { producer_id: 9, producer_epoch, base_sequence: 0, ..Default::default() };
+    let mut other_partition = request(spec(0), &events(1));
+    other_partition.topics[0].partitions[0].index = 1;
+    let mut client = node.connect();
+    for request in [request(spec(0), &vec!["text".to_owned(); 10]), idempotent(10), other_partition] {
+        client.send(request).await;
+    }
+    for error in [ErrorCode::INVALID_RECORD, ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::NONE] {
+        assert_eq!(client.outcome().await, Some(error));
+    }
+    assert_eq!(node.counts(), [1; 10]);
+    assert_eq!(node.connect().produce(request(spec(1), &events(10))).await, ErrorCode::NONE);
+    assert_eq!(node.counts(), [1; 20]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_of_bad_records_costs_a_producer_without_acknowledgements_no_other_batch() {
+    let node = Node::new(None);
+    let mut client = node.connect();
+    for values in [vec!["text".to_owned()], events(1)] {
+        client.send(ProduceRequest { acks: 0, ..request(BatchSpec::default(), &values) }).await;
+        client.call(InitProducerIdRequest::default()).await;
+    }
+    assert_eq!(node.counts(), [1; 10]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -166,6 +166,17 @@ impl Values {
         &self.unreadable
     }
 
+    /// Returns the offset of the first bad record, and what is wrong with it. Tombstones are sent on purpose, and are left out.
+    /// `rejections` are those of a sink that has read only these values.
+    pub(crate) fn first_bad_record(&self, rejections: &Rejections) -> Option<(i64, String)> {
+        let unreadable = self.unreadable.iter().filter(|(reason, _)| **reason != Unreadable::Empty);
+        let unreadable = unreadable.map(|(reason, skipped)| (skipped.first_offset, reason.message().to_owned()));
+        let first_line = rejections.listed.first();
+        let invalid =
+            first_line.and_then(|&(line, reason)| Some((self.line(line)?.0, rejections.message(line, reason))));
+        unreadable.chain(invalid).min()
+    }
+
     /// Returns the offset of the record that has this line, and the start of the line.
     pub(crate) fn line(&self, number: u64) -> Option<(i64, &[u8])> {
         if let Some(index) = number.checked_sub(self.line_count + 1) {
