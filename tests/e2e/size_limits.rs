@@ -78,7 +78,7 @@ fn a_request_that_fits_only_without_its_outcomes_is_rejected_and_send_keeps_them
     let table = format!("app,time,took_ms,status\n{}", (0..420_000).map(row).collect::<String>());
     reject_and_send(&cluster, &table, "", "");
     let hour = cluster.nodes[0].query("/v1/apps/a/hours/2026-03-01T10");
-    assert_eq!(json!([hour["count"], hour["errors"]]), json!([420_000, 4200]), "{hour}");
+    assert_eq!(json!([hour["count"], hour["error_count"]]), json!([420_000, 4200]), "{hour}");
 }
 
 #[test]
