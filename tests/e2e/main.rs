@@ -38,6 +38,7 @@ mod rejected_senders;
 mod replacements;
 mod requests;
 mod resent;
+mod retries;
 mod route_names;
 mod row_damage;
 mod schema_check;

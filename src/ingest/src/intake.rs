@@ -13,11 +13,12 @@
 mod body_identity;
 mod calls;
 mod delivery;
+mod distinctive;
 mod reading;
 mod source;
 mod translate;
 
-pub use body_identity::first_app_id;
+pub use body_identity::Deduplication;
 pub use calls::{CALLS_DROPPED, TOO_MANY_CALLERS, admits_caller, has_requests};
 pub use source::{BodyHash, Content, Source, catching_panics};
 pub use translate::{Declared, Sent, Translation};
@@ -31,6 +32,7 @@ use super::lane::Lane;
 use super::log::{AppendError, EventLog};
 use super::pace::Pace;
 use super::request::{BatchTooLarge, Request};
+use body_identity::Identity;
 use calls::Callers;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
@@ -41,7 +43,7 @@ use hourmark_limits::Workers;
 use hourmark_metrics::{IngestMetrics, Overload, Resource};
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, ProducerId, RouteKind, Sequence, TimeLimits};
 use hourmark_model::format::Token;
-use hourmark_model::format::{Naming, Parsing, RequestKey};
+use hourmark_model::format::{Naming, Parsing};
 use hourmark_readers::{Encoding, Rejections};
 use source::{Hashing, Native};
 use std::collections::BTreeMap;
@@ -268,6 +270,17 @@ impl Intake {
     /// The first half of [`Intake::submit`], for a protocol that may still withdraw the request. The key's quotas are charged here.
     pub async fn check(&self, submission: Submission, permit: Permit) -> Result<Checked<'_>, Error> {
         let Submission { source, producer, is_strict } = submission;
+        self.begin(source, Identity::of(producer)?, is_strict, permit).await
+    }
+
+    /// Reads and checks a request.
+    async fn begin(
+        &self,
+        source: Arc<dyn Source>,
+        identity: Identity,
+        is_strict: bool,
+        permit: Permit,
+    ) -> Result<Checked<'_>, Error> {
         let deadline = Instant::now() + self.shared.settings.deadline;
         let delivery = Delivery {
             intake: self,
@@ -279,10 +292,7 @@ impl Intake {
             permit: Arc::new(permit),
         };
         let naming = if self.shared.log.splits_environments() { Naming::ByEnvironment } else { Naming::AsSent };
-        let reserved = || Error::Unread("the producer ID is reserved for sources".to_owned());
-        let key =
-            producer.map(|(producer, sequence)| RequestKey::of(producer, sequence).ok_or_else(reserved)).transpose()?;
-        delivery.check(source, Parsing { limits: self.time_limits(), naming }, key).await
+        delivery.check(source, Parsing { limits: self.time_limits(), naming }, identity).await
     }
 
     /// Runs `work` on the threads for writes, for a protocol that has to decompress or convert a request before [`Intake::submit`].

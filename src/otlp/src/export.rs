@@ -98,9 +98,9 @@ pub async fn identify(
         Encoding::Json => json::first_app(body, list, &naming),
     };
     let bytes_max = intake.settings().export_bytes_max();
-    let (sent, permit, identity) = intake.identify_with_home(sent, &options, bytes_max, permit, first_app).await?;
+    let (sent, permit, identity) = intake.identify_by_body(sent, &options, bytes_max, permit, first_app).await?;
     intake.metrics().bytes.inc_by(sent.bytes.len() as u64);
-    Ok((sent.bytes, permit, identity))
+    Ok((sent.bytes, permit, identity.into_released()))
 }
 
 /// Logs the 1st, 2nd, 4th, 8th such request and so on, because many senders never show the response.

@@ -227,10 +227,14 @@ impl Node {
 
     /// Sends a signal and waits until it ends.
     pub fn signal(&mut self, name: &str) -> ExitStatus {
-        let mut child = self.child.take().expect("the node runs");
-        let sent = Command::new("kill").args([format!("-{name}"), child.id().to_string()]).status().unwrap();
-        assert!(sent.success());
-        child.wait().unwrap()
+        self.notify(name);
+        self.child.take().expect("the node runs").wait().unwrap()
+    }
+
+    /// Sends a signal that does not end it, such as `STOP` or `CONT`.
+    pub fn notify(&self, name: &str) {
+        let process = self.child.as_ref().expect("the node runs").id().to_string();
+        assert!(Command::new("kill").args([format!("-{name}"), process]).status().unwrap().success());
     }
 
     /// Starts it, and kills it with SIGKILL as soon as `is_due` holds for what it has logged since, or when it serves.

@@ -10,7 +10,7 @@ use super::translate::{Declared, Sent};
 use super::{Error, INLINE_BYTES_MAX, Intake};
 use crate::admission::Permit;
 use crate::body;
-use crate::log::BodyHomes;
+use crate::log::{AppendError, BodyHomes};
 use hourmark_model::compat::Feature;
 use hourmark_model::domain::{ProducerId, Sequence, slot_of};
 use hourmark_model::format::RequestKey;
@@ -21,33 +21,73 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// The start of a body in which its first app is looked for.
 const APP_BYTES_MAX: usize = 4096;
 
+/// How the client of an HTTP request wants its retries to be recognized.
+#[derive(Debug)]
+pub enum Deduplication {
+    /// Not at all: each attempt counts.
+    Off,
+    /// By the client's own numbers.
+    Numbered(ProducerId, Sequence),
+    /// By the body, together with this text, which has all else that tells requests apart.
+    ByBody(Box<str>),
+    /// Like `ByBody`, but only if the body's events are [distinctive](super::distinctive).
+    ByDistinctiveBody(Box<str>),
+}
+
+/// The identity of a request, before its events are read.
+pub(super) enum Identity {
+    None,
+    Certain(RequestKey),
+    /// The request has this identity only if its events are distinctive.
+    Tentative(RequestKey),
+}
+
+impl Identity {
+    pub(super) fn of(producer: Option<(ProducerId, Sequence)>) -> Result<Identity, Error> {
+        let Some((producer, sequence)) = producer else { return Ok(Identity::None) };
+        let key = RequestKey::of(producer, sequence);
+        key.map(Identity::Certain).ok_or_else(|| Error::Unread("the producer ID is reserved for sources".to_owned()))
+    }
+}
+
 impl Intake {
-    /// Decompresses a body, and returns the identity under which its retries are recognised. `options` is the text that says how the
-    /// body is parsed: with other options or another content type, the same body has other events.
-    ///
-    /// Returns [`Error::Unsupported`] only while some nodes cannot identify a request by its body.
-    pub async fn identify_by_body(
+    /// Returns the identity of an HTTP request. The body is decompressed if the identity depends on it.
+    pub(super) async fn identify(
         &self,
         sent: Sent,
-        options: &str,
+        deduplication: Deduplication,
+        fixed_app: Option<String>,
         permit: Permit,
-    ) -> Result<(Sent, Permit, (ProducerId, Sequence)), Error> {
-        self.identify_with_home(sent, options, self.settings().body_bytes_max, permit, first_app_id).await
+    ) -> Result<(Sent, Permit, Identity), Error> {
+        let (options, identity): (_, fn(RequestKey) -> Identity) = match deduplication {
+            Deduplication::ByBody(options) => (options, Identity::Certain),
+            Deduplication::ByDistinctiveBody(options) if self.shared.log.supports(Feature::BodyIdentities) => {
+                (options, Identity::Tentative)
+            }
+            Deduplication::Off | Deduplication::ByDistinctiveBody(_) => return Ok((sent, permit, Identity::None)),
+            Deduplication::Numbered(producer, sequence) => {
+                return Ok((sent, permit, Identity::of(Some((producer, sequence)))?));
+            }
+        };
+        let first_app = |body: &[u8]| fixed_app.or_else(|| first_app_id(body));
+        let bytes_max = self.settings().body_bytes_max;
+        let (sent, permit, key) = self.identify_by_body(sent, &options, bytes_max, permit, first_app).await?;
+        Ok((sent, permit, identity(key)))
     }
 
-    /// Like [`Intake::identify_by_body`]. `first_app` gets the uncompressed body, and may depend only on that and on `options`. Not part
-    /// of the stable interface.
-    #[doc(hidden)]
-    pub async fn identify_with_home(
+    /// Decompresses a body, and returns the key under which its retries are recognized. `options` is the text that says how the body is
+    /// parsed: with other options or another content type, the same body has other events. `first_app` gets the uncompressed body, and may
+    /// depend only on that and on `options`.
+    pub async fn identify_by_body(
         &self,
         mut sent: Sent,
         options: &str,
         bytes_max: usize,
         mut permit: Permit,
         first_app: impl FnOnce(&[u8]) -> Option<String> + Send + 'static,
-    ) -> Result<(Sent, Permit, (ProducerId, Sequence)), Error> {
+    ) -> Result<(Sent, Permit, RequestKey), Error> {
         if !self.shared.log.supports(Feature::BodyIdentities) {
-            return Err(Error::Unsupported("some nodes are too old to deduplicate it".to_owned()));
+            return Err(AppendError::Unavailable("some nodes are too old to deduplicate by body".to_owned()).into());
         }
         let seed = xxh3_64_with_seed(options.as_bytes(), type_number(sent.declared));
         let is_quick = sent.encoding == Encoding::Identity && sent.bytes.len() <= INLINE_BYTES_MAX;
@@ -58,8 +98,8 @@ impl Intake {
             Ok::<_, Error>((xxh3_64_with_seed(&sent.bytes, seed), app, sent))
         };
         let ((hash, app, sent), permit) =
-            if is_quick { (identify(&mut permit)?, permit) } else { self.prepare(permit, identify).await? };
-        Ok((sent, permit, self.key_of_body(hash, app.as_deref()).into_released()))
+            if is_quick { (identify(&mut permit)?, permit) } else { Box::pin(self.prepare(permit, identify)).await? };
+        Ok((sent, permit, self.key_of_body(hash, app.as_deref())))
     }
 
     fn key_of_body(&self, hash: u64, first_app: Option<&str>) -> RequestKey {
@@ -76,7 +116,7 @@ impl Intake {
 }
 
 /// Returns the text of the first `"app_id": "…"`. It uses no parser, because parsers improve. A wrong result only costs a second round.
-pub fn first_app_id(body: &[u8]) -> Option<String> {
+pub(super) fn first_app_id(body: &[u8]) -> Option<String> {
     const KEY: &[u8] = b"\"app_id\"";
     let start = &body[..body.len().min(APP_BYTES_MAX)];
     let text = start[memmem::find(start, KEY)? + KEY.len()..].split(|byte| *byte == b'"').nth(1)?;

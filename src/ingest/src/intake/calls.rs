@@ -1,12 +1,12 @@
 //! Accepts outgoing calls as JSON, and bounds the number of apps that have nothing but calls.
 
 use super::source::{BodyHash, Content, Source, catching_panics};
-use super::{Error, Intake, Receipt, Sent, Shared, Submission};
+use super::{Deduplication, Error, Intake, Receipt, Sent, Shared};
 use crate::admission::Permit;
 use crate::body::Body;
 use bytes::Bytes;
 use cluster_base::environment::lock;
-use hourmark_model::domain::{EventTime, Hour, ProducerId, Sequence};
+use hourmark_model::domain::{EventTime, Hour};
 use hourmark_readers::{Format, Sink, calls};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,17 +38,17 @@ pub(super) struct Callers {
 struct JsonCalls(Bytes);
 
 impl Intake {
-    /// Like [`Intake::accept`] for outgoing calls. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Intake::accept`] for outgoing calls.
     pub async fn accept_calls(
         &self,
         sent: Sent,
-        producer: Option<(ProducerId, Sequence)>,
+        deduplication: Deduplication,
         permit: Permit,
     ) -> Result<Receipt, Error> {
+        let (sent, permit, identity) = self.identify(sent, deduplication, None, permit).await?;
         let Sent { encoding, bytes, is_strict, .. } = sent;
         let (body, permit) = self.decompress(Body { format: Format::Json, encoding, bytes, is_strict }, permit).await?;
-        self.submit(Submission { source: Arc::new(JsonCalls(body.bytes)), producer, is_strict }, permit).await
+        self.begin(Arc::new(JsonCalls(body.bytes)), identity, is_strict, permit).await?.deliver().await
     }
 }
 

@@ -20,6 +20,8 @@
 //! - The receipt reports each event exactly once, as accepted or as a duplicate.
 
 use super::Content;
+use super::body_identity::Identity;
+use super::distinctive::is_distinctive;
 use super::source::{Hashing, Source};
 use super::{Error, Intake, Receipt};
 use crate::admission::Permit;
@@ -38,6 +40,10 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::time::Instant;
+
+/// The warning for a duplicate whose client has not asked for deduplication.
+const PRESUMED_RETRY: &str = "the same body was sent before, so it was treated as a retry and counts once; to count every \
+                              request, add deduplicate=false to the URL";
 
 /// The delivery of one request.
 pub(super) struct Delivery<'a> {
@@ -86,11 +92,14 @@ pub struct Checked<'a> {
     /// `None` for a request without an identity, and for a strict request with invalid lines. No partition sees the latter, so the client
     /// can reuse its sequence for the fixed body.
     identified: Option<Identified>,
+    /// Whether the client has not asked for deduplication.
+    is_presumed: bool,
 }
 
 /// What is needed to recognise a retry, and to parse it again.
 struct Identified {
     source: Arc<dyn Source>,
+    hashing: Hashing,
     /// Its limits are those of this node's clock.
     identity: RequestId,
 }
@@ -114,12 +123,15 @@ impl Checked<'_> {
 
     /// Stores the events, and returns when they are durable. Without an identity, they count again if the client sends them again.
     pub async fn deliver(self) -> Result<Receipt, Error> {
-        let Checked { delivery, request, identified } = self;
+        let Checked { delivery, request, identified, is_presumed } = self;
         let mut receipt = match identified {
             None => delivery.deliver_anonymous(request).await?,
             // Boxed, because it is large and many requests have no identity.
             Some(identified) => Box::pin(delivery.deliver_identified(request, identified)).await?,
         };
+        if is_presumed && receipt.duplicate > 0 {
+            receipt.rejections.warnings.push(PRESUMED_RETRY.to_owned());
+        }
         authorization::unname_others(&mut receipt.rejections, delivery.permit.allowance());
         if delivery.content != Content::Calls {
             let metrics = &delivery.intake.shared.metrics;
@@ -137,12 +149,19 @@ impl<'a> Delivery<'a> {
         mut self,
         source: Arc<dyn Source>,
         parsing: Parsing,
-        mut key: Option<RequestKey>,
+        identity: Identity,
     ) -> Result<Checked<'a>, Error> {
         let slots = self.intake.shared.log.slots();
-        let hashing = if key.is_some() { Hashing::Needed } else { Hashing::Skipped };
+        // A tentative key is a hash of the body already, and no client can have chosen it for another body.
+        let hashing = if matches!(identity, Identity::Certain(_)) { Hashing::Needed } else { Hashing::Skipped };
         let (mut request, body_hash, naming) =
             self.intake.read(source.clone(), hashing, parsing, slots, &self.permit).await?;
+        let is_presumed = matches!(identity, Identity::Tentative(_));
+        let mut key = match identity {
+            Identity::None => None,
+            Identity::Certain(key) => Some(key),
+            Identity::Tentative(key) => is_distinctive(&request).then_some(key),
+        };
         if self.is_strict && self.reject_unless_all_valid(&mut request)? {
             assert!(request.partitions.is_empty(), "a rejected strict request must not keep any part");
             key = None;
@@ -152,9 +171,10 @@ impl<'a> Delivery<'a> {
         self.is_paced = AtomicBool::new(source.may_wait() && self.intake.should_wait());
         let identified = key.map(|key| Identified {
             source,
+            hashing,
             identity: RequestId { key, body_hash, parsing: Parsing { naming, ..parsing } },
         });
-        Ok(Checked { delivery: self, request, identified })
+        Ok(Checked { delivery: self, request, identified, is_presumed })
     }
 
     async fn deliver_anonymous(&self, request: Request) -> Result<Receipt, Error> {
@@ -187,7 +207,7 @@ impl<'a> Delivery<'a> {
         mut request: Request,
         identified: Identified,
     ) -> Result<ControlFlow<Restored, HomeDecision>, Error> {
-        let Identified { source, mut identity } = identified;
+        let Identified { source, hashing, mut identity } = identified;
         if let RequestKey::HomedBody { hash, .. } = identity.key
             && self.began_in_shared_home(hash, &identity).await?
         {
@@ -219,7 +239,7 @@ impl<'a> Delivery<'a> {
         {
             let retry_parsing = parsing_for_retry(first, clock_limits, proposed);
             let (reparsed, reparsed_hash, _) =
-                self.intake.read(source.clone(), Hashing::Needed, retry_parsing, slots.clone(), &self.permit).await?;
+                self.intake.read(source.clone(), hashing, retry_parsing, slots.clone(), &self.permit).await?;
             assert_eq!(reparsed_hash, identity.body_hash, "the hash of a body must not depend on the time limits");
             // Other limits may let in events of other apps. The quota was charged already.
             authorization::check_scope(&reparsed, self.permit.allowance())?;

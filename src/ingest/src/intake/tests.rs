@@ -474,32 +474,6 @@ async fn typed_events_are_checked_and_a_retry_has_the_time_limits_of_the_first_a
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_released_calls_for_a_table_give_the_same_receipt_and_hash_as_the_single_call() {
-    let site = Site::new();
-    let table = format!("app,time,took_ms,status\na,2261-01-01T00:00:00Z,1,200\na,soon,1,200\nb,{NOON_MS},1,500\n");
-    let sent = || {
-        let bytes = Bytes::from(table.clone());
-        let mut permit = permit();
-        permit.grow(bytes.len()).unwrap();
-        (
-            Sent { declared: Declared::Table, encoding: Encoding::Identity, bytes, mapping: None, is_strict: false },
-            permit,
-        )
-    };
-    let producer = || Some((ProducerId::new("p").unwrap(), Sequence(1)));
-    let (first, permit) = sent();
-    let (body, permit, mut translation) = site.intake.translate(first, permit).await.unwrap();
-    let mut released = site.intake.accept(body.unwrap(), producer(), permit).await.unwrap();
-    site.intake.translate_back(&mut translation, &mut released).await;
-    assert_eq!(released.rejections.listed, [(2, Reason::TimestampInFuture), (3, Reason::BadTimestamp)]);
-
-    let (retry, permit) = sent();
-    let (receipt, _) = site.intake.detect_and_submit(retry, None, None, producer(), permit).await.unwrap();
-    assert_eq!((released.accepted, receipt.accepted, receipt.duplicate), (1, 0, 1));
-    assert_eq!(receipt.rejections.listed, released.rejections.listed);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_request_that_is_too_large_only_with_its_details_is_rejected() {
     // Each event takes 255 bytes of its partition's batch, and 3 more for its details.
     let apps = (0..).map(|app| format!("{app:0250}")).filter(|app| slot_of(app).is_multiple_of(PARTITIONS));

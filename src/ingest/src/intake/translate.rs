@@ -1,21 +1,18 @@
 //! Detects the format of whatever a client has sent, and submits its events.
 
 use super::source::{Converted, Native, Source, catching_panics};
-use super::{Error, Intake, Receipt, Submission};
+use super::{Deduplication, Error, Intake, Receipt};
 use crate::admission::Permit;
+use crate::body;
 use crate::body::{Body, DecompressError};
-use crate::request::check_size;
-use crate::{authorization, body};
 use bytes::Bytes;
-use hourmark_model::domain::{EventTime, ProducerId, RouteKind, Sequence};
-use hourmark_model::format::Batch;
+use hourmark_model::domain::{EventTime, RouteKind};
 use hourmark_readers::BYTE_ORDER_MARK;
 use hourmark_readers::{
-    Clock, Encoded, Encoding, Format, HELD_BYTES_MAX, Mapping, OptionStyle, Options, PARQUET_MAGIC, Plan,
-    REJECTIONS_LISTED_MAX, Rejections, compression_of, has_own_names, recognise,
+    Clock, Encoding, Format, HELD_BYTES_MAX, Mapping, OptionStyle, Options, PARQUET_MAGIC, Plan, compression_of,
+    has_own_names, recognise,
 };
 use memchr::memmem::Finder;
-use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 /// The start of a body in which the names of the usual events are looked for.
@@ -100,16 +97,6 @@ pub struct Translation {
     pub hint: Option<String>,
     /// See [`Body::is_strict`].
     pub is_strict: bool,
-    origin: Option<Box<OriginalBody>>,
-}
-
-/// What [`Intake::translate`] has made a batch of.
-#[derive(Debug)]
-struct OriginalBody {
-    converted: Converted,
-    rejections: Rejections,
-    /// The name of the request's API key.
-    key: Option<String>,
 }
 
 /// A body whose format is known.
@@ -122,33 +109,21 @@ type Detection = (Detected, Permit, Translation);
 
 impl Intake {
     /// Like [`Intake::submit`] for a body in any format. `weight_field`: the field with the weight of each event, if they are sampled.
-    ///
-    /// `options` take the place of [`Sent::mapping`].
+    /// `route_kind`: what the routes of a native body or a batch are.
     pub async fn detect_and_submit(
-        &self,
-        sent: Sent,
-        options: Option<Box<Options>>,
-        weight_field: Option<String>,
-        producer: Option<(ProducerId, Sequence)>,
-        permit: Permit,
-    ) -> Result<(Receipt, Translation), Error> {
-        self.detect_and_submit_as(RouteKind::Raw, sent, options, weight_field, producer, permit).await
-    }
-
-    /// Like [`Intake::detect_and_submit`]. `route_kind`: what the routes of a native body or a batch are. Not part of the stable interface.
-    #[doc(hidden)]
-    pub async fn detect_and_submit_as(
         &self,
         route_kind: RouteKind,
         sent: Sent,
         options: Option<Box<Options>>,
         weight_field: Option<String>,
-        producer: Option<(ProducerId, Sequence)>,
+        deduplication: Deduplication,
         permit: Permit,
     ) -> Result<(Receipt, Translation), Error> {
         if weight_field.is_some() && sent.declared == Declared::Format(Format::Batch) {
             return Err(Error::Unread(FIELDS_OF_BATCH.to_owned()));
         }
+        let fixed_app = options.as_ref().and_then(|options| options.mapping.fixed_app.clone());
+        let (sent, permit, identity) = self.identify(sent, deduplication, fixed_app, permit).await?;
         let (detected, mut permit, translation) = self.detect(sent, options, permit).await?;
         let source: Arc<dyn Source> = match detected {
             Detected::Native(mut body) => {
@@ -159,7 +134,7 @@ impl Intake {
                 Arc::new(Converted { layout: layout.with_weights(weight_field.as_deref()), lines })
             }
         };
-        let receipt = self.submit(Submission { source, producer, is_strict: translation.is_strict }, permit).await?;
+        let receipt = self.begin(source, identity, translation.is_strict, permit).await?.deliver().await?;
         Ok((receipt, translation))
     }
 
@@ -213,7 +188,7 @@ impl Intake {
             })?;
         permit.shrink(sent.bytes.len());
         self.shared.metrics.bytes.inc_by(sent.bytes.len() as u64);
-        let translation = Translation { read_as: plan.describe(), is_strict: sent.is_strict, ..Translation::default() };
+        let translation = Translation { read_as: plan.describe(), hint: None, is_strict: sent.is_strict };
         Ok((Detected::Converted(Converted { layout: plan.layout, lines }), permit, translation))
     }
 
@@ -226,64 +201,6 @@ impl Intake {
             self.shared.metrics.rejections.add("", "unreadable_body", lines);
         }
         error
-    }
-}
-
-/// The released way to send other formats, in three calls. The server uses [`Intake::detect_and_submit`].
-impl Intake {
-    /// Converts a body to one for [`Intake::accept`], without the optional fields if it is not in the native format. The result is `None`
-    /// if the request is strict and has failed already. `permit` must have reserved the body's bytes.
-    pub async fn translate(&self, sent: Sent, permit: Permit) -> Result<(Option<Body>, Permit, Translation), Error> {
-        let (converted, permit, mut translation) = match self.detect(sent, None, permit).await? {
-            (Detected::Native(body), permit, translation) => return Ok((Some(body), permit, translation)),
-            (Detected::Converted(converted), permit, translation) => (converted, permit, translation),
-        };
-        let key = permit.allowance().key_name().map(str::to_owned);
-        let encode =
-            move || catching_panics(|| Ok((converted.layout.encode_without_details(&converted.lines), converted)));
-        let (Encoded { batch, mut rejections, .. }, converted) =
-            self.shared.workers.acquire(key.as_deref()).await.run(encode).await?;
-        permit.allowance().count_rejected_lines(rejections.count);
-        check_size(&batch)?;
-        let is_strict = translation.is_strict;
-        let has_failed = is_strict && rejections.count > 0;
-        if has_failed {
-            Batch::apps_of_own(&batch).try_for_each(|app| permit.allowance().check_app(app))?;
-        }
-        authorization::unname_others(&mut rejections, permit.allowance());
-        translation.origin = Some(Box::new(OriginalBody { converted, rejections, key }));
-        let body = Body { format: Format::Batch, encoding: Encoding::Identity, bytes: batch, is_strict };
-        Ok(((!has_failed).then_some(body), permit, translation))
-    }
-
-    /// Makes the receipt for the batch of [`Intake::translate`] one for the lines that it was made of.
-    pub async fn translate_back(&self, translation: &mut Translation, receipt: &mut Receipt) {
-        let Some(origin) = translation.origin.take() else { return };
-        self.count(&origin.rejections);
-        let of_batch = std::mem::take(&mut receipt.rejections);
-        receipt.rejections = match of_batch.count {
-            0 => origin.rejections,
-            _ => {
-                let worker = Box::pin(self.shared.workers.acquire(origin.key.as_deref())).await;
-                Box::pin(worker.run(move || origin.with(of_batch))).await
-            }
-        };
-    }
-}
-
-impl OriginalBody {
-    /// The refusals of the lines together with those of the batch, which name events by their places in it.
-    fn with(self, of_batch: Rejections) -> Rejections {
-        let places = self.converted.layout.places(&self.converted.lines);
-        let mut all = self.rejections;
-        let line = |place: u64| places.get((place as usize).wrapping_sub(1)).copied().unwrap_or(place);
-        let listed: BTreeMap<_, _> =
-            of_batch.listed.iter().map(|(place, reason)| (line(*place), *reason)).chain(all.listed).collect();
-        all.listed = listed.into_iter().take(REJECTIONS_LISTED_MAX).collect();
-        all.explained.extend(of_batch.explained.into_iter().map(|(place, message)| (line(place), message)));
-        all.explained.sort_unstable();
-        all.count += of_batch.count;
-        all
     }
 }
 
@@ -316,7 +233,7 @@ impl Sent {
         (
             Detected::Native(Body { format, encoding, bytes, is_strict }),
             permit,
-            Translation { hint, is_strict, ..Translation::default() },
+            Translation { read_as: None, hint, is_strict },
         )
     }
 

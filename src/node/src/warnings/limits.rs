@@ -77,7 +77,7 @@ fn warning_ms(lifetime_ms: u64) -> u64 {
 
 pub fn producers(count: u64, max: u64) -> Option<NearLimit> {
     let remedy = "use one producer ID for each process, and not for each request. Short-lived processes can send with \
-                  deduplicate=true instead, or be recycled less often";
+                  an Idempotency-Key instead, or be recycled less often";
     counted(
         Limit::Producers,
         count,

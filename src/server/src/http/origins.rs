@@ -13,8 +13,8 @@ use axum::response::{IntoResponse, Response};
 use std::net::IpAddr;
 
 /// Headers of requests and of answers that a page may use besides those that browsers always allow.
-const REQUEST_HEADERS: &str =
-    "authorization, content-type, content-encoding, if-none-match, hourmark-producer, hourmark-sequence, hourmark-app";
+const REQUEST_HEADERS: &str = "authorization, content-type, content-encoding, if-none-match, idempotency-key, hourmark-producer, \
+                               hourmark-sequence, hourmark-app";
 const ANSWER_HEADERS: &str = "etag, retry-after, hourmark-next, hourmark-as-of, hourmark-range, hourmark-cut, hourmark-overflowed, \
                               hourmark-from-buckets, hourmark-more";
 

@@ -3,9 +3,9 @@
 use super::description::{BadRequest, Call};
 use super::headers::Headers;
 use super::response::{self, Forbidden, ReceiptResponse};
-use super::{errors, receive};
+use super::{errors, parameters, receive};
 use crate::access::Caller;
-use crate::http::{Problem, flag, read_parameters};
+use crate::http::{Problem, read_parameters};
 use axum::extract::{Request, State};
 use axum::response::Response;
 use hourmark_ingest::intake::{Intake, Receipt, Sent, Translation};
@@ -25,7 +25,8 @@ struct Parameters {
     path = "/v1/calls",
     tag = "ingest",
     params(
-        ("deduplicate" = Option<bool>, Query, description = "Count a request only once if the same body is sent again"),
+        ("deduplicate" = Option<bool>, Query, description = "As for `/v1/events`"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, description = "Any text that is new for each request, such as a UUID. Identical requests with the same key count once"),
         ("Hourmark-Producer" = Option<String>, Header, min_length = 1, max_length = 256, example = "web-1", description = "An ID for the sender, 1 to 256 bytes"),
         ("Hourmark-Sequence" = Option<u64>, Header, format = "uint64", example = 1, description = "The request's sequence number. Never reuse a number for a different body, even after a restart"),
         ("Content-Encoding" = Option<String>, Header, description = "The compression of the body: gzip or zstd")
@@ -39,7 +40,7 @@ struct Parameters {
         (status = 413, description = "`too_large`: split the body into several requests", body = Problem, content_type = "application/problem+json"),
         (status = 415, description = "`unsupported_encoding`, or `unsupported_media_type` if the cluster does not store calls", body = Problem, content_type = "application/problem+json"),
         (status = 429, description = "`overloaded`, `over_quota`, `too_many_producers`: retry later", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`, `disk_full`, `clock_skew`: retry with the same sequence number", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`, `disk_full`, `clock_skew`: retry the same request", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub(super) async fn post_calls(State(intake): State<Intake>, Caller(key): Caller, request: Request) -> Response {
@@ -50,16 +51,13 @@ pub(super) async fn post_calls(State(intake): State<Intake>, Caller(key): Caller
 }
 
 async fn accept(intake: &Intake, request: Request) -> Result<Receipt, Problem> {
-    let deduplicate = flag("deduplicate", read_parameters::<Parameters>(request.uri())?.deduplicate.as_deref())?;
-    let Headers { declared, encoding, mut producer, length, .. } = Headers::of(request.headers())?;
+    let wish = parameters::deduplicate(read_parameters::<Parameters>(request.uri())?.deduplicate.as_deref())?;
+    let mut headers = Headers::of(request.headers())?;
+    // As with the query string of `/v1/events`, the parameter is a part of the request's identity.
+    let deduplication = headers.deduplication(wish, if wish.is_some() { "calls" } else { "plain calls" }.into());
+    let Headers { declared, encoding, length, .. } = headers;
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(Caller::of(request.extensions()).0);
     let bytes = receive::body(intake, length, request.into_body(), &mut permit).await?;
-    let mut sent = Sent { declared, encoding, bytes, mapping: None, is_strict: false };
-    if deduplicate && producer.is_none() {
-        let identity;
-        (sent, permit, identity) =
-            intake.identify_by_body(sent, "calls", permit).await.map_err(errors::deduplication)?;
-        producer = Some(identity);
-    }
-    intake.accept_calls(sent, producer, permit).await.map_err(errors::rejection)
+    let sent = Sent { declared, encoding, bytes, mapping: None, is_strict: false };
+    intake.accept_calls(sent, deduplication, permit).await.map_err(errors::rejection)
 }

@@ -17,8 +17,7 @@ use std::time::Duration;
 const OVERLOADED: &str = "overloaded";
 
 /// The advice for refusals after which some events may count.
-pub const RETRY_IS_SAFE: &str =
-    "it is safe to retry with the same Hourmark-Producer and Hourmark-Sequence, or if the request has deduplicate=true";
+pub const RETRY_IS_SAFE: &str = "it is safe to retry the same request if it has an Idempotency-Key, a sequence number or eight different response times";
 
 /// The advice for a body that is too large.
 pub const SPLIT_THE_BODY: &str = "split the body into several requests";
@@ -64,16 +63,6 @@ pub fn overloaded(error: Overloaded) -> Problem {
     }
     let detail = format!("{error}, and nothing was stored: retry later");
     Problem::new(StatusCode::TOO_MANY_REQUESTS, OVERLOADED, detail).retry_after(RETRY_AFTER)
-}
-
-/// The error response for an error of [`Intake::identify_by_body`].
-pub fn deduplication(error: Error) -> Problem {
-    if !matches!(error, Error::Unsupported(_)) {
-        return rejection(error);
-    }
-    let detail = "deduplicate=true requires feature level 4, and nothing was stored: run `hourmark status` to find the \
-                  nodes that need an upgrade";
-    Problem::unavailable(detail, RETRY_AFTER)
 }
 
 /// The error response for an error of [`Intake::submit`].

@@ -2,7 +2,7 @@
 
 use crate::http::Problem;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
-use hourmark_ingest::intake::Declared;
+use hourmark_ingest::intake::{Declared, Deduplication};
 use hourmark_model::domain::{ProducerId, RouteKind, Sequence};
 use hourmark_readers::Encoding;
 
@@ -13,6 +13,8 @@ pub struct Headers {
     pub encoding: Encoding,
     /// The producer, and the sequence that it gave to this request.
     pub producer: Option<(ProducerId, Sequence)>,
+    /// `Idempotency-Key`.
+    pub key: Option<Box<str>>,
     /// `Content-Length`.
     pub length: Option<usize>,
 }
@@ -26,8 +28,21 @@ impl Headers {
             route_kind: route_kind(headers),
             encoding: encoding(headers)?,
             producer: producer(headers)?,
+            key: key(headers)?,
             length,
         })
+    }
+
+    /// Returns how retries are recognized. `wish` is the parameter `deduplicate`, and `options` says how the body is parsed.
+    pub fn deduplication(&mut self, wish: Option<bool>, options: Box<str>) -> Deduplication {
+        match (self.producer.take(), self.key.take(), wish) {
+            (Some((producer, sequence)), ..) => Deduplication::Numbered(producer, sequence),
+            // The body stays a part of the identity, so a key that is used again by mistake drops no other events.
+            (None, Some(key), _) => Deduplication::ByBody(format!("{options}\n{key}").into()),
+            (None, None, Some(true)) => Deduplication::ByBody(options),
+            (None, None, Some(false)) => Deduplication::Off,
+            (None, None, None) => Deduplication::ByDistinctiveBody(options),
+        }
     }
 }
 
@@ -39,6 +54,7 @@ struct Header {
 
 static PRODUCER: Header = Header { title: "Hourmark-Producer", name: HeaderName::from_static("hourmark-producer") };
 static SEQUENCE: Header = Header { title: "Hourmark-Sequence", name: HeaderName::from_static("hourmark-sequence") };
+static KEY: Header = Header { title: "Idempotency-Key", name: HeaderName::from_static("idempotency-key") };
 
 fn ascii(value: &HeaderValue) -> Option<&str> {
     value.to_str().ok()
@@ -104,6 +120,14 @@ fn producer(headers: &HeaderMap) -> Result<Option<(ProducerId, Sequence)>, Probl
     let sequence = sequence.parse().ok().filter(|_| is_number);
     let sequence = sequence.ok_or_else(|| bad(&SEQUENCE, "must be an integer from 0 to 2^64 - 1"))?;
     Ok(Some((producer, Sequence(sequence))))
+}
+
+/// An empty key is usually a variable that is not set, and would make all equal bodies count once.
+fn key(headers: &HeaderMap) -> Result<Option<Box<str>>, Problem> {
+    match text(headers, &KEY)? {
+        Some("") => Err(Problem::bad_parameter(KEY.title, "must not be empty")),
+        key => Ok(key.map(Box::from)),
+    }
 }
 
 /// The value of a header that may be given once.

@@ -60,9 +60,9 @@ struct Api;
 
 /// Ingests events.
 ///
-/// The node responds once all accepted events are durable. With `Hourmark-Producer` and `Hourmark-Sequence`, a request
-/// is safe to retry on any node and is counted once. Without these headers or `deduplicate=true`, a retry may count the
-/// events twice.
+/// The node responds once all accepted events are durable. A request with an `Idempotency-Key`, or with
+/// `Hourmark-Producer` and `Hourmark-Sequence`, is safe to retry on any node and is counted once. So is a request without
+/// them if its body could hardly occur twice by chance, as with eight different response times.
 ///
 /// CSV, load test results, logs, traces and JSON with other field names are detected from the content.
 #[utoipa::path(
@@ -71,7 +71,7 @@ struct Api;
     tag = "ingest",
     params(
         ("errors_max" = Option<usize>, Query, maximum = 16384, description = "The maximum number of rejected lines to list. By default, up to 100 lines that fit into a response of 4 KB"),
-        ("deduplicate" = Option<bool>, Query, description = "Count a request only once if the same body is sent again with the same URL and content type within two hours, unless its partition has received 630,000 such requests since. For senders that cannot set `Hourmark-Sequence`"),
+        ("deduplicate" = Option<bool>, Query, description = "By default, a repeated body counts once only if it could hardly occur twice by chance. With `true`, every repeated body counts once. With `false`, each one counts. A body is remembered with its URL and content type for two hours, unless its partition has received 630,000 such requests since"),
         ("strict" = Option<bool>, Query, description = "Reject the whole request with status 400 if any line is invalid"),
         ("app" = Option<String>, Query, max_length = 256, description = "The field that contains the app name. Use a.b for a nested field"),
         ("fixed_app" = Option<String>, Query, max_length = 256, description = "The app name for all events. Use this instead of `app`"),
@@ -95,6 +95,7 @@ struct Api;
         ("success_field" = Option<String>, Query, max_length = 256, description = "The field that is false if a request has failed"),
         ("trace_id_field" = Option<String>, Query, max_length = 256, description = "The field that contains the trace ID"),
         ("error_message_field" = Option<String>, Query, max_length = 256, description = "The field that contains the message of a failure"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, description = "Any text that is new for each request, such as a UUID. Identical requests with the same key count once"),
         ("Hourmark-Producer" = Option<String>, Header, min_length = 1, max_length = 256, example = "web-1", description = "An ID for the sender, 1 to 256 bytes"),
         ("Hourmark-Sequence" = Option<u64>, Header, format = "uint64", example = 1, description = "The request's sequence number. Never reuse a number for a different body, even after a restart"),
         ("Content-Encoding" = Option<String>, Header, description = "The compression of the body: gzip or zstd")
@@ -117,7 +118,7 @@ struct Api;
         (status = 413, description = "`too_large`: split the body into several requests", body = Problem, content_type = "application/problem+json"),
         (status = 415, description = "`unsupported_media_type` or `unsupported_encoding`", body = Problem, content_type = "application/problem+json"),
         (status = 429, description = "`overloaded`, `over_quota`, `too_many_apps`, `too_many_producers`: retry later", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`, `disk_full`, `clock_skew`: the events may or may not be stored, so retry with the same sequence number", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`, `disk_full`, `clock_skew`: the events may or may not be stored, so retry the same request", body = Problem, content_type = "application/problem+json")
     )
 )]
 fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Output = Response> + Send + use<> {
@@ -145,26 +146,17 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
 async fn accept(
     intake: &Intake,
     allowance: RequestQuota,
-    Parameters { is_strict, deduplicate, options, weight_field, .. }: Parameters,
-    headers: Headers,
+    Parameters { is_strict, deduplicate, query, options, weight_field, .. }: Parameters,
+    mut headers: Headers,
     body: axum::body::Body,
 ) -> Result<(Receipt, Translation), Problem> {
-    let Headers { declared, route_kind, encoding, mut producer, length } = headers;
+    let deduplication = headers.deduplication(deduplicate, query);
+    let Headers { declared, route_kind, encoding, length, .. } = headers;
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(allowance);
     let bytes = receive::body(intake, length, body, &mut permit).await?;
-    let mut sent = Sent { declared, encoding, bytes, mapping: None, is_strict };
-    if let Some(query) = deduplicate.filter(|_| producer.is_none()) {
-        let fixed_app = options.as_ref().and_then(|options| options.mapping.fixed_app.clone());
-        let first_app = |body: &[u8]| fixed_app.or_else(|| hourmark_ingest::intake::first_app_id(body));
-        let bytes_max = intake.settings().body_bytes_max;
-        let identity;
-        (sent, permit, identity) = Box::pin(intake.identify_with_home(sent, &query, bytes_max, permit, first_app))
-            .await
-            .map_err(errors::deduplication)?;
-        producer = Some(identity);
-    }
+    let sent = Sent { declared, encoding, bytes, mapping: None, is_strict };
     intake
-        .detect_and_submit_as(route_kind, sent, options, weight_field, producer, permit)
+        .detect_and_submit(route_kind, sent, options, weight_field, deduplication, permit)
         .await
         .map_err(errors::rejection)
 }

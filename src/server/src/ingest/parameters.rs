@@ -26,8 +26,9 @@ pub struct Parameters {
     /// The number of rejected lines to list; `None` for the default.
     pub errors_max: Option<usize>,
     pub is_strict: bool,
-    /// With `deduplicate=true`, the query string, which is a part of the request's identity.
-    pub deduplicate: Option<Box<str>>,
+    pub deduplicate: Option<bool>,
+    /// The query string, which is a part of the request's identity.
+    pub query: Box<str>,
     /// `None` if none of them is given.
     pub options: Option<Box<Options>>,
     /// Not one of the options, because a native body with weights needs no detection.
@@ -85,12 +86,11 @@ impl Parameters {
         let errors_max = errors_max.transpose()?;
         let is_strict = given.strict.as_deref().map_or(Ok(false), str::parse);
         let is_strict = is_strict.map_err(|_| Problem::bad_parameter("strict", "must be true or false"))?;
-        let deduplicate = flag("deduplicate", given.deduplicate.as_deref())?;
-        let deduplicate = deduplicate.then(|| Box::from(query));
+        let deduplicate = deduplicate(given.deduplicate.as_deref())?;
         let weight_field = field("weight_field", given.weight_field.clone())?;
         let options = given.options(&repeatable)?;
         let options = (!options.is_empty()).then(|| Box::new(options));
-        Ok(Parameters { errors_max, is_strict, deduplicate, options, weight_field })
+        Ok(Parameters { errors_max, is_strict, deduplicate, query: query.into(), options, weight_field })
     }
 }
 
@@ -165,6 +165,11 @@ impl RawParameters {
             voice: OptionStyle::Parameters,
         })
     }
+}
+
+/// Reads the parameter `deduplicate`, whose absence differs from both of its values.
+pub fn deduplicate(text: Option<&str>) -> Result<Option<bool>, Problem> {
+    text.map(|text| flag("deduplicate", Some(text))).transpose()
 }
 
 fn field(parameter: &str, name: Option<String>) -> Result<Option<String>, Problem> {

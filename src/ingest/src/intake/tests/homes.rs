@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::BodyHomes::{self, Own, Shared, Upgraded};
+use crate::intake::body_identity::first_app_id;
 use std::sync::atomic::Ordering;
 
 async fn send_body(site: &Site, homes: BodyHomes, body: &str) -> Result<Receipt, Error> {
@@ -13,8 +14,8 @@ async fn send_body(site: &Site, homes: BodyHomes, body: &str) -> Result<Receipt,
         mapping: None,
         is_strict: false,
     };
-    let (_, _, (producer, sequence)) = site.intake.identify_by_body(sent, "", permit()).await?;
-    site.send_as(body, Some((producer.as_str(), sequence.0))).await
+    let by_body = Deduplication::ByBody("".into());
+    Ok(site.intake.detect_and_submit(RouteKind::Raw, sent, None, None, by_body, permit()).await?.0)
 }
 
 #[tokio::test(start_paused = true)]

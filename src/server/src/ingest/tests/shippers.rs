@@ -56,9 +56,72 @@ async fn with_deduplicate_a_request_is_identified_by_its_body_and_its_parameters
     assert_eq!(counts(&path, &[("Content-Encoding", "gzip")], gzip(&record("a"))).await, (0, 1));
     assert_eq!(counts(&path, &[], record("b").into()).await, (1, 0), "the same event from another host");
     assert_eq!(counts(&path.replace("app=service", "app=host"), &[], record("b").into()).await, (1, 0));
-    assert_eq!(counts(MAPPED, &[], record("a").into()).await, (1, 0), "it is opt-in");
+    assert_eq!(counts(MAPPED, &[], record("a").into()).await, (1, 0), "one coarse event can occur twice");
     let numbered = [("Hourmark-Producer", "p"), ("Hourmark-Sequence", "1")];
     assert_eq!(counts(&path, &numbered, record("a").into()).await, (1, 0), "a sequence number takes precedence");
+}
+
+/// Returns whether the second of two equal requests is a duplicate.
+async fn counts_once(path: &str, headers: &[(&str, &str)], body: String) -> bool {
+    let site = Site::new();
+    let first = site.post_to(path, headers, body.clone()).await.json();
+    let second = site.post_to(path, headers, body).await.json();
+    assert!(first["accepted"].as_u64() > Some(0) && first["rejected"] == 0, "{first}");
+    assert!([&second["accepted"], &second["duplicate"]].contains(&&first["accepted"]), "{second}");
+    second["accepted"] == 0
+}
+
+/// Returns lines whose time after 10:00, response time and trace ID come from their number.
+fn events(count: u32, values: impl Fn(u32) -> (f64, f64, u32)) -> String {
+    let line = |number| {
+        let (seconds, response_time, trace) = values(number);
+        let trace = if trace == 0 { String::new() } else { format!(r#","trace_id":"{trace:032x}""#) };
+        let time = format!("2026-03-01T10:00:{seconds:06.3}Z");
+        format!(r#"{{"app_id":"a{}","timestamp":"{time}","response_time_ms":{response_time}{trace}}}"#, number % 5)
+            + "\n"
+    };
+    (1..=count).map(line).collect()
+}
+
+#[tokio::test]
+async fn a_plain_request_counts_once_only_if_its_body_could_hardly_occur_twice() {
+    for (what, body, is_distinctive) in [
+        ("eight response times", events(8, |n| (0.0, n.into(), 0)), true),
+        ("seven response times", events(700, |n| (0.0, (n % 7).into(), 0)), false),
+        ("eight traces", events(8, |n| (0.0, 5.0, n)), true),
+        ("the calls of one trace", events(50, |_| (0.25, 5.0, 1)), false),
+        ("eight fine timestamps", events(8, |n| (f64::from(n) / 100.0, 5.0, 0)), true),
+        ("a health check in every second", events(50, |n| (n.into(), 0.0, 0)), false),
+        ("one event with everything", events(1, |_| (0.25, 5.125, 1)), true),
+        ("one event without a trace", events(1, |_| (0.25, 5.125, 0)), false),
+        ("one event in whole seconds", events(1, |_| (0.0, 5.125, 1)), false),
+    ] {
+        assert_eq!(counts_once("/v1/events", &[], body.clone()).await, is_distinctive, "{what}");
+        assert!(!counts_once("/v1/events?deduplicate=false", &[], body.clone()).await, "{what}");
+        assert!(counts_once("/v1/events?deduplicate=false", &[("Idempotency-Key", "1")], body).await, "{what}");
+    }
+    let table: String = (1..=8).map(|ms| format!("a,2026-03-01T10:00:00Z,{ms}\n")).collect();
+    assert!(counts_once("/v1/events", &[("content-type", "text/csv")], format!("app,time,latency_ms\n{table}")).await);
+}
+
+#[tokio::test]
+async fn only_a_duplicate_that_the_client_has_not_asked_for_names_the_way_out() {
+    let site = Site::new();
+    for (path, has_advice) in [("/v1/events", true), ("/v1/events?deduplicate=true", false)] {
+        let post = async || site.post_to(path, &[], events(8, |n| (0.0, n.into(), 0))).await.json();
+        assert!(post().await["warnings"].is_null());
+        assert_eq!(post().await["warnings"].to_string().contains("deduplicate=false"), has_advice);
+    }
+}
+
+#[tokio::test]
+async fn an_idempotency_key_tells_equal_bodies_apart_and_never_drops_another_body() {
+    let site = Site::new();
+    let post = async |key, host| site.post_to(MAPPED, &[("Idempotency-Key", key)], record(host)).await;
+    for (key, host, accepted) in [("1", "a", 1), ("1", "a", 0), ("2", "a", 1), ("2", "b", 1), ("2", "a", 0)] {
+        assert_eq!(post(key, host).await.json()["accepted"], accepted, "{key} {host}");
+    }
+    assert_eq!(post("", "a").await.refusal(), (400, "bad_parameter".to_owned()));
 }
 
 #[tokio::test]
