@@ -50,6 +50,9 @@ pub struct Config {
     /// How long a node with an empty directory and no `join` waits for calls from another cluster, before the node creates its own cluster.
     /// With `None`, the default, the node also ignores such calls later.
     pub founding_wait: Option<Duration>,
+    /// Whether a node with an empty directory and no `join` creates its own cluster only once the directory has [`crate::INIT_FILE`].
+    /// Default: no.
+    pub needs_init: bool,
     /// The `host:port` of members of the cluster to join. With an empty list and an empty data directory, the node creates a new cluster. A
     /// node that already belongs to a cluster asks these members whether they belong to the same cluster.
     pub join: Vec<String>,
@@ -124,6 +127,7 @@ impl Default for Config {
             tls: None,
             join_token: None,
             founding_wait: None,
+            needs_init: false,
             join: Vec::new(),
             is_restored: false,
             wait_for_all: Duration::ZERO,

@@ -62,6 +62,8 @@ pub use config::{Build, Config};
 #[doc(hidden)]
 pub use control::replication::{FactorChange, Replication, Zone};
 pub use error::Error;
+pub use membership::alone::INIT_FILE;
+pub use membership::identity::IDENTITY_FILE;
 pub use membership::protection::{AUDIT_RECORDS_MAX, AuditRecord, JoinToken};
 pub use membership::state::SLOTS;
 pub use partition::{AppendError, Appended, ReadError, Replica};

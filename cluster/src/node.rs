@@ -146,29 +146,14 @@ impl Node {
     }
 
     /// Records that a node of another cluster has called this node as a member. If this node has created its own cluster, that was probably
-    /// a mistake, made while the nodes of the real cluster were unreachable.
+    /// a mistake, made while the nodes of the real cluster were unreachable. The node then stops serving clients permanently, unless the
+    /// operator has confirmed its cluster.
     pub fn note_call(&self, cluster: ClusterId) {
         // One node may have joined before the first call. In a larger cluster, the caller is more likely to be in the wrong cluster.
-        if self.config().join.is_empty() && (1..=2).contains(&self.state().nodes.len()) {
-            self.note_conflict(cluster);
-        }
-    }
-
-    /// Stops serving clients permanently, because this node should be in another cluster. Does nothing if the operator has confirmed this
-    /// node's cluster.
-    pub fn note_conflict(&self, cluster: ClusterId) {
-        if self.config().founding_wait.is_some() && self.conflict.note(cluster) {
+        let is_suspect = self.config().join.is_empty() && (1..=2).contains(&self.state().nodes.len());
+        if is_suspect && self.config().founding_wait.is_some() && self.conflict.note(cluster) {
             self.spawn("conflict", conflict::store(self.environment().clone(), cluster));
         }
-    }
-
-    /// Returns the addresses of `--join` that no node of this cluster has.
-    pub fn unknown_addresses(&self) -> Vec<&str> {
-        let state = self.state();
-        let is_known = |address: &str| {
-            address == self.address.cluster || state.nodes.values().any(|node| node.address.cluster == address)
-        };
-        self.config().join.iter().map(String::as_str).filter(|address| !is_known(address)).collect()
     }
 
     /// Returns this node's progress with keys, known nodes and certificates, for its reports.

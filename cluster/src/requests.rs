@@ -233,7 +233,7 @@ async fn answer_join(
     // A peer without a certificate has passed the gate only if plain text is allowed, and then needs no proof.
     let is_proved =
         |id| certificate.as_ref().is_none_or(|it| node.trust.may_speak_as(Identity { cluster, node: id }, it));
-    let is_stray = node.conflict.reason().is_some() && !cluster_base::planted::has("stray-node-admits");
+    let is_stray = node.conflict.reason().is_some();
     Some(match envelope::decode::<JoinRequest>(header).ok()? {
         JoinRequest::Enter { .. } | JoinRequest::Nodes { .. } if is_stray => JoinResponse::Stray,
         JoinRequest::Enter { entry, node: new } => admission::answer(node, header, entry, new, certificate).await,

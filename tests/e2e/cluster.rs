@@ -76,6 +76,24 @@ fn all_nodes_killed_at_once_come_back_with_everything() {
 }
 
 #[test]
+fn the_first_acknowledgement_of_three_founders_survives_the_loss_of_the_first_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut nodes = ["a", "b", "c"].map(|name| (name, Node::new(directory.path(), name, None, &[])));
+    // The node with the first address creates the cluster.
+    nodes.sort_by_key(|(_, node)| node.cluster.clone());
+    let founders = nodes.each_ref().map(|(_, node)| node.cluster.clone()).join(",");
+    for (_, node) in &mut nodes {
+        node.set("--join", &founders);
+        node.launch();
+    }
+    nodes[0].1.post_surely("test", 0, &event("a", T, "1"));
+    nodes.iter_mut().for_each(|(_, node)| _ = node.signal("KILL"));
+
+    nodes[1..].iter_mut().for_each(|(_, node)| _ = node.launch());
+    assert_eq!(nodes[1].1.query("/v1/apps/a/summary")["count"], 1);
+}
+
+#[test]
 fn deduplicate_counts_a_body_once_across_nodes_and_restarts() {
     let mut cluster = three();
     // Retries after a 503, as a log shipper does.
@@ -94,7 +112,7 @@ fn deduplicate_counts_a_body_once_across_nodes_and_restarts() {
     for _ in 0..2 {
         assert_eq!(cluster.nodes[0].post(&[], event("plain", T, "1")).unwrap().body["accepted"], 1);
     }
-    assert_eq!(count(&cluster.nodes[1], "plain"), 2, "without the parameter, the same body counts again");
+    assert_eq!(count(&cluster.nodes[1], "plain"), 2, "without the parameter, one coarse event counts again");
 
     // One node restarts from its store, the others from their logs.
     for (node, signal) in cluster.nodes.iter_mut().zip(["TERM", "KILL", "KILL"]) {

@@ -1,6 +1,6 @@
 //! A node that starts on an empty directory, because its volume is not mounted.
 
-use crate::support::{Answer, Node, event, eventually, hourmark, single, three};
+use crate::support::{Node, event, eventually, hourmark, single, three};
 use std::fs;
 
 #[test]
@@ -83,26 +83,6 @@ fn an_empty_first_node_stays_silent_and_admits_nobody_until_its_operator_decides
         stray.start();
         eventually("a serving node", || (statuses(stray) == [200; 2]).then_some(()));
     }
-}
-
-#[test]
-fn a_node_that_has_joined_an_empty_first_node_falls_silent_with_it_when_the_real_nodes_return() {
-    let mut cluster = three();
-    cluster.nodes.iter_mut().for_each(|node| _ = node.signal("TERM"));
-    fs::remove_dir_all(cluster.directory.path().join("n1")).unwrap();
-    cluster.nodes[0].set("--founding-wait", "1s");
-    cluster.nodes[0].start();
-    let addresses = cluster.nodes.iter().map(|node| node.cluster.as_str()).collect::<Vec<_>>().join(",");
-    let mut joiner = Node::new(cluster.directory.path(), "n4", Some(&addresses), &["--founding-wait", "1s"]);
-    joiner.start();
-
-    cluster.nodes[1..].iter_mut().for_each(Node::start);
-    let body = event("shop", "2026-03-01T10:15:03Z", "1");
-    for node in [&cluster.nodes[0], &joiner] {
-        let is_conflict = |response: &Answer| response.body.to_string().contains("belongs to another cluster");
-        assert_eq!(eventually("the conflict", || node.post(&[], &body).filter(is_conflict)).status, 503);
-    }
-    cluster.nodes[1].post_surely("test", 0, &body);
 }
 
 #[test]

@@ -20,6 +20,10 @@ impl Cluster {
         if let Some(reason) = self.conflict() {
             return Err(reason);
         }
+        if self.node.context.awaits_founders() {
+            let missing = self.missing_founders().map(|missing| format!("; {missing}")).unwrap_or_default();
+            return Err(format!("the cluster is still forming: writes wait until its founders hold replicas{missing}"));
+        }
         if !self.node.context.log.accepts_appends() {
             return Err(
                 "the disk is full or too many files are open, so writes are rejected; lower the retention, erase \
@@ -99,7 +103,7 @@ impl Cluster {
             {
                 return Err(format!("this node's replica of partition {} has not caught up yet", partition.id));
             }
-            // The first node of a new cluster must not get writes while it has the only copy.
+            // A single node that others have joined must not be stopped while it has the only copy.
             let running = state.placement.get(&partition.id).into_iter().flatten().filter(|id| self.is_alive(**id));
             if partition.voters == [own] && running.count() > 1 {
                 return Err(format!("partition {} has no second replica yet", partition.id));
@@ -117,7 +121,7 @@ impl Cluster {
     }
 
     /// Checks that this node has the current metadata, and votes in the metadata group if it should.
-    fn check_metadata(&self) -> Result<(), String> {
+    pub fn check_metadata(&self) -> Result<(), String> {
         let own = self.node_id();
         let wanted = controller::wanted(&self.node.state(), GroupId::METADATA);
         let should_vote = wanted.is_some_and(|wanted| wanted.voters.contains(&own));

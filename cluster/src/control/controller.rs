@@ -62,7 +62,7 @@ pub async fn decide(node: Arc<Node>) {
         if !replace(&node, &mut silence, &mut newcomer_since).await {
             place(&node).await;
         }
-        if rounds % ROUNDS_PER_HANDOVER == 0 {
+        if rounds % ROUNDS_PER_HANDOVER == 0 && !node.context.awaits_founders() {
             balance(&node, &reports, &readiness).await;
         }
     }

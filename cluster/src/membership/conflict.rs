@@ -1,8 +1,8 @@
 //! Remembers that a node has probably created its cluster by mistake: the file `conflict`.
 //!
-//! A first node that starts without its disk creates a new cluster, unless the other nodes call it in time. Their later calls are the only
-//! evidence of the mistake, and these calls end when the real cluster replaces or removes the node. So the evidence is stored until an
-//! operator either moves the directory aside, or starts the node once with `--founding-wait off`.
+//! A node on loopback needs no `hourmark init`. If it starts without its directory, it creates a new cluster, unless the other nodes call
+//! it in time. Their later calls are the only evidence of the mistake, and these calls end when the real cluster replaces or removes the
+//! node. So the evidence is stored until an operator either moves the directory aside, or starts the node once with `--founding-wait off`.
 
 use super::file::{self, Kind};
 use crate::config::Config;
@@ -17,7 +17,7 @@ const KIND: Kind = Kind { path: "conflict", magic: *b"HMCF", version: 1 };
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The other cluster that has called this node as its member, or that this node was meant to join.
+/// The other cluster that has called this node as its member.
 #[derive(Debug, Default)]
 pub struct Conflict(OnceLock<ClusterId>);
 
@@ -27,7 +27,7 @@ impl Conflict {
         if config.founding_wait.is_none() {
             return clear(environment).await;
         }
-        if let Some(cluster) = file::read(environment, KIND).await?.filter(|_| !is_forgetful()) {
+        if let Some(cluster) = file::read(environment, KIND).await? {
             self.note(cluster);
         }
         Ok(())
@@ -47,7 +47,7 @@ impl Conflict {
         let cluster = self.0.get()?;
         // This node may also be a healthy single-node cluster whose address the callers once knew, so that case comes first.
         Some(format!(
-            "nodes of cluster {cluster} have connected to this node or are listed in --join, but its data belongs to another \
+            "nodes of cluster {cluster} have connected to this node, but its data belongs to another \
              cluster. If this node is meant to be a separate cluster, keep this directory, and restart the node with \
              --founding-wait off. If it is meant to be one of them, check --data-dir and that its disk is mounted. \
              Only if its data from their cluster is lost, move this directory aside (it contains the events accepted \
@@ -72,8 +72,4 @@ async fn clear(environment: &Environment) -> io::Result<()> {
         removed => removed.and_then(|()| disk.sync_directory("".as_ref())),
     };
     environment.tasks.blocking(remove).await
-}
-
-fn is_forgetful() -> bool {
-    cluster_base::planted::has("forgets-conflict")
 }

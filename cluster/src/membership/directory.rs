@@ -6,7 +6,6 @@ use super::machine::{self, Stored};
 use crate::config::Config;
 use crate::error::Error;
 use cluster_base::environment::{Disk, Environment};
-use cluster_base::{ClusterId, NodeId};
 use std::io;
 use std::path::Path;
 
@@ -69,11 +68,7 @@ fn data_of_a_node(disk: &dyn Disk, config: &Config) -> io::Result<Option<String>
 }
 
 fn belong_together(identity: Enrollment, metadata: &Stored) -> Result<(), Error> {
-    let own: (ClusterId, NodeId) = match identity {
-        Enrollment::Founding { cluster } => (cluster, NodeId(1)),
-        Enrollment::Entered { cluster, node } | Enrollment::Member { cluster, node } => (cluster, node),
-        Enrollment::Entering { .. } => return Ok(()),
-    };
+    let Some(own) = identity.member() else { return Ok(()) };
     // Before the first entry is applied, the metadata names no cluster.
     let cluster = metadata.state.cluster.as_ref().map_or(own.0, |cluster| cluster.id);
     match (cluster, metadata.node) {

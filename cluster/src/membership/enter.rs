@@ -3,13 +3,12 @@
 use super::command::NodeAddress;
 use super::founding::NewNode;
 use super::founding_responder::FoundingResponder;
-use super::join::{JoinRequest, JoinResponse, ask, cluster_at};
+use super::join::{JoinRequest, JoinResponse, ask};
 use crate::config::Config;
 use crate::transport::{Gate, Identity, try_certificates};
 use cluster_base::LOST_MAJORITY_ADVICE;
 use cluster_base::environment::{Backoff, Environment};
 use cluster_base::{ClusterId, Host, NodeId, Secret};
-use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -62,12 +61,6 @@ pub async fn enter(
     let mut agreed_since = None;
     loop {
         let mut wait = backoff.next_wait();
-        if let Err(reason) = check_one_cluster(environment, config, answering.gate(), &node.cluster).await {
-            host.starting(&reason);
-            log_if_changed(reason, started.elapsed(), &mut last_logged);
-            sleep(wait).await;
-            continue;
-        }
         let begun = Instant::now();
 
         // Ask every other node. Admission by one member is enough.
@@ -120,25 +113,6 @@ pub async fn enter(
             }
             None => sleep(wait).await,
         }
-    }
-}
-
-/// Checks that the nodes of `--join` do not belong to different clusters. One of the clusters would come from a node that has started
-/// without its disk, and that its real cluster has not called yet. This node cannot tell which cluster is the real one.
-async fn check_one_cluster(environment: &Environment, config: &Config, gate: &Gate, own: &str) -> Result<(), String> {
-    let others: Vec<&String> = config.join.iter().filter(|address| *address != own).collect();
-    if others.len() < 2 || cluster_base::planted::has("stray-node-admits") {
-        return Ok(());
-    }
-    let responses = others.iter().map(|address| cluster_at(environment, gate, address, config.startup_reply_timeout()));
-    let responses = others.iter().zip(join_all(responses).await);
-    let clusters: BTreeMap<_, _> = responses.filter_map(|(address, cluster)| Some((cluster?, *address))).collect();
-    match Vec::from_iter(clusters.into_values())[..] {
-        [one, other, ..] => Err(format!(
-            "{one} and {other} belong to different clusters; check that both have their data directories, or list only \
-             the nodes of one cluster in --join"
-        )),
-        _ => Ok(()),
     }
 }
 
@@ -253,32 +227,4 @@ fn needs_token(config: &Config, address: &str) -> String {
         None => "requires a join token",
     };
     format!("the cluster at {address} {why}; create a token with `hourmark join-token` and pass it with --join-token")
-}
-
-/// Waits for calls from the nodes of an existing cluster, before this node creates its own cluster. Such calls mean that this node was a
-/// member and has lost its directory. In a new cluster, this node would accept events that the real cluster never sees.
-pub async fn check_nobody_calls(answering: &FoundingResponder, wait: Duration, host: &dyn Host) -> Result<(), String> {
-    host.starting("checking that this node is not a member of an existing cluster before creating a new one");
-    let until = Instant::now() + wait;
-    while Instant::now() < until {
-        sleep(RETRY_MIN).await;
-        if let Some(cluster) = answering.node().called_by {
-            return Err(still_called(&format!("nodes of cluster {cluster}"), "restart this node"));
-        }
-        if answering.has_turned_a_node_away() {
-            let start = "restart this node with matching certificates and";
-            return Err(still_called("nodes with different TLS settings", start));
-        }
-    }
-    Ok(())
-}
-
-/// Returns the advice for a new node without `--join` that another cluster calls as its member. `start` says how to restart the node.
-fn still_called(callers: &str, start: &str) -> String {
-    format!(
-        "{callers} are connecting to this node, but its data directory does not belong to their cluster. Check \
-         --data-dir and that its disk is mounted. If this node's data is lost, {start} with --join set to one of those \
-         nodes, then remove the old node with `hourmark remove --force`. To create a separate cluster, start with \
-         --founding-wait off"
-    )
 }

@@ -63,7 +63,7 @@ impl NewNode {
                 ));
             }
             if other.nodes.len() == 1 {
-                return Err(format!("{address} is about to create the cluster"));
+                return Err(format!("{address} has no --join, and has not created its cluster yet; see its log"));
             }
             if other.nodes != self.nodes {
                 let (own, theirs) = (list(&self.nodes), list(&other.nodes));

@@ -6,7 +6,10 @@ use cluster_base::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::io;
 
-const KIND: Kind = Kind { path: "identity", magic: *b"HMID", version: 1 };
+/// The name of the file in the data directory.
+pub const IDENTITY_FILE: &str = "identity";
+
+const KIND: Kind = Kind { path: IDENTITY_FILE, magic: *b"HMID", version: 1 };
 
 /// How far the node of a data directory has come in joining or creating a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +38,22 @@ pub enum Enrollment {
         /// The node.
         node: NodeId,
     },
+    /// Like `Member`, for the first node of a cluster whose other founders hold no replicas yet.
+    Founder {
+        /// The cluster.
+        cluster: ClusterId,
+    },
+}
+
+impl Enrollment {
+    /// Returns the cluster and the node's number in it, once they are decided.
+    pub fn member(self) -> Option<(ClusterId, NodeId)> {
+        match self {
+            Enrollment::Founding { cluster } | Enrollment::Founder { cluster } => Some((cluster, NodeId(1))),
+            Enrollment::Entered { cluster, node } | Enrollment::Member { cluster, node } => Some((cluster, node)),
+            Enrollment::Entering { .. } => None,
+        }
+    }
 }
 
 /// Reads the identity; `None` on a fresh directory.

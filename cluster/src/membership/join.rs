@@ -77,15 +77,6 @@ impl JoinResponse {
     }
 }
 
-/// Returns the cluster of the node at an address. Returns `None` if that node does not respond, has no cluster, or knows that it has
-/// probably created its cluster by mistake.
-pub async fn cluster_at(environment: &Environment, gate: &Gate, address: &str, timeout: Duration) -> Option<ClusterId> {
-    // No cluster has this id, so a member responds with nothing but its identity.
-    let question = JoinRequest::Nodes { cluster: ClusterId(0) };
-    let (member, response) = ask(environment, gate, address, &question, timeout).await.ok()?;
-    (response == JoinResponse::Refused).then_some(member.cluster)
-}
-
 /// Sends a [`JoinRequest`] to one member. Returns the member's identity and response.
 pub async fn ask(
     environment: &Environment,

@@ -17,6 +17,7 @@
 //! [`crate::control::controller`] makes these decisions and carries them out.
 
 pub mod addresses;
+pub mod alone;
 pub mod command;
 pub mod conflict;
 pub mod directory;

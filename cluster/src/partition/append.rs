@@ -94,6 +94,12 @@ impl Replica {
         // The rejection must reach the caller before the deadline, because the caller would take a timeout as a sign of a lost majority.
         let now = Instant::now();
         let held_until = now + deadline.saturating_duration_since(now) * 3 / 4;
+        while context.awaits_founders() && term.is_none() && self.inner.group.id().partition().is_some() {
+            if Instant::now() + RETRY >= held_until {
+                return Err(Rejection::Failed(AppendError::Unavailable));
+            }
+            sleep(RETRY).await;
+        }
         loop {
             let has_room = match context.log.space() {
                 // Followers cannot tell which entries may use their reserves, so the leader checks for them.

@@ -9,6 +9,7 @@ use crate::transport::{BODY_BYTES_MAX, Transport};
 use cluster_base::environment::Environment;
 use cluster_base::{NodeId, PAYLOAD_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 const _: () = assert!(PAYLOAD_BYTES_MAX <= BODY_BYTES_MAX, "a frame holds the largest entry");
 const _: () = assert!(SNAPSHOT_CHUNK_BYTES_MAX <= BODY_BYTES_MAX, "a frame holds a chunk of a snapshot");
@@ -25,6 +26,8 @@ pub struct GroupContext {
     pub levels: FeatureLevels,
     pub snapshot_turns: SnapshotTurns,
     pub narrow_links: NarrowLinks,
+    /// Whether this node has created the cluster, and the other founders hold no replicas yet. See [`crate::control::founders`].
+    pub awaits_founders: Arc<AtomicBool>,
 }
 
 /// Returns the highest feature level that a node is known to support.
@@ -34,6 +37,11 @@ impl GroupContext {
     /// Returns the largest payload of one append. Both the configuration and the size of a log record limit the payload.
     pub fn payload_bytes_max(&self) -> usize {
         self.config.payload_bytes_max.min(self.log.payload_bytes_max())
+    }
+
+    /// Returns whether appends to partitions have to wait for the replicas of the other founders.
+    pub fn awaits_founders(&self) -> bool {
+        self.awaits_founders.load(Ordering::Relaxed)
     }
 
     /// Returns whether a message from `node` has arrived recently. This node itself always counts as alive.

@@ -4,8 +4,11 @@ pub mod offline;
 mod rejoin;
 
 use crate::config::Config;
-use crate::control::{announce, clock, controller, encryption, heartbeats, hosting, level, space, stray, succession};
+use crate::control::{
+    announce, clock, controller, encryption, founders, heartbeats, hosting, level, space, succession,
+};
 use crate::error::Error;
+use crate::membership::alone;
 use crate::membership::command::{Command, NodeAddress, Outcome};
 use crate::membership::directory;
 use crate::membership::enter::{self, Entrance};
@@ -31,6 +34,7 @@ use cluster_base::label::NodeLabel;
 use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, StateMachine};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -52,6 +56,8 @@ struct OwnNode {
     is_founding: bool,
     /// Whether the node has taken part in its cluster before, so that its log must not be empty.
     has_taken_part: bool,
+    /// Whether the node has created the cluster, and has yet to see the replicas of the other founders.
+    awaits_founders: bool,
 }
 
 /// What this node tells other nodes about itself, and what it knows of them.
@@ -65,8 +71,18 @@ struct Presence {
 }
 
 impl OwnNode {
-    fn founding(cluster: ClusterId) -> Self {
-        Self { cluster, node: NodeId(1), is_founding: true, has_taken_part: false }
+    /// Returns `None` while the node has no cluster.
+    fn of(enrollment: Enrollment, config: &Config) -> Option<OwnNode> {
+        let (cluster, node) = enrollment.member()?;
+        let is_founding = matches!(enrollment, Enrollment::Founding { .. });
+        let is_founder = matches!(enrollment, Enrollment::Founder { .. });
+        Some(OwnNode {
+            cluster,
+            node,
+            is_founding,
+            has_taken_part: is_founder || matches!(enrollment, Enrollment::Member { .. }),
+            awaits_founders: is_founder || (is_founding && !config.join.is_empty()),
+        })
     }
 }
 
@@ -100,11 +116,13 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     }
     let trust = Arc::new(Trust::new(states.subscribe()));
     let gate = config.tls.clone().map_or_else(Gate::default, |tls| Gate::new(tls, trust.clone()));
-    if let Some(Enrollment::Entered { cluster, node } | Enrollment::Member { cluster, node }) = found.identity {
+    let enrolled = found.identity.filter(|known| !matches!(known, Enrollment::Founding { .. }));
+    if let Some((cluster, node)) = enrolled.and_then(Enrollment::member) {
         let known = states.borrow().clone();
         check_same_cluster(&environment, &gate, &config, cluster, node, &address, &known).await?;
     }
-    let own = identify(&environment, &config, found.identity, &address, &listener, &gate, &*host).await?;
+    let enrollment = enroll(&environment, &config, found.identity, &address, &listener, &gate, &*host).await?;
+    let own = OwnNode::of(enrollment, &config).expect("an enrolled node has a cluster");
     // Open the log and the metadata group first, because the metadata says which partitions are here.
     let machine = Machine::new(&environment, own.node, found.metadata).publishing_to(states);
     let incarnations = Incarnations::read(&environment).await.map_err(disk("cannot read the `incarnations` file"))?;
@@ -116,8 +134,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     }
     let identity = transport::Identity { cluster: own.cluster, node: own.node };
     let presence = Presence { identity, address, incarnations, trust, gate };
-    let (node, requests) =
-        assemble(&environment, &config, host, listener, machine, presence, own.has_taken_part).await?;
+    let (node, requests) = assemble(&environment, &config, host, listener, machine, presence, &own).await?;
     unless_stopped(&node, begin_incarnation(&node, &requests)).await?;
     node.spawn("incarnations", remember_incarnations(node.clone()));
     node.spawn("find others", announce::find_others(node.clone()));
@@ -138,11 +155,16 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     let opening = unless_stopped(&node, hosting::open_all(&node, own.is_founding)).await?;
     // From now on, an empty log means that the node has lost its log.
     if !own.has_taken_part {
-        let member = Enrollment::Member { cluster: own.cluster, node: own.node };
+        let member = match own.awaits_founders {
+            true => Enrollment::Founder { cluster: own.cluster },
+            false => Enrollment::Member { cluster: own.cluster, node: own.node },
+        };
         identity::write(&environment, member).await.map_err(disk("cannot write the `identity` file"))?;
     }
     node.spawn("decide", controller::decide(node.clone()));
-    node.spawn("stray", stray::watch_other_addresses(node.clone()));
+    if own.awaits_founders {
+        node.spawn("founders", founders::run(node.clone()));
+    }
     node.spawn("succession", succession::run(node.clone()));
     node.spawn("hosting", hosting::run(node.clone(), opening));
     node.spawn("announce", announce::announce(node.clone()));
@@ -221,7 +243,7 @@ fn check_reachable(config: &Config, own: &str) -> Result<(), Error> {
 }
 
 /// Determines this node's identity. In an empty data directory, the identity is decided here, and written to the disk before anything else.
-async fn identify(
+async fn enroll(
     environment: &Environment,
     config: &Config,
     known: Option<Enrollment>,
@@ -229,23 +251,16 @@ async fn identify(
     listener: &Arc<dyn Listener>,
     gate: &Gate,
     host: &dyn Host,
-) -> Result<OwnNode, Error> {
+) -> Result<Enrollment, Error> {
     let write = |identity| identity::write(environment, identity);
     let answering = || FoundingResponder::start(environment, listener, gate, NewNode::new(config, &address.cluster));
     let entry = match known {
-        Some(Enrollment::Founding { cluster }) => return Ok(OwnNode::founding(cluster)),
-        Some(known @ (Enrollment::Entered { cluster, node } | Enrollment::Member { cluster, node })) => {
-            let has_taken_part = matches!(known, Enrollment::Member { .. });
-            return Ok(OwnNode { cluster, node, is_founding: false, has_taken_part });
-        }
+        Some(Enrollment::Entering { entry }) => entry,
+        Some(known) => return Ok(known),
         None if config.join.is_empty() => {
-            // No cluster can call a port that was chosen just now, so waiting for calls would be pointless.
-            if let Some(wait) = config.founding_wait.filter(|_| !config.cluster_address.ends_with(":0")) {
-                enter::check_nobody_calls(&answering(), wait, host).await.map_err(Error::Refused)?;
-            }
+            alone::wait_for_permission(environment, config, &answering(), host).await?;
             return begin_cluster(environment).await;
         }
-        Some(Enrollment::Entering { entry }) => entry,
         None => {
             check_reachable(config, &address.cluster)?;
             let entry = environment.entropy.next_u128().max(1);
@@ -264,20 +279,21 @@ async fn identify(
     let Entrance::Entered(cluster, node) = entrance.map_err(Error::Refused)? else {
         return begin_cluster(environment).await;
     };
-    write(Enrollment::Entered { cluster, node }).await.map_err(disk("cannot write the `identity` file"))?;
+    let entered = Enrollment::Entered { cluster, node };
+    write(entered).await.map_err(disk("cannot write the `identity` file"))?;
     tracing::info!(%cluster, node = %NodeLabel { id: node, name: Some(address.name.clone()) }, "joined the cluster");
     history::record(Observation::NodeJoined);
-    Ok(OwnNode { cluster, node, is_founding: false, has_taken_part: false })
+    Ok(entered)
 }
 
 /// Makes this the first node of a new cluster, which [`create_cluster`] creates once the node has opened its log.
-async fn begin_cluster(environment: &Environment) -> Result<OwnNode, Error> {
+async fn begin_cluster(environment: &Environment) -> Result<Enrollment, Error> {
     let cluster = ClusterId(environment.entropy.next_u128());
     identity::write(environment, Enrollment::Founding { cluster })
         .await
         .map_err(disk("cannot write the `identity` file"))?;
     tracing::info!(%cluster, "creating a new cluster");
-    Ok(OwnNode::founding(cluster))
+    Ok(Enrollment::Founding { cluster })
 }
 
 /// Asks the members in `config.join` whether they belong to the same cluster, and announces this node's address to the first member that
@@ -333,7 +349,7 @@ async fn assemble(
     listener: Arc<dyn Listener>,
     machine: Machine,
     presence: Presence,
-    has_taken_part: bool,
+    own: &OwnNode,
 ) -> Result<(Arc<Node>, Arc<RequestHandler>), Error> {
     let Presence { identity, address, incarnations, trust, gate } = presence;
     let log = crate::log::Log::open(environment, config.log.clone()).await;
@@ -347,7 +363,7 @@ async fn assemble(
     // Without its log, the node has forgotten its votes. The first node would even get the first entries again, which name that node as the
     // only member, and would elect itself. A log with a vote but no entries is fine: the node was killed while it received the metadata as
     // a snapshot.
-    if (has_taken_part || machine.durable().position.is_some()) && logged.last.is_none() && logged.vote.is_none() {
+    if (own.has_taken_part || machine.durable().position.is_some()) && logged.last.is_none() && logged.vote.is_none() {
         return Err(Error::LogLost);
     }
     if partition::has_lost_store(&metadata, &*machine) {
@@ -369,6 +385,7 @@ async fn assemble(
         levels: feature_levels(machine.clone(), reports.clone()),
         narrow_links: raft::NarrowLinks::default(),
         snapshot_turns: raft::SnapshotTurns::default(),
+        awaits_founders: Arc::new(AtomicBool::new(own.awaits_founders)),
     };
     let node = Arc::new(Node::new(identity.cluster, address, context, (machine, reports), host, incarnations, trust));
     let loaded = node.conflict.load(environment, config).await;
