@@ -90,7 +90,7 @@ pub mod client {
 /// The settings of a node: their sources, defaults and validation.
 pub mod config {
     pub use hourmark_config::{
-        Config, Error, Flags, KafkaConfig, NodeConfig, OtlpConfig, SETTINGS, Setting, documentation,
+        Config, Error, Flags, KafkaConfig, NodeConfig, OtlpConfig, Setting, all_settings, documentation,
     };
     pub use hourmark_model::domain::{format_bytes, format_duration, parse_bytes, parse_duration};
 

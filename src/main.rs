@@ -5,8 +5,8 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
     apply, apps, audit, backup, bad_records, calls, certs, compare, completions, dev, erase, events, exemplars, export,
-    incidents, join_token, key, labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source, start,
-    status, template, top, verify,
+    incidents, init, join_token, key, labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source,
+    start, status, template, top, verify,
 };
 use hourmark_cli::{guesses, help};
 use hourmark_server::dashboard::report_page;
@@ -67,6 +67,7 @@ Exit codes:
 #[derive(Debug, Subcommand)]
 enum Command {
     Start(start::Arguments),
+    Init(init::Arguments),
     Dev(dev::Arguments),
     Report(report::Arguments),
     Send(send::Arguments),
@@ -140,6 +141,7 @@ fn main() -> ExitCode {
     cluster::planted::plant_from_environment();
     let outcome = match parse().command {
         Command::Start(arguments) => start::run(&arguments),
+        Command::Init(arguments) => init::run(&arguments),
         Command::Dev(arguments) => dev::run(&arguments),
         Command::Report(arguments) => report::run(&arguments, report_page),
         Command::Send(arguments) => send::run(&arguments),

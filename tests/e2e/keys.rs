@@ -278,11 +278,56 @@ fn a_node_with_an_admin_key_of_its_own_is_closed_from_its_start() {
 #[test]
 fn the_first_admin_key_comes_with_a_warning_about_the_open_cluster_port() {
     let directory = tempfile::tempdir().unwrap();
-    let mut node = Node::new(directory.path(), "n1", None, &[]);
+    let mut node = Node::new(directory.path(), "n1", None, &["--insecure"]);
+    assert!(hourmark(&["init", "--data-dir", directory.path().join("n1").to_str().unwrap()]).status.success());
     let open = node.cluster.replace("127.0.0.1", "0.0.0.0");
     node.set("--cluster-addr", &open);
     node.set("--advertise-cluster-addr", &node.cluster.clone());
     node.start();
     let (code, _, told) = run(&node, "", "key create ops --can admin");
-    assert!(code == 0 && told.contains(&format!("warning: anyone who can reach {open} can act as a node")), "{told}");
+    assert!(code == 0 && told.contains(&format!("anyone who can reach {open} can act as a node")), "{told}");
+}
+
+#[test]
+fn a_node_without_keys_rejects_a_foreign_host_name_also_for_reads() {
+    let cluster = single(&["--cors-origins", "http://proxy.test:8080"]);
+    let node = &cluster.nodes[0];
+    let status = |host: &str, path: &str, key: &str| {
+        let mut curl = std::process::Command::new("curl");
+        curl.args(["--disable", "--silent", "--noproxy", "*", "--output", "/dev/null", "--write-out", "%{http_code}"]);
+        curl.args([
+            "--header",
+            &format!("Host: {host}"),
+            "--oauth2-bearer",
+            key,
+            &format!("http://{}{path}", node.http),
+        ]);
+        String::from_utf8(curl.output().unwrap().stdout).unwrap()
+    };
+    for path in ["/", "/v1/cluster", "/v1/audit", "/metrics"] {
+        assert_eq!(
+            ["rebound.test:3600", "proxy.test:8080", "localhost"].map(|host| status(host, path, "x")),
+            ["403", "200", "200"]
+        );
+    }
+    assert_eq!(status("rebound.test:3600", "/healthz", "x"), "200");
+    let admin = create(node, "", "ops --can admin");
+    assert_eq!(status("any.test", "/v1/cluster", &admin), "200");
+}
+
+#[test]
+fn a_scoped_key_sees_no_route_of_a_mute_that_covers_other_apps() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let admin = create(node, "", "ops --can admin");
+    let shop = create(node, &admin, "shop --can read --apps shop*");
+    for mute in [r#"{"prefix":"","route":"GET /payroll"}"#, r#"{"prefix":"shop","route":"GET /cart"}"#] {
+        eventually("the mute", || (ask(node, &admin, "PUT /v1/mutes", mute).status == 200).then_some(()));
+    }
+    let routes = |key: &str| {
+        let listed = ask(node, key, "GET /v1/mutes", "").body;
+        listed["mutes"].as_array().unwrap().iter().map(|mute| mute["route"].clone()).collect::<Vec<_>>()
+    };
+    assert_eq!(routes(&admin), ["GET /payroll", "GET /cart"]);
+    assert_eq!(routes(&shop), ["(hidden)", "GET /cart"]);
 }

@@ -85,6 +85,7 @@ fn each_mistake_of_a_client_gets_one_line_and_new_files_need_no_restart() {
     node.set("--tls-client-ca", &certs.file("ca.pem"));
     node.http = node.http.replace("127.0.0.1", "0.0.0.0");
     node.set("--http-addr", &node.http.clone());
+    node.set("--insecure", "true");
     node.start();
     node.http = node.http.replace("0.0.0.0", "127.0.0.1");
     is_one_line(certs.run(node, &["status"]), "pass one with --cert");

@@ -10,6 +10,7 @@ mod fast_import;
 mod foreign_files;
 mod held_log;
 mod history;
+mod network;
 mod node;
 mod page_cache;
 mod small_disk;

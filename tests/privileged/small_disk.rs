@@ -21,7 +21,7 @@ pub fn without_privileges(test: &str, body: impl FnOnce(&Path)) {
     in_namespace(test, &["--map-user=1000", "--map-group=1000"], "true", body);
 }
 
-fn in_namespace(test: &str, flags: &[&str], setup: &str, body: impl FnOnce(&Path)) {
+pub fn in_namespace(test: &str, flags: &[&str], setup: &str, body: impl FnOnce(&Path)) {
     if let Some(disk) = std::env::var_os(MOUNT_POINT) {
         return body(&PathBuf::from(disk));
     }

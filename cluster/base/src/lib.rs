@@ -24,7 +24,7 @@ mod state_machine;
 #[doc(hidden)]
 pub mod tls_client;
 
-pub use address::ip_of;
+pub use address::{host_of, ip_of, is_loopback};
 pub use advice::LOST_MAJORITY_ADVICE;
 pub use compat::{ClusterFeature, PROTECTION_LEVEL};
 pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};

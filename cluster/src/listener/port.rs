@@ -2,7 +2,7 @@
 
 use super::stream::WatchedStream;
 use crate::tls::{Certificate, Tls};
-use cluster_base::environment::{Listener, Stream, Tasks};
+use cluster_base::environment::{Accepted, Listener, Stream, Tasks};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +50,8 @@ pub struct Connection {
     pub stream: WatchedStream<Box<dyn Stream>>,
     /// The peer's address.
     pub address: String,
+    /// Whether the peer is on this machine.
+    pub is_local: bool,
     /// How the connection is encrypted.
     pub encryption: Encryption,
     /// Whether the port was full, so that the protocol should only reject the connection.
@@ -95,7 +97,7 @@ impl Port {
                 _ = stopped.wait_for(|is_stopped| *is_stopped) => return,
                 accepted = listener.accept() => accepted,
             };
-            let (stream, address) = match accepted {
+            let Accepted { stream, address, is_local } = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     protocol.dropped("-", &Dropped::Accept(error));
@@ -113,7 +115,9 @@ impl Port {
             tasks.spawn(name, async move {
                 match opening.open(stream).await {
                     Ok((stream, encryption)) => {
-                        protocol.serve(Connection { stream, address, encryption, is_over_limit, place }).await;
+                        protocol
+                            .serve(Connection { stream, address, is_local, encryption, is_over_limit, place })
+                            .await;
                     }
                     Err(error) => protocol.dropped(&address, &Dropped::Handshake(error)),
                 }

@@ -16,7 +16,7 @@ use super::*;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::environment::{
-    Entropy, Environment, Network, Stream, SystemClock, SystemDisk, Tasks, ThreadPool, WallClock,
+    Accepted, Entropy, Environment, Network, Stream, SystemClock, SystemDisk, Tasks, ThreadPool, WallClock,
 };
 use cluster_base::{ClusterId, GroupId};
 use std::io;
@@ -71,9 +71,9 @@ impl Network for MemoryNetwork {
 
 #[async_trait]
 impl Listener for MemoryListener {
-    async fn accept(&self) -> io::Result<(Box<dyn Stream>, String)> {
+    async fn accept(&self) -> io::Result<Accepted> {
         match self.0.lock().await.recv().await {
-            Some(stream) => Ok((Box::new(stream), "memory".to_owned())),
+            Some(stream) => Ok(Accepted { stream: Box::new(stream), address: "memory".to_owned(), is_local: true }),
             None => std::future::pending().await,
         }
     }

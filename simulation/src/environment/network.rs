@@ -2,7 +2,7 @@
 
 use crate::trace;
 use async_trait::async_trait;
-use cluster::environment::{Listener, Network, Stream};
+use cluster::environment::{Accepted, Listener, Network, Stream};
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -50,11 +50,12 @@ struct Listening {
 
 #[async_trait]
 impl Listener for Listening {
-    async fn accept(&self) -> io::Result<(Box<dyn Stream>, String)> {
+    async fn accept(&self) -> io::Result<Accepted> {
         let (stream, peer) = self.listener.accept().await?;
         let peer = turmoil::reverse_lookup(peer.ip()).unwrap_or_else(|| peer.to_string());
         let place = format!("{}->{peer}", self.machine);
-        Ok((Box::new(TracedStream { place, stream, has_tls: self.has_tls }), peer))
+        let stream = Box::new(TracedStream { place, stream, has_tls: self.has_tls });
+        Ok(Accepted { stream, address: peer, is_local: false })
     }
 
     fn local_address(&self) -> io::Result<String> {

@@ -48,6 +48,9 @@ pub struct SecurityResponse {
     pub https: bool,
     /// Whether all traffic between nodes requires TLS.
     pub nodes_encrypted: bool,
+    /// Whether the node was started with `--insecure`.
+    #[serde(default)]
+    pub insecure: bool,
     /// One warning for each port of the node that is exposed to the network without authentication.
     pub warnings: Vec<String>,
 }

@@ -15,7 +15,7 @@ const FIRST_STEPS: [(&str, &str); 5] = [
 
 /// The headings, each with the names of its commands.
 const GROUPS: [(&str, &str); 7] = [
-    ("Run", "dev start"),
+    ("Run", "dev start init"),
     ("Send and query", "report send source top query compare exemplars calls apps labels export events"),
     ("Incidents", "incidents notify slo link apply"),
     ("Manage data", "erase settings template otlp bad-records backup restore"),

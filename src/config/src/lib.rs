@@ -3,9 +3,10 @@
 //! Each setting has one name, which is spelled `max_future` in `hourmark.toml` and in [`Config`], `--max-future` on the command line,
 //! and `HOURMARK_MAX_FUTURE` in the environment. A flag overrides the environment, which overrides the file, which overrides the default.
 //!
-//! [`SETTINGS`] describes every setting. The help of `hourmark start` and `docs/reference/configuration.md` are generated from it. To add a setting,
-//! add a field to [`NodeConfig`] and an entry to [`SETTINGS`]. [`telemetry`] sets up logging.
+//! [`all_settings`] describes every setting. The help of `hourmark start` and `docs/reference/configuration.md` are generated from it. To add a setting,
+//! add a field to [`NodeConfig`] and an entry to [`all_settings`]. [`telemetry`] sets up logging.
 
+mod exposure;
 mod kafka;
 mod limits;
 mod memory;
@@ -17,7 +18,7 @@ pub mod telemetry;
 pub use kafka::KafkaConfig;
 pub use setting::Setting;
 pub use settings::{Config, NodeConfig, OtlpConfig};
-pub use table::SETTINGS;
+pub use table::all_settings;
 
 use hourmark_model::domain::{format_bytes, format_duration};
 use std::collections::BTreeMap;
@@ -66,6 +67,18 @@ pub enum Error {
         /// The valid values.
         why: String,
     },
+    /// The configuration file has a secret, and every user of the machine can read it.
+    #[error(
+        "--config {file}: this file has the secret `{name}`, but all users can read it; run `chmod o-rwx {file}`, and \
+         make sure that the node's user or group owns it",
+        file = path.display()
+    )]
+    Exposed {
+        /// The file.
+        path: PathBuf,
+        /// The setting with the secret.
+        name: &'static str,
+    },
     /// Two settings contradict each other.
     #[error("{0}")]
     Conflict(String),
@@ -98,7 +111,7 @@ impl NodeConfig {
         if let Some((path, table)) = file {
             config.take_file(path, table)?;
         }
-        for setting in SETTINGS {
+        for setting in all_settings() {
             let variable = setting.variable();
             if let Some(value) = environment(&variable).filter(|value| !value.is_empty()) {
                 config.take(setting, &[value], &variable)?;
@@ -137,9 +150,12 @@ impl NodeConfig {
 
     fn take_file(&mut self, path: &Path, table: &toml::Table) -> Result<(), Error> {
         for (name, value) in table {
-            let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) else {
+            let Some(setting) = all_settings().find(|setting| setting.name == name) else {
                 return Err(Error::UnknownSetting { path: path.to_owned(), name: name.clone() });
             };
+            if setting.is_secret() {
+                exposure::check_private(path, setting.name)?;
+            }
             self.take(setting, &toml_texts(value), &path.display().to_string())?;
         }
         Ok(())
@@ -262,7 +278,8 @@ impl Config {
                 format_duration(self.election_timeout_min)
             ));
         }
-        self.validate_files()
+        self.validate_files()?;
+        self.check_cluster_port()
     }
 }
 
@@ -289,7 +306,7 @@ fn is_unspecified(address: &str) -> bool {
     cluster_base::ip_of(address).is_some_and(|ip| ip.is_unspecified())
 }
 
-/// Prints `docs/reference/configuration.md` from [`SETTINGS`].
+/// Prints `docs/reference/configuration.md` from [`all_settings`].
 pub fn documentation() -> String {
     let mut page = String::from(
         "# Configuration\n\n\
@@ -311,7 +328,7 @@ pub fn documentation() -> String {
          If a setting is invalid or unknown, the node exits at startup with code 2 and an error that names the \
          setting.\n",
     );
-    for setting in SETTINGS {
+    for setting in all_settings() {
         let default = setting.default_text();
         let default = if default.is_empty() { setting.empty_default.to_owned() } else { format!("`{default}`") };
         let limit = setting.limit();

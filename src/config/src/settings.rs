@@ -1,6 +1,6 @@
 //! The settings: their fields and their defaults.
 //!
-//! To add a setting: add a field to [`NodeConfig`], its default to `NodeConfig::from`, and a row to `SETTINGS` in `table.rs`; pass it on in
+//! To add a setting: add a field to [`NodeConfig`], its default to `NodeConfig::from`, and a row to a file in `table`; pass it on in
 //! `src/node/src/lib.rs`. If it has to fit together with others, check that in [`NodeConfig::validate`]. `UPDATE=1 cargo test` then
 //! prints it into `docs/reference/configuration.md` and the help texts.
 
@@ -11,9 +11,7 @@ use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
 use hourmark_readers::{LabelField, RoutePattern};
 use std::time::Duration;
 
-/// The base settings of one node. [`SETTINGS`](super::SETTINGS) says what each means.
-///
-/// A new field would break programs that list all fields, so new settings go into [`NodeConfig`].
+/// The base settings of one node. [`all_settings`](super::all_settings) says what each means.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
     /// Not a setting, but `--restored` of one start: the data directory was restored, and is the newest that there is.
@@ -52,6 +50,8 @@ pub struct Config {
     pub join_token: Option<Secret>,
     /// An admin key of this node alone.
     pub admin_key: Option<Secret>,
+    /// Whether everyone on the network is trusted.
+    pub is_insecure: bool,
     /// Apps of the cluster beyond which this node refuses new ones.
     pub apps_max: usize,
     /// Origins whose pages may ask and send events.
@@ -188,6 +188,7 @@ impl Default for Config {
             cluster_key: String::new(),
             join_token: None,
             admin_key: None,
+            is_insecure: false,
             apps_max: 2_000_000,
             cors_origins: Vec::new(),
             node_name: String::new(),

@@ -59,7 +59,7 @@ fn a_list_takes_commas_and_repeated_flags_and_replaces_the_file() {
 
 #[test]
 fn every_setting_reads_its_own_default_from_every_place() {
-    for setting in SETTINGS {
+    for setting in all_settings() {
         let default = setting.default_text();
         if default.is_empty() {
             continue;
@@ -190,13 +190,48 @@ fn two_free_ports_are_not_a_conflict() {
 #[test]
 fn clients_are_told_an_address_that_they_can_reach() {
     let advertised = |http, cluster| {
-        let config = Config::load(&flags(&[("http_addr", http), ("cluster_addr", cluster)]), nothing, None).unwrap();
+        let given = flags(&[("http_addr", http), ("cluster_addr", cluster), ("insecure", "true")]);
+        let config = Config::load(&given, nothing, None).unwrap();
         config.advertised_http_address("3600")
     };
     assert_eq!(advertised("127.0.0.1:0", "10.0.0.5:3601"), "127.0.0.1:3600");
     assert_eq!(advertised("one.example:3600", "10.0.0.5:3601"), "one.example:3600");
     assert_eq!(advertised("0.0.0.0:3600", "10.0.0.5:3601"), "10.0.0.5:3600");
     assert_eq!(advertised("[::]:3600", "[fd00::5]:3601"), "[fd00::5]:3600");
+}
+
+#[test]
+fn a_cluster_port_beyond_loopback_needs_certificates_whatever_the_keys() {
+    let founders = ("join", "10.0.0.1:3601,[fd00::2]:3601,three.test:3601");
+    let message = refusal(&[("cluster_addr", "[fd00::2]:3601"), founders, ("admin_key", &"k".repeat(30))]);
+    assert!(message.contains("hourmark certs node-1=10.0.0.1 node-2=fd00::2 node-3=three.test\n"), "{message}");
+    assert!(message.contains("--tls-cert certs/node-2.pem --tls-key certs/node-2.key"), "{message}");
+    for (listen, advertise) in [("0.0.0.0:3601", "127.0.0.1:3601"), ("127.0.0.1:3601", "one.test:3601")] {
+        let message = refusal(&[("cluster_addr", listen), ("advertise_cluster_addr", advertise)]);
+        assert!(message.contains("--insecure"), "{message}");
+    }
+    for allowed in [
+        vec![("cluster_addr", "localhost:3601"), ("http_addr", "0.0.0.0:3600")],
+        vec![("cluster_addr", "10.0.0.1:3601"), ("insecure", "true")],
+        vec![("cluster_addr", "10.0.0.1:3601"), ("cluster_ca", "ca"), ("tls_cert", "cert"), ("tls_key", "key")],
+    ] {
+        Config::load(&flags(&allowed), nothing, None).unwrap();
+    }
+}
+
+#[test]
+fn a_secret_is_accepted_only_from_a_file_that_others_cannot_read() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let load = |text: &str, mode| {
+        let file = file(text);
+        file.as_file().set_permissions(std::fs::Permissions::from_mode(mode)).unwrap();
+        Config::load(&Flags::new(), nothing, Some(file.path())).map_err(|error| error.to_string())
+    };
+    let secret = "k".repeat(30);
+    let message = load(&format!("admin_key = \"{secret}\""), 0o644).unwrap_err();
+    assert!(message.contains("chmod o-rwx") && !message.contains(&secret), "{message}");
+    assert!(load(&format!("admin_key = \"{secret}\""), 0o640).is_ok());
+    assert!(load("partitions = 4", 0o644).is_ok());
 }
 
 #[test]

@@ -18,6 +18,7 @@ pub fn cluster_config(node_config: &NodeConfig, http_address: &str, tls: Option<
         tls,
         join_token: config.join_token.clone(),
         founding_wait: config.founding_wait,
+        needs_init: config.exposed_cluster_address().is_some(),
         join: config.join.clone(),
         is_restored: config.is_restored,
         wait_for_all: config.wait_for_all.unwrap_or_default(),

@@ -14,6 +14,7 @@ pub struct Exposure {
     kafka: Option<String>,
     nodes: Option<String>,
     has_https: bool,
+    is_insecure: bool,
     gate: KeyGate,
     cluster: Cluster,
     metrics: AccessMetrics,
@@ -27,28 +28,48 @@ impl Exposure {
         let kafka = Some(&config.kafka.address).filter(|address| !address.is_empty());
         let kafka = kafka.and_then(|address| beyond_loopback(address));
         let (gate, cluster, metrics) = (gate.clone(), cluster.clone(), metrics.clone());
-        let exposure =
-            Exposure { http, otlp, kafka, nodes, has_https: !config.base.tls_cert.is_empty(), gate, cluster, metrics };
+        let exposure = Exposure {
+            http,
+            otlp,
+            kafka,
+            nodes,
+            has_https: !config.base.tls_cert.is_empty(),
+            is_insecure: config.base.is_insecure,
+            gate,
+            cluster,
+            metrics,
+        };
         exposure.warnings().into_iter().flatten().for_each(|warning| tracing::warn!("{warning}"));
+        if !exposure.is_insecure && !exposure.gate.is_closed() && exposure.open_port().is_some() {
+            tracing::warn!(
+                "other machines are not served until the cluster has an admin key; run `hourmark key create ops --can \
+                 admin` on the machine of a node"
+            );
+        }
         exposure
+    }
+
+    /// Returns a port for clients that is beyond loopback, and what clients can do there.
+    fn open_port(&self) -> Option<(&String, &'static str)> {
+        match (&self.http, &self.otlp) {
+            (Some(address), _) => Some((address, "read, write and erase data")),
+            (None, Some(address)) => Some((address, "send spans")),
+            (None, None) => self.kafka.as_ref().map(|address| (address, "send Kafka records")),
+        }
     }
 
     /// What is wrong with the ports for clients, and with the port for nodes.
     fn warnings(&self) -> [Option<String>; 2] {
-        let open = match (&self.http, &self.otlp) {
-            (Some(address), _) => Some((address, "read, write and erase data")),
-            (None, Some(address)) => Some((address, "send spans")),
-            (None, None) => self.kafka.as_ref().map(|address| (address, "send Kafka records")),
-        };
-        let http = open.filter(|_| !self.gate.is_closed()).map(|(address, actions)| {
+        let http = self.open_port().filter(|_| self.is_insecure && !self.gate.is_closed()).map(|(address, actions)| {
             format!(
-                "authentication is disabled, so anyone who can reach {address} can {actions}; enable it with \
-                 `hourmark key create NAME --can admin`"
+                "--insecure is set and authentication is disabled, so anyone who can reach {address} can {actions}; \
+                 enable it with `hourmark key create NAME --can admin`"
             )
         });
         let nodes = self.nodes.as_ref().filter(|_| self.cluster.access().allows_plain()).map(|address| {
+            let cause = if self.is_insecure { "--insecure is set, so " } else { "" };
             format!(
-                "anyone who can reach {address} can act as a node until all nodes use --cluster-ca; see `hourmark \
+                "{cause}anyone who can reach {address} can act as a node until all nodes use --cluster-ca; see `hourmark \
                  certs --help`"
             )
         });
@@ -68,12 +89,12 @@ impl Exposure {
             needs_key: self.gate.is_closed(),
             https: self.has_https,
             nodes_encrypted: self.cluster.access().is_encrypted(),
+            insecure: self.is_insecure,
             warnings: self.warnings().into_iter().flatten().collect(),
         }
     }
 }
 
 fn beyond_loopback(address: &str) -> Option<String> {
-    let is_loopback = cluster::ip_of(address).map_or(address.starts_with("localhost:"), |ip| ip.is_loopback());
-    (!is_loopback).then(|| address.to_owned())
+    (!cluster::is_loopback(address)).then(|| address.to_owned())
 }

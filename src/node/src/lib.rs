@@ -69,7 +69,7 @@ use hourmark_limits::Workers;
 use hourmark_metrics::{Metrics, Resource};
 use hourmark_model::format::ProducerCapacity;
 use hourmark_query::{PartitionReader, Query};
-use hourmark_server::access::KeyGate;
+use hourmark_server::access::{KeyGate, Policy};
 use hourmark_server::admin::{CommandSender, Starting};
 use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
@@ -435,9 +435,13 @@ async fn start_http(
     let limits = Limits::default();
     let request_timeout = limits.request_timeout.max(2 * config.request_deadline);
     let limits = Limits { request_timeout, ..limits }.within(config.open_files_max);
-    let rejects_plain = tls.is_some() && !config.allow_plain_http;
-    let (access, overload) = (metrics.access.clone(), metrics.overload.clone());
-    let gate = KeyGate::with_overload(environment, config.admin_key.as_ref(), rejects_plain, access, overload);
+    let policy = Policy {
+        admin_key: config.admin_key.clone(),
+        rejects_plain: tls.is_some() && !config.allow_plain_http,
+        is_insecure: config.is_insecure,
+        host_names: config.host_names(),
+    };
+    let gate = KeyGate::new(environment, policy, metrics.access.clone(), metrics.overload.clone());
     let requests_max = ingest_settings(config).in_flight_requests_max.min(limits.connections_max as u64);
     gate.limit_requests_per_key(hourmark_ingest::key_share(requests_max));
     let guard = Guard { tls, origins: Origins(config.cors_origins.clone()), gate: Arc::new(gate.clone()) };

@@ -6,7 +6,7 @@
 use super::{block_on, environment, piece};
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::environment::{Environment, Listener, Network, Stream};
+use cluster::environment::{Accepted, Environment, Listener, Network, Stream};
 use cluster::transport::{
     Directory, Gate, Handler, Identity, Limits, Peer, Reply, Request, Response, Transport, call_stranger,
 };
@@ -49,9 +49,9 @@ impl Network for Pipes {
 
 #[async_trait]
 impl Listener for PipeListener {
-    async fn accept(&self) -> io::Result<(Box<dyn Stream>, String)> {
+    async fn accept(&self) -> io::Result<Accepted> {
         match self.0.lock().await.recv().await {
-            Some(stream) => Ok((Box::new(stream), "pipe".to_owned())),
+            Some(stream) => Ok(Accepted { stream: Box::new(stream), address: "pipe".to_owned(), is_local: true }),
             None => std::future::pending().await,
         }
     }

@@ -24,7 +24,7 @@ pub use clock::{Clock, SystemClock, TimeRange, WallClock};
 pub use disk::{Access, BLOCK_BYTES, Disk, DiskUsage, File, has_too_many_files, is_exhausted};
 pub use entropy::{Entropy, SystemEntropy};
 pub use lock::{lock, read_lock, write_lock};
-pub use network::{Listener, Network, Stream, TcpNetwork};
+pub use network::{Accepted, Listener, Network, Stream, TcpNetwork};
 pub use path_error::{at_path, os_error, with_path};
 pub use system_disk::{SystemDisk, allow_many_open_files, birth, create_private_files, volatile_file_system};
 pub use tasks::{TaskRunner, Tasks, ThreadPool, Work};

@@ -33,11 +33,21 @@ pub trait Network: Send + Sync + 'static {
     }
 }
 
+/// A connection that a [`Listener`] has accepted.
+pub struct Accepted {
+    /// Its bytes.
+    pub stream: Box<dyn Stream>,
+    /// The peer's address, for logs only.
+    pub address: String,
+    /// Whether the peer is on this machine.
+    pub is_local: bool,
+}
+
 /// Accepts connections.
 #[async_trait]
 pub trait Listener: Send + Sync + 'static {
-    /// Waits for the next connection; the peer's address is for logs only.
-    async fn accept(&self) -> io::Result<(Box<dyn Stream>, String)>;
+    /// Waits for the next connection.
+    async fn accept(&self) -> io::Result<Accepted>;
 
     /// The address that is being listened on, with the real port.
     fn local_address(&self) -> io::Result<String>;
@@ -74,10 +84,12 @@ impl Network for TcpNetwork {
 
 #[async_trait]
 impl Listener for TcpListener {
-    async fn accept(&self) -> io::Result<(Box<dyn Stream>, String)> {
+    async fn accept(&self) -> io::Result<Accepted> {
         let (stream, peer) = TcpListener::accept(self).await?;
         stream.set_nodelay(true)?;
-        Ok((Box::new(stream), peer.to_string()))
+        // A connection to one of the machine's own addresses comes from that same address.
+        let is_local = peer.ip().to_canonical().is_loopback() || peer.ip() == stream.local_addr()?.ip();
+        Ok(Accepted { stream: Box::new(stream), address: peer.to_string(), is_local })
     }
 
     fn local_address(&self) -> io::Result<String> {

@@ -288,7 +288,10 @@ fn checked(name: &str) -> Result<&str, Failure> {
 fn tell_state(change: &KeyChange) {
     tell(match change.closed {
         true => "authentication is enabled: every request needs an API key",
-        false => "authentication is disabled until you create an admin key: requests without a key have full access",
+        false => {
+            "authentication is disabled until you create an admin key: requests without a key have full access \
+                  from a node's own machine, or with --insecure from anywhere"
+        }
     });
 }
 

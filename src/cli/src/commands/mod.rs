@@ -17,6 +17,7 @@ pub mod events;
 pub mod exemplars;
 pub mod export;
 pub mod incidents;
+pub mod init;
 pub mod join_token;
 pub mod key;
 pub mod labels;

@@ -4,7 +4,7 @@ use crate::node_failure::node_failure;
 use clap::{Arg, ArgAction, ArgMatches};
 use cluster::environment::{self, Environment};
 use hourmark_config::telemetry::LogFormat;
-use hourmark_config::{Config, Flags, NodeConfig, SETTINGS, Setting, telemetry};
+use hourmark_config::{Config, Flags, NodeConfig, Setting, all_settings, telemetry};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::{cores, tell, unless_empty};
 use hourmark_console::signals::Signals;
@@ -15,7 +15,8 @@ use tokio::io::AsyncReadExt as _;
 
 /// Run a node
 ///
-/// With an empty data directory, the node creates a new cluster. With --join, it joins an existing cluster, which by
+/// With an empty data directory, the node creates a new cluster, after `hourmark init` if its cluster address is not a
+/// loopback address. With --join, it joins an existing cluster, which by
 /// default keeps up to three replicas of each partition. If several new nodes have the same --join list with all of
 /// their addresses, they create one cluster together. A node that has run before resumes from its data directory.
 ///
@@ -46,6 +47,10 @@ pub struct Arguments {
     /// `hourmark restore`
     #[arg(long)]
     restored: bool,
+    /// Check the settings and exit, with code 2 if the node would reject them. Changes nothing, and works while the node
+    /// runs
+    #[arg(long)]
+    check: bool,
     /// Stop when stdin ends, so that a node does not outlive the process that started it
     #[arg(long, hide = true)]
     exit_with_parent: bool,
@@ -53,13 +58,13 @@ pub struct Arguments {
     settings: SettingFlags,
 }
 
-/// The flags of all settings, made from [`SETTINGS`].
+/// The flags of all settings, made from [`all_settings`].
 #[derive(Debug, Default)]
 struct SettingFlags(Flags);
 
 impl clap::Args for SettingFlags {
     fn augment_args(command: clap::Command) -> clap::Command {
-        command.args(SETTINGS.iter().map(flag))
+        command.args(all_settings().map(flag))
     }
 
     fn augment_args_for_update(command: clap::Command) -> clap::Command {
@@ -69,7 +74,7 @@ impl clap::Args for SettingFlags {
 
 impl clap::FromArgMatches for SettingFlags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let given = SETTINGS.iter().filter_map(|setting| {
+        let given = all_settings().filter_map(|setting| {
             let values = matches.get_many::<String>(setting.name)?;
             Some((setting.name, values.cloned().collect()))
         });
@@ -111,6 +116,14 @@ fn flag(setting: &'static Setting) -> Arg {
 pub fn run(arguments: &Arguments) -> Outcome {
     let environment = |name: &str| std::env::var(name).ok();
     let mut config = NodeConfig::load(&arguments.settings.0, environment, arguments.config.as_deref())?;
+    if arguments.check {
+        tell("the settings are valid");
+        let Config { http_addr, is_insecure, admin_key, .. } = &config.base;
+        if !cluster::is_loopback(http_addr) && !is_insecure && admin_key.is_none() {
+            tell("note: the node serves other machines only if its cluster has an admin key, or with --insecure");
+        }
+        return Ok(());
+    }
     telemetry::start_as(config.log_format, &config.base.log_filter).map_err(|error| {
         Failure::new(
             Exit::Usage,

@@ -236,6 +236,8 @@ struct Status {
     notification_warnings: Vec<String>,
     needs_key: bool,
     nodes_encrypted: bool,
+    /// Whether any node runs with `--insecure`.
+    insecure: bool,
     warnings: Vec<Warning>,
     problems: Vec<String>,
     #[serde(skip)]
@@ -311,6 +313,7 @@ impl Status {
         Status {
             needs_key: view.security.needs_key,
             nodes_encrypted: view.security.nodes_encrypted,
+            insecure: own_views.values().chain([view]).any(|own| own.security.insecure),
             warnings: warnings.collect(),
             problems: problems(view, own_views, is_led),
             is_led,
@@ -404,6 +407,7 @@ impl Status {
         let protections = [
             (self.needs_key, "\nauthentication is enabled"),
             (self.nodes_encrypted, "\nTLS is required between nodes"),
+            (self.insecure, "\n--insecure is set: the network is trusted"),
         ];
         let protections = protections.into_iter().filter(|(holds, _)| *holds).map(|(_, line)| line.to_owned());
         let warnings =

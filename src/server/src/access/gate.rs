@@ -1,10 +1,12 @@
 //! Decides whether an API key may make a request. `middleware` applies the decision to every request.
 
+use super::policy::Policy;
 use super::rules::Requirement;
 use crate::http::{Peer, Problem};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use cluster::environment::{Environment, lock};
-use cluster::{Cluster, KeySource, Secret, SecretHash};
+use cluster::{Cluster, KeySource, SecretHash};
 use hourmark_auth::account::{Account, InProgress};
 use hourmark_auth::key::Right;
 use hourmark_auth::keyring::{Keyring, Table};
@@ -20,6 +22,8 @@ pub(super) const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
+const KEYS_UNKNOWN: &str = "the node is starting: it has not learned its cluster's API keys yet; see its log";
+
 /// A sender counts as active for this long. A job that sends every five minutes stays active.
 const SENDER_ACTIVE_FOR: Duration = Duration::from_mins(6);
 
@@ -30,7 +34,7 @@ pub struct KeyGate(Arc<Shared>);
 struct Shared {
     environment: Environment,
     keyring: Keyring,
-    refuses_plain: bool,
+    policy: Policy,
     cluster: OnceLock<Cluster>,
     requests_per_key_max: AtomicU64,
     metrics: AccessMetrics,
@@ -40,31 +44,15 @@ struct Shared {
 }
 
 impl KeyGate {
-    /// A gate that lets nothing but probes pass until it [follows](KeyGate::follow) keys. `admin_key` is one more, of this node
-    /// alone.
-    pub fn new(
-        environment: &Environment,
-        admin_key: Option<&Secret>,
-        refuses_plain: bool,
-        metrics: AccessMetrics,
-    ) -> KeyGate {
-        KeyGate::with_overload(environment, admin_key, refuses_plain, metrics, Overload::default())
-    }
-
-    /// Like [`KeyGate::new`], and reports to `overload` when a key has too many requests in progress.
-    pub fn with_overload(
-        environment: &Environment,
-        admin_key: Option<&Secret>,
-        refuses_plain: bool,
-        metrics: AccessMetrics,
-        overload: Overload,
-    ) -> KeyGate {
-        let keyring = Keyring::new(admin_key, &environment.tasks);
+    /// A gate that lets nothing but probes pass until it [follows](KeyGate::follow) keys. It reports to `overload` when a key has too many
+    /// requests in progress.
+    pub fn new(environment: &Environment, policy: Policy, metrics: AccessMetrics, overload: Overload) -> KeyGate {
+        let keyring = Keyring::new(policy.admin_key.as_ref(), &environment.tasks);
         let environment = environment.clone();
         KeyGate(Arc::new(Shared {
             environment,
             keyring,
-            refuses_plain,
+            policy,
             cluster: OnceLock::new(),
             requests_per_key_max: AtomicU64::new(u64::MAX),
             metrics,
@@ -95,7 +83,29 @@ impl KeyGate {
 
     /// Whether this peer may make requests without a key.
     pub(super) fn is_open_to(&self, peer: &Peer) -> bool {
-        !self.is_closed() && (peer.is_encrypted || !self.0.refuses_plain)
+        let Policy { rejects_plain, is_insecure, .. } = self.0.policy;
+        !self.is_closed() && (peer.is_local || is_insecure) && (peer.is_encrypted || !rejects_plain)
+    }
+
+    /// Checks the `Host` of a request, unless TLS or an API key shows that the client means this node.
+    pub(super) fn check_host(&self, request: &Request, peer: &Peer) -> Result<(), Problem> {
+        if peer.is_encrypted || self.is_closed() { Ok(()) } else { self.0.policy.check_host(request) }
+    }
+
+    /// Rejects another machine while there is no admin key.
+    fn check_machine(&self, secret: Option<SecretHash>, peer: &Peer) -> Result<(), Problem> {
+        if peer.is_local || self.0.policy.is_insecure || self.table()?.is_closed {
+            return Ok(());
+        }
+        // The cluster may have keys that this node has not learned yet. Senders would drop their events after a 403.
+        if self.0.cluster.get().is_none_or(|cluster| secret.is_some() && cluster.check_metadata().is_err()) {
+            return Err(
+                Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", KEYS_UNKNOWN).retry_after(RETRY_AFTER)
+            );
+        }
+        let detail = "this cluster has no admin key yet, so each node serves only its own machine: run `hourmark key \
+                      create ops --can admin` on the machine of a node, and then send a key with each request";
+        Err(Problem::new(StatusCode::FORBIDDEN, "admin_key_required", detail))
     }
 
     /// Notes a write that would be rejected if authentication were enabled.
@@ -181,9 +191,10 @@ impl KeyGate {
         need: Requirement,
         peer: &Peer,
     ) -> Result<Option<Arc<Account>>, Problem> {
-        if self.0.refuses_plain && !peer.is_encrypted {
+        if self.0.policy.rejects_plain && !peer.is_encrypted {
             return Err(Problem::new(StatusCode::BAD_REQUEST, "tls_required", "this port requires TLS: use https://"));
         }
+        self.check_machine(secret, peer)?;
         let account = self.authorize(secret, need)?;
         match &account {
             // Before the body is read.

@@ -29,8 +29,8 @@ impl Gate for KeyGate {
 
     fn knows_producer(&self, secret: Option<SecretHash>, peer: &Peer) -> bool {
         match self.authorize(secret, WRITE) {
-            Ok(Some(_)) => true,
-            Ok(None) => self.is_open_to(&as_http(peer)),
+            Ok(Some(_)) if self.is_closed() => true,
+            Ok(_) => self.is_open_to(&as_http(peer)),
             Err(_) => false,
         }
     }
@@ -38,7 +38,7 @@ impl Gate for KeyGate {
 
 /// The gate does not look at the address, so it is not copied for each request.
 fn as_http(peer: &Peer) -> http::Peer {
-    http::Peer { address: String::new(), is_encrypted: peer.is_encrypted }
+    http::Peer { address: String::new(), is_local: peer.is_local, is_encrypted: peer.is_encrypted }
 }
 
 /// Replaces the advice that applies only to HTTP.

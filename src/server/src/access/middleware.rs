@@ -33,10 +33,12 @@ impl Gate for KeyGate {
             if let Err(starting) = self.table() {
                 return ready(starting.into_response()).boxed();
             }
+            let sees_reason = self.is_open_to(peer) && self.check_host(&request, peer).is_ok();
             let response = routes.answer(request);
-            return if self.is_open_to(peer) { response } else { response.map(without_reason).boxed() };
+            return if sees_reason { response } else { response.map(without_reason).boxed() };
         }
         let admitted = self.admit(secret, need, peer).and_then(|account| {
+            self.check_host(&request, peer)?;
             let in_progress = account.as_ref().map(|account| self.begin_request(account)).transpose()?;
             Ok((account, in_progress))
         });

@@ -13,6 +13,7 @@ mod gate;
 mod kafka;
 mod keys;
 mod middleware;
+mod policy;
 mod rules;
 mod tokens;
 
@@ -20,6 +21,7 @@ pub use audit::Audit;
 pub(crate) use audit::{hashed_name, who};
 pub use caller::{Caller, presented_secret};
 pub use gate::KeyGate;
+pub use policy::Policy;
 
 use crate::http::Endpoints;
 use axum::Router;

@@ -16,6 +16,8 @@ pub trait Gate: Send + Sync + 'static {
 pub struct Peer {
     /// Its address and port.
     pub address: String,
+    /// Whether it is on this machine.
+    pub is_local: bool,
     /// Whether it speaks TLS.
     pub is_encrypted: bool,
 }

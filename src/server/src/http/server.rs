@@ -174,8 +174,8 @@ impl Server {
 
 impl Protocol for Context {
     async fn serve(self: Arc<Self>, connection: Connection) {
-        let Connection { stream, address, encryption, is_over_limit, mut place } = connection;
-        let link = Link::new(Peer { address, is_encrypted: encryption != Encryption::Plain }, stream);
+        let Connection { stream, address, is_local, encryption, is_over_limit, mut place } = connection;
+        let link = Link::new(Peer { address, is_local, is_encrypted: encryption != Encryption::Plain }, stream);
         if is_over_limit {
             match Box::pin(self.connections.acquire_place()).await {
                 Some(freed) => place = freed,

@@ -13,6 +13,9 @@ use hourmark_model::domain::{EventTime, Route, parse_duration};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
+/// Stands for a route that the caller's key may not see.
+const HIDDEN_ROUTE: &str = "(hidden)";
+
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -31,6 +34,8 @@ struct Removal {
 }
 
 /// Lists the active mutes that cover any app of the key.
+///
+/// If a mute of one route also covers apps outside the key, its route is shown as `(hidden)`.
 #[utoipa::path(get, path = "/v1/mutes", tag = "incidents", responses(
     (status = 200, description = "The mutes", body = MuteList)
 ))]
@@ -41,6 +46,12 @@ pub async fn list_mutes(State(incidents): State<Incidents>, caller: Caller) -> J
             Some(prefix) => !scope.within(prefix).is_empty(),
             None => mute.app_id.as_ref().is_some_and(|app| scope.has(app)),
         });
+        // The route may be one of another app. Without any route, the mute would seem to cover whole apps.
+        for mute in
+            mutes.iter_mut().filter(|mute| mute.prefix.as_ref().is_some_and(|prefix| !scope.has_all_with(prefix)))
+        {
+            mute.route = mute.route.take().map(|_| HIDDEN_ROUTE.to_owned());
+        }
     }
     Json(MuteList { mutes })
 }

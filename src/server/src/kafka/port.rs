@@ -60,8 +60,8 @@ impl Server {
 
 impl Protocol for Producers {
     async fn serve(self: Arc<Self>, connection: Connection) {
-        let Connection { stream, address, encryption, place, .. } = connection;
-        let peer = Peer { address, is_encrypted: encryption != Encryption::Plain };
+        let Connection { stream, address, is_local, encryption, place, .. } = connection;
+        let peer = Peer { address, is_local, is_encrypted: encryption != Encryption::Plain };
         self.context.metrics.connections.inc();
         broker::serve(self.context.clone(), stream, peer, self.stopped.clone()).await;
         self.context.metrics.connections.dec();

@@ -234,7 +234,7 @@ mod tests {
         let inner = tasks.clone();
         tasks.spawn("server", async move {
             for number in 0.. {
-                let (mut stream, _) = listener.accept().await.unwrap();
+                let mut stream = listener.accept().await.unwrap().stream;
                 inner.spawn("connection", async move {
                     let (mut request, mut is_later) = ([0; 1024], number > 0);
                     while matches!(stream.read(&mut request).await, Ok(count) if count > 0) {

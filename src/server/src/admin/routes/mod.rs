@@ -401,7 +401,7 @@ mod tests {
                 "partitions": [partition(0, Some(1), Some(7), Some(12)), partition(1, None, None, None)],
                 "settings": {"relative_accuracy": 0.01, "lateness_ms": 5, "partitions": 2, "replication_factor": 3},
                 "disk_used_bytes": 8192,
-                "security": {"needs_key": false, "https": false, "nodes_encrypted": false, "warnings": []}
+                "security": {"needs_key": false, "https": false, "nodes_encrypted": false, "insecure": false, "warnings": []}
             })
         );
     }

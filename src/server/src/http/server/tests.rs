@@ -13,7 +13,7 @@ use axum::body::Body;
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
-use cluster::environment::{Clock, Network, Stream, SystemDisk, SystemEntropy, Tasks, ThreadPool, WallClock};
+use cluster::environment::{Accepted, Clock, Network, Stream, SystemDisk, SystemEntropy, Tasks, ThreadPool, WallClock};
 use cluster::{KeySource, Secret};
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending, ready};
@@ -42,9 +42,9 @@ impl Network for Pipes {
 
 #[async_trait]
 impl Listener for PipeListener {
-    async fn accept(&self) -> io::Result<(Box<dyn Stream>, String)> {
+    async fn accept(&self) -> io::Result<Accepted> {
         match self.0.lock().await.recv().await {
-            Some(end) => Ok((end, "pipe".to_owned())),
+            Some(end) => Ok(Accepted { stream: end, address: "pipe".to_owned(), is_local: true }),
             None => std::future::pending().await,
         }
     }
@@ -472,7 +472,12 @@ impl KeySource for NoStoredKeys {
 async fn an_unread_response_counts_toward_the_requests_in_progress_of_its_key() {
     const PAGE_BYTES: usize = 256 << 10;
     let gate = |environment: &Environment| {
-        let gate = KeyGate::new(environment, Some(&Secret::new("secret")), false, AccessMetrics::default());
+        let gate = KeyGate::new(
+            environment,
+            crate::access::Policy { admin_key: Some(Secret::new("secret")), ..Default::default() },
+            AccessMetrics::default(),
+            Default::default(),
+        );
         gate.follow(Arc::new(NoStoredKeys));
         gate.limit_requests_per_key(1);
         gate

@@ -73,7 +73,7 @@ async fn call(stream: &mut DuplexStream, id: u8) -> Vec<u8> {
 }
 
 fn starting_gate(environment: &Environment) -> KeyGate {
-    KeyGate::new(environment, None, false, AccessMetrics::default())
+    KeyGate::new(environment, Default::default(), AccessMetrics::default(), Default::default())
 }
 
 #[tokio::test(start_paused = true)]
