@@ -14,11 +14,12 @@ DISK_BYTES = 2 << 30
 class Machine:
     """A node with its machine. The names are those of the acceptance harness, whose cluster it is part of."""
 
-    def __init__(self, number, directory, extra):
-        self.number, self.extra, self.process = number, list(extra), None
+    def __init__(self, number, directory, extra, founders):
+        self.number, self.extra, self.founders, self.process = number, list(extra), founders, None
         self.namespace = Namespace(number)
         self.url = f"http://{address(number)}:3600"
         self.image, self.mount_point = os.path.join(directory, f"disk-{number}.img"), os.path.join(directory, f"disk-{number}")
+        self.data_dir = os.path.join(self.mount_point, "data")
         self.log = open(os.path.join(directory, f"node-{number}.log"), "ab")
         os.makedirs(self.mount_point)
         with open(self.image, "wb") as image:
@@ -30,12 +31,14 @@ class Machine:
         subprocess.run(["mount", "-o", "loop", self.image, self.mount_point], check=True)
 
     def start(self):
-        command = [harness.BINARY, "start", "--data-dir", os.path.join(self.mount_point, "data"),
+        command = [harness.BINARY, "start", "--data-dir", self.data_dir,
                    "--http-addr", f"{address(self.number)}:3600", "--cluster-addr", f"{address(self.number)}:3601",
                    "--node-name", f"node-{self.number}", *self.extra]
-        if self.number != 1:
-            command += ["--join", f"{address(1)}:3601"]
-        self.process = subprocess.Popen(command, stdout=self.log, stderr=self.log, preexec_fn=self.namespace.enter)
+        if len(self.founders) > 1:
+            command += ["--join", ",".join(self.founders)]
+        # Unlike the flag, the variable is ignored by earlier releases.
+        environment = os.environ | {"HOURMARK_INSECURE": "true"}
+        self.process = subprocess.Popen(command, env=environment, stdout=self.log, stderr=self.log, preexec_fn=self.namespace.enter)
 
     def is_running(self):
         return self.process.poll() is None
@@ -92,5 +95,8 @@ class Cluster(harness.Cluster):
 
     def __init__(self, count, directory, extra):
         self.directory = directory
-        self.nodes = [Machine(number, directory, extra) for number in range(1, count + 1)]
+        numbers = range(1, count + 1)
+        self.nodes = [Machine(number, directory, extra, [f"{address(founder)}:3601" for founder in numbers]) for number in numbers]
+        if count == 1:
+            subprocess.run([harness.BINARY, "init", "--data-dir", self.nodes[0].data_dir], check=True)
         harness.say(f"disks and logs in {directory}")

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
-"""Upgrades three nodes of an earlier release one by one under load, and tries to downgrade one.
+"""Upgrades three nodes of an earlier release one by one under load, and tries to downgrade one. Needs what run.py needs.
 
     HOURMARK_BINARY=NEW tests/chaos/rolling.py OLD [--seconds 4] [--producers 3]
+
+The cluster is open, listens beyond loopback in a network of its own, and has clients at another address. Without HOURMARK_INSECURE, the
+first upgraded node must stop with the advice and leave its directory unchanged, and the old build must start it again.
 
 Every acknowledged event must count once, no write may wait longer than an election, and every node of the mixed cluster must serve
 queries. Nothing may be erased while a node of 0.1.0 is a member. All events have a route and a status, which must count once all nodes
@@ -16,6 +19,7 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
+import os
 import pathlib
 import signal
 import subprocess
@@ -24,11 +28,14 @@ import threading
 import time
 import urllib.request
 
+import network
+import run
 from support import harness, route_oracle
 
 APPS = [f"app-{number}" for number in range(50)]
 WAIT_MAX = 3.5  # 0.1.0 waits three seconds for a leader that is gone.
 HOURS = 100  # The load covers this many hours, up to now.
+UPGRADE_STEP = {"HOURMARK_INSECURE": "true"}
 
 
 def body(apps: list[str], stamp: int, has_failed: bool) -> bytes:
@@ -119,6 +126,37 @@ def restart(cluster: harness.Cluster, node: harness.Node, binary: str, down_seco
     cluster.wait_whole()
 
 
+def leave_loopback() -> None:
+    """Gives the nodes a private address. Connections to it come from another one, so that the nodes see the clients as other hosts."""
+    run.isolate()
+    harness.HOST, clients = network.address(1), network.address(run.CLIENTS)
+    commands = f"link set lo up\naddr add {clients}/32 dev lo\nroute add local {harness.HOST} dev lo src {clients}\n"
+    subprocess.run(["ip", "-batch", "-"], input=commands, text=True, check=True)
+    os.environ["no_proxy"] = "*"
+
+
+def skip_upgrade_step(cluster: harness.Cluster, options: argparse.Namespace) -> None:
+    """Upgrades the first node without the changelog's step, and goes back to the old build."""
+    node = cluster.nodes[0]
+    command = [options.new, *node.process.args[1:]]
+
+    def assert_refuses(*flags: str) -> str:
+        done = subprocess.run([*command, *flags], capture_output=True, text=True, timeout=route_oracle.HANG_GUARD_SECONDS, check=False)
+        assert done.returncode == 2 and "hourmark certs" in done.stderr and "insecure" in done.stderr.lower(), done
+        return done.stderr
+
+    def contents() -> dict[pathlib.Path, bytes | None]:
+        return {path: path.read_bytes() if path.is_file() else None for path in pathlib.Path(node.data_dir).rglob("*")}
+
+    assert_refuses("--check")
+    subprocess.run([*command, "--check"], env=os.environ | UPGRADE_STEP, timeout=route_oracle.HANG_GUARD_SECONDS, check=True)
+    node.kill(signal.SIGTERM)
+    before = contents()
+    print("without the upgrade step, the new build says:", assert_refuses())
+    assert contents() == before, "the new build has changed the directory"
+    restart(cluster, node, options.old)
+
+
 def wait_until_all_lead(cluster: harness.Cluster) -> None:
     """Waits until the controller has given each node a partition, so that a mixed cluster has leaders of both versions."""
     deadline = time.monotonic() + route_oracle.HANG_GUARD_SECONDS
@@ -150,6 +188,9 @@ def update(cluster: harness.Cluster, options: argparse.Namespace, waits: list[li
     """Returns the requests, counted over all producers, during which the cluster began to store routes."""
     old_level = cluster.result("/v1/cluster").get("feature_level", 1)
     is_first_release, has_backups = old_level <= 1, old_level >= harness.LEVEL_BACKUPS
+    skip_upgrade_step(cluster, options)
+    # The old nodes get the variable too when they restart, and must ignore it.
+    os.environ.update(UPGRADE_STEP)
     for node in cluster.nodes:
         with routed or contextlib.nullcontext():
             time.sleep(options.seconds)
@@ -193,6 +234,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=4, help="of load before and after each node's upgrade")
     parser.add_argument("--producers", type=int, default=3)
     options = parser.parse_args()
+    leave_loopback()
     options.new = harness.BINARY
     new, old, stopped = options.new, options.old, threading.Event()
     by_producer: list[list[float]] = [[] for _ in range(options.producers)]
