@@ -90,6 +90,7 @@ impl Replica {
         // checkpoints, commands, and the metadata with its settings, its audit log and its members.
         let may_use_reserve =
             term.is_some() || priority == Priority::Maintenance || self.inner.group.id().partition().is_none();
+        let charged_bytes = payload.len() as u64 + self.inner.machine.surcharge_bytes(&payload);
         let priority = if payload.len() > LIVE_BYTES_MAX { Priority::Bulk } else { priority };
         // The rejection must reach the caller before the deadline, because the caller would take a timeout as a sign of a lost majority.
         let now = Instant::now();
@@ -113,7 +114,7 @@ impl Replica {
 
             // A client's entry also needs an allowance. The product renews the allowance after each measurement of the disk, so a short
             // wait may help.
-            let allowed = if may_use_reserve { None } else { context.log.allowance().take(payload.len() as u64) };
+            let allowed = if may_use_reserve { None } else { context.log.allowance().take(charged_bytes) };
             if allowed.is_none() && !may_use_reserve {
                 if Instant::now() + RETRY >= held_until {
                     return Err(Rejection::Failed(AppendError::DiskFull));

@@ -10,12 +10,13 @@ use hourmark_incidents::Incidents;
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{Coverage, DedupResults, ErasedDetails, ErasedSeries, ProducerId, SLOTS, Selection};
 use hourmark_model::format::{
-    Command, CommandEntry, Envelope, Parsing, RESTORING_MESSAGE, RESTORING_RESPONSE, RequestId, RequestKey, Token,
-    WriteResult, encode_command,
+    Command, CommandEntry, ENTRY_BYTES_MAX, Envelope, Parsing, RESTORING_MESSAGE, RESTORING_RESPONSE, RequestId,
+    RequestKey, Token, WriteResult, encode_command,
 };
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
 use hourmark_settings::feature_level;
+use hourmark_store::{Store, space};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -42,6 +43,7 @@ const _: () = assert!(REHEARSAL_MAX.as_secs() <= 2 * INCIDENTS_TIMEOUT.as_secs()
 pub struct Commands {
     cluster: Cluster,
     environment: Environment,
+    store: Store,
     incidents: Incidents,
     /// Identifies this process in its commands, which are numbered apart from its entries of events.
     ingest_node: u128,
@@ -51,12 +53,13 @@ pub struct Commands {
 
 impl Commands {
     /// Sends commands to the partitions of `cluster`.
-    pub fn new(cluster: &Cluster, environment: &Environment, incidents: Incidents) -> Commands {
+    pub fn new(cluster: &Cluster, environment: &Environment, store: &Store, incidents: Incidents) -> Commands {
         let sequences = cluster.partitions().into_iter().map(|partition| (partition, AtomicU64::new(0))).collect();
         let ingest_node = environment.entropy.next_u128();
         Commands {
             cluster: cluster.clone(),
             environment: environment.clone(),
+            store: store.clone(),
             incidents,
             ingest_node,
             rehearsals: AtomicU64::new(0),
@@ -119,6 +122,9 @@ impl Commands {
         series: Option<&ErasedSeries>,
         key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError> {
+        if matches!(command, Command::Count(_)) && self.has_stalled_backlog() {
+            return Err(CommandError::CannotCount);
+        }
         // The scrub that the command starts must not find the names in incidents, or it would keep them.
         self.erase_incidents(&command, series).await?;
         let identity = key.map(|key| identity(key, &command, series));
@@ -142,6 +148,15 @@ impl Commands {
         // The evaluator may have read the names again in the meantime.
         self.erase_incidents(&command, series).await?;
         Ok(all)
+    }
+
+    /// Returns whether this node's disk has no room for the checkpoints that a count would wait for.
+    fn has_stalled_backlog(&self) -> bool {
+        // A checkpoint of the largest size has to leave as much room again for deletions.
+        let mut large = self.store.partitions().into_iter().filter(space::has_large_backlog);
+        large.any(|state| {
+            self.cluster.replica(state.id()).is_some_and(|replica| replica.lacks_room_for(2 * ENTRY_BYTES_MAX))
+        })
     }
 
     /// Removes the incidents that name what a command erases. Expiry leaves them, because they have their own retention.

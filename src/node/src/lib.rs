@@ -523,7 +523,7 @@ fn start_erasing(
     kafka: &Kafka,
 ) -> Arc<dyn CommandSender> {
     let settings = CurrentSettings::new(cluster, environment);
-    let commands = Arc::new(Commands::new(cluster, environment, incidents.clone()));
+    let commands = Arc::new(Commands::new(cluster, environment, store, incidents.clone()));
     let erasing = ErasureTasks {
         cluster: cluster.clone(),
         store: store.clone(),

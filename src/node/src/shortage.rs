@@ -161,6 +161,10 @@ impl DiskWatch {
         let next_bytes = match self.is_deletion_ready(deleting_since) {
             _ if !is_short => ballast_bytes,
             true => 0,
+            // Nothing else can use the space that is too little for the flush, so the next deletion gets most of it.
+            false if self.store.is_disk_full() => {
+                ballast::grown_bytes(held_bytes, free_bytes).min(ballast_bytes.max(held_bytes))
+            }
             false => held_bytes,
         };
         if next_bytes != held_bytes {

@@ -489,7 +489,8 @@ impl Store {
     async fn run_compactions(self) {
         loop {
             let mut pause = LOOK_INTERVAL;
-            for state in self.partitions() {
+            // A merge frees its inputs only with a flush, so it would use up the space that the failing flush lacks.
+            for state in self.partitions().into_iter().filter(|_| !self.is_disk_full()) {
                 match state.compact_segments().await {
                     // Damage has been reported, and the next merge leaves the file out.
                     Ok(()) | Err(Error::Closed | Error::Damaged { .. }) => {}

@@ -23,6 +23,11 @@ pub fn wanted_bytes(used_bytes: u64) -> u64 {
     (used_bytes / SHARE).min(BYTES_MAX) / STEP_BYTES * STEP_BYTES
 }
 
+/// Returns the size of the ballast after it has taken up to half of the free space.
+pub fn grown_bytes(held_bytes: u64, free_bytes: u64) -> u64 {
+    held_bytes + free_bytes / 2 / STEP_BYTES * STEP_BYTES
+}
+
 /// Returns the size of the ballast.
 pub fn held_bytes(disk: &dyn Disk) -> io::Result<u64> {
     if !disk.list(Path::new(""))?.iter().any(|name| name == PATH) {

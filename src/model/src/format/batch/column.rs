@@ -1,8 +1,5 @@
 //! Writes and reads a column of varints. Their lengths follow no pattern, so neither takes a branch for each byte.
 
-#[path = "repeats.rs"]
-mod repeats;
-
 use crate::format::codec::{Error, Reader, VARINT_BYTES_MAX, write_varint};
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, u8x64};

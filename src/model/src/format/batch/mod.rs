@@ -23,6 +23,7 @@ mod erase;
 mod label_sets;
 mod labels;
 mod names;
+mod repeats;
 mod routes;
 mod split;
 

@@ -5,8 +5,8 @@
 //!
 //! Every replica runs this for every batch. It therefore reads only the names and the times, and checks nothing.
 
+use super::{Batch, LAYOUT, SCALE_AT, column, details, labels};
 use crate::domain::{LabelName, MS_PER_HOUR};
-use crate::format::batch::{Batch, LAYOUT, SCALE_AT, column, details, labels};
 use crate::format::codec::{Error, Reader, unzigzag};
 
 /// What a series takes besides its text: lengths, separators, and the head of its chunk.
