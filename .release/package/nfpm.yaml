@@ -14,13 +14,13 @@ description: |
   of a cluster.
 
 depends: [systemd]
-scripts: {postinstall: postinstall, preremove: preremove}
+scripts: {preinstall: preinstall, postinstall: postinstall, preremove: preremove}
 deb: {compression: xz}
 rpm: {compression: xz, buildhost: localhost}
 
 contents:
   - {src: hourmark, dst: /usr/bin/hourmark, file_info: {mode: 0755}}
-  - {src: hourmark.toml, dst: /etc/hourmark/hourmark.toml, type: config|noreplace, file_info: {mode: 0644}}
+  - {src: hourmark.toml, dst: /etc/hourmark/hourmark.toml, type: config|noreplace, file_info: {mode: 0640, group: hourmark}}
   - {src: hourmark.service, dst: /usr/lib/systemd/system/hourmark.service, file_info: {mode: 0644}}
   - {src: hourmark.sysusers, dst: /usr/lib/sysusers.d/hourmark.conf, file_info: {mode: 0644}}
   - {src: man/*, dst: /usr/share/man/man1/, file_info: {mode: 0644}}
