@@ -59,7 +59,7 @@ def eventually(what: str, holds: Callable[[], bool]) -> None:
 def documented() -> list[str]:
     """The blocks of commands in the manual: certificates, a node's start, and the first steps with the cluster."""
     page = Path(ROOT, "docs/start/running-a-cluster.md").read_text()
-    section = page.split("## Three machines with TLS and API keys")[1].split("\n## ")[0]
+    section = page.split("## Three machines\n")[1].split("\n## ")[0]
     return [re.sub(r"^\$ ", "", block, flags=re.MULTILINE) for block in re.findall(r"```console\n(.*?)```", section, re.DOTALL)]
 
 
@@ -181,7 +181,9 @@ def main() -> None:
         net = network.Network(devices | {number: each.namespace.device for number, each in enumerate(machines, 1)}, 1)
         stack.callback(os.kill, net.process, signal.SIGKILL)
         eventually("three nodes", lambda: all("ready node=" in machine.log.read_text() for machine in machines))
-        printed = subprocess.check_output(["bash", "-ec", first_steps + '\nprintf "\\n%s %s" "$HOURMARK_KEY" "$SHOP"'], text=True)
+        assert requests.get(url(1) + "/v1/apps", verify=CA).json()["code"] == "admin_key_required"
+        printed = subprocess.check_output(["bash", "-ec", first_steps + '\nprintf "\\n%s %s" "$HOURMARK_KEY" "$SHOP"'], text=True,
+                                          preexec_fn=machines[0].namespace.enter)
         assert '"accepted":1' in printed and '"nodes_encrypted": true' in printed, printed
         admin, shop = printed.splitlines()[-1].split()
         eventually("a whole cluster", lambda: is_whole(admin))
