@@ -211,7 +211,7 @@ fn a_batch_with_only_bad_records_is_rejected_each_time_and_its_producer_continue
     }
     assert_eq!(node.query("/v1/kafka/bad-records")["records"].as_array().unwrap().len(), 6);
 
-    // Java and librdkafka continue with a new epoch, but franz-go and kafkajs use the rejected sequence again.
+    // Java and librdkafka continue with a new epoch, but kafkajs uses the rejected sequence again.
     assert_eq!(connection.produce_as(spec(1), &[("shop", VALID)]).error, ErrorCode::NONE);
     assert_eq!(Connection::open(&port).produce_as(spec(0), &[("shop", VALID)]).error, ErrorCode::NONE);
     assert_eq!(node.query("/v1/apps/shop/hours/2026-01-01T12")["count"], 2);

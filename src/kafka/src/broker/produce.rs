@@ -195,7 +195,7 @@ impl Target<'_> {
         }
         let rejection = self.rejection_of(&values, checked.request());
         let checked = if rejection.is_some() {
-            // As in Kafka, a rejected batch does not use up its sequence. franz-go and kafkajs give it to their next batch.
+            // As in Kafka, a rejected batch does not use up its sequence. Clients such as kafkajs give it to their next batch.
             checked.without_identity()
         } else {
             if let Some(turn) = turn {
