@@ -48,6 +48,12 @@ fn an_import_completes_and_counts_once_whatever_limits_its_attempts_meet() {
     }
 }
 
+/// Returns a route of 230 bytes that has no ID.
+fn long_route(number: u32) -> String {
+    let name: String = format!("{number:05}").bytes().map(|digit| char::from(digit - b'0' + b'g')).collect();
+    format!("/{name}-page-of-the-shop").repeat(10)
+}
+
 /// Posts a table, which must be rejected for its size, and then imports it twice with `hourmark send` and these flags.
 fn reject_and_send(cluster: &Nodes, table: &str, query: &str, flags: &str) {
     let node = &cluster.nodes[0];
@@ -84,10 +90,7 @@ fn a_request_that_fits_only_without_its_outcomes_is_rejected_and_send_keeps_them
 #[test]
 fn a_request_whose_routes_or_labels_do_not_fit_is_rejected_and_send_keeps_them() {
     // No app reaches its limit of routes or label values, but together they have 5 MB of names.
-    let row = |number: u32| {
-        let name: String = format!("{number:05}").bytes().map(|digit| char::from(digit - b'0' + b'g')).collect();
-        format!("app-{},2026-03-01T10:15:03Z,1,{}\n", number % 25, format!("/{name}-page-of-the-shop").repeat(10))
-    };
+    let row = |number: u32| format!("app-{},2026-03-01T10:15:03Z,1,{}\n", number % 25, long_route(number));
     let rows: String = (0..22_500).map(row).collect();
     for (column, query, flags, rows_by) in
         [("route", "", "", "group_by=route"), ("x", "?label=x%3Dx", " --label x=x", "group_by=x")]
@@ -100,4 +103,28 @@ fn a_request_whose_routes_or_labels_do_not_fit_is_rejected_and_send_keeps_them()
             assert_eq!(cluster.nodes[0].query(&path)["overflowed"], false);
         }
     }
+}
+
+#[test]
+fn an_export_whose_routes_do_not_fit_counts_with_its_outcomes_because_exporters_do_not_split() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let span = |number: u32| {
+        json!({
+            "kind": 2,
+            "startTimeUnixNano": "1772360103000000000",
+            "endTimeUnixNano": "1772360104000000000",
+            "status": {"code": if number.is_multiple_of(100) { 2 } else { 1 }},
+            "attributes": [{"key": "http.route", "value": {"stringValue": long_route(number)}}],
+        })
+    };
+    let resource = json!({"attributes": [{"key": "service.name", "value": {"stringValue": "a"}}]});
+    let spans = Vec::from_iter((0..22_500).map(span));
+    let export = json!({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]}).to_string();
+    let headers = [("content-type", "application/json")];
+    let response = request(&node.http, "POST", "/v1/traces", &headers, export.as_bytes()).unwrap();
+    assert_eq!(response.status, 200, "{response:?}");
+    let hour = node.query("/v1/apps/a/hours/2026-03-01T10");
+    assert_eq!(json!([hour["count"], hour["error_count"]]), json!([22_500, 225]), "{hour}");
 }
