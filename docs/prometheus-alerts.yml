@@ -81,19 +81,12 @@ groups:
           description: "Aggregation is more than a minute behind."
           runbook: docs/operations/runbook.md#aggregation-is-behind
 
-      # No command releases a quarantined entry. This rule reports an increase for one day, so that it needs no permanent silence.
       - alert: HourmarkQuarantine
-        expr: |
-          count by (job) (
-            (max by (job, partition) (hourmark_partition_quarantined{job="hourmark"}) > 0)
-            unless
-            max by (job, partition) (hourmark_partition_quarantined{job="hourmark"})
-            <= max by (job, partition) (max_over_time(hourmark_partition_quarantined{job="hourmark"}[1d] offset 1d))
-          )
+        expr: count by (job) (max by (job, partition) (hourmark_partition_quarantined{job="hourmark"}) > 0)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has quarantined acknowledged events, so queries do not include them"
-          description: "An entry was quarantined within the last day."
+          description: "An entry is quarantined."
           runbook: docs/operations/runbook.md#entries-are-quarantined
 
       - alert: HourmarkWritesRejected

@@ -5,8 +5,8 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
     apply, apps, audit, backup, bad_records, calls, certs, compare, completions, dev, erase, events, exemplars, export,
-    incidents, init, join_token, key, labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source,
-    start, status, template, top, verify,
+    incidents, init, join_token, key, labels, link, man, nodes, notify, otlp, quarantine, query, restore, settings,
+    slo, source, start, status, template, top, verify,
 };
 use hourmark_cli::{guesses, help};
 use hourmark_server::dashboard::report_page;
@@ -95,6 +95,7 @@ enum Command {
     Restore(restore::Arguments),
     Status(status::Arguments),
     Verify(verify::Arguments),
+    Quarantine(quarantine::Arguments),
     Drain(nodes::DrainArguments),
     Remove(nodes::RemoveArguments),
     Key(key::Arguments),
@@ -170,6 +171,7 @@ fn main() -> ExitCode {
         Command::Restore(arguments) => restore::run(&arguments),
         Command::Status(arguments) => status::run(&arguments),
         Command::Verify(arguments) => verify::run(&arguments),
+        Command::Quarantine(arguments) => quarantine::run(&arguments),
         Command::Drain(arguments) => nodes::drain(&arguments),
         Command::Remove(arguments) => nodes::remove(&arguments),
         Command::Key(arguments) => key::run(&arguments),

@@ -263,13 +263,13 @@ tests:
         eval_time: 20m
         exp_samples: []
 
-  - name: a quarantined entry is reported for a day, and the next one is reported again
+  - name: a quarantined entry is reported until it is replayed, and the next one is reported again
     interval: 1m
     input_series:
       - {series: 'up{job="hourmark", instance="a"}', values: 1x1600}
       - {series: 'up{job="hourmark", instance="b"}', values: 1x1600}
-      - {series: 'hourmark_partition_quarantined{job="hourmark", instance="a", partition="0"}', values: 0x9 1x1489 2x100}
-      - {series: 'hourmark_partition_quarantined{job="hourmark", instance="b", partition="0"}', values: 0x9 1x1489 2x100}
+      - {series: 'hourmark_partition_quarantined{job="hourmark", instance="a", partition="0"}', values: 0x9 1x1449 0x39 1x100}
+      - {series: 'hourmark_partition_quarantined{job="hourmark", instance="b", partition="0"}', values: 0x9 1x1449 0x39 1x100}
       - {series: 'hourmark_partition_quarantined{job="hourmark", instance="a", partition="1"}', values: 0x1600}
     promql_expr_test:
       - expr: *fired

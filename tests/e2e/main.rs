@@ -33,6 +33,7 @@ mod manual;
 mod mcp;
 mod operation;
 mod otlp;
+mod quarantine;
 mod query_commands;
 mod rejected_senders;
 mod replacements;

@@ -70,6 +70,7 @@ const PINNED: &[(u16, &[Feature])] = &[
         ],
     ),
     (23, &[RevocableCorrections, IncidentRecoveries, NarrowMutes, CompressedExemplars, RegionsOfInstances, Histograms]),
+    (24, &[Replays]),
 ];
 
 #[test]

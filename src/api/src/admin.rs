@@ -266,7 +266,7 @@ pub struct Digest {
 }
 
 /// Entries that could not be aggregated.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = QuarantineAnswer)]
 pub struct QuarantineResponse {
     /// Up to 1,000 entries, sorted by partition and offset.
@@ -274,7 +274,7 @@ pub struct QuarantineResponse {
 }
 
 /// An entry that could not be aggregated. None of its events is counted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct QuarantinedEntry {
     /// The partition.
     pub partition: u16,
@@ -287,3 +287,17 @@ pub struct QuarantinedEntry {
     /// The reason why the entry was quarantined.
     pub reason: String,
 }
+
+/// An entry that has left the quarantine.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ReleasedEntry {
+    /// The number of events that were replayed. Retries and erased events are not included, and a discarded entry has none.
+    pub replayed: u64,
+}
+
+/// The header of a response that may lack quarantined events. Its value is `true`.
+pub const LACKS_QUARANTINED_HEADER: &str = "hourmark-lacks-quarantined";
+
+/// What that header means, for people.
+pub const LACKS_QUARANTINED: &str =
+    "the result may lack events that are quarantined; an administrator can replay them with `hourmark quarantine`";

@@ -24,8 +24,9 @@ pub use access::{
     KeysResponse, Permission, TokensRevoked,
 };
 pub use admin::{
-    CheckedDigests, ClusterResponse, Digest, DigestResponse, FileCheck, NodeChange, NodeResponse, NodeState,
-    PartitionResponse, QuarantineResponse, QuarantinedEntry, ReplicaCheck, SecurityResponse, SettingsResponse,
+    CheckedDigests, ClusterResponse, Digest, DigestResponse, FileCheck, LACKS_QUARANTINED, LACKS_QUARANTINED_HEADER,
+    NodeChange, NodeResponse, NodeState, PartitionResponse, QuarantineResponse, QuarantinedEntry, ReleasedEntry,
+    ReplicaCheck, SecurityResponse, SettingsResponse,
 };
 pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use command_error::CommandError;

@@ -19,7 +19,7 @@ const GROUPS: [(&str, &str); 7] = [
     ("Send and query", "report send source top query compare exemplars calls apps labels export events"),
     ("Incidents", "incidents notify slo link apply"),
     ("Manage data", "erase settings template otlp bad-records backup restore"),
-    ("Manage the cluster", "status verify drain remove"),
+    ("Manage the cluster", "status verify quarantine drain remove"),
     ("Security", "key certs join-token audit"),
     ("Tools", "bench simulate completions man"),
 ];

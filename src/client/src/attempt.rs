@@ -5,6 +5,7 @@ use super::error::{Error, ErrorResponse, RejectedParameter, Rejection};
 use super::servers::without_secret;
 use super::{page, tls};
 use bytes::{Bytes, BytesMut};
+use hourmark_api::LACKS_QUARANTINED_HEADER;
 use reqwest::{RequestBuilder, Response, StatusCode, header};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -20,6 +21,7 @@ const ENDLESS: Duration = Duration::from_hours(24 * 365);
 pub struct Reply {
     server: String,
     pub status: StatusCode,
+    pub lacks_quarantined: bool,
     body: Bytes,
     /// A download that has begun; `body` is empty then.
     unread: Option<Box<Response>>,
@@ -86,7 +88,14 @@ pub async fn attempt_download(base: &str, request: RequestBuilder, limit: Durati
         let response = request.timeout(ENDLESS).send().await.map_err(|error| broken(&error))?;
         match response.status() {
             status @ StatusCode::OK => {
-                Ok(Reply { server: base.to_owned(), status, body: Bytes::new(), unread: Some(Box::new(response)) })
+                let lacks_quarantined = response.headers().contains_key(LACKS_QUARANTINED_HEADER);
+                Ok(Reply {
+                    server: base.to_owned(),
+                    status,
+                    lacks_quarantined,
+                    body: Bytes::new(),
+                    unread: Some(Box::new(response)),
+                })
             }
             _ => read(base, response).await,
         }
@@ -113,7 +122,8 @@ async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
         }
         body.extend_from_slice(&chunk);
     }
-    let reply = Reply { server: base.to_owned(), status, body: body.freeze(), unread: None };
+    let lacks_quarantined = response.headers().contains_key(LACKS_QUARANTINED_HEADER);
+    let reply = Reply { server: base.to_owned(), status, lacks_quarantined, body: body.freeze(), unread: None };
     if !status.is_server_error() && !matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) {
         return Ok(reply);
     }

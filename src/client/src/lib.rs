@@ -23,7 +23,7 @@ pub use tls::{Credentials, Encrypter};
 use attempt::{Cause, Reply, attempt, attempt_download};
 use bytes::Bytes;
 use error::in_seconds;
-use hourmark_api::SecurityResponse;
+use hourmark_api::{LACKS_QUARANTINED, SecurityResponse};
 use hourmark_model::domain::Event;
 use hourmark_model::format::{Batch, BatchBuilder, Token};
 use reqwest::{RequestBuilder, StatusCode, header};
@@ -64,7 +64,7 @@ pub struct Client {
     credentials: Credentials,
     /// [`ATTEMPT_TIMEOUT`]; less in tests.
     attempt_timeout: Duration,
-    /// Called with a message when `is_retrying` becomes true.
+    /// Called with a message when `is_retrying` or `lacks_quarantined` becomes true.
     notify: Option<fn(&str)>,
     /// Whether requests have been failing for [`NOTIFY_AFTER`]. The next response resets it.
     is_retrying: watch::Sender<bool>,
@@ -72,6 +72,7 @@ pub struct Client {
     fails_fast: AtomicBool,
     /// The server to ask for the next page: the one after the last that has failed.
     page_server: AtomicUsize,
+    lacks_quarantined: AtomicBool,
 }
 
 /// Methods that change something.
@@ -212,6 +213,7 @@ impl Client {
             is_retrying: watch::Sender::new(false),
             fails_fast: AtomicBool::new(false),
             page_server: AtomicUsize::new(0),
+            lacks_quarantined: AtomicBool::new(false),
         })
     }
 
@@ -230,7 +232,7 @@ impl Client {
     }
 
     /// Has `notify` called with a line for people when a request has had no answer for a second, at most once until there is
-    /// an answer.
+    /// an answer. It is also called for the first response that may lack quarantined events.
     pub fn notifying(self, notify: fn(&str)) -> Client {
         Client { notify: Some(notify), ..self }
     }
@@ -238,6 +240,11 @@ impl Client {
     /// Makes requests fail without a retry if they cannot connect, until a server has been reached once.
     pub fn failing_fast(self) -> Client {
         Client { fails_fast: AtomicBool::new(true), ..self }
+    }
+
+    /// Returns whether any response so far has said that it may lack quarantined events.
+    pub fn lacks_quarantined(&self) -> bool {
+        self.lacks_quarantined.load(Ordering::Relaxed)
     }
 
     /// Waits until a request has been failing for a second, and is being retried.
@@ -409,6 +416,12 @@ impl Client {
                     self.is_retrying.send_replace(false);
                     self.fails_fast.store(false, Ordering::Relaxed);
                     self.servers.succeeded(server);
+                    if reply.lacks_quarantined
+                        && !self.lacks_quarantined.swap(true, Ordering::Relaxed)
+                        && let Some(notify) = self.notify
+                    {
+                        notify(&format!("warning: {LACKS_QUARANTINED}"));
+                    }
                     return Ok(reply);
                 }
                 Err(failed) => failed,

@@ -1,5 +1,7 @@
 //! Serves the requests of operators with data from all parts of the node.
 
+mod quarantine;
+
 use super::checks::Checks;
 use super::exposure::Exposure;
 use crate::notice::Notices;
@@ -11,7 +13,7 @@ use hourmark_api::{Digest, FileCheck, QuarantinedEntry, SecurityResponse, Settin
 use hourmark_metrics::{Gauges, HealthGauges, MemberGauges, MinuteGauges, PartitionGauges, ReplicationGauges};
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
-use hourmark_server::admin::{Progress, Source};
+use hourmark_server::admin::{Progress, Release, ReleaseError, Source};
 use hourmark_settings::ClusterSettings;
 use hourmark_store::{Account, PartitionState, Store, damaged_files, events};
 use std::collections::BTreeMap;
@@ -149,6 +151,16 @@ impl Source for NodeSource {
         let Some(partition) = self.store.find(partition) else { return Ok(None) };
         let found = self.read_quarantined(&partition, Offset(offset), 1).await?;
         Ok(found.into_iter().next().filter(|entry| entry.offset == offset).map(|entry| entry.payload))
+    }
+
+    async fn release(
+        &self,
+        partition: PartitionId,
+        offset: u64,
+        release: Release,
+    ) -> Result<Option<u64>, ReleaseError> {
+        let Some(state) = self.store.find(partition) else { return Ok(None) };
+        quarantine::release(&self.cluster, &self.environment.tasks, &state, Offset(offset), release).await
     }
 
     async fn drain_node(&self, node: NodeId, drains: bool) -> Result<bool, String> {

@@ -11,8 +11,8 @@ use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
     AppFilter, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection,
-    LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection, Shortlist,
-    StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection,
+    QuarantinedHours, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;
@@ -259,6 +259,11 @@ impl StoredReads for StoreReads {
             Ok(Some(Forgotten { before, largest }))
         })
         .await
+    }
+
+    async fn quarantined(&self, partition: PartitionId) -> Result<Option<Arc<QuarantinedHours>>, ReadError> {
+        let Some(state) = self.store.find(partition) else { return Ok(None) };
+        hourmark_store::quarantined_hours(state.reader()).await.map_err(|error| failed(&error))
     }
 
     async fn wait_consumed(

@@ -4,6 +4,7 @@ use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
 use crate::read::message::{LeaderRequest, LeaderResponse};
+use crate::read::quarantine::Extent;
 use crate::read::reader::merge_apps;
 use crate::read::replica::{AppsPage, ReadError};
 use crate::request::{APPS_MAX, Consistency};
@@ -94,12 +95,15 @@ impl Query {
     ) -> Result<(AppsPage, Option<AsOf>), Error> {
         let deadline = Instant::now() + self.inner.settings.read_timeout;
         match consistency {
-            Consistency::Local(_) => match self.inner.local.apps(partition, selection, deadline).await {
-                Ok((page, at)) => Ok((page, Some(AsOf::new(partition, &at)))),
-                // In a large cluster each node has replicas of some partitions only.
-                Err(ReadError::NoReplica) => Ok((AppsPage::default(), None)),
-                Err(error) => Err(error.into()),
-            },
+            Consistency::Local(_) => {
+                let read = Box::pin(self.inner.local.apps(partition, selection, deadline));
+                match self.read_local(partition, Extent::of_apps(selection), read, |_| true).await {
+                    Ok((page, at)) => Ok((page, Some(AsOf::new(partition, &at)))),
+                    // In a large cluster each node has replicas of some partitions only.
+                    Err(ReadError::NoReplica) => Ok((AppsPage::default(), None)),
+                    Err(error) => Err(error.into()),
+                }
+            }
             Consistency::Linearizable => {
                 match self.call_leader(partition, LeaderRequest::Apps(selection.clone()), deadline).await? {
                     LeaderResponse::Apps(page) => Ok((page, None)),

@@ -9,8 +9,9 @@ use crate::cache::responses::ResponseCache;
 use crate::cache::rollups::RollupCache;
 use crate::cache::single_flight::SharedReads;
 use crate::read::partitions::{Conditions, Partitions};
+use crate::read::quarantine::Extent;
 use crate::read::reader::PartitionReader;
-use crate::read::replica::StoredReads;
+use crate::read::replica::{ReadError, StoredReads};
 use crate::response::AppResponse;
 use crate::response::AsOf;
 use crate::response::apps::PlacedApp;
@@ -26,7 +27,7 @@ use hourmark_model::format::Token;
 use hourmark_scan::AppHours;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::time::Instant;
 
 /// The share of the cache's bytes that serialized responses get: a response takes a tenth of its rollup's bytes.
@@ -41,6 +42,8 @@ pub struct Query {
     pub(crate) inner: Arc<Inner>,
     /// `None` for the node's own queries, which are not subject to admission control.
     ticket: Option<Arc<Ticket>>,
+    /// Whether a result of this handle or of its clones may lack quarantined events.
+    lacks_quarantined: Arc<AtomicBool>,
     /// Returns the incidents and objectives of the cluster.
     pub(crate) known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>,
     pub(crate) evaluator: Option<AskEvaluator>,
@@ -71,6 +74,7 @@ pub(crate) struct OneHour {
     /// Whether the app has events in any hour.
     pub(crate) is_known: bool,
     pub(crate) as_of: Option<AsOf>,
+    pub(crate) lacks_quarantined: bool,
 }
 
 impl Query {
@@ -102,6 +106,7 @@ impl Query {
         Query {
             inner: Arc::new(inner),
             ticket: None,
+            lacks_quarantined: Arc::default(),
             known: Arc::new(Arc::default),
             evaluator: None,
             detection_pause: None,
@@ -128,7 +133,36 @@ impl Query {
 
     /// Returns a handle for one request with this API key. What the request reserves is released when all clones are dropped.
     pub fn for_request(&self, key: Option<&str>) -> Query {
-        Query { ticket: Some(Arc::new(Ticket::new(key))), ..self.clone() }
+        Query { ticket: Some(Arc::new(Ticket::new(key))), ..self.unmarked() }
+    }
+
+    /// Returns a handle that keeps its own record of [`Query::lacks_quarantined`].
+    pub fn unmarked(&self) -> Query {
+        Query { lacks_quarantined: Arc::default(), ..self.clone() }
+    }
+
+    /// Returns whether anything that this request has read may lack quarantined events.
+    pub fn lacks_quarantined(&self) -> bool {
+        self.lacks_quarantined.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_quarantined(&self) {
+        self.lacks_quarantined.store(true, Ordering::Relaxed);
+    }
+
+    /// Runs a read of this node's replica, and notes if it may lack quarantined events. See [`PartitionReader::check_quarantine`].
+    pub(crate) async fn read_local<T>(
+        &self,
+        partition: PartitionId,
+        extent: Extent,
+        read: impl Future<Output = Result<T, ReadError>>,
+        is_known: impl FnOnce(&T) -> bool,
+    ) -> Result<T, ReadError> {
+        let (found, is_lacking) = self.inner.local.check_quarantine(partition, extent, read, is_known).await?;
+        if is_lacking {
+            self.note_quarantined();
+        }
+        Ok(found)
     }
 
     /// Returns whether this request has read events that were generated from histograms.

@@ -4,6 +4,7 @@ use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
 use crate::read::message::{LeaderRequest, LeaderResponse};
+use crate::read::quarantine::Extent;
 use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
@@ -120,7 +121,8 @@ impl Query {
         let source = self.source(&selection.app, consistency).await?;
         self.admit(consistency, source.deadline).await?;
         if source.is_local {
-            let (list, at) = self.inner.local.exemplars(source.partition, selection, source.deadline).await?;
+            let read = Box::pin(self.inner.local.exemplars(source.partition, selection, source.deadline));
+            let (list, at) = self.read_local(source.partition, Extent::of_exemplars(selection), read, |_| true).await?;
             return Ok((list, Some(AsOf::new(source.partition, &at))));
         }
         match self.call_leader(source.partition, LeaderRequest::Exemplars(selection.clone()), source.deadline).await? {

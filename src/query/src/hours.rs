@@ -6,6 +6,7 @@ use crate::error::Error;
 use crate::execute::{OneHour, Query};
 use crate::leader::mismatch;
 use crate::read::message::{HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_HOURS_MAX};
+use crate::read::quarantine::Extent;
 use crate::read::reader::HoursPage;
 use crate::read::serve::ROWS_PER_TURN;
 use crate::request::Consistency;
@@ -45,13 +46,22 @@ impl Query {
                 let hours = hour..Hour(hour.0.saturating_add(1));
                 let selection = HourSelection { app: app.clone(), hours, hours_max: 1 };
                 let (page, as_of) = self.read_hours(&source, selection).await?;
-                Ok::<_, Error>(OneHour { row: page.rows.into_iter().next(), is_known: page.is_known, as_of })
+                let row = page.rows.into_iter().next();
+                Ok::<_, Error>(OneHour {
+                    row,
+                    is_known: page.is_known,
+                    as_of,
+                    lacks_quarantined: self.lacks_quarantined(),
+                })
             })
         };
         let found = match source.is_local {
             true => read().await?,
             false => self.inner.shared_hours.get(&(app.clone(), hour), read).await?,
         };
+        if found.lacks_quarantined {
+            self.note_quarantined();
+        }
         match found.row {
             Some(row) => Ok((row, found.as_of)),
             None => Err(Error::NoEvents { is_known: found.is_known, as_of: found.as_of }),
@@ -118,7 +128,9 @@ impl Query {
     ) -> Result<(HoursPage, Option<AsOf>), Error> {
         let app = selection.app.clone();
         let (mut page, as_of) = if source.is_local {
-            let (page, at) = self.inner.local.hours(source.partition, &selection, source.deadline).await?;
+            let extent = Extent::of_app(&app, selection.hours.clone());
+            let read = std::pin::pin!(self.inner.local.hours(source.partition, &selection, source.deadline));
+            let (page, at) = self.read_local(source.partition, extent, read, |(page, _)| page.is_known).await?;
             (page, Some(AsOf::new(source.partition, &at)))
         } else {
             (self.request_hours(source, selection).await?, None)

@@ -30,7 +30,8 @@ impl Query {
         start: Minute,
         consistency: &Consistency,
     ) -> Result<Option<Incomplete>, Error> {
-        let Some(Beginning { first, kept }) = self.beginning(apps, start.hour(), consistency).await? else {
+        // The list of apps depends on all hours, which must not mark a result that has only some.
+        let Some(Beginning { first, kept }) = self.unmarked().beginning(apps, start.hour(), consistency).await? else {
             return Ok(None);
         };
         let (reason, data_from) = if kept > start.hour() && kept >= first {

@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::execute::Query;
-use crate::read::message::{LeaderRequest, LeaderResponse, Request, decode_response};
+use crate::read::message::{LeaderRequest, LeaderResponse, Request, Unreadable, decode_response};
 use crate::read::replica::{Progress, ReadError};
 use cluster_base::{LOST_MAJORITY_ADVICE, PartitionId};
 use std::time::Duration;
@@ -39,7 +39,7 @@ impl Query {
             let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
             let request = Request { timeout_ms, query: query.clone() };
             let reason = match self.inner.partitions.ask_leader(partition, request.encode(), deadline).await {
-                Ok(bytes) => match decode_response(&bytes) {
+                Ok(bytes) => match self.decode(&bytes) {
                     Ok(Ok(response)) => return Ok(response),
                     Ok(Err(ReadError::Failed(reason))) => return Err(Error::Failed(reason)),
                     Ok(Err(ReadError::Behind(reason))) => return Err(Error::Unavailable(reason)),
@@ -56,6 +56,17 @@ impl Query {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
+
+    /// Decodes a leader's response, and notes if it may lack quarantined events.
+    fn decode(&self, bytes: &[u8]) -> Result<Result<LeaderResponse, ReadError>, Unreadable> {
+        match decode_response(bytes)? {
+            Ok(LeaderResponse::LacksQuarantined(inner)) => {
+                self.note_quarantined();
+                decode_response(&inner)
+            }
+            response => Ok(response),
+        }
+    }
 }
 
 pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
@@ -70,6 +81,7 @@ pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
         LeaderResponse::Forgotten(_) => "expired minutes",
         LeaderResponse::Scan(_) | LeaderResponse::Series(_) => "a scan",
         LeaderResponse::Numbers(_) => "statistics",
+        LeaderResponse::LacksQuarantined(_) => "another response",
     };
     Error::Failed(format!("the leader's response does not match the query: it contains {kind}"))
 }

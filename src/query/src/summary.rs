@@ -5,6 +5,7 @@ use crate::execute::Query;
 use crate::hours::ReadTarget;
 use crate::leader::mismatch;
 use crate::read::message::{LeaderRequest, LeaderResponse};
+use crate::read::quarantine::Extent;
 use crate::read::reader::Summary;
 use crate::request::Consistency;
 use crate::response::AsOf;
@@ -86,7 +87,9 @@ impl Query {
         self.admit(consistency, deadline).await?;
         let hours_max = self.settings().summary_hours_max;
         if is_local {
-            let (summary, at) = self.inner.local.summary(partition, app.clone(), range, hours_max, deadline).await?;
+            let extent = Extent::of_app(app, range.clone());
+            let read = Box::pin(self.inner.local.summary(partition, app.clone(), range, hours_max, deadline));
+            let (summary, at) = self.read_local(partition, extent, read, |(summary, _)| summary.is_known).await?;
             if summary.hours > hours_max {
                 return Err(Error::TooManyHours(hours_max));
             }

@@ -17,8 +17,8 @@ use hourmark_model::domain::{
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
     AppHours, AppSelection, Collector, Cursor, HourSelection, OpenSelection, OpenSeries, OpenTable, OpenWindows,
-    PageSelection, RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours, StoredSeries,
-    StoredSummary,
+    PageSelection, QuarantinedHours, RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours,
+    StoredSeries, StoredSummary,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -86,6 +86,8 @@ pub struct Fake {
     pub minutes_from: Option<Hour>,
     /// The retention that the cluster is set to. It removes nothing.
     pub retention: Retention,
+    /// What every partition has in its quarantine.
+    pub quarantined: Option<Arc<QuarantinedHours>>,
     /// Runs long computations. Replace it to observe or delay them.
     pub tasks: Tasks,
     /// The metrics that queries update.
@@ -128,6 +130,7 @@ impl Fake {
             has_breakdowns: true,
             minutes_from: None,
             retention: Retention::default(),
+            quarantined: None,
             tasks: Tasks::new(Arc::new(ThreadPool::default())),
             metrics: Metrics::new(),
             settings: Settings { lateness: LATENESS, ..Settings::default() },
@@ -333,6 +336,10 @@ impl State {
 
 #[async_trait]
 impl StoredReads for Fake {
+    async fn quarantined(&self, _: PartitionId) -> Result<Option<Arc<QuarantinedHours>>, ReadError> {
+        Ok(self.quarantined.clone())
+    }
+
     async fn hours(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredHours, ReadError> {
         let HourSelection { app, hours, hours_max } = selection;
         if !self.state().has_replica {

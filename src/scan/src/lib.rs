@@ -8,6 +8,7 @@ mod events;
 mod exemplars;
 mod labels;
 mod links;
+mod quarantine;
 mod reads;
 mod series;
 mod shortlist;
@@ -18,6 +19,7 @@ pub use events::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 pub use exemplars::{ExemplarList, ExemplarSelection, FoundExemplar, OpenExemplars};
 pub use labels::{LabelFilter, PageSelection, group_name};
 pub use links::{LinkPage, LinkSelection};
+pub use quarantine::QuarantinedHours;
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
     StoredSummary,

@@ -355,12 +355,13 @@ impl Shared {
             // An entry has many rows, and readers must find all of them or none.
             batch.make_indivisible();
         }
-        for entry in &captured.taken.quarantined {
+        for (&offset, entry) in &captured.taken.quarantined {
             // Remove the old pieces first, because an erasure may have left the entry with fewer pieces.
-            let [from, to] = [entry.offset, entry.offset + 1].map(|at| self.key(generation, &keys::quarantined(at, 0)));
+            let [from, to] = [offset, offset + 1].map(|at| self.key(generation, &keys::quarantined(at, 0)));
             self.rows.scan(&from, &to, usize::MAX)?.into_iter().for_each(|(key, _)| batch.remove(key));
-            quarantine::rows(entry)
-                .into_iter()
+            entry
+                .iter()
+                .flat_map(quarantine::rows)
                 .for_each(|(suffix, value)| batch.put(self.key(generation, &suffix), value));
         }
         self.write_segments(&captured.segments, generation, &mut batch)?;

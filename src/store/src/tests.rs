@@ -12,6 +12,7 @@ mod events;
 mod exemplars;
 mod labels;
 mod reads;
+mod replays;
 mod replicas;
 mod salvage;
 mod segments;

@@ -130,8 +130,8 @@ impl Actor for Aggregator {
             AggregatorMessage::Tick => state.tick(&myself)?,
             AggregatorMessage::CheckpointDone { bytes, result } => {
                 state.checkpoint_done(bytes, result)?;
-                // A command takes effect with its checkpoint, which may have had to wait for the previous one.
-                if state.filling.erasures.has_command() {
+                // A command or a quarantine takes effect with its checkpoint, which may have had to wait for the previous one.
+                if state.filling.is_awaited() {
                     state.checkpoint(&myself)?;
                 }
                 state.serve_reads();
@@ -208,7 +208,7 @@ impl State {
                 }
             }
             entries = self.aggregate(entries).await?;
-            if self.filling.is_full(&self.arguments) || self.filling.erasures.has_command() {
+            if self.filling.is_full(&self.arguments) || self.filling.is_awaited() {
                 self.checkpoint(myself)?;
             }
         }
@@ -447,12 +447,16 @@ impl State {
     }
 
     /// Returns whether the read's offset has been aggregated, and no erasure of the selected data is pending.
+    ///
+    /// A read also waits until quarantined entries are stored, because the store says whether a result may lack their events.
     fn can_serve(&self, read: &Read) -> bool {
         let mut erasures = self.in_flight.iter().map(|in_flight| &in_flight.erasures).chain([&self.filling.erasures]);
         let is_blocked = erasures.any(|erasures| match &read.wanted {
             Wanted::Windows(selection, _) => erasures.hold_up(selection),
             Wanted::Series(..) | Wanted::Exemplars(..) => erasures.erases(),
         });
+        let mut tables = self.in_flight.iter().map(|in_flight| &*in_flight.table).chain([&self.filling.table]);
+        let is_blocked = is_blocked || tables.any(|table| !table.quarantined().is_empty());
         // Condensed events must not be read before their erasure.
         self.filling.aggregated >= read.after.max(self.filling.condensing.end()) && !is_blocked
     }

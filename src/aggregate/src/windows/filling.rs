@@ -14,10 +14,11 @@ use crate::actors::arguments::Arguments;
 use bytes::Bytes;
 use cluster_base::history::{self, Observation};
 use cluster_base::{Committed, HISTORY, Offset, Payload};
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format;
 use hourmark_model::format::{
-    CheckpointReader, Command, Consumed, EntryKind, EventsEntry, Quarantined, RestoreAction, RestoreStep,
+    CheckpointReader, Command, Consumed, EntryKind, EventsEntry, Quarantined, ReplayEntry, RestoreAction, RestoreStep,
 };
 use hourmark_scan::FilledHours;
 use std::collections::VecDeque;
@@ -131,6 +132,11 @@ impl Filling {
         self.table.is_empty() || !(needs_empty_table || self.is_full(arguments))
     }
 
+    /// Returns whether a command or a read may be waiting for the table's checkpoint.
+    pub fn is_awaited(&self) -> bool {
+        self.erasures.has_command() || !self.table.quarantined().is_empty()
+    }
+
     /// Returns whether the table has to be checkpointed.
     pub fn is_full(&self, arguments: &Arguments) -> bool {
         !self.table.is_empty() && self.limit.is_reached(&self.table, arguments.checkpoint_bytes())
@@ -146,6 +152,7 @@ impl Filling {
     ) -> Result<(), Overtaken> {
         let read = match EntryKind::of(&payload) {
             Ok(EntryKind::Events) => EventsEntry::decode(&payload).map(Some),
+            Ok(EntryKind::Replay) => ReplayEntry::decode(&payload).map(|replay| Some(replay.events)),
             Ok(EntryKind::Checkpoint) => {
                 check(&payload.slice(1..), arguments.partition.consumed().through).map(|()| None)
             }
@@ -175,7 +182,10 @@ impl Filling {
             }
         };
         if arguments.poisoned.contains(&offset) {
-            self.quarantine(offset, events.events(), "the aggregator crashed repeatedly on this entry", payload);
+            let count = events.events();
+            let can_replay = arguments.partition.feature_level().supports(Feature::Replays);
+            let payload = if can_replay { deduplicated(offset, events, arguments)? } else { payload };
+            self.quarantine(offset, count, "the aggregator crashed repeatedly on this entry", payload);
             return Ok(());
         }
         if let Err(error) = self.aggregate_events(offset, &payload, &events, earlier, arguments)? {
@@ -249,6 +259,14 @@ impl Filling {
         history::record(Observation::EntryQuarantined { offset });
         self.table.quarantine(Quarantined { offset: offset.0, events, reason: reason.to_owned(), payload });
     }
+}
+
+/// Returns the payload that is quarantined for an entry: only its parts that count, because a replay can no longer recognize a retry.
+fn deduplicated(offset: Offset, mut events: EventsEntry, arguments: &Arguments) -> Result<Bytes, Overtaken> {
+    let acceptance = arguments.partition.acceptance(offset).ok_or(Overtaken)?;
+    let parts = events.parts.into_iter().enumerate();
+    events.parts = parts.filter_map(|(index, part)| acceptance.counts(index).then_some(part)).collect();
+    Ok(ReplayEntry { offset: offset.0, last_command: None, events }.encode())
 }
 
 /// Checks that a checkpoint can be read. The deltas of one that `consumed` has reached are left out: they were read when it was applied,

@@ -75,6 +75,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
         ("rollups", Some("true".to_owned())),
     ]);
     let pair: VersionPair = client.get("compare", parameters).await?;
+    // A report is not printed, because its conditions could say that they have passed.
+    if client.lacks_quarantined() && !fail_if.is_empty() {
+        return Err(Failure::new(Exit::Failed, "the conditions cannot be checked while events are quarantined"));
+    }
     let clock = range.clock();
     let times = clock.range(&pair.times);
     pair.cut.iter().for_each(|cut| tell(clock.cut(cut)));

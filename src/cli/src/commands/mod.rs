@@ -26,6 +26,7 @@ pub mod man;
 pub mod nodes;
 pub mod notify;
 pub mod otlp;
+pub mod quarantine;
 pub mod query;
 pub mod restore;
 pub mod settings;

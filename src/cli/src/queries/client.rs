@@ -105,6 +105,11 @@ impl<'a> QueryClient<'a> {
         self.client.download(&self.path(what, parameters), self.flags.timeout.duration).await.map_err(failure)
     }
 
+    /// Returns whether any result so far may lack quarantined events. The user has been told.
+    pub fn lacks_quarantined(&self) -> bool {
+        self.client.lacks_quarantined()
+    }
+
     /// Returns the names of the nodes, or none if the key may not read them.
     pub async fn node_names(&self) -> NodeNames {
         NodeNames::fetch(&self.client).await

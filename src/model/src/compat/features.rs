@@ -185,6 +185,10 @@ features! {
     ///
     /// This is version 12 of the settings.
     Histograms = 23,
+    /// Replays of quarantined entries, and the mark on results that may lack their events.
+    ///
+    /// Until then, an entry is quarantined with its duplicates.
+    Replays = 24,
 }
 
 impl Feature {

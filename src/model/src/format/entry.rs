@@ -88,7 +88,8 @@ impl EntryBody {
             kind @ (EntryKind::RestoreStep
             | EntryKind::RetentionMark
             | EntryKind::ProducerCapacity
-            | EntryKind::ClockMark) => Err(Error::Version("log entry", kind as u8)),
+            | EntryKind::ClockMark
+            | EntryKind::Replay) => Err(Error::Version("log entry", kind as u8)),
         }
     }
 }

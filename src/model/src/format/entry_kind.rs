@@ -21,6 +21,8 @@ pub enum EntryKind {
     ProducerCapacity = 6,
     /// A [`ClockMark`](super::ClockMark).
     ClockMark = 7,
+    /// A [`ReplayEntry`](super::ReplayEntry).
+    Replay = 8,
 }
 
 impl EntryKind {
@@ -35,6 +37,7 @@ impl EntryKind {
             Some(5) => Ok(EntryKind::RetentionMark),
             Some(6) => Ok(EntryKind::ProducerCapacity),
             Some(7) => Ok(EntryKind::ClockMark),
+            Some(8) => Ok(EntryKind::Replay),
             Some(unknown) => Err(Error::Version("log entry", *unknown)),
         }
     }
@@ -47,7 +50,7 @@ mod tests {
     #[test]
     fn each_kind_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = if (1..=7).contains(&byte) { Ok(byte) } else { Err(Error::Version("log entry", byte)) };
+            let expected = if (1..=8).contains(&byte) { Ok(byte) } else { Err(Error::Version("log entry", byte)) };
             assert_eq!(EntryKind::of(&[byte]).map(|kind| kind as u8), expected);
         }
     }

@@ -18,6 +18,7 @@ pub mod golden;
 mod node_request;
 mod producer_capacity;
 mod record_counts;
+mod replay;
 mod restore;
 mod retained;
 mod rollup;
@@ -52,6 +53,7 @@ pub use entry_kind::EntryKind;
 pub use node_request::NodeRequest;
 pub use producer_capacity::ProducerCapacity;
 pub use record_counts::RecordCounts;
+pub use replay::{ReplayEntry, ReplayResult};
 pub use restore::{
     RESTORING_MESSAGE, RESTORING_RESPONSE, RestoreAction, RestoreId, RestorePhase, RestoreStep, STEP_BYTES_MAX,
 };

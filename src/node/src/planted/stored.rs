@@ -36,6 +36,13 @@ struct Misread {
 
 #[async_trait]
 impl StoredReads for Misread {
+    async fn quarantined(
+        &self,
+        partition: PartitionId,
+    ) -> Result<Option<Arc<hourmark_scan::QuarantinedHours>>, ReadError> {
+        self.stored.quarantined(partition).await
+    }
+
     async fn hours(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredHours, ReadError> {
         let mut found = self.stored.hours(partition, selection).await?;
         if has("caches-erased") {

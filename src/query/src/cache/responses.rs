@@ -38,6 +38,14 @@ impl SerializedResponse {
         SerializedResponse { body: body.into(), weak_tag: format!("W/{tag}").into(), tag: tag.into() }
     }
 
+    /// Returns the response with the field `lacks_quarantined`, and so with another tag.
+    #[must_use]
+    pub fn lacking_quarantined(&self) -> SerializedResponse {
+        let body = [&self.body[..self.body.len() - 1], br#","lacks_quarantined":true}"#].concat();
+        let hash = xxh3_128(&body);
+        SerializedResponse::new(body, hash)
+    }
+
     /// The response's bytes.
     pub fn body(&self) -> Bytes {
         self.body.clone()

@@ -136,6 +136,8 @@ pub enum LeaderResponse {
     Events(Result<EventRun, EventGap>),
     /// To [`LeaderRequest::Numbers`]. Its rows are [numbers](super::numbers_message) instead of rollups.
     Numbers(SeriesResponse),
+    /// Contains another encoded response, which may lack quarantined events. From feature level 24 on.
+    LacksQuarantined(Bytes),
 }
 
 /// An hour in a response.

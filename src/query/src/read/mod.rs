@@ -4,6 +4,7 @@ pub mod compat;
 pub mod message;
 pub mod numbers_message;
 pub mod partitions;
+pub mod quarantine;
 pub mod reader;
 pub mod replica;
 pub mod scan_message;

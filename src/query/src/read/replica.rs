@@ -15,9 +15,10 @@ use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
     AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection,
     HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows,
-    PageSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    PageSelection, QuarantinedHours, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -95,6 +96,9 @@ pub trait StoredReads: Send + Sync + 'static {
     ) -> Result<Result<EventRun, EventGap>, ReadError> {
         Ok(Err(EventGap::Off))
     }
+
+    /// Returns the apps and hours that have quarantined events; `None` if nothing is quarantined, or if this node has no replica.
+    async fn quarantined(&self, partition: PartitionId) -> Result<Option<Arc<QuarantinedHours>>, ReadError>;
 
     /// Waits until the stored rows include everything up to `offset`. Returns `false` if they do not by the deadline.
     async fn wait_consumed(&self, partition: PartitionId, offset: Offset, deadline: Instant)

@@ -5,6 +5,7 @@ use super::message::{
     encode_response, encode_response_at,
 };
 use super::numbers_message;
+use super::quarantine::Extent;
 use super::reader::{PartitionReader, WantedSeries};
 use super::replica::ReadError;
 use super::scan_message::{SeriesResponse, encode_rollup};
@@ -12,6 +13,7 @@ use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::state::{HourRow, Version};
 use bytes::Bytes;
 use cluster_base::PartitionId;
+use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{Hour, Quantile};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::PageSelection;
@@ -38,7 +40,7 @@ impl PartitionReader {
         let response = match Request::decode(request) {
             Ok(request) => {
                 let deadline = Instant::now() + Duration::from_millis(request.timeout_ms).min(TIMEOUT_MAX);
-                self.dispatch(partition, request.query, deadline).await.map_err(|error| match error {
+                self.respond(partition, request.query, feature_level, deadline).await.map_err(|error| match error {
                     // A retry can succeed: a read error may pass, and a leader with damaged data stops and is replaced.
                     ReadError::Failed(_) => ReadError::Unavailable(error.to_string()),
                     other => other,
@@ -47,6 +49,25 @@ impl PartitionReader {
             Err(unreadable) => Err(ReadError::Failed(unreadable.to_string())),
         };
         encode_response_at(feature_level, &response)
+    }
+
+    /// Serves a request, and marks a response that may lack quarantined events.
+    async fn respond(
+        &self,
+        partition: PartitionId,
+        query: LeaderRequest,
+        feature_level: u16,
+        deadline: Instant,
+    ) -> Result<LeaderResponse, ReadError> {
+        let extent = Extent::of_request(&query).filter(|_| feature_level.supports(Feature::Replays));
+        let read = std::pin::pin!(self.dispatch(partition, query, deadline));
+        let Some(extent) = extent else { return read.await };
+        let is_known = |response: &LeaderResponse| match response {
+            LeaderResponse::Hours { is_known, .. } | LeaderResponse::Summary { is_known, .. } => *is_known,
+            _ => true,
+        };
+        let (response, is_lacking) = self.check_quarantine(partition, extent, read, is_known).await?;
+        Ok(if is_lacking { LeaderResponse::LacksQuarantined(encode_response(&Ok(response))) } else { response })
     }
 
     async fn dispatch(

@@ -7,6 +7,7 @@ use crate::execute::Query;
 use crate::leader::mismatch;
 use crate::read::compat::ScanRequest;
 use crate::read::message::{LeaderRequest, LeaderResponse};
+use crate::read::quarantine::Extent;
 use crate::read::reader::WantedSeries;
 use crate::read::scan_message::SeriesResponse;
 use crate::request::Consistency;
@@ -18,6 +19,7 @@ use hourmark_model::compat::Feature;
 use hourmark_model::domain::{AppId, Hour, Minute, slot_of};
 use hourmark_scan::{AppFilter, Cursor, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -194,6 +196,22 @@ impl Query {
         Ok(self.read_parts(parts, reduction, consistency))
     }
 
+    /// Finds out whether these apps [lack quarantined events](Query::lacks_quarantined) in some hours, without reading their rollups.
+    pub async fn check_quarantine(
+        &self,
+        apps: Vec<AppFilter>,
+        hours: Range<Hour>,
+        consistency: &Consistency,
+    ) -> Result<(), Error> {
+        let period = Some(Minute::of(hours.start)..Minute::of(hours.end)).filter(|period| !period.is_empty());
+        let mut parts =
+            self.parts(Scan::new(apps, Spans(Vec::from_iter(period)), Reduction::Totals), consistency).await?;
+        // Every page of a scan is checked as a whole, and the page after the last app is empty.
+        let last = AppId::new(&char::MAX.to_string()).expect("it is no control character");
+        parts.iter_mut().for_each(|part| part.selection.series.after = Some(Cursor::after_app(last.clone())));
+        self.read_parts(parts, Reduction::Totals, consistency).try_for_each(|_| std::future::ready(Ok(()))).await
+    }
+
     fn read_parts(
         &self,
         parts: Vec<Part>,
@@ -340,8 +358,9 @@ impl Query {
     ) -> Result<(PartialPage, Option<Cursor>), Error> {
         let deadline = Instant::now() + self.settings().read_timeout;
         if is_local {
+            let read = Box::pin(self.inner.local.scan(partition, selection, reduction, WantedSeries::All, deadline));
             let (page, left_out, at) =
-                self.inner.local.scan(partition, selection, reduction, WantedSeries::All, deadline).await?;
+                self.read_local(partition, Extent::of_scan(&selection.series), read, |_| true).await?;
             let undivided = page.undivided;
             let through = page.through.clone();
             let (selection, reduction, sketch) = (selection.clone(), reduction.clone(), self.settings().sketch.clone());

@@ -29,6 +29,6 @@ pub use routes::starting::Starting;
 pub use routes::startup::startup_endpoints;
 pub use routes::templates::{TemplateStore, template_endpoints};
 pub use settings::{MinuteChange, SettingsEdit, SettingsStore, SettingsView};
-pub use source::{Progress, Source};
+pub use source::{Progress, Release, ReleaseError, Source};
 pub use sources::{SourceAction, SourceCorrector, SourceError, SourceManager};
 pub use warnings::{WarningSource, warning_endpoints};

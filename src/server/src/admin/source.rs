@@ -3,9 +3,43 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{NodeId, PartitionId};
-use hourmark_api::{Digest, FileCheck, QuarantinedEntry, SecurityResponse, SettingsResponse};
+use hourmark_api::{CommandError, Digest, FileCheck, QuarantinedEntry, SecurityResponse, SettingsResponse};
 use hourmark_metrics::{Gauges, HealthGauges, MinuteGauges};
 use std::collections::BTreeMap;
+
+/// How an entry leaves the quarantine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Release {
+    /// Its events are counted, if it is known which of them are retries.
+    Replay,
+    /// Its events are counted, also if some may be retries.
+    ForcedReplay,
+    /// Its events are dropped.
+    Discard,
+}
+
+/// Why an entry has not left the quarantine.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ReleaseError {
+    /// Some of its bytes cannot be decoded.
+    #[error("the entry stays quarantined: it cannot be decoded ({0}), so it can only be discarded")]
+    Unreadable(String),
+    /// It needs [`Release::ForcedReplay`].
+    #[error(
+        "the entry stays quarantined: it has no record of which events are retries, because it was quarantined before \
+         the upgrade to 0.8.0 or could not be decoded then; force the replay to count all of its events"
+    )]
+    UnknownRetries,
+    /// The aggregator has failed on its events again.
+    #[error(
+        "the entry stays quarantined: aggregating its events has failed again; report the bug with the log of the \
+         partition's leader, and retry with a version that fixes it"
+    )]
+    Failed,
+    /// The cluster is too old, or the outcome is unknown.
+    #[error(transparent)]
+    Command(#[from] CommandError),
+}
 
 /// The source of the answers. `src/node` implements it, so that this module needs no other one.
 #[async_trait]
@@ -82,6 +116,10 @@ pub trait Source: Send + Sync + 'static {
     async fn change_replication_factor(&self, _from: u8, _to: u8) -> Result<cluster::FactorChange, String> {
         Err("this node cannot change the replication factor".to_owned())
     }
+
+    /// Takes an entry out of the quarantine, and returns how many events were replayed; `None` if this node has no such entry.
+    async fn release(&self, partition: PartitionId, offset: u64, release: Release)
+    -> Result<Option<u64>, ReleaseError>;
 
     /// The figures on `/metrics` that are read when someone asks for them.
     async fn figures(&self) -> Gauges;

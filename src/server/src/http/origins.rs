@@ -16,7 +16,7 @@ use std::net::IpAddr;
 const REQUEST_HEADERS: &str = "authorization, content-type, content-encoding, if-none-match, idempotency-key, hourmark-producer, \
                                hourmark-sequence, hourmark-app";
 const ANSWER_HEADERS: &str = "etag, retry-after, hourmark-next, hourmark-as-of, hourmark-range, hourmark-cut, hourmark-overflowed, \
-                              hourmark-from-buckets, hourmark-more";
+                              hourmark-from-buckets, hourmark-lacks-quarantined, hourmark-more";
 
 /// How long a browser may remember the answer to a preflight request, in seconds.
 const PREFLIGHT_SECONDS: &str = "600";

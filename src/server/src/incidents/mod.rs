@@ -42,6 +42,7 @@ pub fn endpoints(incidents: Incidents, query: Query) -> Endpoints {
         .with_state(Shared { incidents, query });
     let mut openapi = Api::openapi();
     crate::query::shared::describe(&mut openapi);
+    crate::query::describe_quarantine(&mut openapi, |path| path == "/v1/objectives");
     Endpoints { routes, openapi, shortcut: None }
 }
 

@@ -5,12 +5,13 @@ use super::input::{Invalid, apps, audited, check_scope, keep_empty};
 use crate::access::{Audit, Caller};
 use crate::http::{Problem, read_json, read_parameters};
 use crate::query::limited::Limited;
-use crate::query::respond::to_problem;
+use crate::query::respond::{json_response, to_problem};
 use crate::query::shared::With;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
+use axum::response::{IntoResponse as _, Response};
 use hourmark_api::{ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
 use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_incidents::{Apps, Incidents};
@@ -67,7 +68,7 @@ pub async fn list_objectives(
     Limited(query): Limited,
     caller: Caller,
     uri: Uri,
-) -> Result<Json<ObjectiveList>, Problem> {
+) -> Result<Response, Problem> {
     let With { shared, others: given } = With::<RangeParameters, Listing>::read(&uri)?;
     let mut range = TimeRange::parse(&shared, query.conditions().now())?;
     if let Some(month) = &given.month {
@@ -87,7 +88,7 @@ pub async fn list_objectives(
             listed.retain(|objective| is_visible(objective, &caller));
             Wanted::Within(caller.0.scope())
         }
-        None => return Ok(list(&incidents, &caller)),
+        None => return Ok(list(&incidents, &caller).into_response()),
     };
     let read = |period: Range<Minute>, cut: Option<Cut>| async {
         Ok((Times::from(&period), cut, budgets(&query, &listed, &all, wanted, period).await?))
@@ -106,12 +107,13 @@ pub async fn list_objectives(
         budget: budgets.first().filter(|_| app.is_some()).map(|first| first.budget),
         budgets: has_range.then_some(budgets),
     });
-    Ok(Json(ObjectiveList {
+    let list = ObjectiveList {
         objectives: objectives.collect(),
         from: has_range.then_some(from),
         to: has_range.then_some(to),
         cut,
-    }))
+    };
+    Ok(json_response(&query, &list))
 }
 
 /// Rejects a misspelled field, which would silently change the objective. Responses add fields to the same type.

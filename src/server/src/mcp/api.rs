@@ -5,12 +5,14 @@ use crate::http::Routes;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Extensions, Request};
+use hourmark_api::LACKS_QUARANTINED_HEADER;
 use hourmark_auth::Account;
 use hourmark_model::domain::EventTime;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How many apps are compared with an unknown name, and how many of them are suggested.
 const COMPARED_APPS: &str = "1000";
@@ -25,6 +27,7 @@ pub struct Parameters(BTreeMap<&'static str, String>);
 pub struct Api {
     routes: Routes,
     account: Option<Arc<Account>>,
+    lacks_quarantined: AtomicBool,
     /// When the request has arrived.
     pub now: EventTime,
 }
@@ -75,7 +78,17 @@ impl Parameters {
 impl Api {
     /// `extensions` are those of a request that has passed the gate.
     pub fn new(queries: Router, extensions: &Extensions, now: EventTime) -> Api {
-        Api { routes: queries.into(), account: extensions.get().cloned(), now }
+        Api {
+            routes: queries.into(),
+            account: extensions.get().cloned(),
+            lacks_quarantined: AtomicBool::new(false),
+            now,
+        }
+    }
+
+    /// Returns whether any response so far may lack quarantined events.
+    pub fn lacks_quarantined(&self) -> bool {
+        self.lacks_quarantined.load(Ordering::Relaxed)
     }
 
     /// Returns the response of `GET /v1/{name}`.
@@ -123,6 +136,7 @@ impl Api {
             request.extensions_mut().insert(account.clone());
         }
         let (head, body) = self.routes.route(request).await.into_parts();
+        self.lacks_quarantined.fetch_or(head.headers.contains_key(LACKS_QUARANTINED_HEADER), Ordering::Relaxed);
         // The limits of queries bound the response.
         let bytes = axum::body::to_bytes(body, usize::MAX).await.map_err(|_| failed("the response is incomplete"))?;
         let response = serde_json::from_slice(&bytes).map_err(|_| failed("the response is not JSON"))?;

@@ -7,6 +7,7 @@ use super::tools;
 use axum::Json;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use hourmark_api::LACKS_QUARANTINED;
 use serde_json::{Value, json};
 
 /// Each request of this revision names its version, in its headers and in its body.
@@ -123,7 +124,11 @@ async fn of_tools(api: &Api, method: &str, params: &Value) -> Result<Value, Erro
             let tool = params["name"].as_str().and_then(tools::named).ok_or_else(unknown)?;
             let result = tool.call(api, &params["arguments"]).await;
             let is_error = result.is_err();
-            Ok(json!({"content": [{"type": "text", "text": result.unwrap_or_else(|why| why)}], "isError": is_error}))
+            let mut text = result.unwrap_or_else(|why| why);
+            if api.lacks_quarantined() {
+                text.insert_str(0, &format!("INCOMPLETE: {LACKS_QUARANTINED}.\n"));
+            }
+            Ok(json!({"content": [{"type": "text", "text": text}], "isError": is_error}))
         }
         _ => Err(Error::new(METHOD_NOT_FOUND, "this server has only tools")),
     }

@@ -8,12 +8,18 @@ use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
+use hourmark_model::domain::Hour;
 use hourmark_query::attention::{APPS_MAX, AttentionResponse};
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::request::{self, Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
 use serde::Deserialize;
+use std::time::Duration;
+use tokio::time::timeout;
 use utoipa::IntoParams;
+
+/// How long the list of the latest round waits to learn whether its hours have quarantined events. Leaders respond in milliseconds.
+const QUARANTINE_CHECK_MAX: Duration = Duration::from_secs(1);
 
 /// The description of `limit` names this number.
 const APPS_DEFAULT: usize = 20;
@@ -78,6 +84,9 @@ pub async fn attention(Limited(query): Limited, caller: Caller, uri: Uri, header
             && given.after.is_none()
             && let Some(list) = query.latest_attention(&apps, caller.0.scope(), limit).await
         {
+            // The list names the partitions that do not respond, so it is sent whether or not this check succeeds.
+            let hours = Hour(now.hour().0.saturating_sub(1))..Hour(now.hour().0 + 1);
+            let _ = timeout(QUARANTINE_CHECK_MAX, query.check_quarantine(apps, hours, &consistency)).await;
             return exchange.respond(exchange.encoding.write(&list), None::<&Vec<AsOf>>);
         }
         let (list, as_of) = query

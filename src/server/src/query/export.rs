@@ -132,7 +132,8 @@ pub fn routes(query: Query) -> Router {
                            contains the time range as JSON, `Hourmark-Cut` contains the `Cut` if the range was \
                            rounded, and `Hourmark-As-Of` contains the `as_of` of a local query. With `app_id`, and \
                            `route`, `label` or `group_by`, `Hourmark-Overflowed` says whether the app had too many \
-                           routes or label values. `Hourmark-From-Buckets` is present if rows may come from histograms",
+                           routes or label values. `Hourmark-From-Buckets` is present if rows may come from histograms, \
+                           and `Hourmark-Lacks-Quarantined` if they may lack quarantined events",
             content((String = "text/csv"), (String = "application/x-ndjson"), (Binary = "application/vnd.apache.parquet"))
         ),
         (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
@@ -193,6 +194,8 @@ impl Export {
             None => query.in_finest(&self.range, None, |window| self.plan(query, self.range.clone(), window)).await?,
         };
         let overflowed = self.has_overflow(query, periods.hours()).await?;
+        // The headers are sent before the rows are read.
+        query.check_quarantine(self.apps.clone(), periods.hours(), &self.consistency).await?;
         let days = periods.0.iter().map(|period| self.range.day_of(period.start).to_string());
         let days = self.has_zone.then(|| days.collect());
         let scan = self.scan(periods, Reduction::Apps);

@@ -55,11 +55,12 @@ use respond::{Exchange, Searched, app_error_response, respond_with_hour, to_prob
 use serde::Deserialize;
 use shared::{With, read_with_common};
 use shortcut::HourShortcut;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use utoipa::OpenApi;
-use utoipa::openapi::RefOr;
 use utoipa::openapi::path::{ParameterBuilder, ParameterIn};
-use utoipa::openapi::schema::{ObjectBuilder, Type};
+use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
+use utoipa::openapi::{Content, RefOr};
 
 /// The routes of this module.
 pub fn endpoints(query: Query) -> Endpoints {
@@ -93,6 +94,7 @@ pub fn endpoints(query: Query) -> Endpoints {
     shared::describe(&mut export_openapi);
     describe_apps_by_parameter(&mut openapi);
     describe_headers(&mut openapi);
+    describe_quarantine(&mut openapi, |_| true);
     openapi.merge(export_openapi);
     openapi.merge(events::Api::openapi());
     Endpoints { routes, openapi, shortcut: Some(shortcut) }
@@ -150,6 +152,32 @@ fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
             response.description += ". With `Accept: text/csv` or `format=csv`, the response is CSV, and `next`, `as_of` and \
                                    `overflowed` are in the headers `Hourmark-Next`, `Hourmark-As-Of` and \
                                    `Hourmark-Overflowed`. The header `Hourmark-From-Buckets` stands for `from_buckets`";
+        }
+    }
+}
+
+/// Adds the field `lacks_quarantined` to the JSON results of the `GET` routes with a selected path.
+pub(crate) fn describe_quarantine(openapi: &mut utoipa::openapi::OpenApi, is_selected: impl Fn(&str) -> bool) {
+    let text = "Present and true if the result may lack quarantined events. The response then also has the header \
+                `Hourmark-Lacks-Quarantined`.";
+    let field = || ObjectBuilder::new().schema_type(Type::Boolean).description(Some(text));
+    let selected = openapi.paths.paths.iter_mut().filter(|(path, _)| is_selected(path));
+    let operations = selected.filter_map(|(_, item)| item.get.as_mut());
+    let responses = operations.flat_map(|operation| description::answers(operation, &["200"]));
+    let names: BTreeSet<String> = responses
+        .filter_map(|response| match response.content.get("application/json")? {
+            RefOr::T(Content { schema: Some(RefOr::Ref(schema)), .. }) => {
+                schema.ref_location.rsplit('/').next().map(str::to_owned)
+            }
+            _ => None,
+        })
+        .collect();
+    for name in names {
+        match openapi.components.as_mut().and_then(|components| components.schemas.get_mut(&name)) {
+            Some(RefOr::T(Schema::AllOf(parts))) => {
+                parts.items.push(ObjectBuilder::new().property("lacks_quarantined", field()).into());
+            }
+            _ => description::add_field(openapi, &name, "lacks_quarantined", field()),
         }
     }
 }
@@ -291,7 +319,7 @@ async fn hours(
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
         match query.hours(selection, &consistency, writer).await {
             Ok((result, as_of)) => exchange.respond(result, as_of.as_ref()),
-            Err(error) => Ok(app_error_response(error, &app, Searched::default())),
+            Err(error) => Ok(app_error_response(&query, error, &app, Searched::default())),
         }
     };
     exchange.finish(response.await)
@@ -336,7 +364,7 @@ async fn summary(
             if summary.hours == 0 {
                 let searched = Searched { filter: filter.clone(), cut: range.cut(window), has_overflow };
                 let error = Error::NoEvents { is_known: summary.is_known, as_of };
-                return Ok(Err(app_error_response(error, &app, searched)));
+                return Ok(Err(app_error_response(&query, error, &app, searched)));
             }
             let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
             let mut compared_incomplete = None;

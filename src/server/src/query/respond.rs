@@ -5,6 +5,7 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use hourmark_api::{LACKS_QUARANTINED, LACKS_QUARANTINED_HEADER};
 use hourmark_model::domain::{AppId, OutcomeKind, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::{HourKey, SerializedResponse};
@@ -70,10 +71,13 @@ impl<'a> Exchange<'a> {
     pub fn respond(&self, body: Body, as_of: Option<&impl Serialize>) -> Result<Response, Problem> {
         match body {
             Body::Csv(csv) => self.respond_csv(csv, as_of),
-            Body::Json(json) => self.tagged(json, as_of.is_some(), "application/json", |json| match as_of {
-                Some(as_of) => json.body_with(as_of),
-                None => json.body(),
-            }),
+            Body::Json(json) => {
+                let json = if self.query.lacks_quarantined() { json.lacking_quarantined() } else { json };
+                self.tagged(json, as_of.is_some(), "application/json", |json| match as_of {
+                    Some(as_of) => json.body_with(as_of),
+                    None => json.body(),
+                })
+            }
         }
     }
 
@@ -131,6 +135,9 @@ impl<'a> Exchange<'a> {
         if self.query.has_read_buckets() {
             mark_buckets(&mut response);
         }
+        if self.query.lacks_quarantined() {
+            mark_quarantined(&mut response);
+        }
         if response.status() == StatusCode::SERVICE_UNAVAILABLE {
             self.query.metrics().unavailable.inc();
         }
@@ -149,7 +156,7 @@ pub async fn respond_with_hour(
     let response = async {
         let (row, as_of) = match query.hour(&key.app, key.hour, consistency).await {
             Ok(found) => found,
-            Err(error) => return Ok(app_error_response(error, &key.app, Searched::default())),
+            Err(error) => return Ok(app_error_response(query, error, &key.app, Searched::default())),
         };
         // The bounds of buckets change with the settings, which the cache does not follow.
         let has_buckets = row.stored.rollup.buckets().is_some();
@@ -164,7 +171,7 @@ pub async fn respond_with_hour(
         if rollup.count() == 0 {
             let filter = EventFilter { outcome: key.outcome, ..EventFilter::default() };
             let searched = Searched { filter, ..Searched::default() };
-            return Ok(app_error_response(Error::NoEvents { is_known: true, as_of }, &key.app, searched));
+            return Ok(app_error_response(query, Error::NoEvents { is_known: true, as_of }, &key.app, searched));
         }
         let quantiles = parse_quantiles(key.quantiles.as_deref())?;
         let hour = HourResponse::new(&key.app, key.hour, row.version, rollup, &quantiles, &query.settings().sketch);
@@ -186,6 +193,21 @@ fn mark_buckets(response: &mut Response) {
     response.headers_mut().insert(FROM_BUCKETS_HEADER, HeaderValue::from_static("true"));
 }
 
+fn mark_quarantined(response: &mut Response) {
+    response.headers_mut().insert(LACKS_QUARANTINED_HEADER, HeaderValue::from_static("true"));
+}
+
+/// Returns the JSON response of a route that runs queries without an [`Exchange`].
+pub fn json_response(query: &Query, body: &impl Serialize) -> Response {
+    if !query.lacks_quarantined() {
+        return axum::Json(body).into_response();
+    }
+    let body = SerializedResponse::of(body).lacking_quarantined().body();
+    let mut response = ([(header::CONTENT_TYPE, "application/json")], body).into_response();
+    mark_quarantined(&mut response);
+    response
+}
+
 /// What a query about one app has read, to explain why it found no events.
 #[derive(Default)]
 pub struct Searched {
@@ -198,7 +220,7 @@ pub struct Searched {
 }
 
 /// Returns the error response to a query about one app.
-pub fn app_error_response(error: Error, app: &AppId, searched: Searched) -> Response {
+pub fn app_error_response(query: &Query, error: Error, app: &AppId, searched: Searched) -> Response {
     let Error::NoEvents { is_known, as_of } = error else { return to_problem(&error).into_response() };
     let mut events = format!("events for app {:?}", app.as_str());
     if is_known {
@@ -240,8 +262,12 @@ pub fn app_error_response(error: Error, app: &AppId, searched: Searched) -> Resp
             false => format!("; the range was rounded to {window} windows, from {from} to {to}"),
         };
     }
+    let lacks_quarantined = query.lacks_quarantined();
+    if lacks_quarantined {
+        detail += &format!("; {LACKS_QUARANTINED}");
+    }
     let problem = Problem::new(StatusCode::NOT_FOUND, if is_known { "no_events" } else { "unknown_app" }, detail);
-    Problem::with_more(StatusCode::NOT_FOUND, &NotFound { problem, as_of })
+    Problem::with_more(StatusCode::NOT_FOUND, &NotFound { problem, as_of, lacks_quarantined })
 }
 
 /// Rejects a request for a streamed response if the client could not tell whether that is complete.
@@ -287,4 +313,7 @@ pub struct NotFound {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub as_of: Option<AsOf>,
+    /// Present and true if the app may have such events in the quarantine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_quarantined: bool,
 }

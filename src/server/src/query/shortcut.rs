@@ -24,7 +24,7 @@ impl Shortcut for HourShortcut {
         let (app, hour, consistency) = (request.method() == Method::GET).then(|| parse(path, parameters))??;
         // The router produces the error response.
         Caller::of(request.extensions()).0.check_app(app.as_str()).ok()?;
-        let (query, headers) = (self.0.clone(), std::mem::take(request.headers_mut()));
+        let (query, headers) = (self.0.unmarked(), std::mem::take(request.headers_mut()));
         let key = HourKey { app, hour, quantiles: None, outcome: None };
         Some(async move { respond_with_hour(&query, &headers, key, &consistency).await }.boxed())
     }

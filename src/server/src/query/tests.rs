@@ -4,6 +4,7 @@ mod attention;
 mod breakdowns;
 mod limits;
 mod overviews;
+mod quarantine;
 mod scans;
 
 use super::endpoints;

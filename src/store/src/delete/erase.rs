@@ -36,10 +36,6 @@ const APP_ROLLUPS: usize = 16;
 /// Reading this many bytes of a chunk takes as long as reading one rollup.
 const ROLLUP_BYTES: usize = 256;
 
-/// How many outcomes of commands are remembered, so that a retried request gets its outcome. The description of `repeated` in the HTTP API
-/// states this number.
-const OUTCOMES_MAX: usize = 256;
-
 /// A command that is being executed.
 pub struct Erasing {
     offset: u64,
@@ -316,12 +312,8 @@ impl Erasing {
     pub fn finish(self, inner: &mut Inner) {
         // Record the outcome and the expiry first, because they also apply to a command that leaves no tombstone.
         let erasures = &mut inner.summary.erasures;
-        if erasures.outcomes.len() == OUTCOMES_MAX {
-            erasures.outcomes.pop_first();
-        }
         erasures
-            .outcomes
-            .insert(self.offset, Erased { events: self.reported.events + self.quarantined_events, ..self.reported });
+            .record(self.offset, Erased { events: self.reported.events + self.quarantined_events, ..self.reported });
         if let Some(expiry) = self.expiry() {
             erasures.expiry = expiry.clone();
         }

@@ -12,6 +12,7 @@ pub mod exemplars;
 mod key_ranges;
 pub mod links;
 mod page;
+pub mod quarantined_hours;
 pub mod scan;
 mod scattered;
 mod slices;
@@ -187,17 +188,21 @@ impl Reader {
     /// Returns at most `limit` quarantined entries from the offset `from` on, oldest first.
     pub fn quarantined(&self, from: Offset, limit: usize) -> Result<Vec<Quarantined>, Error> {
         let (_, entries) = self.consistently(
-            |recent| recent.quarantined(from.0).take(limit).cloned().collect::<Vec<_>>(),
-            |generation, recent| {
-                let mut entries: BTreeMap<u64, Quarantined> = BTreeMap::new();
-                let known = recent.iter().map(|entry| entry.offset).collect();
-                for entry in self.stored_quarantined(generation, from, limit, &known)?.into_iter().chain(recent) {
-                    entries.insert(entry.offset, entry);
-                }
-                Ok(entries.into_values().take(limit).collect())
+            |recent| recent.quarantined(from.0),
+            |generation, mut entries| {
+                let known: BTreeSet<u64> = entries.keys().copied().collect();
+                // Released entries that the row store still has must not use up the limit.
+                let stored = self.stored_quarantined(generation, from, limit.saturating_add(known.len()), &known)?;
+                entries.extend(stored.into_iter().map(|entry| (entry.offset, Some(entry))));
+                Ok(entries.into_values().flatten().take(limit).collect())
             },
         )?;
         Ok(entries)
+    }
+
+    /// Returns the quarantined entry with this offset.
+    pub fn quarantined_at(&self, offset: Offset) -> Result<Option<Quarantined>, Error> {
+        Ok(self.quarantined(offset, 1)?.pop().filter(|entry| entry.offset == offset.0))
     }
 
     /// Whether a read may block for milliseconds, because a checkpoint is being merged or a flush is being captured.

@@ -75,7 +75,7 @@ pub struct Capture {
     bodies: BTreeMap<Owner, Arc<SequenceWindow<BodyPage>>>,
     /// Rows of quarantined entries that may not be in the row store.
     quarantined: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// The offsets of the entries in `quarantined`. The row store may still have their versions from before an erasure.
+    /// The offsets of the entries in `quarantined`, and of released ones. The row store may still have their earlier versions.
     unwritten_entries: BTreeSet<u64>,
     quarantine_changes: usize,
     tombstones: Tombstones,
@@ -129,8 +129,8 @@ impl PartitionState {
             producers: inner.identities_at_consumed.producers.owners().clone(),
             ingest_nodes: inner.identities_at_consumed.ingest_nodes.owners().clone(),
             bodies: inner.identities_at_consumed.bodies.pages.owners().clone(),
-            quarantined: unwritten.quarantined.iter().flat_map(quarantine::rows).collect(),
-            unwritten_entries: unwritten.quarantined.iter().map(|entry| entry.offset).collect(),
+            quarantined: unwritten.quarantined.values().flatten().flat_map(quarantine::rows).collect(),
+            unwritten_entries: unwritten.quarantined.keys().copied().collect(),
             quarantine_changes: inner.quarantine_changes,
             tombstones: inner.tombstones.clone(),
             segments: AllEntries::new(Buckets::clone(inner.segments.buckets()), &self.shared.sketch),
@@ -259,7 +259,7 @@ impl Capture {
         self.lock_overlay().limit(bytes_max);
     }
 
-    /// Fails if rows of the captured generation may have been removed, or if an erasure has changed a quarantined entry.
+    /// Fails if rows of the captured generation may have been removed, or if an erasure or a replay has changed a quarantined entry.
     fn check_current(&self) -> Result<(), Error> {
         let inner = self.shared.lock();
         match inner.condition {

@@ -17,10 +17,11 @@ use bytes::Bytes;
 use cluster_base::{
     Begun, Committed, Durable, LogPosition, Offset, Pace, Payload, Snapshot, SnapshotChunks, StateMachine,
 };
+use hourmark_model::domain::Acceptance;
 use hourmark_model::format;
 use hourmark_model::format::{
     Batch, CheckpointReader, ClockMark, Entry, EntryKind, Envelope, EventsEntry, Part, ProducerCapacity,
-    RESTORING_RESPONSE, RestoreStep, RetentionMark,
+    RESTORING_RESPONSE, ReplayEntry, ReplayResult, RestoreStep, RetentionMark,
 };
 use std::io;
 use std::sync::Arc;
@@ -38,6 +39,7 @@ impl StateMachine for PartitionState {
     /// - Events and commands get [`hourmark_model::domain::DedupResults`] in postcard, or [`RESTORING_RESPONSE`] during a restore.
     /// - A checkpoint gets a [`CheckpointResult`].
     /// - A restore step gets the resulting phase.
+    /// - A replay gets a [`ReplayResult`] in postcard.
     /// - Any other entry gets an empty response.
     ///
     /// An entry that only a newer build could read is an error. A damaged entry of events or a damaged checkpoint is not an error. Every
@@ -67,7 +69,8 @@ impl StateMachine for PartitionState {
                 | EntryKind::Command
                 | EntryKind::RetentionMark
                 | EntryKind::ProducerCapacity
-                | EntryKind::ClockMark,
+                | EntryKind::ClockMark
+                | EntryKind::Replay,
             )
             | Err(_) => Pace::Quick,
         }
@@ -85,7 +88,8 @@ impl StateMachine for PartitionState {
     }
 
     fn surcharge_bytes(&self, payload: &Bytes) -> u64 {
-        EventsEntry::decode(payload).map_or(0, |entry| surcharge_bytes(&entry))
+        let replayed = |_| ReplayEntry::decode(payload).map(|replay| replay.events);
+        EventsEntry::decode(payload).or_else(replayed).map_or(0, |entry| surcharge_bytes(&entry))
     }
 
     async fn snapshot(&self) -> io::Result<Snapshot> {
@@ -122,6 +126,9 @@ impl Shared {
         // Skipping a command, a restore step or a mark would change the results of later entries, so failing to decode one is an error.
         let begun = match EntryKind::of(&payload).map_err(Error::UnknownEntry)? {
             EntryKind::Events => EventsEntry::decode(&payload).map(|entry| self.decide_events(position, bytes, &entry)),
+            EntryKind::Replay => {
+                ReplayEntry::decode(&payload).map(|replay| self.decide_replay(position, bytes, &replay))
+            }
             EntryKind::Checkpoint => CheckpointReader::new(payload.slice(1..))
                 .and_then(|checkpoint| self.begin_checkpoint(position, bytes, checkpoint)),
             EntryKind::Command => {
@@ -157,8 +164,23 @@ impl Shared {
     fn decide_events(&self, position: LogPosition, bytes: u64, entry: &EventsEntry) -> Begun {
         let batches = self.batches_to_retain(entry);
         self.decide(position, bytes, entry.envelope(), &entry.parts, |envelope, decision| {
-            Enveloped::of(entry, batches, envelope, decision)
+            Enveloped::of(entry, batches, envelope, decision.acceptance())
         })
+    }
+
+    /// Accepts a replay unless the quarantine may have changed since its events were read.
+    ///
+    /// A command moves from the tail to the summary when it is executed, so the result does not depend on `consumed`.
+    fn decide_replay(&self, position: LogPosition, bytes: u64, replay: &ReplayEntry) -> Begun {
+        let batches = self.batches_to_retain(&replay.events);
+        let mut inner = self.lock();
+        let is_accepted = replay.last_command == inner.tail.last_command().or(inner.summary.erasures.last_command());
+        let acceptance = if is_accepted { Acceptance::All } else { Acceptance::Nothing };
+        let events = Enveloped::of(&replay.events, batches, replay.events.envelope(), acceptance);
+        let kind = TailKind::Enveloped(Enveloped { replayed: Some(replay.offset), ..events });
+        inner.push(TailEntry { position, bytes, kind });
+        let result = ReplayResult { offset: position.offset.0, is_accepted };
+        Begun::Done(postcard::to_allocvec(&result).expect("serializing to a vector cannot fail").into())
     }
 
     /// Returns the batches of an entry if retention may be on at its offset. The batches are copied, because a slice would keep a whole

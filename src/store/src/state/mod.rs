@@ -53,6 +53,7 @@ use freshness::Freshness;
 use hourmark_model::domain::{Acceptance, AppId, Erased, Expiry, Hour, Rollup, SketchConfig};
 use hourmark_model::format::{Checkpoint, Consumed, MinuteLimits, SourceId, Tally, TopicOffsets};
 use hourmark_model::segment::Bucket;
+use hourmark_scan::QuarantinedHours;
 use recent::{Amount, Recent};
 use std::collections::BTreeMap;
 use std::io;
@@ -100,11 +101,16 @@ pub(crate) struct Shared {
     pub compacting: tokio::sync::Mutex<()>,
     /// When the last check of the stored data began and ended.
     pub last_check: Mutex<Option<std::ops::Range<tokio::time::Instant>>>,
+    /// The cached result of [`crate::quarantined_hours`].
+    pub quarantined_hours: Mutex<Option<(QuarantineVersion, Arc<QuarantinedHours>)>>,
     /// When the replica was opened.
     pub opened_at: tokio::time::Instant,
     pub consumed: watch::Sender<Consumed>,
     pub durable: watch::Sender<Option<LogPosition>>,
 }
+
+/// The generation, [`Inner::quarantine_changes`] and the number of quarantined entries. One of them changes whenever the quarantine does.
+pub(crate) type QuarantineVersion = (Generation, usize, u64);
 
 /// Whether the state in memory may be read, flushed or sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -153,7 +159,7 @@ pub(crate) struct Inner {
     pub events: EventList,
     /// In a [salvaged](crate::salvage) state, the buckets that lack events, each with a description of the damage.
     pub lost: BTreeMap<Bucket, String>,
-    /// Counts the changes that erasures have made to quarantined entries. Any such change aborts the snapshots that are being read.
+    /// Counts the changes that erasures and replays have made to quarantined entries. Any such change aborts the snapshots being read.
     pub quarantine_changes: usize,
     /// A copy of [`Recent::dirty`], which can be read without the lock of `recent`.
     pub recent_dirty: Amount,
@@ -349,6 +355,11 @@ impl PartitionState {
     /// hundred later commands.
     pub fn outcome(&self, offset: Offset) -> Option<Erased> {
         self.shared.lock().summary.erasures.outcomes.get(&offset.0).copied()
+    }
+
+    /// Returns the offset of the last command or replay up to `consumed`. A replay must name it as it was before the entry was read.
+    pub fn last_command(&self) -> Option<u64> {
+        self.shared.lock().summary.erasures.last_command()
     }
 
     /// The digest of the state. Replicas with equal `consumed` have equal digests.

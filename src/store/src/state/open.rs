@@ -159,6 +159,7 @@ impl StoredPartition {
             long_holds: AtomicUsize::new(0),
             writing: Arc::default(),
             last_check: Mutex::default(),
+            quarantined_hours: Mutex::default(),
             opened_at: Instant::now(),
             compacting: tokio::sync::Mutex::default(),
             consumed: watch::channel(consumed).0,

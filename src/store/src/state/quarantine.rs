@@ -9,7 +9,7 @@ use crate::rows::{Row, keys};
 use bytes::Bytes;
 use hourmark_model::domain::{ErasedSeries, Hour, Selection};
 use hourmark_model::format::codec::{put_bytes, put_varint};
-use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Error, EventsEntry, Quarantined, codec};
+use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Error, Quarantined, codec};
 
 const LAYOUT: &str = "quarantined entry";
 const VERSION: u8 = 1;
@@ -40,7 +40,7 @@ pub fn hash(entry: &Quarantined) -> u64 {
 ///
 /// Bytes that cannot be decoded are removed if they contain the name of an app whose hours are all selected.
 pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantined, u64)> {
-    let Ok(mut events) = EventsEntry::decode(&entry.payload) else {
+    let Ok(mut events) = entry.decode_events() else {
         return names(&entry.payload, selection).then(|| (Quarantined { payload: Bytes::new(), ..entry.clone() }, 0));
     };
     let before = events.events();
@@ -53,17 +53,21 @@ pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantine
         (_, part.events, part.batch) = rest.unwrap_or_default();
     }
     let gone = before.saturating_sub(events.events());
-    (gone > 0).then(|| (Quarantined { payload: events.encode(), ..entry.clone() }, gone))
+    (gone > 0).then(|| (entry.with_events(events), gone))
 }
 
 /// Returns the entry with `(other)` in place of the erased series, in each batch that has selected events; `None` if nothing changes.
 ///
-/// [`Batch::after_erasing`] is more exact, but the resulting bytes are part of the digest, so they must be the same as in
-/// released versions.
+/// The resulting bytes are part of the digest. An entry that released versions can have too must therefore change as it does there,
+/// although that renames the series in other apps and hours as well.
 pub fn without_series(entry: &Quarantined, selection: &Selection, series: &ErasedSeries) -> Option<Quarantined> {
-    let mut events = EventsEntry::decode(&entry.payload).ok()?;
+    let mut events = entry.decode_events().ok()?;
     for part in &mut events.parts {
         let Ok(batch) = Batch::decode(&part.batch) else { continue };
+        if entry.is_deduplicated() {
+            part.batch = batch.after_erasing(selection, Some(series)).unwrap_or_else(|| part.batch.clone());
+            continue;
+        }
         let mut is_selected = false;
         batch.for_each_app(|app, events| {
             is_selected |= events.iter().any(|(time, _)| selection.contains(app, time.hour()))
@@ -72,7 +76,7 @@ pub fn without_series(entry: &Quarantined, selection: &Selection, series: &Erase
             part.batch = renamed;
         }
     }
-    Some(Quarantined { payload: events.encode(), ..entry.clone() }).filter(|rest| rest != entry)
+    Some(entry.with_events(events)).filter(|rest| rest != entry)
 }
 
 fn names(bytes: &[u8], selection: &Selection) -> bool {
@@ -99,7 +103,7 @@ pub fn entry(offset: u64, pieces: &[Vec<u8>]) -> Result<Quarantined, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hourmark_model::format::golden;
+    use hourmark_model::format::{EventsEntry, golden};
 
     fn values(entry: &Quarantined) -> Vec<Vec<u8>> {
         rows(entry).into_iter().map(|(_, value)| value).collect()

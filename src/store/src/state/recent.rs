@@ -57,7 +57,7 @@ pub struct Recent {
     dirty: Amount,
     /// The rows that are being flushed.
     writing: Amount,
-    quarantined: BTreeMap<u64, Quarantined>,
+    quarantined: QuarantineChanges,
     read: ReadRows,
 }
 
@@ -86,8 +86,11 @@ pub struct Changes {
     /// Rollups by series.
     pub series: Vec<SeriesRows>,
     /// Quarantined entries.
-    pub quarantined: Vec<Quarantined>,
+    pub quarantined: QuarantineChanges,
 }
+
+/// Changed quarantined entries by offset. `None` stands for an entry that has left the quarantine.
+pub type QuarantineChanges = BTreeMap<u64, Option<Quarantined>>;
 
 impl Changes {
     /// Returns the number of changed rollups.
@@ -184,12 +187,17 @@ impl Recent {
 
     /// Adds a quarantined entry, or replaces it.
     pub fn quarantine(&mut self, entry: Quarantined) {
-        self.quarantined.insert(entry.offset, entry);
+        self.quarantined.insert(entry.offset, Some(entry));
     }
 
-    /// Quarantined entries that are not written yet, from an offset on.
-    pub fn quarantined(&self, from: u64) -> impl Iterator<Item = &Quarantined> {
-        self.quarantined.range(from..).map(|(_, entry)| entry)
+    /// Removes a quarantined entry.
+    pub fn release(&mut self, offset: u64) {
+        self.quarantined.insert(offset, None);
+    }
+
+    /// Returns the changes of the quarantine that are not written yet, from an offset on.
+    pub fn quarantined(&self, from: u64) -> QuarantineChanges {
+        self.quarantined.range(from..).map(|(offset, entry)| (*offset, entry.clone())).collect()
     }
 
     /// The rows that changed since the last [`Recent::take`].
@@ -209,7 +217,7 @@ impl Recent {
             let rows: Vec<_> = rows.map(|kept| (kept.hour, kept.row.clone())).collect();
             (!rows.is_empty()).then(|| (series.clone(), rows))
         });
-        Changes { series: series.collect(), quarantined: self.quarantined.values().cloned().collect() }
+        Changes { series: series.collect(), quarantined: self.quarantined.clone() }
     }
 
     /// Takes the changed rows for a flush. [`Recent::written`] or [`Recent::not_written`] must follow before the next
@@ -238,11 +246,7 @@ impl Recent {
         });
         // The read cache may have outdated rows, which were hidden by the newer rows that have just been evicted.
         self.read = ReadRows::default();
-        for entry in &taken.quarantined {
-            if self.quarantined.get(&entry.offset) == Some(entry) {
-                self.quarantined.remove(&entry.offset);
-            }
-        }
+        self.quarantined.retain(|offset, entry| taken.quarantined.get(offset) != Some(entry));
     }
 
     /// Notes that the taken rows could not be written. The next [`Recent::take`] returns them again.

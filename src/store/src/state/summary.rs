@@ -119,8 +119,27 @@ pub struct Erasures {
     pub revision_floor: u64,
     /// The current expiry. Events in expired hours get no rollup.
     pub expiry: Expiry,
-    /// The outcomes of the newest commands, by offset.
+    /// The outcomes of the newest commands and replays, by offset.
     pub outcomes: BTreeMap<u64, Erased>,
+}
+
+/// How many outcomes of commands are remembered, so that a retried request gets its outcome. The description of `repeated` in the HTTP API
+/// states this number.
+const OUTCOMES_MAX: usize = 256;
+
+impl Erasures {
+    /// Records the outcome of the command or replay at `offset`.
+    pub fn record(&mut self, offset: u64, outcome: Erased) {
+        if self.outcomes.len() == OUTCOMES_MAX {
+            self.outcomes.pop_first();
+        }
+        self.outcomes.insert(offset, outcome);
+    }
+
+    /// Returns the offset of the last command or replay that was executed.
+    pub fn last_command(&self) -> Option<u64> {
+        self.outcomes.keys().next_back().copied()
+    }
 }
 
 /// Hashes of a partition's state. Replicas with equal `consumed` have equal digests.

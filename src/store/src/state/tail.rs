@@ -62,6 +62,8 @@ pub struct Enveloped {
     pub command: Option<Arc<ScopedCommand>>,
     /// The batches of the parts that count, if they may have to be retained.
     pub batches: Vec<Bytes>,
+    /// If the entry is a replay, the offset of the quarantined entry. A replay is not deduplicated by its envelope.
+    pub replayed: Option<u64>,
 }
 
 /// An entry of the tail.
@@ -93,8 +95,7 @@ pub fn surcharge_bytes(entry: &EventsEntry) -> u64 {
 
 impl Enveloped {
     /// Combines an entry of events with its deduplication result. `batches` has the batch of every part, or is empty.
-    pub fn of(entry: &EventsEntry, batches: Vec<Bytes>, envelope: Envelope, decision: &Decision) -> Enveloped {
-        let acceptance = decision.acceptance();
+    pub fn of(entry: &EventsEntry, batches: Vec<Bytes>, envelope: Envelope, acceptance: Acceptance) -> Enveloped {
         let counting = entry.parts.iter().enumerate().filter(|(index, _)| acceptance.counts(*index));
         let accepted = counting.map(|(_, part)| u64::from(part.events)).sum();
         let counts = |index| acceptance.counts(index) || cluster_base::planted::has("retains-duplicates");
@@ -112,6 +113,7 @@ impl Enveloped {
             applied_at: Instant::now(),
             command: None,
             batches,
+            replayed: None,
         }
     }
 
@@ -129,6 +131,7 @@ impl Enveloped {
             applied_at: Instant::now(),
             command,
             batches: Vec::new(),
+            replayed: None,
         }
     }
 }
@@ -210,10 +213,27 @@ impl Tail {
         self.commands > 0
     }
 
-    /// Returns the first command or restore step, unless events precede it in the tail. The next checkpoint executes this entry if the
-    /// checkpoint covers it.
+    /// Returns the first command or restore step, unless events or a replay precede it in the tail. The next checkpoint executes this
+    /// entry if the checkpoint covers it.
     pub fn next_command(&self) -> Option<&TailEntry> {
-        self.entries.iter().take_while(|entry| entry.events() == 0).find(|entry| entry.is_command())
+        let mut first =
+            self.entries.iter().take_while(|entry| entry.events() == 0 && entry.accepted_replay().is_none());
+        first.find(|entry| entry.is_command())
+    }
+
+    /// Returns the offset of the last accepted command or replay.
+    pub fn last_command(&self) -> Option<u64> {
+        let last = self.entries.iter().rfind(|entry| entry.command().is_some() || entry.accepted_replay().is_some());
+        last.map(|entry| entry.position.offset.0)
+    }
+
+    /// Returns the offset of the entry that leaves the quarantine with a checkpoint, because the checkpoint has aggregated its replay.
+    ///
+    /// The tail has at most one accepted replay, because a replay must name the previous one as executed.
+    pub fn released_by(&self, checkpoint: &Checkpoint) -> Option<u64> {
+        let mut covered = self.entries.iter().take_while(|entry| entry.position.offset.0 <= checkpoint.through);
+        let (replay, offset) = covered.find_map(|entry| Some((entry.position.offset.0, entry.accepted_replay()?)))?;
+        checkpoint.quarantined.iter().all(|failed| failed.offset != replay).then_some(offset)
     }
 
     /// Returns the commands that will certainly erase whole hours, with their offsets. `expiry` is the last one before the tail.
@@ -290,6 +310,19 @@ impl TailEntry {
     pub fn command(&self) -> Option<&Arc<ScopedCommand>> {
         match &self.kind {
             TailKind::Enveloped(enveloped) => enveloped.command.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the entry is a replay, accepted or not.
+    pub fn is_replay(&self) -> bool {
+        matches!(&self.kind, TailKind::Enveloped(events) if events.replayed.is_some())
+    }
+
+    /// Returns the offset of the quarantined entry if the entry is an accepted replay.
+    pub fn accepted_replay(&self) -> Option<u64> {
+        match &self.kind {
+            TailKind::Enveloped(events) => events.replayed.filter(|_| events.acceptance == Acceptance::All),
             _ => None,
         }
     }

@@ -15,7 +15,7 @@ use hourmark_model::domain::{
     SketchConfig, TimeLimits,
 };
 use hourmark_model::format::{
-    Batch, BatchBuilder, Checkpoint, CheckpointResult, Entry, EventsEntry, Part, Quarantined, Tally,
+    Batch, BatchBuilder, Checkpoint, CheckpointResult, Entry, EventsEntry, Part, Quarantined, ReplayEntry, Tally,
 };
 use hourmark_scan::{AppFilter, AppRollups, Periods, ScanSelection};
 use std::collections::{BTreeMap, BTreeSet};
@@ -208,7 +208,8 @@ impl Log {
         let mut deltas: BTreeMap<(AppId, Hour), Rollup> = BTreeMap::new();
         for offset in base.map_or(0, |base| base + 1)..=through {
             let Payload::Data(payload) = &self.entries[usize::try_from(offset).unwrap()].payload else { continue };
-            let Ok(Entry::Events(entry)) = Entry::decode(payload) else { continue };
+            let replayed = |_| ReplayEntry::decode(payload).map(|replay| replay.events);
+            let Ok(entry) = EventsEntry::decode(payload).or_else(replayed) else { continue };
             checkpoint.watermark_ms = checkpoint.watermark_ms.max(entry.stamp_ms);
             if poisoned.contains(&offset) {
                 let events = entry.events();

@@ -9,6 +9,7 @@ pub mod erase;
 mod metrics;
 mod nodes;
 pub mod otlp;
+mod quarantine;
 mod replication;
 mod settings;
 pub mod sources;
@@ -18,30 +19,21 @@ mod state;
 pub mod templates;
 
 use super::source::{Progress, Source};
-use crate::http::description::{Binary, add_field};
+use crate::http::description::add_field;
 use crate::http::{Endpoints, Problem, read_parameters};
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
-use axum::http::{StatusCode, Uri, header};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, put};
+use axum::extract::State;
+use axum::http::{StatusCode, Uri};
+use axum::routing::{delete, get, post, put};
 use axum::{Json, Router};
-use cluster::{NodeId, PartitionId, PartitionStatus};
+use cluster::{NodeId, PartitionStatus};
 use futures::future::join_all;
-use hourmark_api::{
-    CheckedDigests, ClusterResponse, DigestResponse, FileCheck, NodeResponse, PartitionResponse, QuarantineResponse,
-};
+use hourmark_api::{CheckedDigests, ClusterResponse, DigestResponse, FileCheck, NodeResponse, PartitionResponse};
 use hourmark_metrics::Metrics;
 use serde::{Deserialize, Serialize};
-use state::{Admin, RETRY_AFTER};
-use std::num::ParseIntError;
-use std::str::FromStr;
+use state::{Admin, RETRY_AFTER, number, unreadable};
 use std::sync::Arc;
 use utoipa::openapi::{ObjectBuilder, Ref, Type};
 use utoipa::{IntoParams, OpenApi, ToSchema};
-
-/// Limit for the quarantined entries of an answer.
-const ENTRIES_MAX: usize = 1000;
 
 /// All routes of this module.
 pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
@@ -52,8 +44,12 @@ pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
         .route("/v1/cluster", get(cluster))
         .route("/v1/replication", get(replication::replication).put(replication::change_replication))
         .route("/v1/digest", get(digest))
-        .route("/v1/quarantine", get(quarantine))
-        .route("/v1/quarantine/{partition}/{offset}", get(quarantined_entry))
+        .route("/v1/quarantine", get(quarantine::quarantine))
+        .route(
+            "/v1/quarantine/{partition}/{offset}",
+            get(quarantine::quarantined_entry).delete(quarantine::discard_entry),
+        )
+        .route("/v1/quarantine/{partition}/{offset}/replay", post(quarantine::replay_entry))
         .route("/v1/nodes/{id}", delete(nodes::remove))
         .route("/v1/nodes/{id}/drain", put(nodes::drain).delete(nodes::undrain))
         .with_state(Admin { source, metrics });
@@ -73,7 +69,8 @@ fn description() -> utoipa::openapi::OpenApi {
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(health, readiness, metrics::metrics_text, cluster, digest, quarantine, quarantined_entry,
+    paths(health, readiness, metrics::metrics_text, cluster, digest,
+        quarantine::quarantine, quarantine::quarantined_entry, quarantine::replay_entry, quarantine::discard_entry,
         nodes::remove, nodes::drain, nodes::undrain,
         replication::replication, replication::change_replication),
     components(schemas(FileCheck)),
@@ -200,74 +197,18 @@ async fn digest(State(admin): State<Admin>, uri: Uri) -> Result<Json<CheckedDige
     Ok(Json(CheckedDigests { digests: DigestResponse { node_id: admin.source.status().node.0, partitions }, check }))
 }
 
-/// Lists the log entries that could not be aggregated.
-#[utoipa::path(get, path = "/v1/quarantine", tag = "operation", responses(
-    (status = 200, description = "The entries, sorted by partition and offset", body = QuarantineResponse),
-    (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
-))]
-async fn quarantine(State(admin): State<Admin>) -> Result<Json<QuarantineResponse>, Problem> {
-    let entries = admin.source.quarantined(ENTRIES_MAX).await.map_err(unreadable)?;
-    Ok(Json(QuarantineResponse { entries }))
-}
-
-/// Returns the bytes of a log entry that could not be aggregated.
-#[utoipa::path(get, path = "/v1/quarantine/{partition}/{offset}", tag = "operation",
-    params(
-        ("partition" = u16, Path, description = "The partition"),
-        ("offset" = u64, Path, description = "The entry's offset in the log")
-    ),
-    responses(
-        (status = 200, description = "The entry as it was stored in the log", body = Binary, content_type = "application/octet-stream"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`not_found`", body = Problem, content_type = "application/problem+json"),
-        (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn quarantined_entry(
-    State(admin): State<Admin>,
-    path: Result<Path<(String, String)>, PathRejection>,
-) -> Result<Response, Problem> {
-    let Path((partition, offset)) = path.map_err(|_| Problem::unreadable_path("partition"))?;
-    let payload = match (number("partition", &partition)?, number("offset", &offset)?) {
-        (Some(id), Some(place)) => {
-            admin.source.quarantined_payload(PartitionId(id), place).await.map_err(unreadable)?
-        }
-        _ => None,
-    };
-    let payload = payload.ok_or_else(|| {
-        let detail = format!("this node has no quarantined entry at offset {offset} of partition {partition}");
-        Problem::new(StatusCode::NOT_FOUND, "not_found", detail)
-    })?;
-    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], payload).into_response())
-}
-
-/// Reads a number in a path; `None` if it is so large that nothing has it.
-fn number<T: FromStr<Err = ParseIntError>>(name: &str, text: &str) -> Result<Option<T>, Problem> {
-    match text.parse() {
-        Ok(number) => Ok(Some(number)),
-        Err(_) if text.bytes().all(|byte| byte.is_ascii_digit()) => Ok(None),
-        Err(_) => Err(Problem::bad_parameter(name, format!("{text:?} is not a non-negative integer"))),
-    }
-}
-
-fn unreadable(reason: String) -> Problem {
-    tracing::error!(%reason, "cannot read a replica");
-    Problem::new(
-        StatusCode::INTERNAL_SERVER_ERROR,
-        "internal",
-        "cannot read a replica: see the node's log for the cause",
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::{Release, ReleaseError};
     use crate::http::testing::{ask, send};
     use crate::http::{Routes, assemble};
     use async_trait::async_trait;
     use axum::body::Body;
     use axum::http::Request;
+    use axum::http::header;
     use bytes::Bytes;
+    use cluster::PartitionId;
     use cluster::{ClusterId, NodeStatus, Offset, Status, Term};
     use hourmark_api::{Digest, QuarantinedEntry, SettingsResponse};
     use hourmark_metrics::Gauges;
@@ -280,6 +221,10 @@ mod tests {
 
     #[async_trait]
     impl Source for Fake {
+        async fn release(&self, _: PartitionId, _: u64, _: Release) -> Result<Option<u64>, ReleaseError> {
+            Ok(None)
+        }
+
         fn status(&self) -> Status {
             let node = NodeStatus {
                 id: NodeId(1),

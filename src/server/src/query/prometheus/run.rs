@@ -2,6 +2,7 @@
 
 use super::ApiRequest;
 use futures::TryStreamExt as _;
+use hourmark_api::LACKS_QUARANTINED;
 use hourmark_model::domain::{Hour, Resolution};
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::promql::{Budget, Columns, Minutes, Plan, Reading, Shape, Steps, check_regexes, render};
@@ -145,6 +146,7 @@ impl ApiRequest {
         }
         let is_in_hours = window != Resolution::from(self.query.conditions().window());
         let warnings = [
+            (self.query.lacks_quarantined(), LACKS_QUARANTINED),
             (is_in_hours, IN_HOURS),
             (caveats.is_estimated, ESTIMATED),
             (self.query.has_read_buckets(), FROM_BUCKETS),

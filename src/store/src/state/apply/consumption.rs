@@ -8,14 +8,14 @@ use crate::error::Error;
 use crate::segments::runs::NewRuns;
 use crate::state::recent::{Recent, SeriesRows};
 use crate::state::restore::Restoring;
-use crate::state::tail::{Enveloped, TailKind};
+use crate::state::tail::{Enveloped, TailEntry, TailKind};
 use crate::state::{Condition, DeltaCounts, Inner, Shared, quarantine};
 use bytes::Bytes;
 use cluster_base::history::{self, Observation};
 use cluster_base::{HISTORY, LogPosition, Offset};
-use hourmark_model::domain::Hour;
+use hourmark_model::domain::{Erased, Hour};
 use hourmark_model::format::{
-    Checkpoint, CheckpointResult, ClockMark, Consumed, MinuteLimits, RetainedEntry, RetentionMark,
+    Checkpoint, CheckpointResult, ClockMark, Consumed, MinuteLimits, Quarantined, RetainedEntry, RetentionMark,
 };
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -40,6 +40,8 @@ pub(super) struct Merged {
     pub(super) erasing: Option<Erasing>,
     /// The restore step that precedes the checkpoint's events. It has finished reading its records.
     pub(super) restoring: Option<Restoring>,
+    /// The quarantined entry whose replay the checkpoint has aggregated.
+    pub(super) released: Option<Quarantined>,
 }
 
 impl Shared {
@@ -69,10 +71,14 @@ impl Shared {
         // Update the rest of the state while `recent` is still locked, so that reads see the rows and `consumed` change together.
         let mut inner = self.lock();
         let consumed = checked.and_then(|()| {
+            let released = merged.released.take();
             inner.add_merged(merged);
-            inner.quarantine(checkpoint, &mut recent);
+            let copies = inner.change_quarantine(checkpoint, released, &mut recent);
             inner.recent_dirty = recent.dirty();
-            inner.consume(checkpoint)
+            inner.consume(checkpoint)?;
+            inner.summary.tally.quarantined -= copies;
+            inner.summary.tally.duplicate += copies;
+            Ok(())
         });
         if let Err(what) = consumed {
             // Mark the state before the locks are released, so that no snapshot or flush captures the half-changed state.
@@ -157,13 +163,34 @@ impl Inner {
         segments.expire_minutes(totals.minutes_from);
     }
 
-    /// Adds the rows of the entries that the checkpoint quarantines.
-    fn quarantine(&mut self, checkpoint: &Checkpoint, recent: &mut Recent) {
+    /// Adds the rows of the entries that the checkpoint quarantines, and removes those of the `released` entry.
+    ///
+    /// A replay puts events into the log a second time. Returns how many quarantined events have thereby become duplicates: those of the
+    /// released entry, and those of failed replays, whose original stays in the quarantine.
+    fn change_quarantine(
+        &mut self,
+        checkpoint: &Checkpoint,
+        released: Option<Quarantined>,
+        recent: &mut Recent,
+    ) -> u64 {
+        let mut copies = 0;
+        if let Some(entry) = released {
+            self.summary.rows_digest ^= quarantine::hash(&entry);
+            self.summary.quarantined_entries -= 1;
+            self.quarantine_changes += 1;
+            recent.release(entry.offset);
+            copies += entry.events;
+        }
         for entry in &checkpoint.quarantined {
+            if self.tail.get(Offset(entry.offset)).is_some_and(TailEntry::is_replay) {
+                copies += entry.events;
+                continue;
+            }
             self.summary.rows_digest ^= quarantine::hash(entry);
             self.summary.quarantined_entries += 1;
             recent.quarantine(entry.clone());
         }
+        copies
     }
 
     /// Queues the counted events of an entry for the next flush, if retention is on.
@@ -204,11 +231,14 @@ impl Inner {
         for entry in self.tail.take_through(Offset(checkpoint.through)) {
             self.consumed_bytes += entry.bytes;
             self.summary.consumed = Some(entry.position);
+            if entry.accepted_replay().is_some() {
+                self.summary.erasures.record(entry.position.offset.0, Erased::default());
+            }
             match entry.kind {
                 TailKind::Enveloped(events) => {
-                    let decision =
-                        self.identities_at_consumed.decide(entry.position.offset.0, &events.envelope, &events.apps);
-                    if decision.acceptance() != events.acceptance {
+                    let mut decide =
+                        || self.identities_at_consumed.decide(entry.position.offset.0, &events.envelope, &events.apps);
+                    if events.replayed.is_none() && decide().acceptance() != events.acceptance {
                         return Err(format!("the deduplication result of entry {} has changed", entry.position));
                     }
                     self.summary.events += events.events;

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use cluster_base::{Begun, DeferredWork, LogPosition, Offset};
 use hourmark_model::domain::{AppId, Expiry, Hour, Rollup};
 use hourmark_model::format;
-use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, StoredRollup};
+use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, Quarantined, StoredRollup};
 use std::io;
 use std::sync::Arc;
 
@@ -228,10 +228,17 @@ impl Merging {
         Ok(())
     }
 
+    /// Reads the entry that leaves the quarantine with the checkpoint, because its hash has to leave the digest.
+    fn read_released(&self, checkpoint: &Checkpoint) -> Result<Option<Quarantined>, Error> {
+        let Some(offset) = self.shared.lock().tail.released_by(checkpoint) else { return Ok(None) };
+        let found = PartitionState { shared: Arc::clone(&self.shared) }.reader().quarantined_at(Offset(offset));
+        found.inspect_err(|error| self.shared.stop_if_damaged(self.generation, error))
+    }
+
     fn finish(&mut self) -> Result<Bytes, Error> {
         match self.checkpoint.finish() {
             Ok(checkpoint) => {
-                let merged = std::mem::take(&mut self.merged);
+                let merged = Merged { released: self.read_released(&checkpoint)?, ..std::mem::take(&mut self.merged) };
                 self.shared.finish_checkpoint(self.position, &checkpoint, &self.counts, merged)
             }
             Err(error) => Ok(self.shared.unreadable(self.position, &error)),
