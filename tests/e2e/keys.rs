@@ -1,7 +1,7 @@
 //! Keys, their scopes and quotas, and the audit.
 
 use crate::support::{Answer, Node, event, eventually, hourmark, request, single, three};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const NOON: &str = "2026-01-01T12:00:00Z";
 const JSON: (&str, &str) = ("content-type", "application/json");
@@ -330,4 +330,31 @@ fn a_scoped_key_sees_no_route_of_a_mute_that_covers_other_apps() {
     };
     assert_eq!(routes(&admin), ["GET /payroll", "GET /cart"]);
     assert_eq!(routes(&shop), ["(hidden)", "GET /cart"]);
+}
+
+#[test]
+fn a_scoped_key_is_not_told_the_namespace_of_another_app() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let admin = create(node, "", "ops --can admin");
+    let shop = create(node, &admin, "shop --can write --apps shop");
+    let switch = r#"{"histograms":{"staff":{"enabled":true}}}"#;
+    let switched = eventually("the switch", || {
+        Some(ask(node, &admin, "POST /v1/otlp/settings", switch)).filter(|answer| answer.status == 200)
+    });
+    // From this time on, the spans of the app are not stored, so its name alone does not get an export rejected.
+    let from: jiff::Timestamp = switched.body["histograms"][0]["from"].as_str().unwrap().parse().unwrap();
+    let export = |key: &str, namespace: &str| {
+        let text = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
+        let span = json!({"name": "GET", "kind": 2, "attributes": [text("http.request.method", "GET")],
+            "startTimeUnixNano": from.as_nanosecond().to_string(), "endTimeUnixNano": (from.as_nanosecond() + 1000).to_string()});
+        let resource = json!({"attributes": [text("service.name", "staff"), text("service.namespace", namespace)]});
+        let body = json!({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": [span]}]}]});
+        let answer = ask(node, key, "POST /v1/traces", &body.to_string());
+        assert_eq!(answer.status, 200, "{}", answer.body);
+        answer.body["partialSuccess"]["errorMessage"].as_str().unwrap_or_default().to_owned()
+    };
+    assert_eq!([export(&admin, "payroll"), export(&shop, "guess")], ["", ""]);
+    let warning = export(&admin, "hiring");
+    assert!(warning.contains(r#""payroll" and "hiring""#), "{warning}");
 }

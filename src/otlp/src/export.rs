@@ -51,6 +51,7 @@ pub async fn export(
         identify(intake, Signal::Traces, &rules, (encoding, compression), message, permit).await?;
     let traces = Arc::new(Traces { message, encoding, rules, remarks: Mutex::default() });
     let submission = Submission { source: traces.clone(), producer: Some(identity), is_strict: false };
+    let scope = permit.allowance().scope().cloned();
     let checked = intake.check(submission, permit).await?;
     let is_paced = checked.is_paced();
     let receipt = checked.deliver().await?;
@@ -64,6 +65,8 @@ pub async fn export(
         static WITH_DROPPED_CALLS: AtomicU64 = AtomicU64::new(0);
         log_sparingly(&WITH_DROPPED_CALLS, warning);
     }
+    // The spans of an app that counts from histograms are not stored, so the request can pass although that app is outside the scope.
+    let services = services.into_iter().filter(|service| scope.as_ref().is_none_or(|scope| scope.has(&service.app)));
     if let Some(warning) = namespaces.observe(services) {
         tracing::warn!("{warning}");
         response.warn(warning);

@@ -9,6 +9,7 @@ pub const SERVICES_MAX: usize = 10_000;
 /// A resource that has a namespace.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Service {
+    /// The stored name, which is what the scope of a key applies to.
     pub app: String,
     /// Staging and production are often namespaces too, and the label already tells them apart.
     pub environment: String,

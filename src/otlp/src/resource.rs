@@ -60,10 +60,10 @@ impl Resource<'_> {
     }
 
     /// Returns its service if it has a namespace.
-    pub fn service(&self) -> Option<Service> {
+    pub fn service(&self, rules: &Rules) -> Option<Service> {
         let namespace = self.namespace.as_deref()?.to_owned();
         let environment = self.environment(&[]).unwrap_or_default();
-        Some(Service { app: self.app.clone(), environment: environment.to_owned(), namespace })
+        Some(Service { app: self.stored_app(rules), environment: environment.to_owned(), namespace })
     }
 
     /// Returns the name under which its events are stored.

@@ -130,7 +130,7 @@ fn read_requests<'r>(
                 if resource.is_first_request() {
                     apps_with_requests.insert(resource.stored_app(rules));
                     let has_room = remarks.services.len() < SERVICES_MAX;
-                    remarks.services.extend(resource.service().filter(|_| has_room));
+                    remarks.services.extend(resource.service(rules).filter(|_| has_room));
                 }
             }
             Ok(Mapped::Excluded | Mapped::Ignored) => remarks.ignored += 1,
