@@ -36,6 +36,11 @@ pub struct ObjectiveDefinition {
     pub environment: Option<String>,
 }
 
+impl ObjectiveDefinition {
+    /// Replaces a route or an environment that may belong to an app outside the API key's scope. Mutes use it too.
+    pub const HIDDEN_NAME: &str = "(hidden)";
+}
+
 /// Service level objectives.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ObjectiveList {

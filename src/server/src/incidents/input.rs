@@ -1,9 +1,10 @@
-//! Checks the values that several of these routes accept.
+//! Checks the values that several of these routes accept, and hides those that a key may not see.
 
 use crate::access::{Caller, hashed_name};
 use crate::http::Problem;
 use axum::http::StatusCode;
 use axum::http::uri::Authority;
+use hourmark_api::ObjectiveDefinition;
 use hourmark_auth::Pattern;
 use hourmark_incidents::Apps;
 use hourmark_model::domain::AppId;
@@ -87,6 +88,17 @@ pub fn check_scope(caller: &Caller, apps: &Apps) -> Result<(), Problem> {
         false => caller.0.check_app(&apps.text)?,
     }
     Ok(())
+}
+
+/// Hides the route or the environment of a mute or an objective, if its prefix also covers apps outside the key.
+///
+/// The name may be one of another app. Without any name, the item would seem to cover whole apps.
+pub fn conceal(name: &mut Option<String>, prefix: Option<&str>, caller: &Caller) {
+    if let Some(name) = name
+        && prefix.is_some_and(|prefix| caller.0.check_prefix(prefix).is_err())
+    {
+        ObjectiveDefinition::HIDDEN_NAME.clone_into(name);
+    }
 }
 
 /// Describes apps for the audit log.

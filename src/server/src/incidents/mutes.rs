@@ -1,6 +1,6 @@
 //! `/v1/mutes`: suspends the notifications about some apps, or about one of their problems or routes.
 
-use super::input::{apps, audited, check_scope, keep_empty};
+use super::input::{apps, audited, check_scope, conceal, keep_empty};
 use crate::access::{Audit, Caller, hashed_name};
 use crate::http::{Problem, read_json, read_parameters};
 use axum::Json;
@@ -12,9 +12,6 @@ use hourmark_incidents::{Apps, Incidents, MuteTarget};
 use hourmark_model::domain::{EventTime, Route, parse_duration};
 use serde::Deserialize;
 use utoipa::IntoParams;
-
-/// Stands for a route that the caller's key may not see.
-const HIDDEN_ROUTE: &str = "(hidden)";
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -46,12 +43,9 @@ pub async fn list_mutes(State(incidents): State<Incidents>, caller: Caller) -> J
             Some(prefix) => !scope.within(prefix).is_empty(),
             None => mute.app_id.as_ref().is_some_and(|app| scope.has(app)),
         });
-        // The route may be one of another app. Without any route, the mute would seem to cover whole apps.
-        for mute in
-            mutes.iter_mut().filter(|mute| mute.prefix.as_ref().is_some_and(|prefix| !scope.has_all_with(prefix)))
-        {
-            mute.route = mute.route.take().map(|_| HIDDEN_ROUTE.to_owned());
-        }
+    }
+    for mute in &mut mutes {
+        conceal(&mut mute.route, mute.prefix.as_deref(), &caller);
     }
     Json(MuteList { mutes })
 }
