@@ -3,10 +3,11 @@
 The programs in kafka_clients/ have the same command line:
 
     PROGRAM version
-    PROGRAM produce|subscribe|assign BROKERS TOPIC [SETTING=VALUE]...
+    PROGRAM produce|offer|subscribe|assign BROKERS TOPIC [SETTING=VALUE]...
 
 `produce` sends each line of stdin as a record's value, and succeeds only if all are acknowledged. `subscribe` consumes in a group, and
 `assign` without one. At the first error that the library reports, a program prints `error: ...` to stderr and exits with status 1.
+`offer` is like `produce`, but prints the error of each failed record to stdout and continues. Only Java and confluent-kafka have it.
 """
 
 import argparse
@@ -64,6 +65,11 @@ class Client:
         except subprocess.TimeoutExpired as expired:
             raise SystemExit(f"{self.name} hangs in `{action}` of {topic}:\n{(expired.stderr or b'')[-3000:].decode()}") from None
         return error_in(ran.stderr.decode(errors="replace")) if ran.returncode else None
+
+    def offer(self, brokers, topic, settings, values):
+        """Returns the errors of the records that have failed."""
+        lines = "".join(f"{value.decode()}\n" for value in values)
+        return output(self.command("offer", brokers, topic, settings), input=lines, timeout=WAIT_SECONDS).splitlines()
 
 
 def error_in(log):

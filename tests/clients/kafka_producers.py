@@ -34,6 +34,7 @@ from kafka_harness import (
 from kafka_proxy import CODECS
 
 RECORDS = 5000
+REJECTED_BATCHES = 5
 
 # Below the 60 seconds after which the clients give up by themselves.
 ERROR_SECONDS_MAX = 45
@@ -44,6 +45,18 @@ BAD_VALUES = {
     "protobuf_value": b"\x12\x04shop\x18\x2a",
     "invalid_json": b'{"app_id": shop}',
     "missing_response_time": b'{"app_id": "shop"}',
+}
+
+# The settings with which a client sends a few records in one batch when it is flushed.
+ONE_BATCH = {
+    "java": {"linger.ms": 30_000},
+    "confluent-kafka": {"linger.ms": 30_000, "sticky.partitioning.linger.ms": 60_000},
+}
+
+# The settings with which an idempotent client sends each record in its own batch, and uses all partitions.
+SINGLE_RECORDS = {
+    "java": {"batch.size": 1},
+    "confluent-kafka": {"enable.idempotence": "true", "batch.num.messages": 1, "sticky.partitioning.linger.ms": 0},
 }
 
 
@@ -84,6 +97,7 @@ class SecuredNode:
         self.ca, self.url, self.brokers = directory / "ca.pem", f"https://127.0.0.1:{port}", f"127.0.0.1:{port + 2}"
         self.tls = ssl.create_default_context(cafile=self.ca)
         flags = ["--tls-cert", directory / "secured.pem", "--tls-key", directory / "secured.key", "--kafka-addr", self.brokers]
+        flags += ["--kafka-partitions", "3"]
         self.node = harness.Node(4, port, str(directory / "data-4"), [], flags)
         self.node.start()
         stack.callback(self.node.kill)
@@ -141,6 +155,7 @@ class Checks:
         self.rejects("an app outside the key's scope", "authoriz", key=self.key, topic="other")
         self.check_quota()
         self.check_bad_records()
+        self.check_rejected_batches()
         self.rejects("a consumer in a group", "not support", key=self.key, action="subscribe", settings={"group.id": "readers"})
         self.check_consumer_without_group()
         self.rejects("a transactional producer", "transactional.?id", key=self.key, settings={"transactional.id": "orders"})
@@ -181,13 +196,26 @@ class Checks:
     def check_bad_records(self):
         events = Events(f"{self.client.name}-mixed")
         before = self.rejections()
-        self.accepts("bad records among good ones", events, self.key, values=[*events.take(8), *BAD_VALUES.values(), *events.take(8)])
+        values = [*events.take(8), *BAD_VALUES.values(), *events.take(8)]
+        self.accepts("bad records among good ones", events, self.key, ONE_BATCH[self.client.name], values)
         assert self.rejections() == {code: count + 1 for code, count in before.items()}, (before, self.rejections())
         sample = {
             record["code"]: record for record in self.node.query("/v1/kafka/bad-records")["records"] if record["topic"] == events.topic
         }
         assert sample.keys() == BAD_VALUES.keys() and all("shop" in record["value"] for record in sample.values()), sample
         assert "Avro" in sample["avro_value"]["message"] and "Protobuf" in sample["protobuf_value"]["message"], sample
+
+    def check_rejected_batches(self):
+        """The batches that are in flight behind a rejected one are sent again under a new epoch, and must count once."""
+        events = Events(f"{self.client.name}-continued")
+        bad = b'{"service": "shop", "ts": 1767268800, "duration_ms": 12}'
+        values = [value for _ in range(REJECTED_BATCHES) for value in [bad, *events.take(20)]]
+        settings = self.node.login(self.client, self.key) | SINGLE_RECORDS[self.client.name]
+        errors = self.client.offer(self.node.brokers, events.topic, settings, values)
+        assert len(errors) == REJECTED_BATCHES and all(re.search("invalid_?record", error, re.IGNORECASE) for error in errors), errors
+        counted, is_exact = events.check(self.node.query)
+        assert is_exact, f"{self.client.name}, after rejected batches: counted {counted} of {events.sent}"
+        print(f"ok: {self.client.name}, counted {counted} of {events.sent} after {len(errors)} times: {errors[0]}", flush=True)
 
     def rejections(self):
         lines = re.findall(r'^hourmark_ingest_rejections_total\{.*"(\w+)"\} (\d+)', self.node.get("/metrics"), re.MULTILINE)

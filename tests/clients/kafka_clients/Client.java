@@ -5,6 +5,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
 import java.util.Properties;
+import java.util.function.Consumer;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -29,7 +30,8 @@ public class Client {
         }
         try {
             switch (arguments[0]) {
-                case "produce" -> produce(settings, arguments[2]);
+                case "produce" -> produce(settings, arguments[2], Client::fail);
+                case "offer" -> produce(settings, arguments[2], System.out::println);
                 default -> consume(settings, arguments[2], arguments[0].equals("subscribe"));
             }
         } catch (RuntimeException error) {
@@ -37,7 +39,7 @@ public class Client {
         }
     }
 
-    static void produce(Properties settings, String topic) throws IOException {
+    static void produce(Properties settings, String topic, Consumer<Exception> onError) throws IOException {
         // This character set keeps every byte of a binary value.
         var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.ISO_8859_1));
         try (var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
@@ -47,7 +49,7 @@ public class Client {
             for (String line; (line = input.readLine()) != null; ) {
                 producer.send(new ProducerRecord<>(topic, line.getBytes(StandardCharsets.ISO_8859_1)), (metadata, error) -> {
                     if (error != null) {
-                        fail(error);
+                        onError.accept(error);
                     }
                 });
             }

@@ -26,12 +26,13 @@ def confluent_kafka(action, topic, settings):
 
     # librdkafka reports a rejected login only here, and keeps trying.
     settings["error_cb"] = lambda error: (error.fatal() or error.code() == KafkaError._AUTHENTICATION) and fail(error)
-    if action == "produce":
+    if action in ["produce", "offer"]:
+        on_error = fail if action == "produce" else print
         producer = Producer(settings)
         if "transactional.id" in settings:
             producer.init_transactions()
         for value in values():
-            producer.produce(topic, value, on_delivery=lambda error, _: error and fail(error))
+            producer.produce(topic, value, on_delivery=lambda error, _: error and on_error(error))
             producer.poll(0)
         producer.flush()
         return
