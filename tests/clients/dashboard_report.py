@@ -1,5 +1,6 @@
-"""Browser tests of the page that `hourmark report --html` writes. They need no server."""
+"""Browser tests of the pages that `hourmark report --html` and `hourmark simulate --html` write. They need no server."""
 
+import json
 import re
 import subprocess
 import tempfile
@@ -45,4 +46,59 @@ def a_report_is_one_file_with_charts_in_seconds_and_a_comparison(page: Page) -> 
     assert requested == [html.as_uri()]
 
 
-TESTS = [a_report_is_one_file_with_charts_in_seconds_and_a_comparison]
+def the_only_regression_comes_first_and_long_names_are_whole(page: Page) -> None:
+    def route(number):
+        return f"/storefront/catalog/departments/products/recommendations/{'abcdefghij'[number // 10]}{'klmnopqrst'[number % 10]}"
+
+    def run(took_ms, failures):
+        faster = [Event("shop", START + 100 * n, took_ms, 200, route(number)) for number in range(30) for n in range(500)]
+        return ndjson(faster + [Event("shop", START + 100 * n, 50, 500 if n < failures else 200, route(30)) for n in range(200)])
+
+    with tempfile.TemporaryDirectory() as directory:
+        baseline, html = Path(directory, "old.ndjson"), Path(directory, "report.html")
+        baseline.write_text(run(200, 0))
+        command = [harness.BINARY, "report", "--baseline", baseline, "--html", html]
+        subprocess.run(command, input=run(100, 60), capture_output=True, text=True, check=True)
+        page.goto(html.as_uri())
+    rows = page.get_by_role("table", name="Differences").locator("tbody tr")
+    expect(rows).to_have_count(50)
+    expect(rows.filter(has_text="higher")).to_have_text([re.compile("^shopError rate"), re.compile(f"{route(30)}Error rate0%30%")])
+    expect(rows.nth(1)).to_contain_text(route(30))
+    size = page.viewport_size
+    for width in 390, 1280:
+        page.set_viewport_size({"width": width, "height": 800})
+        cut = "names => names.filter(name => name.scrollWidth > name.clientWidth + 1 || name.scrollHeight > name.clientHeight + 1).length"
+        assert page.locator(".name, .name div, .name div > a").evaluate_all(cut) == 0, width
+    page.set_viewport_size(size)
+
+
+def a_timeline_shows_a_pause_and_a_solid_leader_only_while_it_can_commit(page: Page) -> None:
+    leader = {"who": {"leader_of": 0}, "ms": 1500}
+    plan = [{"nodes": 3, "partitions": 8}, {"at_ms": 1000, "fault": "mute", **leader}, {"at_ms": 6000, "fault": "cut_off", **leader}]
+    plan += [{"at_ms": 11_000, "fault": "pause", "who": node, "ms": 1500} for node in (1, 2)]
+    with tempfile.TemporaryDirectory() as directory:
+        schedule, html = Path(directory, "plan.jsonl"), Path(directory, "run.html")
+        schedule.write_text("\n".join(map(json.dumps, plan)))
+        subprocess.run([harness.BINARY, "simulate", "--schedule", schedule, "--html", html], capture_output=True, check=True)
+        page.goto(html.as_uri())
+    page.locator("[data-tip^='n1 paused']").hover()
+    expect(page.locator("#tip")).to_contain_text("n1 paused")
+    tips = page.locator("#chart rect[data-tip]").evaluate_all("bars => bars.map(bar => bar.dataset.tip)")
+    terms = [found.groups() for tip in tips if (found := re.fullmatch(r"(n\d) leads .+, (\S+) s to (\S+) s", tip))]
+
+    def leaders(at):
+        return {node for node, start, end in terms if float(start) <= at < float(end)}
+
+    for at, pattern in (1, r"the messages of (n\d)"), (6, r"(n\d) is cut off from all"):
+        node = re.search(pattern, "\n".join(tips))[1]
+        assert node in leaders(at - 0.1) and node not in leaders(at + 0.1), terms
+    assert leaders(10.9) and not leaders(11.1), terms
+    colors = page.locator("#groups i").evaluate_all("marks => marks.map(mark => getComputedStyle(mark).backgroundColor)")
+    assert len(set(colors)) == 9
+
+
+TESTS = [
+    a_report_is_one_file_with_charts_in_seconds_and_a_comparison,
+    the_only_regression_comes_first_and_long_names_are_whole,
+    a_timeline_shows_a_pause_and_a_solid_leader_only_while_it_can_commit,
+]

@@ -157,7 +157,10 @@ function baselineCard(apps, missing) {
     for (const row of [app, ...routes]) subjects.push([nameOf(app.app_id, row.route), row]);
   }
   const names = missing.map(({ app_id, route }) => nameOf(app_id, route));
-  return REPORT.compared && differencesCard(subjects, names, REPORT.caveat);
+  const lacksApps = apps === REPORT.apps && apps.length < REPORT.app_count;
+  const isCut = lacksApps || apps.some(app => app.routes.length < app.route_count);
+  const cut = isCut && "Only the busiest apps and routes are compared here. The JSON and CSV outputs have all.";
+  return REPORT.compared && differencesCard(subjects, names, [cut, REPORT.caveat]);
 }
 
 /** @param {ReportRow} row @param {Point[]} points */

@@ -42,3 +42,10 @@ interface ReportData {
   total: ReportCharts;
   apps: ReportCharts[];
 }
+/** A significant change of one statistic. `size` grows with its factor, in either direction. */
+interface Difference {
+  name: string;
+  cells: Child[];
+  isWorse: boolean;
+  size: number;
+}

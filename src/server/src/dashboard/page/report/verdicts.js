@@ -5,6 +5,7 @@ import { counted, durationText, visibleName, whole } from "../components/format.
 import { PERCENTILES, errorRateBadge, errorRateText, latencyBadge } from "../components/statistics.js";
 import { card, head, nameText, statusText, table } from "../components/widgets.js";
 
+/** The limit never cuts what got worse. */
 const DIFFERENCES_MAX = 50;
 
 /** @param {string | undefined} mismatch */
@@ -27,48 +28,57 @@ export function conditionsCard(conditions) {
   return items.length > 0 && card("Conditions", null, h("ul.conditions", {}, items));
 }
 
-/** Returns a table row for each statistic whose change is beyond chance. @param {string} name @param {Compared} now */
-function differenceRows(name, now) {
+/** Returns the statistics whose change is beyond chance. @param {string} name @param {Compared} now @returns {Difference[]} */
+function differencesOf(name, now) {
   const { change } = now;
   if (!change) return [];
-  const differences = Object.entries(PERCENTILES)
-    .filter(([, percentile]) => percentile.change(change).is_significant)
-    .map(([label, { of }]) => [label, durationText(of(change.before)), durationText(of(now)), latencyBadge(now, label)]);
-  if (change.error_rate?.is_significant) {
-    differences.unshift(["Error rate", errorRateText(change.before), errorRateText(now), errorRateBadge(now)]);
-  }
-  return differences.map(cells =>
-    h(
-      "tr",
-      {},
-      h("th.name", { scope: "row" }, h("div", {}, nameText(name))),
-      cells.map(cell => h("td.number", {}, cell)),
-    ),
-  );
+  const { before, error_rate: errors } = change;
+  const all = Object.entries(PERCENTILES).map(([label, percentile]) => ({
+    change: percentile.change(change),
+    cells: [label, durationText(percentile.of(before)), durationText(percentile.of(now)), latencyBadge(now, label)],
+  }));
+  if (errors) all.unshift({ change: errors, cells: ["Error rate", errorRateText(before), errorRateText(now), errorRateBadge(now)] });
+  return all
+    .filter(one => one.change.is_significant)
+    .map(({ change: { direction, ratio }, cells }) => ({
+      name,
+      cells,
+      isWorse: direction === "higher",
+      // A rise from zero has no ratio, and a fall to zero has no logarithm.
+      size: ratio ? Math.abs(Math.log(ratio)) : Number.MAX_VALUE,
+    }));
+}
+
+/** @param {Difference} difference */
+function differenceRow({ name, cells }) {
+  return h("tr", {}, h("th.name", { scope: "row" }, nameText(name)), cells.map(cell => h("td.number", {}, cell)));
 }
 
 /**
  * @param {[name: string, statistics: Compared][]} subjects
  * @param {string[]} missing the names that only the baseline has
- * @param {string | undefined} caveat
+ * @param {(string | false | undefined)[]} caveats
  */
-export function differencesCard(subjects, missing, caveat) {
-  const rows = subjects.flatMap(([name, statistics]) => differenceRows(name, statistics));
+export function differencesCard(subjects, missing, caveats) {
+  const rows = subjects.flatMap(([name, statistics]) => differencesOf(name, statistics));
+  rows.sort((one, other) => Number(other.isWorse) - Number(one.isWorse) || other.size - one.size);
+  const worse = rows.filter(row => row.isWorse).length;
+  const shown = rows.slice(0, Math.max(worse, DIFFERENCES_MAX));
   const heads = [head("Name", "name"), ["Statistic", "Baseline", "This run", "Change"].map(label => head(label))];
   const more = missing.length > DIFFERENCES_MAX ? ` and ${whole(missing.length - DIFFERENCES_MAX)} more` : "";
   const remarks = [
-    rows.length > DIFFERENCES_MAX && `Showing the first ${DIFFERENCES_MAX}.`,
+    shown.length < rows.length && `Not shown: ${counted(rows.length - shown.length, "smaller improvement")}.`,
     missing.length > 0 && `Only in the baseline: ${missing.slice(0, DIFFERENCES_MAX).map(visibleName).join(", ")}${more}.`,
-    caveat,
+    ...caveats,
   ].filter(Boolean);
   const compared = subjects.filter(([, statistics]) => statistics.change).length;
   if (compared < subjects.length) remarks.unshift(`The baseline has ${whole(compared)} of these ${counted(subjects.length, "row")}.`);
   if (compared === 0) return card("Nothing was compared", null, h("p.remark", {}, remarks.join(" ")));
   return card(
     `${counted(rows.length, "difference")} beyond chance`,
-    null,
+    worse > 0 && statusText("bad", `${whole(worse)} worse`),
     rows.length > 0
-      ? table("Differences", heads, rows.slice(0, DIFFERENCES_MAX))
+      ? h("div.differences", {}, table("Differences", heads, shown.map(differenceRow)))
       : h("p.remark", {}, "Chance can explain all changes of the error rate, median, p95 and p99."),
     remarks.length > 0 && h("footer", {}, h("span", {}, remarks.join(" "))),
   );
