@@ -32,6 +32,9 @@ const FROM_TO: &str = "from=2026-10-01&to=2026-12-31";
 /// The month in which all events lie.
 const MONTH: &str = "from=2026-11-01&to=2026-12-01";
 
+/// So many random events have far more than the eight different response times that make a plain request safe to retry.
+const DISTINCTIVE_EVENTS_MIN: usize = 16;
+
 /// For each node whose disk has failed, until when it may respond that it cannot read the disk.
 pub type FaultyDisks = Rc<RefCell<BTreeMap<String, Duration>>>;
 
@@ -42,7 +45,6 @@ pub struct Client {
     key: Option<Secret>,
     deduplicates: bool,
     connect_timeout: Option<Duration>,
-    port: u16,
     faulty_disks: FaultyDisks,
 }
 
@@ -78,7 +80,6 @@ impl Client {
             key: None,
             deduplicates: false,
             connect_timeout: None,
-            port: HTTP_PORT,
             faulty_disks: Rc::clone(faulty_disks),
         }
     }
@@ -88,17 +89,12 @@ impl Client {
         Client { connect_timeout, ..self }
     }
 
-    /// The same client for another port.
-    pub fn with_port(&self, port: u16) -> Client {
-        Client { port, ..self.clone() }
-    }
-
     /// The same client with a key.
     pub fn with_key(&self, key: &Secret) -> Client {
         Client { key: Some(key.clone()), ..self.clone() }
     }
 
-    /// The same client, but it posts events like a log shipper: with `deduplicate=true`, and never with an identity.
+    /// The same client, but it posts events like a log shipper: its retries are recognized by their body, and never by a sequence number.
     pub fn with_deduplication(&self) -> Client {
         Client { deduplicates: true, ..self.clone() }
     }
@@ -161,10 +157,19 @@ impl Client {
     /// Posts events, with the producer's name and sequence or without.
     pub async fn post(&self, host: &str, identity: Option<(&str, u64)>, body: String) -> Result<Answer, String> {
         let mut headers = vec![("content-type", "application/x-ndjson")];
-        if self.deduplicates {
-            return self.send(host, "POST", "/v1/events?deduplicate=true", &headers, body).await;
-        }
         let number = identity.map(|(_, sequence)| sequence.to_string());
+        if self.deduplicates {
+            // All attempts of a request take the same one of the three ways.
+            let path = match number.as_deref().filter(|_| body.len().is_multiple_of(2)) {
+                _ if body.lines().count() >= DISTINCTIVE_EVENTS_MIN => "/v1/events",
+                Some(key) => {
+                    headers.push(("idempotency-key", key));
+                    "/v1/events"
+                }
+                None => "/v1/events?deduplicate=true",
+            };
+            return self.send(host, "POST", path, &headers, body).await;
+        }
         if let (Some((producer, _)), Some(sequence)) = (identity, &number) {
             headers.extend([("hourmark-producer", producer), ("hourmark-sequence", sequence.as_str())]);
         }
@@ -173,7 +178,7 @@ impl Client {
 
     /// Writes bytes to `host` and closes the connection.
     pub async fn hang_up_after(&self, host: &str, bytes: &[u8]) {
-        let connected = tokio::time::timeout(TIMEOUT, TcpStream::connect((host, self.port)));
+        let connected = tokio::time::timeout(TIMEOUT, TcpStream::connect((host, HTTP_PORT)));
         if let Ok(Ok(mut stream)) = connected.await {
             // The network may lose the bytes: either way nothing of them may count.
             let _ = stream.write_all(bytes).await;
@@ -296,7 +301,7 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Answer, String> {
-        let connect = TcpStream::connect((host, self.port));
+        let connect = TcpStream::connect((host, HTTP_PORT));
         let connected = match self.connect_timeout {
             Some(timeout) => tokio::time::timeout(timeout, connect).await.map_err(|_| "no connection")?,
             None => connect.await,

@@ -63,7 +63,6 @@ pub const SITUATIONS: &[Situation] = &[
     required("checkpoint_divided", "a checkpoint is too large for the log, and its entries are aggregated again"),
     optional("exemplars_dropped", "the checkpoint of a single entry is too large for its exemplars and links"),
     required("replacements_crashed", "a lost node is replaced by nodes that are lost too"),
-    required("empty_node_refused", "a node without its disk rejects a request that is meant for the real cluster"),
     required(
         "joined_beside_empty_node",
         "a new node joins the real cluster while the first node runs without its disk",

@@ -3,7 +3,7 @@
 //! A plan or a check may be relaxed only through [`EXCEPTIONS`]. Each row names the passage of `docs/start/guarantees.md` that permits
 //! it, or admits that the combination is not built yet. A campaign prints in how many runs each row applied.
 
-use crate::schedule::{Fault, Plan};
+use crate::schedule::{Fault, Plan, Step};
 use Reason::{Guarantee, NotBuilt};
 use Subject::*;
 use std::cell::RefCell;
@@ -72,8 +72,6 @@ pub(crate) enum Subject {
     Minutes,
     /// The checks that no exemplar and no link between apps is missing.
     ExemplarsAndLinks,
-    /// The check that retained events stay for their whole retention.
-    EventRetention,
     /// The check that a retention of hours deletes only old hours.
     HourRetention,
     /// The check that the oldest hour expires when the next hour begins.
@@ -113,6 +111,13 @@ pub const EXCEPTIONS: &[Exception] = &[
         |plan| plan.cannot_outvote_clock(|by_ms| by_ms.unsigned_abs() > CLOCK_ERROR_MS_MAX),
     ),
     planned(
+        "sleep_without_majority",
+        "if the machines sleep while a clock is wrong by over 30 minutes and a node is unreachable, the same details may be missing",
+        Guarantee("details-that-can-be-lost"),
+        &[Minutes, ExemplarsAndLinks],
+        sleeps_without_majority,
+    ),
+    planned(
         "minute_budget",
         "with a small disk budget, any minutes may be missing, so nothing is paged",
         Guarantee("details-that-can-be-lost"),
@@ -132,13 +137,6 @@ pub const EXCEPTIONS: &[Exception] = &[
         Guarantee("wrong-clocks"),
         &[HourRetention],
         |plan| plan.cannot_outvote_clock(|by_ms| by_ms <= -120 * HOUR_MS.cast_signed()),
-    ),
-    planned(
-        "most_clocks_ahead",
-        "if at least half of several clocks are ahead by over 30 minutes together, retained events may expire early",
-        Guarantee("wrong-clocks"),
-        &[EventRetention],
-        |plan| plan.nodes > 1 && plan.cannot_outvote_clock(|by_ms| by_ms > CLOCK_ERROR_MS_MAX.cast_signed()),
     ),
     planned(
         "expiry_waits_for_clocks",
@@ -179,13 +177,18 @@ pub const EXCEPTIONS: &[Exception] = &[
         |plan| plan.nodes >= 3 && plan.clock_error_ms() > 2 * HOUR_MS,
     ),
     running(
+        "most_clocks_ahead",
+        "while a majority of several clocks is ahead, retained events age by its error",
+        Guarantee("wrong-clocks"),
+    ),
+    running(
         "step_taken_for_downtime",
-        "retained events age when the clock of a single node steps forward without repairing a known error",
+        "retained events age by a forward step of a single node's clock that repairs no known error",
         Guarantee("wrong-clocks"),
     ),
     running(
         "aged_by_sleep",
-        "retained events may expire during a sleep, also if a lead could keep them",
+        "retained events age by a sleep, unless every partition has a lead that makes it a possible repair",
         Guarantee("wrong-clocks"),
     ),
     running("events_given_up", "a full disk may expire retained events early", Guarantee("details-that-can-be-lost")),
@@ -196,15 +199,15 @@ pub const EXCEPTIONS: &[Exception] = &[
     ),
     running(
         "very_large_checkpoint",
-        "a checkpoint that is still too large loses its labels, which are then not checked",
+        "a checkpoint that is still too large loses the labels of its own apps and hours",
+        Guarantee("details-that-can-be-lost"),
+    ),
+    running(
+        "links_after_erasure",
+        "after an erasure of an app, the links to it and from it may be missing",
         Guarantee("details-that-can-be-lost"),
     ),
     running("sequence_forgotten", "a full table of producers rejects an old retry", Guarantee("exactly-once")),
-    running(
-        "joined_unwarned_stray",
-        "a new node joins a node without its disk before either has heard of the real cluster; both start over at once",
-        Guarantee("exactly-once"),
-    ),
     running(
         "copy_too_recent",
         "a copy of a directory that is outdated by less than a second is not put back",
@@ -230,13 +233,6 @@ pub const EXCEPTIONS: &[Exception] = &[
     planned("paging_with_wrong_clock", "nothing is paged with a wrong clock or a sleep", NotBuilt, &[OnCall], |plan| {
         plan.clock_error_ms() > 0 || plan.slept_ms() > 0 || plan.world.skew_ms > 5000
     }),
-    planned(
-        "sleep_with_wrong_clock",
-        "with both a sleep and a wrong clock, no client retries by body",
-        NotBuilt,
-        &[Exporters],
-        |plan| plan.clock_error_ms() > 0 && plan.slept_ms() > 0,
-    ),
     planned(
         "backup_with_kafka",
         "Kafka producers cannot repeat all their batches, so there is no backup",
@@ -315,11 +311,11 @@ pub const EXCEPTIONS: &[Exception] = &[
         |plan| plan.has(|fault| matches!(fault, Fault::FlipBit { .. })),
     ),
     planned(
-        "clocks_behind_briefly",
-        "clocks are behind for less than a minute, and a downtime in that time excuses earlier retained events",
+        "swarm_behind_briefly",
+        "in random plans, most clocks are behind for less than a minute",
         NotBuilt,
         &[],
-        |plan| plan.cannot_outvote_clock(|by_ms| by_ms < -CLOCK_ERROR_MS_MAX.cast_signed()),
+        |plan| plan.scenario == "swarm" && plan.cannot_outvote_clock(|by_ms| by_ms < -CLOCK_ERROR_MS_MAX.cast_signed()),
     ),
     planned("swarm_without_security", "random plans use neither API keys nor TLS", NotBuilt, &[], |plan| {
         plan.scenario == "swarm"
@@ -334,7 +330,6 @@ pub const EXCEPTIONS: &[Exception] = &[
         &[],
         |plan| plan.has(|fault| matches!(fault, Fault::AggregatorsHang { .. })),
     ),
-    running("links_after_erasure", "after an erasure of an app with calls, any link may be missing", NotBuilt),
 ];
 
 thread_local! {
@@ -381,9 +376,54 @@ fn is_poisoned(plan: &Plan) -> bool {
     plan.has(|fault| *fault == Fault::PoisonEntry)
 }
 
+/// Returns whether a sleep meets both a wrong clock and an unreachable node, so that the right clocks may not confirm the new time.
+fn sleeps_without_majority(plan: &Plan) -> bool {
+    let is_wrong = |by_ms: i64| by_ms.unsigned_abs() > CLOCK_ERROR_MS_MAX;
+    plan.steps.iter().filter(|step| matches!(step.fault, Fault::Sleep { .. })).any(|sleep| {
+        let covers = |step: &&Step| sleep.at_ms.checked_sub(step.at_ms).is_some_and(|ms| ms <= step.fault.longest_ms());
+        let faults = || plan.steps.iter().filter(covers).map(|step| &step.fault);
+        let has_wrong_clock = plan.world.wrong_clock.is_some_and(|(_, by_ms)| is_wrong(by_ms))
+            || faults().any(|fault| matches!(fault, Fault::ClockJump { by_ms, .. } if is_wrong(*by_ms)));
+        has_wrong_clock && faults().any(makes_unreachable)
+    })
+}
+
+fn makes_unreachable(fault: &Fault) -> bool {
+    matches!(
+        fault,
+        Fault::Split { .. }
+            | Fault::CutOff { .. }
+            | Fault::Mute { .. }
+            | Fault::Deaf { .. }
+            | Fault::CutLink { .. }
+            | Fault::Halves { .. }
+            | Fault::Bridge { .. }
+            | Fault::Flap { .. }
+            | Fault::PowerCut { .. }
+            | Fault::Kill { .. }
+            | Fault::Stop { .. }
+            | Fault::Pause { .. }
+            | Fault::Unmount { .. }
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_sleep_excuses_minutes_only_during_both_a_wrong_clock_and_a_split() {
+        let who = crate::schedule::Who::Node(1);
+        let checks_minutes = |clock_ms, split_ms| {
+            Plan::new("custom", 1, 20_000)
+                .at(1000, Fault::ClockJump { who, by_ms: -7_200_000, ms: clock_ms })
+                .at(1000, Fault::Split { who, ms: split_ms })
+                .at(5000, Fault::Sleep { by_ms: HOUR_MS })
+                .allows(Minutes)
+        };
+        assert!(!checks_minutes(9000, 9000));
+        assert!(checks_minutes(1000, 9000) && checks_minutes(9000, 1000));
+    }
 
     #[test]
     fn every_cited_guarantee_exists() {

@@ -11,10 +11,6 @@ use std::time::Duration;
 /// Port that the nodes' HTTP servers listen on.
 pub const HTTP_PORT: u16 = 3600;
 
-/// The HTTP port of a node that runs without its disk. Until the other nodes reach it, it accepts events as any new cluster does, so
-/// ordinary clients must not find it.
-pub const EMPTY_NODE_PORT: u16 = 3500;
-
 /// Port that nodes listen on for each other.
 pub const CLUSTER_PORT: u16 = 3601;
 

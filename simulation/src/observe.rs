@@ -33,8 +33,6 @@ struct Observer {
     dropped_labels: BTreeMap<String, BTreeSet<u64>>,
     /// The newest checkpoint of each partition, with the `repair_after_ms` of [`Observation::ClockCheckpointed`].
     leads: BTreeMap<PartitionId, (Offset, Option<u64>)>,
-    /// The machines whose process belongs to another cluster.
-    foreign: BTreeSet<String>,
     /// The machines that have joined a cluster since the world last asked.
     joined: Vec<String>,
     /// How often each entry has caused a panic, by offset and checksum; poisoned entries are not counted.
@@ -129,14 +127,6 @@ pub fn repair_after_ms(partitions: u16) -> Option<u64> {
     })
 }
 
-/// Says whether the process of a machine belongs to another cluster, so that its observations mean nothing.
-pub fn set_foreign(machine: &str, is_foreign: bool) {
-    OBSERVER.with_borrow_mut(|observer| match is_foreign {
-        true => observer.foreign.insert(machine.to_owned()),
-        false => observer.foreign.remove(machine),
-    });
-}
-
 /// Returns the machines that have joined a cluster since the last call.
 pub fn take_joined() -> Vec<String> {
     OBSERVER.with_borrow_mut(|observer| std::mem::take(&mut observer.joined))
@@ -153,7 +143,7 @@ pub fn stop_panics() {
 fn dispatch(observation: Observation<'_>) {
     let machine = time::running();
     // A backup from copied disks replays their logs here, and is no member of the cluster.
-    if machine == "clients" || OBSERVER.with_borrow(|observer| observer.foreign.contains(&machine)) {
+    if machine == "clients" {
         return;
     }
     if let Observation::EntryApplied { .. } = observation {

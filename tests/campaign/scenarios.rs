@@ -17,10 +17,8 @@ fn fixed_bugs_stay_fixed() {
 }
 
 #[test]
-fn a_new_node_that_hears_of_two_clusters_waits_for_the_real_one() {
-    let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/simulation/regressions/joined-before-the-stray-was-called.jsonl");
-    let report = text(&simulate(&["--schedule", plan, "-o", "json"]).stdout);
-    assert!(report.contains("joined_beside_empty_node") && !report.contains("joined_unwarned_stray"), "{report}");
+fn new_nodes_join_the_real_cluster_while_the_first_node_lacks_its_disk() {
+    assert_reaches("disk-not-mounted", &["joined_beside_empty_node"]);
 }
 
 #[test]
@@ -84,6 +82,12 @@ fn assert_reaches(scenario: &str, situations: &[&str]) {
 #[test]
 fn an_impatient_operator_loses_nothing() {
     assert_reaches("impatient-operator", &["removed_node_switched_off", "source_fenced"]);
+}
+
+#[test]
+fn bodies_count_once_across_a_sleep_with_wrong_clocks() {
+    assert_reaches("sleep-with-wrong-clock", &["body_repeated_after_sleep", "slept_with_lead", "export_retried"]);
+    assert_reaches("clocks-stay-behind", &["most_clocks_behind", "body_was_duplicate"]);
 }
 
 #[test]

@@ -57,7 +57,7 @@ pub use minutes_add_up::{Minutes, first_hour_with_minutes, minutes_add_up};
 pub use notified::{Incident, Notification, notified};
 pub use outcomes_add_up::outcomes_add_up;
 pub use receipts::{check_repeat, check_reused_sequence};
-pub use replayed_once::{EVENT_RETENTION, Expirable, Retained, expiry_justified, replayed_once};
+pub use replayed_once::{Aging, EVENT_RETENTION, Expirable, Retained, expiry_justified, replayed_once};
 pub use replicas_identical::{Digests, replicas_identical};
 pub use routes_add_up::routes_add_up;
 pub use serves_again::serves_again;

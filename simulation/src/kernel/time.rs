@@ -22,7 +22,12 @@ pub fn now() -> Duration {
 
 /// Returns how far a right wall clock has advanced since the run began. Unlike [`now`], this includes the sleeps.
 pub fn on_wall() -> Duration {
-    now() + SLEPT.get()
+    now() + slept()
+}
+
+/// Returns the length of all sleeps so far.
+pub fn slept() -> Duration {
+    SLEPT.get()
 }
 
 /// Advances all wall clocks, and no timer.

@@ -64,6 +64,15 @@ pub(super) fn join_under_fire(seed: u64) -> Plan {
         .at(26_000, Fault::PowerCutAll { down_ms: 1000 })
 }
 
+pub(super) fn disk_not_mounted(seed: u64) -> Plan {
+    let mut random = random(seed);
+    Plan::new("disk-not-mounted", seed, 20_000)
+        .at(3000, Fault::Unmount { ms: 12_000 })
+        .at(random.random_range(3000..6000), Fault::Join)
+        .at(random.random_range(3000..6000), Fault::Join)
+        .sorted()
+}
+
 pub(super) fn drain_under_fire(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("drain-under-fire", seed, 60_000);

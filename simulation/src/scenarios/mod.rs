@@ -176,6 +176,16 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: time::clocks_behind,
     },
     Scenario {
+        name: "clocks-stay-behind",
+        about: "all clocks are behind for eleven minutes and across a power cut, while bodies are retried",
+        plan: time::clocks_stay_behind,
+    },
+    Scenario {
+        name: "sleep-with-wrong-clock",
+        about: "all machines sleep for hours while one clock or all clocks are wrong, and bodies are retried afterwards",
+        plan: time::sleep_with_wrong_clock,
+    },
+    Scenario {
         name: "disk-full",
         about: "a leader's disk fills up, then the disk of a random node",
         plan: disks::disk_full,
@@ -266,6 +276,11 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "join-under-fire",
         about: "two nodes join while leaders are killed",
         plan: members::join_under_fire,
+    },
+    Scenario {
+        name: "disk-not-mounted",
+        about: "the first node starts with an empty directory while two nodes join; it must not create a cluster",
+        plan: members::disk_not_mounted,
     },
     Scenario {
         name: "drain-under-fire",

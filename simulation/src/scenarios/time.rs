@@ -1,9 +1,11 @@
 //! Clocks, late events, and hours that end.
 
 use super::draw::{leader, random};
-use crate::schedule::{BEGAN_MS, Fault, Load, Plan, Who};
+use crate::schedule::{BEGAN_MS, Fault, Load, Plan, Who, pick};
 use rand::RngExt;
 use rand::rngs::StdRng;
+
+const HOUR_MS: i64 = 3_600_000;
 
 pub(super) fn clock_jump(seed: u64) -> Plan {
     let mut random = random(seed);
@@ -36,6 +38,67 @@ pub(super) fn clocks_behind(seed: u64) -> Plan {
         let ms = random.random_range(8000..10_000);
         plan.at(8000, Fault::ClockJump { who: Who::Node(node), by_ms: -2 * 86_400_000, ms })
     })
+}
+
+pub(super) fn clocks_stay_behind(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("clocks-stay-behind", seed, 720_000);
+    plan.load = Load { pause_ms: 6000, rest_ms: 5000, ..retrying_by_body() };
+    plan.world.write_out_ms = 60_000;
+    let by_ms = -pick(&mut random, &[HOUR_MS / 3, 65 * 60_000, 48 * HOUR_MS]);
+    // Longer than the ten minutes from which a step between two marks counts as a repair.
+    let ms = random.random_range(640_000..680_000);
+    (1..=3)
+        .fold(plan, |plan, node| plan.at(8000, Fault::ClockJump { who: Who::Node(node), by_ms, ms }))
+        .at(random.random_range(20_000..600_000), Fault::PowerCutAll { down_ms: 30_000 })
+}
+
+pub(super) fn sleep_with_wrong_clock(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("sleep-with-wrong-clock", seed, 32_000);
+    plan.load = retrying_by_body();
+    let error_ms = pick(&mut random, &[HOUR_MS / 3, 5 * HOUR_MS, 48 * HOUR_MS, 9600 * HOUR_MS]);
+    // All clocks are behind, or one of three is wrong, or that of a single node is behind.
+    let (wrong, by_ms) = match seed % 4 {
+        1 => (1..=3, -error_ms),
+        2 => (2..=2, error_ms),
+        3 => (2..=2, -error_ms),
+        _ => {
+            plan.nodes = 1;
+            (1..=1, -error_ms)
+        }
+    };
+    for node in wrong {
+        let ms = random.random_range(16_000..22_000);
+        plan = plan.at(4000, Fault::ClockJump { who: Who::Node(node), by_ms, ms });
+    }
+    let at_ms = random.random_range(12_000..15_000);
+    // A split or a power cut leaves requests without a response, and their retries arrive after the sleep.
+    match random.random_range(0..3) {
+        0 if plan.nodes > 1 => plan = plan.at(at_ms - 500, Fault::Split { who: leader(&mut random), ms: 3000 }),
+        // The node that may have the only wrong clock is the first to start.
+        1 => {
+            for node in 1..=plan.nodes {
+                let down_ms = if node == 2 { 200 } else { 2200 };
+                plan = plan.at(at_ms, Fault::PowerCut { who: Who::Node(node), down_ms });
+            }
+        }
+        _ => plan = plan.at(at_ms, Fault::PowerCutAll { down_ms: 1000 }),
+    }
+    plan.at(at_ms, Fault::Sleep { by_ms: pick(&mut random, &[1, 8, 8]) * HOUR_MS.unsigned_abs() })
+}
+
+/// An exporter, two producers that deduplicate by body, two with identities, and a consumer of retained events.
+fn retrying_by_body() -> Load {
+    Load {
+        producers: 5,
+        exporters: 1,
+        deduplicates: true,
+        replays: true,
+        careless: 0,
+        events_max: 24,
+        ..Load::default()
+    }
 }
 
 pub(super) fn late_flood(seed: u64) -> Plan {

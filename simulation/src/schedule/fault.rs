@@ -139,8 +139,7 @@ pub enum Fault {
     /// A node is lost with its disk. Then `times` empty nodes join at new addresses, one after the other, and each is lost after `lives_ms`.
     /// One more node joins, and stays. No operator acts.
     Replace { who: Who, times: u64, lives_ms: u64 },
-    /// The first node starts without its disk for `ms`, and creates another cluster before the other nodes reach it. It restarts
-    /// once in between.
+    /// The first node starts without its disk for `ms`, and has time to create another cluster before the other nodes reach it.
     Unmount { ms: u64 },
     /// The operator changes the replication factor, unless the cluster rejects that.
     SetFactor { factor: u8 },

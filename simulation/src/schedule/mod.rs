@@ -103,7 +103,7 @@ pub enum BackupFrom {
 pub struct Load {
     /// Clients that send under an identity and retry until they are answered.
     pub producers: u64,
-    /// Whether every second producer, starting with the first, sends `deduplicate=true` instead of its identity.
+    /// Whether every second producer, starting with the first, is deduplicated by body instead of by its identity.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deduplicates: bool,
     /// How many of the producers, starting with the first, export OTLP spans instead.

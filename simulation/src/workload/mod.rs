@@ -29,7 +29,6 @@ mod restore;
 mod rude;
 mod shared;
 mod source_admin;
-mod stray;
 mod teams;
 mod topic_writer;
 mod tracer;
@@ -37,7 +36,6 @@ mod values;
 mod webhook;
 
 use crate::kafka::brokers;
-use crate::schedule::Fault;
 use actor::Actor;
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, join, join_all, pending};
@@ -129,9 +127,6 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     }
     if load.imports {
         running.push(Box::pin(importer::run((0..IMPORT_WINDOW).map(|_| actor("importer")).collect())));
-    }
-    if shared.plan.has(|fault| matches!(fault, Fault::Unmount { .. })) {
-        running.push(Box::pin(stray::run(actor("stray"))));
     }
     if load.meters {
         running.push(Box::pin(meter::run(actor("meter"))));

@@ -1,4 +1,4 @@
-//! A producer with an identity or with `deduplicate=true`: repeats each request until it is answered, and sometimes sends an acked
+//! A producer with an identity or with deduplication by body: repeats each request until it is answered, and sometimes sends an acked
 //! one again.
 
 use super::actor::{Actor, mark_outcome, may_try_again, refused};
@@ -11,6 +11,7 @@ use crate::oracle::Receipt;
 use crate::{coverage, exceptions};
 use rand::RngExt;
 use std::collections::VecDeque;
+use std::time::Duration;
 
 /// After one ack in so many, an acked request is sent again.
 const REPEAT_ONE_IN: u32 = 12;
@@ -29,6 +30,8 @@ struct Acked {
     sequence: u64,
     events: u64,
     body: String,
+    /// How long the machines had slept before the ack.
+    slept: Duration,
 }
 
 /// Runs until the load ends and the last request is answered.
@@ -50,7 +53,7 @@ pub(super) async fn run(mut actor: Actor) {
         let token = send_until_answered(&mut actor, None, &producer, sequence, count, &body).await;
         actor.shared.ledger.borrow_mut().acked(&events);
         actor.shared.ledger.borrow_mut().keep(Receipt { token, holds });
-        acked.push_back(Acked { sequence, events: count, body });
+        acked.push_back(Acked { sequence, events: count, body, slept: time::slept() });
         if acked.len() > REPEATED_OF {
             acked.pop_front();
         }
@@ -144,8 +147,9 @@ async fn send_again(actor: &mut Actor, producer: &str, acked: &VecDeque<Acked>) 
     // Without a sequence number, another body would be a new request.
     let is_same = is_same || actor.client.deduplicates();
     let which = if is_last { acked.len() - 1 } else { actor.random.random_range(0..acked.len()) };
-    let Acked { sequence, events: count, body } = &acked[which];
+    let Acked { sequence, events: count, body, slept } = &acked[which];
     let (sequence, count) = (*sequence, *count);
+    let has_slept = *slept < time::slept();
     let body = if is_same { body.clone() } else { body.replacen("\"app-", "\"not-app-", 1) };
     let Ok(answer) = actor.client.post(&host, Some((producer, sequence)), body).await else { return };
     let may_be_forgotten =
@@ -162,6 +166,9 @@ async fn send_again(actor: &mut Actor, producer: &str, acked: &VecDeque<Acked>) 
             actor.shared.report(check_repeat(count, &answer.body));
             if actor.client.deduplicates() {
                 coverage::reached("body_was_duplicate");
+                if has_slept {
+                    coverage::reached("body_repeated_after_sleep");
+                }
             }
         }
         status if !is_same => actor.shared.report(check_reused_sequence(status, &answer.body)),

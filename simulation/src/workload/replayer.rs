@@ -3,8 +3,7 @@
 
 use super::actor::{Actor, may_try_again};
 use crate::answer::hour_text;
-use crate::exceptions::Subject;
-use crate::invariants::{Expirable, Retained, Violation, expiry_justified, replayed_once};
+use crate::invariants::{Aging, Expirable, Retained, Violation, expiry_justified, replayed_once};
 use crate::oracle::{REPLAYED_PREFIX, hour_of};
 use crate::{coverage, exceptions};
 use rand::RngExt;
@@ -151,19 +150,19 @@ impl Replayer {
         }
         let passed = self.events.partition_point(|event| event.sent_at < from.at);
         let expirable = if from.cursor.is_none() { self.expirable() } else { Expirable::Nothing };
-        replayed_once(&self.events[passed..], &lines, expirable)?;
+        replayed_once(&self.events[passed..], &lines, &expirable)?;
         Ok(Some(Position { cursor, at }))
     }
 
     fn expirable(&self) -> Expirable {
         let shared = &self.actor.shared;
-        if shared.disks_full_until.get().is_some() {
+        let mut faults = shared.time_skips.borrow().clone();
+        faults.extend(shared.most_clocks_ahead.get());
+        if let Some(until) = shared.disks_full_until.get() {
             exceptions::applied("events_given_up");
+            faults.push(Aging { until, by: Duration::MAX });
         }
-        if !shared.plan.allows(Subject::EventRetention) {
-            return Expirable::OlderThan(Duration::ZERO);
-        }
-        Expirable::after(shared.disks_full_until.get().max(shared.time_skipped_at.get()))
+        Expirable::Aged(faults)
     }
 
     /// Returns the lines, the next cursor and whether there are more; `None` after a justified `410`.
@@ -186,7 +185,7 @@ impl Replayer {
                 }
                 Ok(answer) if answer.status == 410 => {
                     coverage::reached("cursor_expired");
-                    return expiry_justified(caught_up_at, self.expirable(), &answer.body).map(|()| None);
+                    return expiry_justified(caught_up_at, &self.expirable(), &answer.body).map(|()| None);
                 }
                 Ok(answer) if !may_try_again(answer.status) && !self.actor.client.is_about_disk(&host, &answer) => {
                     return Err(Violation::new(

@@ -3,7 +3,7 @@
 use crate::client::{Client, FaultyDisks};
 use crate::environment::SimulatedDisk;
 use crate::exceptions::Subject;
-use crate::invariants::{EVENT_RETENTION, Violation, writes_go_on};
+use crate::invariants::{Aging, EVENT_RETENTION, Violation, writes_go_on};
 use crate::kafka::Topic;
 use crate::kernel::time;
 use crate::lasting::LastingFaults;
@@ -69,10 +69,10 @@ pub struct Shared {
     pub faults_are_over: Cell<bool>,
     /// Until when any disk was or will be full, which makes the cluster give up retained events.
     pub disks_full_until: Cell<Option<Duration>>,
-    /// When the nodes last slept, or the clock of a single node took a step that looks like a sleep. Earlier events have aged by that step.
-    pub time_skipped_at: Cell<Option<Duration>>,
-    /// The disk of the first node while that runs without its own.
-    pub stray_disk: RefCell<Option<SimulatedDisk>>,
+    /// The sleeps that make earlier events older, and the steps of a single node's clock that look like such sleeps.
+    pub time_skips: RefCell<Vec<Aging>>,
+    /// Until when a majority of several clocks was ahead, and its largest error.
+    pub most_clocks_ahead: Cell<Option<Aging>>,
     /// The faults that the janitor ends.
     pub lasting: RefCell<LastingFaults>,
     /// Set when the cluster has confirmed that it retains events.
@@ -136,8 +136,8 @@ impl Shared {
             has_ended: Cell::new(false),
             faults_are_over: Cell::new(false),
             disks_full_until: Cell::new(None),
-            time_skipped_at: Cell::new(None),
-            stray_disk: RefCell::default(),
+            time_skips: RefCell::default(),
+            most_clocks_ahead: Cell::new(None),
             lasting: RefCell::default(),
             retains_events: Cell::new(false),
             running: Cell::new(0),
@@ -191,11 +191,6 @@ impl Shared {
         if self.plan.backup.is_some() {
             self.requests.borrow_mut().push((client.clone(), request));
         }
-    }
-
-    /// Returns whether the first node runs without its disk, and has stored that the real cluster has called it.
-    pub fn is_stray_warned(&self) -> bool {
-        self.stray_disk.borrow().as_ref().is_some_and(|disk| disk.content("conflict").is_some())
     }
 
     /// Returns for how long the replicas of a lost node may stay missing.

@@ -9,7 +9,7 @@ use crate::observe;
 use crate::oracle::{TRACED_PREFIX, hour_of};
 use rand::RngExt;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Nobody calls the first app.
 const APPS: u64 = 4;
@@ -23,6 +23,8 @@ struct Tracer {
     traces: u64,
     /// See [`calls_apart`]. `None` if any link may be missing.
     linked: Option<BTreeMap<(String, String), u64>>,
+    /// The apps that were ever erased. The other side of their links still has the hashes of old calls, which can displace the new ones.
+    erased: BTreeSet<String>,
 }
 
 /// Runs until the load ends and the last request is answered.
@@ -31,7 +33,8 @@ pub(super) async fn run(actor: Actor) {
     shared.begun().await;
     // Links are kept only for the times that have minutes.
     let linked = shared.plan.allows(Subject::ExemplarsAndLinks).then(BTreeMap::new);
-    shared.report(Tracer { actor, expected: Traced::default(), traces: 0, linked }.work().await);
+    let mut tracer = Tracer { actor, expected: Traced::default(), traces: 0, linked, erased: BTreeSet::new() };
+    shared.report(tracer.work().await);
 }
 
 impl Tracer {
@@ -72,7 +75,10 @@ impl Tracer {
             self.traces += 1;
             resources.push(self.resource(&caller, CLIENT, minute, &attribute("server.address", &host_of(&callee))));
             resources.push(self.resource(&callee, SERVER, minute, &attribute("http.route", &caller)));
-            if let Some(linked) = &mut self.linked {
+            if let Some(linked) = &mut self.linked
+                && !self.erased.contains(&caller)
+                && !self.erased.contains(&callee)
+            {
                 linked.entry((caller.clone(), host_of(&callee))).or_insert_with(observe::exemplar_drops);
             }
             *self.expected.calls.entry((caller, host_of(&callee))).or_default() += 1;
@@ -99,7 +105,10 @@ impl Tracer {
     async fn erase(&mut self) -> Result<(), Violation> {
         let app = self.any_app(0);
         exceptions::applied("links_after_erasure");
-        self.linked = None;
+        if let Some(linked) = &mut self.linked {
+            linked.retain(|(caller, target), _| *caller != app && *target != host_of(&app));
+        }
+        self.erased.insert(app.clone());
         self.expected.requests.remove(&app);
         self.expected.calls.retain(|(caller, _), _| *caller != app);
         let key = format!("tracer-{}", self.traces);

@@ -40,9 +40,7 @@ pub enum FollowUp {
     RestartLoop { node: u64, times: u64, every_ms: u64 },
     /// A replacement is lost, and the next one joins.
     Replace { node: u64, times: u64, lives_ms: u64 },
-    /// The first node restarts without its own disk, if it still runs so.
-    RestartStray,
-    /// The first node restarts with its own disk, if it still runs without.
+    /// The first node gets its own disk back, and restarts if it runs.
     Mount,
 }
 
@@ -63,7 +61,6 @@ impl FollowUp {
             FollowUp::Throttle { node, .. } => format!("n{node} runs without stops again"),
             FollowUp::Mount => "the disk of n1 is mounted again".to_owned(),
             FollowUp::Replace { .. }
-            | FollowUp::RestartStray
             | FollowUp::Start(_)
             | FollowUp::Resume(_)
             | FollowUp::RestoreCopy { .. }
@@ -113,7 +110,6 @@ impl World {
             }
             FollowUp::RestoreCopy { node, down_ms, is_snapshot } => self.restore_copy(node, down_ms, is_snapshot),
             FollowUp::Replace { node, times, lives_ms } => self.replace(node, times, lives_ms),
-            FollowUp::RestartStray if self.has_stray() => self.restart_stray(),
             other => self.end_fault(other),
         }
     }
@@ -148,17 +144,8 @@ impl World {
             FollowUp::Undrain(node) => self.order(Order::Undrain(node)),
             FollowUp::RestoreCopy { node, .. } => drop(self.copies.remove(&node)),
             FollowUp::Throttle { node, .. } => self.node(node).resume(),
-            FollowUp::Mount if self.has_stray() => {
-                let watch = self.watch.clone();
-                self.node(1).kill(&watch);
-                self.start(1);
-            }
-            FollowUp::Flap { .. }
-            | FollowUp::Start(_)
-            | FollowUp::RestartLoop { .. }
-            | FollowUp::Replace { .. }
-            | FollowUp::RestartStray
-            | FollowUp::Mount => {}
+            FollowUp::Mount => self.mount(),
+            FollowUp::Flap { .. } | FollowUp::Start(_) | FollowUp::RestartLoop { .. } | FollowUp::Replace { .. } => {}
         }
     }
 

@@ -1,16 +1,12 @@
-//! Nodes that join, and the *stray* node that they must not join: a first node that has started without its disk.
+//! Nodes that join, and a first node that has started without its disk, which must not create a cluster for them.
 
 use super::World;
 use super::follow_up::FollowUp;
-use super::node::{FOUNDING_WAIT_MS, Mount};
+use super::node::FOUNDING_WAIT_MS;
 use crate::environment::SimulatedDisk;
 use crate::invariants::Violation;
 use crate::node_start::node_name;
-use crate::{coverage, exceptions, observe};
-use std::ops::Range;
-
-/// The bytes of the file `identity` that lie within the cluster's ID, whichever variant the file has.
-const CLUSTER_ID_BYTES: Range<usize> = 21..37;
+use crate::{coverage, observe};
 
 impl World {
     /// Starts the next new node.
@@ -18,7 +14,6 @@ impl World {
         let number = self.shared.nodes.get() + 1;
         if self.nodes.contains_key(&number) {
             self.shared.nodes.set(number);
-            self.node(number).has_started_after_warning = self.shared.is_stray_warned();
             self.start(number);
         }
     }
@@ -31,28 +26,29 @@ impl World {
         self.shared.lost.borrow_mut().push(number);
     }
 
-    /// Restarts the first node with an empty disk.
+    /// Restarts the first node with an empty disk. The running nodes cannot call it for a while, but nodes that join later can.
     pub(super) fn unmount(&mut self, ms: u64) {
         if !self.node(1).machine.is_on() || self.shared.leaving.borrow().contains(&1) {
             return;
         }
-        self.shared.stray_disk.replace(Some(SimulatedDisk::new(self.plan.seed)));
-        self.restart_stray();
-        self.later(2 * ms / 3, FollowUp::RestartStray);
+        self.node(1).empty_disk = Some(SimulatedDisk::new(self.plan.seed));
+        self.cut(self.links(|from, to| from == 1 || to == 1), 2 * FOUNDING_WAIT_MS);
+        self.restart_first();
         self.later(ms, FollowUp::Mount);
     }
 
-    /// Restarts the first node without its own disk. The running nodes cannot call it for a while, but nodes that join later can.
-    pub(super) fn restart_stray(&mut self) {
-        let watch = self.watch.clone();
-        self.node(1).kill(&watch);
-        self.cut(self.links(|from, to| from == 1 || to == 1), 2 * FOUNDING_WAIT_MS);
-        self.start_with(1, Mount::Empty);
+    /// Gives the first node its own disk back.
+    pub(super) fn mount(&mut self) {
+        if self.node(1).empty_disk.take().is_some() && self.node(1).machine.is_on() {
+            self.restart_first();
+        }
     }
 
-    /// Returns whether the first node runs without its disk.
-    pub(super) fn has_stray(&mut self) -> bool {
-        self.node(1).mount == Mount::Empty && self.node(1).machine.is_on()
+    /// Checks that a first node without its disk belongs to no cluster, so that it can neither admit a node nor acknowledge events.
+    pub(super) fn check_empty_node(&mut self) {
+        if self.node(1).empty_disk.as_ref().is_some_and(|disk| disk.content("identity").is_some()) {
+            self.shared.report(Err(Violation::new("kept-out", "n1 has created a cluster in an empty directory")));
+        }
     }
 
     /// Looks at the nodes that have joined in the last tick, before they can apply any entry.
@@ -61,34 +57,18 @@ impl World {
             let Some(number) = (1..=self.shared.nodes.get()).find(|number| node_name(*number) == name) else {
                 continue;
             };
-            let joined = cluster_id(&self.node(number).hardware.disk);
-            let stray = self.shared.stray_disk.borrow().as_ref().and_then(cluster_id);
-            if stray.is_some() && joined == stray {
-                self.leave_stray(number);
-            } else if self.node(number).is_abandoned {
+            if self.node(number).is_abandoned {
                 coverage::reached("member_abandoned");
                 self.switch_off(number);
-            } else if self.has_stray() {
+            } else if self.node(1).empty_disk.is_some() {
                 coverage::reached("joined_beside_empty_node");
             }
         }
     }
 
-    /// Handles a node that has joined the stray node's cluster. If neither could know better, the operator notices, and starts over.
-    fn leave_stray(&mut self, number: u64) {
-        if self.node(number).has_started_after_warning {
-            let detail = format!("n1 has admitted n{number}, although the real cluster had called it before");
-            return self.shared.report(Err(Violation::new("kept-out", detail)));
-        }
-        exceptions::applied("joined_unwarned_stray");
-        self.end_fault(FollowUp::Mount);
+    fn restart_first(&mut self) {
         let watch = self.watch.clone();
-        self.node(number).kill(&watch);
-        self.node(number).hardware.disk.roll_back(&SimulatedDisk::new(number));
-        self.start(number);
+        self.node(1).kill(&watch);
+        self.start(1);
     }
-}
-
-fn cluster_id(disk: &SimulatedDisk) -> Option<Vec<u8>> {
-    disk.content("identity")?.get(CLUSTER_ID_BYTES).map(<[u8]>::to_vec)
 }

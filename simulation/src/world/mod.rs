@@ -8,7 +8,7 @@ mod joins;
 mod node;
 
 use crate::environment::SimulatedDisk;
-use crate::invariants::{DataFault, Violation, Watch, exited_with_healthy_partition};
+use crate::invariants::{Aging, DataFault, Violation, Watch, exited_with_healthy_partition};
 use crate::kernel::{Ended, Quality, SharedNetwork, time};
 use crate::lasting::EXCUSED_FOR;
 use crate::node_start::{StartNode, node_name};
@@ -19,7 +19,7 @@ use crate::workload::{self, Order, Shared};
 use crate::{coverage, exceptions, logging, observe, timeline, trace};
 use certificates::Issuer;
 use follow_up::FollowUp;
-use node::{Mount, Node, RESTART_MS};
+use node::{Node, RESTART_MS};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -53,6 +53,10 @@ pub struct World {
     damaged_logs: BTreeSet<u64>,
     /// Nodes that were removed from the cluster and then started again.
     returned: BTreeSet<u64>,
+    /// When the error of a clock last changed.
+    clock_changed_at: Duration,
+    /// The sleeps that every partition must take for a repair of its clocks, so that they make no event older.
+    sleeps_with_lead: Vec<Aging>,
     /// The cluster's CA.
     issuer: Issuer,
 }
@@ -83,6 +87,8 @@ impl World {
             copies: BTreeMap::new(),
             damaged_logs: BTreeSet::new(),
             returned: BTreeSet::new(),
+            clock_changed_at: Duration::ZERO,
+            sleeps_with_lead: Vec::new(),
             issuer: Issuer::new(plan.began_ms),
         };
         if plan.world.certificates {
@@ -106,6 +112,8 @@ impl World {
             assert!(!observe::has_client_panicked(), "a simulated client has panicked");
             self.check_disks();
             self.check_joins();
+            self.check_empty_node();
+            self.check_clocks();
             self.handle_ended_nodes();
             self.shared.takeovers.set(self.watch.borrow().takeovers);
             if let Some(violation) = self.violation(end) {
@@ -301,8 +309,8 @@ impl World {
         }
         trace::line(format_args!("{name} exited: {ended:?}"));
         node.has_ended(&watch);
-        // An empty node refuses to create a cluster if the others have already called it.
-        if node.mount == Mount::Empty {
+        // An empty node exits when the others call it.
+        if node.empty_disk.is_some() {
             return self.later(RESTART_MS, FollowUp::Start(number));
         }
         if self.shared.leaving.borrow().contains(&number) {
@@ -354,10 +362,6 @@ impl World {
     }
 
     fn start(&mut self, number: u64) {
-        self.start_with(number, Mount::Own);
-    }
-
-    fn start_with(&mut self, number: u64, mount: Mount) {
         if self.gone.contains(&number) {
             return;
         }
@@ -365,10 +369,7 @@ impl World {
         self.shared.lasting.borrow_mut().has_started_full |= is_full;
         let (plan, network) = (self.plan.clone(), self.network.clone());
         let (watch, start) = (self.watch.clone(), self.start.clone());
-        let stray_disk =
-            self.shared.stray_disk.borrow().as_ref().filter(|_| mount == Mount::Empty).map(SimulatedDisk::kill);
-        self.node(number).mount = mount;
-        self.node(number).start(&plan, &network, &watch, &start, stray_disk);
+        self.node(number).start(&plan, &network, &watch, &start);
     }
 
     fn node(&mut self, number: u64) -> &mut Node {

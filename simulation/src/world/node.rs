@@ -3,13 +3,12 @@
 use crate::environment::{AggregatorTasks, DiskPace, Hardware, SimulatedClock, SimulatedDisk, SimulatedNetwork};
 use crate::invariants::Watch;
 use crate::kernel::{Machine, SharedNetwork, time};
-use crate::node_start::{
-    ADMIN_KEY, CLUSTER_PORT, EMPTY_NODE_PORT, HTTP_PORT, KAFKA_PORT, NodeStart, StartNode, node_name,
-};
+use crate::node_start::{ADMIN_KEY, CLUSTER_PORT, HTTP_PORT, KAFKA_PORT, NodeStart, StartNode, node_name};
 use crate::schedule::Plan;
-use crate::{observe, timeline, trace};
-use cluster::Secret;
+use crate::{timeline, trace};
+use cluster::environment::{Access, Disk as _};
 use cluster::tls::Pem;
+use cluster::{INIT_FILE, Secret};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
@@ -25,15 +24,6 @@ pub const RESTART_MS: u64 = 1500;
 
 /// How long a node with an empty directory listens for the nodes of an earlier cluster, in ms.
 pub const FOUNDING_WAIT_MS: u64 = 1500;
-
-/// Which disk a process gets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mount {
-    /// The node's own disk.
-    Own,
-    /// Another disk, which was empty. Ordinary clients do not reach the process, and the invariants do not observe it.
-    Empty,
-}
 
 /// A node.
 pub struct Node {
@@ -59,12 +49,10 @@ pub struct Node {
     pub down_ms: u64,
     /// Its files for other nodes, if it has any.
     pub certificates: Arc<Mutex<Option<Pem>>>,
-    /// Which disk its latest process has.
-    pub mount: Mount,
+    /// The directory that its processes get instead of its disk, while that is not mounted.
+    pub empty_disk: Option<SimulatedDisk>,
     /// Whether it is switched off as soon as it has joined.
     pub is_abandoned: bool,
-    /// Whether a first node without its disk already knew of the real cluster when this node first started.
-    pub has_started_after_warning: bool,
     /// Port for other nodes. After a move all nodes have the same new one.
     cluster_port: u16,
     skew_ms: i64,
@@ -84,12 +72,17 @@ impl Node {
         let off_ms = wrong_clock.map_or(0, |(_, by_ms)| by_ms);
         clock.set_ahead_ms(skew_ms + off_ms);
         let (quick_ms, slow_ms) = plan.world.disk_ms;
+        let disk = SimulatedDisk::new(seed);
+        // The operator runs `hourmark init` for a first node without `--join`.
+        if number == 1 && !plan.creates_together {
+            disk.create(INIT_FILE.as_ref(), Access::Cached).expect("a new disk has no faults");
+        }
         Node {
             number,
             machine: Machine::new(network, &name),
             hardware: Hardware {
                 network: Arc::new(SimulatedNetwork::new(&name, plan.has_certificates())),
-                disk: SimulatedDisk::new(seed),
+                disk,
                 pace: DiskPace::new(quick_ms, slow_ms),
                 aggregator_tasks: AggregatorTasks::default(),
                 clock,
@@ -102,9 +95,8 @@ impl Node {
             has_lost_power: Arc::default(),
             down_ms: RESTART_MS,
             certificates: Arc::default(),
-            mount: Mount::Own,
+            empty_disk: None,
             is_abandoned: false,
-            has_started_after_warning: false,
             cluster_port: CLUSTER_PORT,
             skew_ms,
             off_ms,
@@ -112,15 +104,8 @@ impl Node {
         }
     }
 
-    /// Starts a process. It gets `stray_disk` instead of the node's own disk, if there is one.
-    pub fn start(
-        &mut self,
-        plan: &Plan,
-        network: &SharedNetwork,
-        watch: &Rc<RefCell<Watch>>,
-        start: &StartNode,
-        stray_disk: Option<SimulatedDisk>,
-    ) {
+    /// Starts a process.
+    pub fn start(&mut self, plan: &Plan, network: &SharedNetwork, watch: &Rc<RefCell<Watch>>, start: &StartNode) {
         self.incarnation += 1;
         network.power_on(&self.name);
         watch.borrow_mut().node_started(&self.name, self.incarnation);
@@ -162,11 +147,8 @@ impl Node {
             producer_capacity: plan.world.producer_capacity,
             shutdown: Box::pin(async move { stop.notified().await }),
         };
-        observe::set_foreign(&self.name, self.mount == Mount::Empty);
-        if let Some(disk) = stray_disk {
+        if let Some(disk) = self.empty_disk.as_ref().map(SimulatedDisk::kill) {
             node.environment = Hardware { disk, ..self.hardware.clone() }.environment(seed);
-            node.http_address = format!("{}:{EMPTY_NODE_PORT}", self.name);
-            node.kafka_address.clear();
             node.join.clear();
             node.founding_wait = Some(Duration::from_millis(FOUNDING_WAIT_MS));
         }

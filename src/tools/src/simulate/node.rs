@@ -23,6 +23,7 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
         cluster_cert: file("certificate"),
         cluster_key: file("key"),
         admin_key: start.admin_key,
+        is_insecure: true,
         founding_wait: start.founding_wait,
         data_dir: ".".into(),
         http_addr: start.http_address,
