@@ -1,6 +1,6 @@
 //! An erasure takes all that was acked before it and nothing else, once, and what has expired does not come back.
 //!
-//! Source: docs/reference/erasure-and-expiry.md.
+//! Source: docs/guides/deleting-data.md.
 
 use super::violation::Violation;
 use crate::answer::Hour;

@@ -1,6 +1,6 @@
 //! After an erasure no query returns the name, and the dry run had counted it in each store that did.
 //!
-//! Source: docs/reference/erasure-and-expiry.md.
+//! Source: docs/guides/deleting-data.md.
 
 use super::violation::Violation;
 use serde_json::Value;
