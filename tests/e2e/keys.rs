@@ -358,3 +358,42 @@ fn a_scoped_key_is_not_told_the_namespace_of_another_app() {
     let warning = export(&admin, "hiring");
     assert!(warning.contains(r#""payroll" and "hiring""#), "{warning}");
 }
+
+#[test]
+fn a_scoped_key_sees_a_name_in_an_objective_of_other_apps_only_if_its_own_apps_have_it() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let admin = create(node, "", "ops --can admin");
+    let shop = create(node, &admin, "shop --can read --apps shop*");
+    for (app, route, environment) in [("shop", "/cart", "live"), ("staff", "/payroll", "acme")] {
+        let event = json!({"app_id": app, "timestamp": NOON, "response_time_ms": 1, "route": route, "labels": {"environment": environment}});
+        eventually("the event", || {
+            (ask(node, &admin, "POST /v1/events", &event.to_string()).status == 200).then_some(())
+        });
+    }
+    for (prefix, field, name) in [
+        ("", "environment", "acme"),
+        ("s", "environment", "live"),
+        ("sh", "route", "/payroll"),
+        ("sho", "route", "/cart"),
+        ("shop", "route", "/idle"),
+    ] {
+        let objective = json!({"prefix": prefix, field: name, "objective": 99}).to_string();
+        eventually("the objective", || {
+            (ask(node, &admin, "PUT /v1/objectives", &objective).status == 200).then_some(())
+        });
+    }
+    let names = |key: &str, query: &str| {
+        let listed = ask(node, key, &format!("GET /v1/objectives?{query}"), "").body;
+        let mut objectives = listed["objectives"].as_array().unwrap().clone();
+        objectives.sort_by_key(|objective| objective["prefix"].as_str().unwrap().len());
+        Vec::from_iter(objectives.iter().map(|one| one.get("environment").unwrap_or(&one["route"]).clone()))
+    };
+    assert_eq!(names(&admin, ""), ["acme", "live", "/payroll", "/cart", "/idle"]);
+    assert_eq!(names(&shop, ""), ["(hidden)", "(hidden)", "(hidden)", "(hidden)", "/idle"]);
+    for query in ["month=2026-01", "month=2026-01&app_id=shop"] {
+        assert_eq!(names(&shop, query), ["(hidden)", "live", "(hidden)", "/cart", "/idle"], "{query}");
+    }
+    let (code, _, told) = run(node, &shop, "slo list");
+    assert!(code == 0 && told.contains("/idle") && !told.contains("(hidden)"), "{told}");
+}

@@ -92,6 +92,9 @@ impl Target {
     }
 
     async fn is_unmatched(&self, client: &Client) -> Result<bool, Error> {
+        if [&self.route, &self.environment].into_iter().flatten().any(|name| name == ObjectiveDefinition::HIDDEN_NAME) {
+            return Ok(false);
+        }
         if let Some(environment) = &self.environment
             && !self.environments(client, "1h").await?.contains(environment)
         {

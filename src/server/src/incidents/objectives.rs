@@ -1,7 +1,7 @@
 //! `/v1/objectives`: stores service level objectives, and reports their error budgets.
 
 use super::budgets::{Wanted, budgets};
-use super::input::{Invalid, apps, audited, check_scope, keep_empty};
+use super::input::{Invalid, apps, audited, check_scope, conceal, keep_empty};
 use crate::access::{Audit, Caller};
 use crate::http::{Problem, read_json, read_parameters};
 use crate::query::limited::Limited;
@@ -12,7 +12,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse as _, Response};
-use hourmark_api::{ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
+use hourmark_api::{AppBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
 use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_incidents::{Apps, Incidents};
 use hourmark_model::domain::{AppId, Hour, Label, LabelName, Minute, NS_PER_MS, ResponseTime, Route};
@@ -58,6 +58,9 @@ struct Removal {
 /// Lists the objectives.
 ///
 /// With a time range, such as `last=30d` or `month=last`, each objective has the error budgets of its apps in that range.
+///
+/// If an objective also covers apps outside the key, its route or environment is shown as `(hidden)`, unless one of the returned budgets
+/// has requests.
 #[utoipa::path(get, path = "/v1/objectives", tag = "incidents", params(Listing), responses(
     (status = 200, description = "The objectives of the key's apps", body = ObjectiveList),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
@@ -103,7 +106,7 @@ pub async fn list_objectives(
     };
     let (Times { from, to }, cut, found) = found.map_err(|error| to_problem(&error))?;
     let objectives = listed.iter().zip(found).map(|(objective, budgets)| ObjectiveStatus {
-        definition: definition(objective),
+        definition: definition(objective, &budgets, &caller),
         budget: budgets.first().filter(|_| app.is_some()).map(|first| first.budget),
         budgets: has_range.then_some(budgets),
     });
@@ -211,7 +214,8 @@ fn target(apps: &Apps, route: Option<&str>, environment: Option<&str>) -> Result
 fn list(incidents: &Incidents, caller: &Caller) -> Json<ObjectiveList> {
     let all = incidents.state().objectives();
     let visible = all.iter().filter(|objective| is_visible(objective, caller));
-    let status = |objective| ObjectiveStatus { definition: definition(objective), budget: None, budgets: None };
+    let status =
+        |objective| ObjectiveStatus { definition: definition(objective, &[], caller), budget: None, budgets: None };
     Json(ObjectiveList { objectives: visible.map(status).collect(), ..ObjectiveList::default() })
 }
 
@@ -223,14 +227,21 @@ fn is_visible(Objective { target, .. }: &Objective, caller: &Caller) -> bool {
     })
 }
 
-fn definition(objective: &Objective) -> ObjectiveDefinition {
+/// Returns what the key may see of an objective. `budgets` are those of the key's apps.
+fn definition(objective: &Objective, budgets: &[AppBudget], caller: &Caller) -> ObjectiveDefinition {
     let target = &objective.target;
-    ObjectiveDefinition {
+    let mut shown = ObjectiveDefinition {
         app_id: (!target.is_prefix).then(|| target.app.clone()),
         prefix: target.is_prefix.then(|| target.app.clone()),
         route: target.route.as_ref().map(ToString::to_string),
         environment: target.environment.as_ref().map(ToString::to_string),
         objective: objective.percent,
         below_ms: objective.below.map(ResponseTime::as_ms),
+    };
+    // Requests in a budget prove that an app of the key has the route or the environment.
+    if budgets.iter().all(|app| app.budget.count == 0) {
+        conceal(&mut shown.route, shown.prefix.as_deref(), caller);
+        conceal(&mut shown.environment, shown.prefix.as_deref(), caller);
     }
+    shown
 }

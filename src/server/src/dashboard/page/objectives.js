@@ -43,7 +43,8 @@ function storedValues(stored, route, environment) {
 /** Routes are not stored by environment. @param {State} state @param {ObjectiveStatus[]} stored @param {string[]} environments */
 function environmentField(state, stored, environments) {
   const chosen = environmentOf(state);
-  const choices = nameChoices([...environments, ...stored.map(one => one.environment ?? ""), chosen]);
+  const named = stored.map(one => one.environment ?? "").filter(name => name !== "(hidden)");
+  const choices = nameChoices([...environments, ...named, chosen]);
   if (state.route || !choices.length) return undefined;
   const choose = (/** @type {string} */ name) => go({ label: name && `environment:${name}`, ...storedValues(stored, "", name) });
   return [" in", dropdown("Scope of the objective", [["", "all environments"], ...choices], chosen, choose)];
