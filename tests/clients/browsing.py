@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import shutil
 import subprocess
 import tempfile
@@ -91,7 +92,9 @@ def chromium() -> Iterator[Browser]:
     expect.set_options(timeout=WAIT_MS)
     # Without a GPU, emulating one is slower than drawing in software.
     flags = ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
-    with sync_playwright() as playwright, playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags) as browser:
+    # In another locale, Chromium cannot name a download in Chinese.
+    options = {"executable_path": shutil.which("chromium"), "args": flags, "env": {**os.environ, "LC_ALL": "C.UTF-8"}}
+    with sync_playwright() as playwright, playwright.chromium.launch(**options) as browser:
         yield browser
 
 

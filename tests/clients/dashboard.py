@@ -3,8 +3,8 @@
 
     TOOLS/python/bin/python tests/clients/dashboard.py TOOLS [--layout]
 
-TOOLS is where `tests/clients/run install` has put Playwright, axe-core and TypeScript. Needs chromium, and the binary that HOURMARK_BINARY
-names. With --layout, only the test of dashboard_layout.py runs.
+TOOLS is where `tests/clients/run install` has put Playwright, axe-core and TypeScript. Needs chromium, nginx, and the binary that
+HOURMARK_BINARY names. With --layout, only the test of dashboard_layout.py runs.
 """
 
 import subprocess
@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial, update_wrapper
 from pathlib import Path
 
+import dashboard_actions
 import dashboard_buckets
 import dashboard_calls
 import dashboard_causes
@@ -25,6 +26,7 @@ import dashboard_layout
 import dashboard_outages
 import dashboard_overviews
 import dashboard_report
+import dashboard_verdicts
 import dashboard_views
 from browsing import chromium, cluster, harness, send, tab
 from dashboard_incidents import views_have_no_accessibility_violations
@@ -62,7 +64,7 @@ def run_behavior(browser: Browser, axe: str) -> None:
         run(browser, [*dashboard_incidents.TESTS, accessibility], shop.urls[0])
         shop.wait_level(dashboard_causes.LEVEL)
         send(shop.urls[0], dashboard_labels.events())
-        run(browser, [*dashboard_labels.TESTS, *dashboard_causes.TESTS], shop.urls[0])
+        run(browser, [*dashboard_labels.TESTS, *dashboard_causes.TESTS, *dashboard_verdicts.TESTS], shop.urls[0])
     with cluster(1, PORT + 80) as single:
         single.wait_highest_level()
         send(single.urls[0], dashboard_hours.events())
@@ -71,6 +73,10 @@ def run_behavior(browser: Browser, axe: str) -> None:
         single.wait_highest_level()
         send(single.urls[0], dashboard_overviews.events())
         run(browser, [*dashboard_overviews.TESTS, *dashboard_calls.TESTS], single.urls[0])
+    with cluster(1, PORT + 100) as single:
+        single.wait_highest_level()
+        send(single.urls[0], dashboard_actions.events())
+        run(browser, dashboard_actions.TESTS, single.urls[0])
     with cluster(1, PORT) as single:
         for tests in dashboard_views.TESTS_BY_TAB:
             run(browser, tests, single.urls[0])

@@ -4,7 +4,7 @@ import re
 import shlex
 import subprocess
 
-from browsing import HOUR, MINUTE, Event, cells, chart, hourmark, iso, loaded, now, send, tile
+from browsing import HOUR, MINUTE, Event, cells, chart, harness, hourmark, iso, loaded, now, send, tile
 from dashboard_labels import table
 from playwright.sync_api import expect
 
@@ -108,7 +108,7 @@ def the_advice_of_the_node_is_shown_and_its_command_switches_the_app(page, url):
     send_histogram(page, url, "cumulative", now() - MINUTE, temporality=CUMULATIVE)
     open_page(page, url)
     expect(page.locator(".notice", has_text="“cumulative”")).to_contain_text("TEMPORALITY_PREFERENCE=delta")
-    hourmark(url, *shlex.split(page.locator(".command").text_content())[1:])
+    subprocess.run([harness.BINARY, *shlex.split(page.locator(".command").text_content())[1:]], capture_output=True, check=True)
     open_page(page, url)
     expect(page.locator(".notice", has_text="“new shop”")).to_contain_text("will appear here")
 
@@ -126,7 +126,7 @@ def many_services_and_odd_names_get_their_next_step(page, url):
     rejected = [*(f"“{app}”: {advice}" for app in ("metered", "a", "b")), "2 more apps"]
     expect(notices).to_contain_text([*rejected, "To count them, run", "“soon” has sent request", "“constructor” has sent metrics"])
     expect(notices).to_have_count(7)
-    script = "\n".join(["hourmark() { printf '%s\\n' \"${*:3}\"; }", *page.locator(".command").all_text_contents()])
+    script = "\n".join(["hourmark() { printf '%s\\n' \"${*:5}\"; }", *page.locator(".command").all_text_contents()])
     arguments = subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=True).stdout.splitlines()
     assert arguments == [f"--app{'=' if app == '-x' else ' '}{app}" for app in ready], arguments
     page.goto(f"{url}/#app=metered&{RANGE}")

@@ -47,6 +47,13 @@ def a_route_leads_to_the_charts_of_the_query_that_it_repeats(page, url):
     assert not {"view", "target", "operation"} & set(link_state(page))
 
 
+def a_filtered_route_keeps_its_calls(page, url):
+    event = {"app_id": "store", "route": "/health", "timestamp": START, "response_time_ms": 90, "labels": {"version": "2"}}
+    assert page.request.post(f"{url}/v1/events", data=[event]).ok
+    page.goto(f"{url}/#app=store&route=/health&label=version:2&{RANGE}")
+    expect(route_card(page)).to_contain_text("These calls ignore the filter.")
+
+
 def a_target_that_is_an_app_leads_to_its_charts_and_to_the_app(page, url):
     page.goto(f"{url}/#app=store&{RANGE}")
     click(page, "Calls")
@@ -101,5 +108,6 @@ TESTS = [
     a_target_that_is_an_app_leads_to_its_charts_and_to_the_app,
     a_database_on_the_map_leads_to_the_charts_of_each_caller,
     a_route_without_calls_says_why,
+    a_filtered_route_keeps_its_calls,
     unattributed_calls_are_stated_and_their_estimates_are_marked,
 ]

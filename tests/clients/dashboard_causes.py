@@ -225,7 +225,8 @@ def the_map_shows_the_last_minutes_and_the_origin(page, url):
     send(url, [Event(app, end - MINUTE, 8, 500) for app in ("gateway", "shop")] * 4)
     finding = {"app_id": "shop", "problem": "failing", "since": iso(end - 3 * MINUTE)}
     finding["origin"] = {"app_id": "shop", "target": "redis baskets"}
-    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json={"at": iso(end), "apps": [finding]}))
+    calling = {"app_id": "stock", "problem": "failing", "since": finding["since"], "target": "redis baskets"}
+    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json={"at": iso(end), "apps": [finding, calling]}))
     size = page.viewport_size
     page.set_viewport_size({"width": 390, "height": 844})
     page.goto(f"{url}/#view=map&tz=UTC&from={iso(end - 20 * MINUTE)}&to={iso(end)}")
@@ -233,6 +234,7 @@ def the_map_shows_the_last_minutes_and_the_origin(page, url):
     expect(origin.locator("> *")).to_have_text(["redis baskets", "12/min · avg 4 ms", "100% errors", "Origin"])
     expect(origin).to_be_in_viewport(ratio=1)
     expect(page.locator("a.box", has_text="shop").locator("small")).to_have_text(["2/min · avg 8 ms", "Failing · 100% errors"])
+    expect(page.locator("a.box", has_text="stock").locator(".trouble")).to_have_text("Calls failing")
     expect(page.get_by_label("stock calls redis baskets, 6/min, 100% errors")).to_be_attached()
     expect(page.get_by_label("stock calls postgresql, no calls")).to_be_attached()
     expect(page.locator(".period")).to_contain_text(f"{iso(end - 2 * MINUTE)[11:16]} – {iso(end)[11:16]}")

@@ -1,11 +1,69 @@
 """Tests the dashboard while nodes fail or start. dashboard.py runs the tests in order on a cluster of three nodes."""
 
+import contextlib
 import re
 import signal
 import time
+from pathlib import Path
 
-from browsing import Event, click, harness, names, now, send, skip_pause, tile
+from browsing import Event, click, harness, iso, names, now, send, skip_pause, tile
 from playwright.sync_api import expect
+from proxy import eventually, is_listening, running
+
+NGINX = """
+daemon off; master_process off; pid nginx.pid; error_log error.log; events {{}}
+http {{
+  access_log off;
+  client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path other; uwsgi_temp_path other; scgi_temp_path other;
+  server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass {node}; }} }}
+}}
+"""
+
+# Records each moment in which the header and the Cluster view have different verdicts.
+WATCH_VERDICTS = """() => {
+  window.disagreements = [];
+  new MutationObserver(() => {
+    const texts = [".health", ".coverage"].map(selector => document.querySelector(selector).textContent);
+    if (texts[0] !== texts[1]) disagreements.push(texts);
+  }).observe(document.body, { subtree: true, childList: true, characterData: true });
+}"""
+
+
+@contextlib.contextmanager
+def nginx_before(node, directory):
+    """Yields the URL of an nginx with its default settings."""
+    port = node.http + 5
+    Path(directory, "nginx.conf").write_text(NGINX.format(port=port, node=node.url))
+    with running(["nginx", "-p", directory, "-c", "nginx.conf", "-e", "error.log"]):
+        eventually("nginx", lambda: is_listening(port))
+        yield f"http://127.0.0.1:{port}"
+
+
+def expect_no_connection(page, cause):
+    expect(page.locator(".health")).to_have_text(re.compile(r"No connection since \d\d:\d\d"))
+    expect(page.get_by_role("status")).to_contain_text(f"{cause}. Showing data from")
+    expect(page.get_by_text("Cluster healthy")).to_have_count(0)
+    expect(page.locator("#content")).to_have_css("filter", "grayscale(1)")
+
+
+def behind_a_proxy_a_frozen_or_dead_node_is_not_healthy(page, nodes):
+    first = nodes.nodes[0]
+    with nginx_before(first, nodes.directory) as url:
+        page.goto(f"{url}/#view=cluster")
+        expect(page.locator(".health")).to_have_text("Cluster healthy")
+        page.evaluate(WATCH_VERDICTS)
+        # The view's own queries would fail too, but only after a minute.
+        with page.expect_event("requestfailed") as failure:
+            first.process.send_signal(signal.SIGSTOP)
+        assert failure.value.url == f"{url}/v1/cluster"
+        expect_no_connection(page, "The node is not responding")
+        first.kill()
+        expect_no_connection(page, "The proxy cannot reach the node (HTTP 502)")
+        first.start()
+        expect(page.locator(".health")).to_have_text("Cluster healthy")
+        expect(page.get_by_role("status")).to_be_empty()
+        assert page.evaluate("disagreements") == []
+        page.goto("about:blank")
 
 
 def the_page_of_a_killed_node_links_to_the_others(page, nodes):
@@ -15,8 +73,7 @@ def the_page_of_a_killed_node_links_to_the_others(page, nodes):
     first.kill()
     skip_pause(page)
     expect(page.get_by_role("status").get_by_role("link")).to_have_text(["Open node-2", "Open node-3"])
-    expect(page.locator(".health")).to_have_text("No connection")
-    expect(page.get_by_text("Cluster healthy")).to_have_count(0)
+    expect_no_connection(page, "The node is not responding")
     size = page.viewport_size
     page.set_viewport_size({"width": 390, "height": 844})
     assert page.locator(".notice.outage > span").bounding_box()["width"] > 250, "the links squeeze the text"
@@ -26,6 +83,24 @@ def the_page_of_a_killed_node_links_to_the_others(page, nodes):
     expect(tile(page, "Nodes up")).to_have_text("2 of 3")
     first.start()
     expect(page.locator(".health")).to_have_text("Cluster healthy")
+
+
+def expect_no_verdict_without_a_majority(page, url):
+    click(page, "Cluster")
+    expect(page.get_by_role("table", name="Nodes").locator("td:last-child")).to_have_text(["3"] * 3)
+    chips = page.get_by_role("table", name="Partitions").locator("tbody tr").first.locator(".chip")
+    expect(chips).to_have_text(["no leader", re.compile("node-1"), "node-2 down", "node-3 down"])
+    page.route("**/v1/objectives?*", lambda route: route.fulfill(status=503, json={"code": "unavailable", "detail": "no majority"}))
+    click(page, "Objectives")
+    expect(page.get_by_role("heading", name="Data unavailable")).to_be_visible()
+    expect(page.get_by_role("status")).to_have_text("2 of 3 nodes are down: new events are not accepted.")
+    # The node returns an empty list only after minutes, when it no longer expects the apps' events.
+    attention = {"at": iso(now()), "app_count": 2, "flagged_count": 0, "apps": []}
+    page.route("**/v1/attention?*", lambda route: route.fulfill(json=attention))
+    for view in "app=cart", "range=6h":
+        page.goto(f"{url}/#{view}")
+        expect(page.locator(".scope")).to_contain_text("All routes" if view == "app=cart" else "All apps")
+        expect(page.get_by_role("region", name="Needs attention")).to_contain_text("Problems cannot be checked")
 
 
 def outages_are_shown_and_numbers_stay(page, nodes):
@@ -54,12 +129,14 @@ def outages_are_shown_and_numbers_stay(page, nodes):
     click(page, "Apps")
     expect(page.get_by_role("status")).to_contain_text("2 of 3 nodes are down: new events are not accepted. Showing this node's local data")
     expect(names(page)).to_have_text(["checkout", "cart"])
+    expect_no_verdict_without_a_majority(page, first.url)
     second.process.send_signal(signal.SIGCONT)
     expect(page.get_by_role("status")).to_be_empty()
     first.kill()
     skip_pause(page)
     expect(page.get_by_role("status")).to_contain_text("The node is not responding. Showing data from")
     expect(names(page)).to_have_text(["checkout", "cart"])
+    expect(page.get_by_role("region", name="Needs attention")).to_contain_text("Problems have not been checked since")
 
 
 def a_starting_node_says_what_it_waits_for(page, nodes):
@@ -73,4 +150,9 @@ def a_starting_node_says_what_it_waits_for(page, nodes):
     expect(page.get_by_role("heading", name="The node is starting")).to_be_visible()
 
 
-TESTS = [the_page_of_a_killed_node_links_to_the_others, outages_are_shown_and_numbers_stay, a_starting_node_says_what_it_waits_for]
+TESTS = [
+    behind_a_proxy_a_frozen_or_dead_node_is_not_healthy,
+    the_page_of_a_killed_node_links_to_the_others,
+    outages_are_shown_and_numbers_stay,
+    a_starting_node_says_what_it_waits_for,
+]

@@ -131,25 +131,28 @@ test("a year that starts within an hour needs no more requests than the last yea
 });
 
 test("warnings are listed as text, and change the health unless a node is down", async () => {
-  const page = openPage("view=cluster", { "/v1/cluster/warnings": { warnings: WARNINGS } });
-  await page.run("Promise.all([refreshWarnings(), refreshWarnings()]).then(refreshWarnings)");
-  assert.deepEqual(page.requests, ["/v1/cluster/warnings?all=true"]);
-  const text = page.text("clusterView", { status: { cluster: CLUSTER } });
+  const responses = { "/v1/cluster": CLUSTER, "/v1/cluster/warnings": { warnings: WARNINGS } };
+  const page = openPage("view=cluster", responses);
+  await page.run("Promise.all([checkWarnings(), checkWarnings()]).then(checkWarnings).then(checkCluster)");
+  assert.deepEqual(page.requests, ["/v1/cluster/warnings?all=true", "/v1/cluster"]);
+  const text = page.text("clusterView", {});
   assert.match(text, /n1: the disk is nearly full: run hourmark settings/);
   assert.match(text, /Cluster: the key "<b>`x<\/b>" expires/);
-  assert.equal(page.run("healthOf")(CLUSTER).text, "2 cluster warnings");
-  assert.equal(page.run("healthOf")({ ...CLUSTER, nodes: [{ name: "n2", alive: false }] }).text, "n2 is down");
+  assert.equal(page.run("clusterVerdict()").text, "2 cluster warnings");
+  responses["/v1/cluster"] = { ...CLUSTER, nodes: [{ name: "n2", alive: false }] };
+  await page.run("checkCluster()");
+  assert.equal(page.run("clusterVerdict()").text, "n2 is down");
 });
 
-test("no warnings are shown after an error", async () => {
+test("a cluster whose warnings cannot be loaded is not healthy", async () => {
   for (const status of [401, 403, 404, 502, 503]) {
-    const responses = { "/v1/cluster/warnings": { warnings: WARNINGS } };
+    const responses = { "/v1/cluster": CLUSTER, "/v1/cluster/warnings": { warnings: [] } };
     const page = openPage("view=cluster", responses);
-    await page.run("refreshWarnings()");
+    await page.run("checkCluster().then(checkWarnings)");
+    assert.equal(page.run("clusterVerdict()").text, "Cluster healthy");
     responses["/v1/cluster/warnings"] = status;
     page.clock.ms += 30_000;
-    await page.run("refreshWarnings()");
-    assert.equal(page.run("healthOf")(CLUSTER).text, "Cluster healthy");
-    assert.doesNotMatch(page.text("clusterView", { status: { cluster: CLUSTER } }), /Warnings/);
+    await page.run("checkWarnings()");
+    assert.deepEqual({ ...page.run("clusterVerdict()") }, { tone: "plain", text: "Warnings not checked" });
   }
 });

@@ -29,6 +29,7 @@ def a_new_user_drops_an_old_file(page, url):
     page.goto(f"{url}/#tz=Europe/Paris")
     for command in f"curl -sS '{url}/v1/events'", f"hourmark send --server {url}", "hourmark dev --demo", f"OTLP_ENDPOINT={url} ":
         expect(page.locator(".message")).to_contain_text(command)
+    expect(page.locator(".message")).to_contain_text("-H 'Idempotency-Key: ")
     page.evaluate(DROP, ["big.log", "x" * 1024, 16 * 1024 + 1])
     expect(page.get_by_role("status")).to_contain_text(re.compile("big.log is larger than .*hourmark send"))
     page.evaluate(DROP, ["notes.txt", "not an event\n", 1])
@@ -142,6 +143,35 @@ def a_load_test_has_its_true_rate_in_any_range(page, url):
         click(page, "load")
         expect(tile(page, "Rate")).to_have_text("2 /s")
         expect(cells(page, "/run").nth(1)).to_have_text("2 /s")
+
+
+def two_load_tests_have_their_true_rate(page, url):
+    starts = [now() // HOUR * HOUR - hours * HOUR - 5 * MINUTE for hours in (5, 30)]
+    send(url, [Event("twice", start + 500 * number, 80) for start in starts for number in range(1200)])
+    for name in "2d", "7d", "1y":
+        page.goto(f"{url}/#app=twice&range={name}")
+        loaded(page)
+        expect(tile(page, "Rate")).to_have_text("2 /s")
+
+
+def files_are_dropped_together_or_on_any_view_and_all_their_time_is_shown(page, url):
+    def file(app):
+        events = ndjson(Event(app, LONG_AGO - days * DAY, 10) for days in (100, 190))
+        return {"name": f"{app}.ndjson", "mimeType": "text/plain", "buffer": events.encode()}
+
+    page.goto(f"{url}/#from=2020-01-01T00:00:00Z&to=2020-01-02T00:00:00Z")
+    page.locator("input[type=file]").set_input_files([file("支付服务"), file("second")])
+    expect(page.get_by_role("status")).to_have_text("Imported 2 events from 支付服务.ndjson. Imported 2 events from second.ndjson.")
+    expect(cells(page, "second").first).to_have_text("2")
+    page.once("dialog", lambda dialog: dialog.accept())
+    page.evaluate(DROP, ["third.ndjson", file("third")["buffer"].decode(), 1])
+    expect(page.get_by_role("status")).to_have_text("Imported 2 events from third.ndjson.")
+    expect(cells(page, "third").first).to_have_text("2")
+    click(page, "支付服务")
+    expect(page.locator("h1 bdi")).to_have_text("支付服务")
+    with page.expect_download() as download:
+        page.get_by_role("button", name="Download CSV").click()
+    assert download.value.suggested_filename == "hourmark-支付服务.csv", download.value.suggested_filename
 
 
 def the_rates_of_the_rows_add_up_to_the_total(page, url):
@@ -272,7 +302,9 @@ TESTS_BY_TAB = [
     ],
     [
         a_load_test_has_its_true_rate_in_any_range,
+        two_load_tests_have_their_true_rate,
         the_end_of_a_dropped_file_is_not_a_silence,
+        files_are_dropped_together_or_on_any_view_and_all_their_time_is_shown,
         the_rates_of_the_rows_add_up_to_the_total,
         quarantined_entries_are_listed,
         long_lists_grow_and_all_views_fit_a_phone,

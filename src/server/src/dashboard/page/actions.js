@@ -14,24 +14,30 @@ const MUTES_SHOWN = 2;
 
 let userName = withStorage(() => localStorage.getItem(USER_ITEM)) ?? "";
 
-/** @param {string} method @param {string} path @param {object} [body] */
-export function change(method, path, body) {
+/** Returns the body of the response. @param {string} method @param {string} path @param {object} [body] @returns {Promise<any>} */
+export async function change(method, path, body) {
   // A header carries bytes, which the node reads as UTF-8.
   const headers = { "Content-Type": "application/json", "Hourmark-User": String.fromCodePoint(...new TextEncoder().encode(userName)) };
-  return request(path, {}, { method, headers, body: body && JSON.stringify(body) });
+  const response = await request(path, {}, { method, headers, body: body && JSON.stringify(body) });
+  return response.json().catch(() => {
+    throw new ApiError(0, "", "the response is incomplete, so the change may or may not have been applied");
+  });
 }
 
-/** Reports the outcome of a change, and reloads the view. @param {Promise<unknown>} changed @param {string} success */
-export async function perform(changed, success) {
+/**
+ * Reports the outcome of a change, and reloads the view.
+ * @template T @param {Promise<T>} changed @param {string | ((result: T) => [string, Tone])} outcome a text, or what the result means
+ */
+export async function perform(changed, outcome) {
   setNotice("action", "Saving…");
   try {
-    await changed;
-    setNotice("action", success, "good");
+    const result = await changed;
+    const [text, tone] = typeof outcome === "string" ? [outcome, /** @type {Tone} */ ("good")] : outcome(result);
+    setNotice("action", text, tone);
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     const advice = error.code === "not_allowed" ? " Sign in with a key from “hourmark key create NAME --can respond”." : "";
     setNotice("action", sentence(error.message) + (error.needsSession ? " Sign in, then try again." : advice), "bad");
-    scrollTo(0, 0);
   }
   dispatchEvent(new Event("changed"));
 }
@@ -66,12 +72,6 @@ function covers(mute, app) {
 export function hides(mute, { app_id: app, problem, route, notice }) {
   if (!mute.problem && !mute.route) return covers(mute, app);
   return covers(mute, app) && !notice && (mute.problem ?? problem) === problem && (mute.route ?? route) === route;
-}
-
-/** Marks the problems about which nobody is notified. @param {AttentionResponse | undefined} attention @param {MuteList | undefined} list */
-export function withMutes(attention, list) {
-  const marked = (/** @type {Finding} */ finding) => ({ ...finding, isMuted: list?.mutes.some(mute => hides(mute, finding)) });
-  return attention && { ...attention, apps: attention.apps.map(marked) };
 }
 
 /** Shows the mutes that cover any of some apps, or all mutes. @param {MuteList | undefined} list @param {string[]} [apps] */
@@ -120,9 +120,24 @@ function closeIncidents(open) {
   const subject = counted(open.length, "incident");
   if (!confirm(`Close ${subject}? This accepts the change as intended. If it ends and returns, you are notified again, unless you mute the problem.`)) return;
   const close = async () => {
-    for (const { id } of open) await change("POST", `v1/incidents/${id}/close`);
+    /** @type {Incident[]} */
+    const closed = [];
+    for (const { id } of open) closed.push(await change("POST", `v1/incidents/${id}/close`));
+    return closed;
   };
-  perform(close(), `Closed ${subject}.`);
+  perform(close(), closed => {
+    const ended = closed.filter(({ ending }) => ending !== "dismissed").length;
+    const done = `${counted(closed.length - ended, "incident")} ${closed.length - ended === 1 ? "is" : "are"} closed.`;
+    return ended ? [`${counted(ended, "incident")} had already ended.${ended < closed.length ? ` ${done}` : ""}`, "warn"] : [done, "good"];
+  });
+}
+
+/** Somebody else may have been quicker. @param {Incident} incident @returns {[string, Tone]} */
+function acknowledgementOutcome({ until, acknowledged }) {
+  if (until) return ["The incident has already ended.", "warn"];
+  if (!acknowledged) return ["The incident is not acknowledged. Try again.", "warn"];
+  const by = acknowledged.by === "anybody" ? "" : ` by ${visibleName(acknowledged.by)}`;
+  return [`The incident is acknowledged${by}, and stays open.`, "good"];
 }
 
 /** The controls for all open incidents of a page. @param {Incident[]} members */
@@ -140,12 +155,16 @@ export function incidentActions(members) {
       withStorage(() => localStorage.setItem(USER_ITEM, userName));
     },
   });
-  const acknowledge = () =>
-    perform(change("POST", `v1/incidents/${free?.id}/acknowledge`), "The incident is acknowledged, and stays open.");
+  const acknowledge = (/** @type {SubmitEvent & {target: HTMLFormElement}} */ event) => {
+    event.preventDefault();
+    // The form is about to disappear.
+    event.target.parentElement?.querySelector("summary")?.focus();
+    perform(change("POST", `v1/incidents/${free?.id}/acknowledge`), acknowledgementOutcome);
+  };
   return h(
     "div.actions",
     {},
-    free && [name, h("button.button", { onclick: acknowledge }, "Acknowledge")],
+    h("form", { onsubmit: acknowledge }, free && [name, h("button.button", {}, "Acknowledge")]),
     muteMenu([...new Set(open.map(member => member.app_id))]),
     problemMuteMenu(open),
     h("button.control", { onclick: () => closeIncidents(open) }, "Close"),

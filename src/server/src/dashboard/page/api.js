@@ -1,24 +1,30 @@
 // Sends requests to the node, with the API key if there is one. Without a majority, queries fall back to the node's local data.
 
 /** Several clusters may be behind one proxy. */
-const KEY_ITEM = `hourmark-key:${location.pathname}`;
+export const KEY_ITEM = `hourmark-key:${location.pathname}`;
 const RESPONSE_MS_MAX = 60_000;
 /** These are codes and not statuses, because a proxy's 401 is not about an API key. */
 const KEY_ERROR_CODES = ["key_required", "unknown_key", "key_expired", "not_allowed"];
-/** With these statuses, no request gets through to the node, so the last results must stay. */
-const UNREACHED_STATUSES = [0, 401, 502, 504];
+/** With these statuses, a proxy says that it cannot reach the node. */
+const PROXY_STATUSES = [502, 503, 504];
 const SESSION_EXPIRED = "your session has expired";
 
 /** An error response. The status is 0 if there was no response. */
 export class ApiError extends Error {
   /** @param {number} status @param {string} code @param {string} detail */
-  constructor(status, code, detail) {
+  constructor(status, code = "", detail = "the node is not responding") {
     super(detail);
     this.status = status;
     this.code = code;
     this.needsKey = KEY_ERROR_CODES.includes(code);
     /** The proxy in front of the node wants the user to sign in. */
     this.needsSession = status === 401 && !this.needsKey;
+    /** The node serves no other host until it has an admin key. */
+    this.needsAdminKey = code === "admin_key_required";
+    /** The node's own errors have a code. */
+    this.isUnreached = status === 0 || (!code && PROXY_STATUSES.includes(status));
+    /** No other request would get through either. */
+    this.affectsAll = this.isUnreached || status === 401 || this.needsAdminKey;
     this.isTransient = status === 0 || status === 429 || status >= 500;
   }
 }
@@ -33,16 +39,17 @@ export function withStorage(use) {
 }
 
 export const session = {
-  /** Whether the last request got no response at all. */
-  isUnreachable: false,
   key: withStorage(() => sessionStorage.getItem(KEY_ITEM) ?? localStorage.getItem(KEY_ITEM)) ?? "",
-  /** Whether queries read this node's own replicas, which may be behind. */
-  isLocal: false,
+  /** Since when queries read this node's own replicas, which may be behind. It is 0 while they do not. */
+  localSince: 0,
   /** Whether `hourmark dev --demo` is still sending its history, so that an empty range means nothing. */
   isDemoLoading: false,
   /** How far the node's clock is ahead of the browser's. */
   clockOffsetMs: 0,
 };
+
+/** The signals of the requests whose results may lack quarantined events. @type {WeakSet<AbortSignal>} */
+export const lacksQuarantined = new WeakSet();
 
 /** @param {string} key an empty key signs out @param {"tab" | "device"} scope */
 export function storeKey(key, scope = "tab") {
@@ -79,18 +86,20 @@ export async function request(path, params, init) {
   const signal = AbortSignal.any([AbortSignal.timeout(RESPONSE_MS_MAX), ...(init.signal ? [init.signal] : [])]);
   const response = await fetch(url, { ...init, headers, signal, redirect: "manual" }).catch(() => undefined);
   init.signal?.throwIfAborted();
-  session.isUnreachable = !response;
-  if (!response) throw new ApiError(0, "", "the node is not responding");
+  if (!response) throw new ApiError(0);
   // A node never redirects, but many proxies send every request without a session to their login form.
   if (response.type === "opaqueredirect") throw new ApiError(401, "", SESSION_EXPIRED);
   // The header has whole seconds, so a small offset is only rounding.
   const offsetMs = Date.parse(response.headers.get("Date") ?? "") - Date.now();
   session.clockOffsetMs = Math.abs(offsetMs) > 3000 ? offsetMs : 0;
+  if (init.signal && response.headers.has("Hourmark-Lacks-Quarantined")) lacksQuarantined.add(init.signal);
   if (response.ok) return response;
   const problem = await response.json().catch(() => undefined);
   if (response.status === 401 && !KEY_ERROR_CODES.includes(problem?.code)) throw new ApiError(401, "", SESSION_EXPIRED);
-  const detail = problem?.detail ?? `unexpected HTTP ${response.status} response; check your proxy`;
-  throw new ApiError(response.status, problem?.code ?? "", problem?.errors?.[0] ? `${detail} (${problem.errors[0].message})` : detail);
+  const { status } = response;
+  const guess = PROXY_STATUSES.includes(status) ? "the proxy cannot reach the node" : "the response is unexpected; check your proxy";
+  const detail = problem?.detail ?? `${guess} (HTTP ${status})`;
+  throw new ApiError(status, problem?.code, problem?.errors?.[0] ? `${detail} (${problem.errors[0].message})` : detail);
 }
 
 /** @param {string} path @param {Params} params @param {AbortSignal} [signal] @returns {Promise<any>} */
@@ -108,7 +117,7 @@ export async function get(path, params, signal) {
  */
 export function ifAvailable(response) {
   return response.catch(error => {
-    if (error instanceof ApiError && !UNREACHED_STATUSES.includes(error.status)) return undefined;
+    if (error instanceof ApiError && !error.affectsAll) return undefined;
     throw error;
   });
 }
@@ -130,22 +139,22 @@ function needsLabels(path, { label, group_by: group = "route" }) {
  * @param {AbortSignal} [signal]
  */
 export async function query(path, params, signal) {
-  if (!session.isLocal) {
+  if (!session.localSince) {
     try {
       return await get(path, params, signal);
     } catch (error) {
       if (!(error instanceof ApiError && error.code === "unavailable") || needsLabels(path, params)) throw error;
-      session.isLocal = true;
+      session.localSince ||= serverNow();
     }
   }
   return get(path, { ...params, consistency: "local" }, signal);
 }
 
-/** Checks with cheap queries whether linearizable reads work. */
-export function hasMajority() {
+/** Checks with cheap queries whether linearizable reads work. @param {AbortSignal} signal */
+export function hasMajority(signal) {
   // During an upgrade, a majority is not enough for a query over many apps.
-  return get("v1/apps", { limit: 1 })
-    .then(() => get("v1/top", { prefix: "~", limit: 1 }))
+  return get("v1/apps", { limit: 1 }, signal)
+    .then(() => get("v1/top", { prefix: "~", limit: 1 }, signal))
     .then(
       () => true,
       () => false,
@@ -155,7 +164,7 @@ export function hasMajority() {
 /** Turns an error with this status into `undefined`. @template T @param {number} status @param {Promise<T>} response */
 export function unless(status, response) {
   return response.catch(error => {
-    if (error instanceof ApiError && error.status === status) return undefined;
+    if (error instanceof ApiError && error.status === status && !error.affectsAll) return undefined;
     throw error;
   });
 }

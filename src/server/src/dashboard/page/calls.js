@@ -40,10 +40,9 @@ export function callsSource(state, selection) {
   };
 }
 
-/** Returns the sources of an app's or a route's page. Calls are not stored by label. @param {State} state */
+/** Returns the sources of an app's or a route's page. @param {State} state */
 export function callSources(state) {
-  const { app, route, label } = state;
-  if (label) return {};
+  const { app, route } = state;
   if (route) return { routeCalls: callsSource(state, { app_id: app, route, operations: ROUTE_OPERATIONS_SHOWN }) };
   return { calls: callsSource(state, { app_id: app }), callers: callsSource(state, { callee: app }) };
 }
@@ -133,6 +132,11 @@ function targetRows(columns, calls) {
   ];
 }
 
+/** Calls are not stored by label. @param {State} state */
+function unfilteredNote({ label }) {
+  return label && h("span.unit", {}, "These calls ignore the filter.");
+}
+
 /** @param {CallList} list */
 function truncationNote({ truncated }) {
   return truncated && h("p.remark", {}, "To list the rest, run ", h("code", {}, "hourmark calls"), ".");
@@ -144,7 +148,8 @@ export function callsCard(state, title, list) {
   const isOutgoing = title === "Calls";
   const rows = list.calls.map(calls => (isOutgoing ? targetRows(CALL_COLUMNS, calls) : callsRow(CALL_COLUMNS, calls, callerName(calls))));
   const map = h("a", { href: subjectLink("", "", { view: "map", around: state.app, search: "" }) }, "Show on the map");
-  return card(title, map, callsTable(title, isOutgoing ? "Target" : "Caller", CALL_COLUMNS, rows), truncationNote(list));
+  const body = callsTable(title, isOutgoing ? "Target" : "Caller", CALL_COLUMNS, rows);
+  return card(title, [unfilteredNote(state), map], body, truncationNote(list));
 }
 
 /** @param {State} state @param {Partial<DetailData>} data */
@@ -172,7 +177,7 @@ export function routeCallsCard(state, list) {
   const rows = list.calls.map(calls => targetRows(ROUTE_CALL_COLUMNS, calls));
   return card(
     "Calls of this route",
-    null,
+    unfilteredNote(state),
     rows.length > 0 && callsTable("Calls of this route", "Target", ROUTE_CALL_COLUMNS, rows),
     truncationNote(list),
     h("footer", {}, h("span", {}, attributionNotes(list).join(" ")), h("a", { href: callsLink(state.app) }, "Show all calls of the app")),

@@ -6,6 +6,8 @@ import { absoluteRange, prefixOf, relativeRange } from "./state.js";
 
 /** With more apps than fit on these pages, the first ones have to stand for all. */
 const PAGES_MAX = 10;
+/** `/v1/series` allows 1,500 steps. */
+const EXTENT_STEPS_MAX = 1400;
 
 /** @param {string} app empty for all apps @param {AbortSignal} [signal] */
 export async function listApps(app, signal) {
@@ -61,16 +63,32 @@ export async function spanOfApps(apps, selection, signal) {
 
 /** @param {State} state @param {AbortSignal} signal @returns {Promise<Extent>} */
 export async function findExtent(state, signal) {
-  const { app, search } = state;
+  const { app, route, label, search } = state;
   const prefix = prefixOf(state);
   const { apps, isComplete } = await listApps(app, signal);
   const matches = (/** @type {string} */ name) => name.startsWith(prefix) && name.toLowerCase().includes(search.toLowerCase());
   const selected = apps.filter(({ app_id: name }) => (app ? name === app : matches(name)));
-  return { span: await spanOfApps(selected, app ? { app_id: app } : { prefix, contains: search }, signal), isComplete };
+  const selection = app ? { app_id: app, route, label } : { prefix, contains: search };
+  const parts = selected.length && (route || label) ? await filteredHours(selected[0], selection, signal) : selected;
+  return { span: await spanOfApps(parts, selection, signal), isComplete };
 }
 
-/** Returns the state changes that show a span, or its last 30 days. Data that is still arriving gets a live range. @param {Span} span */
-export function rangeShowing({ from, to }) {
-  const start = Math.max(Math.min(from, to - 5 * MINUTE), to - 30 * DAY);
+/**
+ * Narrows an app's first and last hours to those of a route or a label. In a long history, they are known to the day or the week.
+ * @param {AppsResponse["apps"][number]} app @param {Params} selection @param {AbortSignal} signal
+ */
+async function filteredHours(app, selection, signal) {
+  const from = Date.parse(app.first_hour);
+  const to = Date.parse(app.last_hour) + HOUR;
+  const step = to - from <= EXTENT_STEPS_MAX * HOUR ? "hour" : to - from <= EXTENT_STEPS_MAX * DAY ? "day" : "week";
+  /** @type {SeriesResponse | undefined} */
+  const series = await unless(400, query("v1/series", { ...selection, from: iso(from), to: iso(to), step }, signal));
+  if (!series) return [app];
+  return series.points.map(point => ({ ...app, first_hour: point.from, last_hour: iso(Math.min(Date.parse(point.to), to) - HOUR) }));
+}
+
+/** Returns the state changes that show a span, or its end. Data that is still arriving gets a live range. @param {Span} span */
+export function rangeShowing({ from, to }, lengthMsMax = 30 * DAY) {
+  const start = Math.max(Math.min(from, to - 5 * MINUTE), to - lengthMsMax);
   return Math.abs(to - serverNow()) < MINUTE ? relativeRange(serverNow() - start) : absoluteRange({ from: start, to });
 }

@@ -1,11 +1,12 @@
 // The bar at the top of every view: navigation, the cluster's health, the search and the tools.
 
-import { query, session, storeKey } from "./api.js";
+import { query, session } from "./api.js";
 import { byId, fill, h } from "./components/dom.js";
 import { visibleName } from "./components/format.js";
 import { icon, statusText } from "./components/widgets.js";
+import { clusterVerdict, health } from "./health.js";
 import { currentState, link, prefixOf, subjectLink } from "./state.js";
-import { NO_CONNECTION, healthOf } from "./views/cluster.js";
+import { signOut } from "./views/login.js";
 
 /** How long the search waits for the next letter. */
 const TYPING_MS = 150;
@@ -37,14 +38,13 @@ async function openOnlyMatch(text) {
   if (top?.app_count === 1 && currentState().search === text) location.assign(subjectLink(top.apps[0].app_id));
 }
 
-/** A refresh leaves the focused field alone, but the back button must reach it. */
+/** The field is rendered without a value, because the URL lags behind the typing. */
 export function syncSearchField() {
   const field = /** @type {HTMLInputElement} */ (byId("search"));
   if (!typingTimer && field.value.trim() !== currentState().search) field.value = currentState().search;
 }
 
-/** @param {State} state */
-function searchField(state) {
+function searchField() {
   const field = h("input", {
     id: "search",
     type: "search",
@@ -53,7 +53,6 @@ function searchField(state) {
     autocomplete: "off",
     spellcheck: "false",
     maxlength: 200,
-    value: state.search,
     oninput: ({ target }) => {
       clearTimeout(typingTimer);
       typingTimer = setTimeout(() => applySearch(target.value.trim()), TYPING_MS);
@@ -61,11 +60,6 @@ function searchField(state) {
     onkeydown: ({ key, target }) => void (key === "Enter" && openOnlyMatch(target.value.trim())),
   });
   return h("label.search", {}, icon("search"), field, h("kbd", { "aria-hidden": "true" }, "/"));
-}
-
-function signOut() {
-  storeKey("");
-  location.reload();
 }
 
 /** @param {string} name */
@@ -88,12 +82,13 @@ function tools(state) {
   ];
 }
 
-/** @param {State} state @param {ClusterResponse | undefined} cluster */
-export function renderHeader(state, cluster) {
+/** @param {State} state */
+export function renderHeader(state) {
   Object.assign(document.documentElement.dataset, { theme: state.theme, wall: state.wall });
   const subject = [state.operation, state.target, state.label, state.route, state.app].filter(Boolean).map(visibleName).join(" · ");
   document.title = `${subject || (VIEW_NAMES[state.view] ?? "Apps")} · Hourmark`;
-  const health = session.isUnreachable ? NO_CONNECTION : cluster && healthOf(cluster);
+  const { cluster } = health;
+  const verdict = clusterVerdict();
   const clusterHref = link({ view: "cluster", incident: "", app: "", route: "" });
   fill(byId("bar"), [
     h(
@@ -106,8 +101,8 @@ export function renderHeader(state, cluster) {
       h("a", { href: clusterHref, "aria-current": state.view === "cluster" && "page" }, "Cluster"),
     ),
     h("p.label", { hidden: !cluster?.notice }, cluster?.notice),
-    h("div.health", {}, health && h("a", { href: clusterHref }, statusText(health.tone, health.text))),
-    searchField(state),
+    h("div.health", {}, verdict && h("a", { href: clusterHref }, statusText(verdict.tone, verdict.text))),
+    searchField(),
     h("div.tools", {}, tools(state)),
   ]);
 }

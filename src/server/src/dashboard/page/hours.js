@@ -65,7 +65,12 @@ function dateControls(date) {
       ...DATE_LIMITS,
       value: date,
       // Each key changes the field, so a year that is being typed passes through 0002, 0020 and 0202.
-      onchange: ({ target }) => isDate(target.value) && go({ date: target.value }),
+      onchange: ({ target }) => {
+        if (!isDate(target.value)) return;
+        // The back button must reset the field even if this date has not been rendered yet.
+        target.defaultValue = target.value;
+        go({ date: target.value });
+      },
     }),
     iconLink("Next day", date < utcDate(serverNow()) && link({ date: next }), icon("right")),
   );

@@ -1,25 +1,30 @@
 // Loads the view that the URL names, renders each part as it arrives, and keeps the view up to date.
 
-import { ApiError, hasMajority, session, storeKey } from "./api.js";
+import { ApiError, KEY_ITEM, hasMajority, lacksQuarantined, serverNow, session, storeKey } from "./api.js";
 import { byId, fill, h } from "./components/dom.js";
-import { MINUTE, moment, sentence, setTimeZone } from "./components/format.js";
-import { message } from "./components/widgets.js";
+import { recentTime, sentence, setTimeZone } from "./components/format.js";
+import { message, withCode } from "./components/widgets.js";
+import { downloadWithKey } from "./download.js";
 import { renderHeader, syncSearchField } from "./header.js";
+import { CHECK_MS_MAX, checkCluster, checkWarnings, clusterVerdict, health, leaderlessCount } from "./health.js";
+import { insecurityText, rejectionsText } from "./health.js";
 import { setNotice } from "./notices.js";
 import { LOCAL_ZONE, currentState, go, link } from "./state.js";
 import { handleDrag } from "./upload.js";
 import { budgetsView } from "./views/budgets.js";
 import { callsView, targetView } from "./views/calls.js";
-import { clusterView, fetchCluster, healthOf, refreshWarnings } from "./views/cluster.js";
+import { clusterView } from "./views/cluster.js";
 import { detailView } from "./views/detail.js";
 import { incidentView } from "./views/incident.js";
-import { loginForm, signInButton } from "./views/login.js";
+import { endSession, loginForm, signInButton } from "./views/login.js";
 import { mapView } from "./views/map.js";
 import { overviewView } from "./views/overview.js";
 import { routesView } from "./views/routes.js";
 
 const REFRESH_MS = 5000;
+const CHECK_PAUSE_MS = 4000;
 const DEMO_LOADING_NOTICE = "Loading the demo's history";
+const QUARANTINE_NOTICE = "These results may lack quarantined events. An administrator can replay them with “hourmark quarantine”.";
 const RETRY_MS = 2000;
 /** The pause is this many times as long as the queries took, so that a wall display cannot keep a large cluster busy. */
 const PAUSE_FACTOR = 10;
@@ -28,7 +33,7 @@ const PAUSE_MS_MAX = 120_000;
 const RESULTS_MAX = 80;
 
 const main = byId("main");
-/** By the key of the source, oldest first. @type {Map<string, {value: unknown, at: number, isOutdated?: boolean}>} */
+/** By the source's key, oldest first. @type {Map<string, {value: unknown, at: number, lacksEvents: boolean, isOutdated?: boolean}>} */
 const results = new Map();
 /** Where the user left each URL. @type {Map<string, {top: number, href: string | null | undefined}>} */
 const positions = new Map();
@@ -40,10 +45,13 @@ let previousRoundMs = 0;
 /** Identifies what is on screen. Another subject starts at the top of the page. @type {string | undefined} */
 let shownSubject;
 let shownHash = location.hash;
-/** @type {ClusterResponse | undefined} */
-let knownCluster;
-/** The other nodes of the last response. They can show the dashboard while this node is gone. @type {NodeResponse[]} */
-let otherNodes = [];
+/** The keys of the results without which the old content stays after a navigation. @type {string[]} */
+let awaited = [];
+let isChecking = false;
+/** Whether the form for the API key is shown and has not been submitted. */
+let awaitsKey = false;
+/** Whether the link names a tab that the page has yet to scroll to. */
+let revealsTab = false;
 
 /** @param {State} state @returns {View<any>} */
 function viewOf(state) {
@@ -67,8 +75,9 @@ function show(heading, content, subject) {
   if (isNew) byId("content").replaceChildren();
   fill(byId("heading"), heading);
   fill(byId("content"), content);
+  const position = positions.get(location.hash);
+  if (isNew) revealsTab = Boolean(currentState().tab) && !position?.top;
   if (isNew && shownSubject !== undefined) {
-    const position = positions.get(location.hash);
     const row = [...byId("content").querySelectorAll("a")].find(anchor => anchor.getAttribute("href") === position?.href);
     if (document.activeElement?.id !== "search" || currentState().app) (row ?? main).focus({ preventScroll: true });
     scrollTo(0, position?.top ?? 0);
@@ -76,83 +85,99 @@ function show(heading, content, subject) {
   shownSubject = subject;
 }
 
-/** @param {"all" | "heading"} extent until a new result arrives, the old content is better than placeholders */
-function render(extent = "all") {
+/** Derives the whole page from the URL, the results and the health, so that no two parts can disagree. */
+function render() {
+  if (awaitsKey) return;
   const state = currentState();
+  const { viewError } = health;
+  const shown = sourcesOf(state).flatMap(({ isOptional, key }) => (isOptional ? [] : (results.get(key) ?? [])));
+  const times = shown.map(({ at }) => at);
+  const hidesView = viewError && !(times.length && (viewError.isTransient || viewError.needsSession));
+  renderHeader(state);
+  if (hidesView) showInstead(errorMessage(viewError), "error");
+  else showView(state);
+  showOutage(hidesView ? undefined : times);
+  setNotice("rejections", rejectionsText(), "warn");
+  setNotice("quarantine", !hidesView && shown.some(result => result.lacksEvents) ? QUARANTINE_NOTICE : "", "warn");
+  setNotice("insecure", insecurityText(), "warn");
+}
+
+/** @param {State} state */
+function showView(state) {
   const view = viewOf(state);
   const sources = sourcesOf(state);
   const data = Object.fromEntries(sources.map(({ name, key }) => [name, results.get(key)?.value]));
-  const isLoading = sources.some(({ key }) => !results.has(key));
+  const missing = sources.filter(({ key }) => !results.has(key));
   const subject = JSON.stringify([state.view, state.incident, state.app, state.route, state.label, state.target, state.operation]);
-  const keepsContent = extent === "heading" && isLoading && subject === shownSubject;
+  // Until a new result arrives, the old content is better than placeholders, which would take the focus from a table that is being sorted.
+  const keepsContent = subject === shownSubject && awaited.some(key => !results.has(key));
   if (keepsContent) fill(byId("heading"), view.heading(state, data));
   else show(view.heading(state, data), view.content(state, data), subject);
   byId("content").classList.toggle("stale", keepsContent);
-  main.ariaBusy = String(isLoading);
+  main.ariaBusy = String(missing.length > 0);
+  if (!revealsTab || missing.length) return;
+  revealsTab = false;
+  if (!scrollY) main.querySelector(".tabs")?.scrollIntoView();
 }
 
-function showOutage() {
-  if (!session.isLocal) return setNotice("outage", "");
-  const leaderless = knownCluster?.partitions.filter(partition => partition.leader === null) ?? [];
-  const scope = leaderless.length === knownCluster?.partitions.length ? "" : "for some apps ";
-  const cause =
-    knownCluster && leaderless.length
-      ? `${healthOf(knownCluster).text}: new events ${scope}are not accepted`
-      : "Up-to-date results are unavailable";
-  setNotice("outage", `${cause}. Showing this node's local data, which may be missing the latest events.`, "warn");
+/** @param {number[] | undefined} times when the view's results were loaded. It is absent if an error takes the view's place. */
+function showOutage(times) {
+  const error = health.viewError ?? health.error;
+  if (error && times) {
+    const age = times.length ? ` Showing data from ${recentTime(Math.min(...times, health.at || Infinity))}.` : "";
+    return setNotice("outage", sentence(error.message) + age, "bad", error.needsSession ? signInButton() : otherNodeLinks());
+  }
+  if (!session.localSince || health.error) return setNotice("outage", "");
+  const scope = leaderlessCount() === health.cluster?.partitions.length ? "" : "for some apps ";
+  const cause = leaderlessCount() ? `${clusterVerdict()?.text}: new events ${scope}are not accepted` : "Up-to-date results are unavailable";
+  setNotice("outage", `${cause}.${times ? " Showing this node's local data, which may be missing the latest events." : ""}`, "warn");
 }
 
 /** @param {Child} content @param {string} subject */
 function showInstead(content, subject) {
-  setNotice("outage", "");
   show(null, content, subject);
   byId("content").classList.remove("stale");
   main.ariaBusy = "false";
 }
 
-/** @param {ApiError} error */
-function showLogin(error) {
-  results.clear();
-  knownCluster = undefined;
-  showInstead(loginForm(sentence(error.message), reload), "login");
+/** @param {string} reason why the last key was rejected, or empty */
+function showLogin(reason) {
+  awaitsKey = true;
   storeKey("");
+  showInstead(loginForm(reason, retryWithKey), "login");
   const field = /** @type {HTMLInputElement} */ (byId("key"));
   field.focus();
   field.select();
 }
 
-/** Links to the current view on another node. @param {NodeResponse} node */
-function otherNodeLink(node) {
-  return h("a.button", { href: `${location.protocol}//${node.http_addr}/${location.hash}` }, "Open ", h("bdi", {}, node.name));
+/** @param {ApiError} error */
+function requireKey(error) {
+  const reason = session.key && sentence(error.message);
+  if (shownSubject === undefined || shownSubject === "login") return showLogin(reason);
+  awaitsKey = true;
+  endSession(reason);
 }
 
+/** Links to the current view on the other nodes, which can show the dashboard while this node is gone. */
 function otherNodeLinks() {
-  return session.isUnreachable && otherNodes.map(otherNodeLink);
+  const { cluster, error } = health;
+  const others = cluster?.nodes.filter(node => error?.isUnreached && node.alive && node.id !== cluster.node_id);
+  return others?.map(node =>
+    h("a.button", { href: `${location.protocol}//${node.http_addr}/${location.hash}` }, "Open ", h("bdi", {}, node.name)),
+  );
 }
 
 /** @param {ApiError} error */
-function showError(error) {
-  if (session.isUnreachable) {
-    // Nothing on the page may go on saying that the cluster is healthy.
-    renderHeader(currentState(), knownCluster);
-    if (shownSubject !== "error" && viewOf(currentState()) === clusterView) render();
-  }
-  const times = sourcesOf(currentState()).flatMap(({ isOptional, key }) => (isOptional ? [] : (results.get(key)?.at ?? [])));
-  if ((error.isTransient || error.needsSession) && times.length) {
-    return setNotice(
-      "outage",
-      `${sentence(error.message)} Showing data from ${moment(Math.floor(Math.min(...times) / MINUTE) * MINUTE)}.`,
-      "bad",
-      error.needsSession ? signInButton() : otherNodeLinks(),
-    );
-  }
-  if (error.needsSession) return showInstead(message("lock", "Your session has expired", signInButton()), "error");
+function errorMessage(error) {
+  const detail = h("p", {}, withCode(sentence(error.message)));
+  if (error.needsSession) return message("lock", "Your session has expired", signInButton());
+  if (error.needsAdminKey) return message("lock", "This cluster has no admin key yet", detail);
   const title = error.code === "not_ready" ? "The node is starting" : error.isTransient ? "Data unavailable" : "Cannot show this view";
   const advice = error.isTransient
     ? h("p", {}, "The dashboard will retry automatically.")
     : h("a.button", { href: link({ incident: "", app: "", route: "", search: "", env: "", from: "", to: "" }) }, "Show all apps");
   const unfilter = currentState().label && h("a.button", { href: link({ label: "" }) }, "Remove the filter");
-  showInstead(message("alert", title, h("p", {}, sentence(error.message)), advice, unfilter, otherNodeLinks()), "error");
+  return message("alert", title, detail, advice, unfilter, otherNodeLinks());
 }
 
 /**
@@ -165,93 +190,88 @@ function pauseAfter(roundMs) {
   return Math.min(Math.max(REFRESH_MS, PAUSE_FACTOR * workMs), PAUSE_MS_MAX);
 }
 
-/** @param {string} key @param {unknown} value */
-function storeResult(key, value) {
+/** @param {string} key @param {unknown} value @param {AbortSignal} signal of its round */
+function storeResult(key, value, signal) {
   results.delete(key);
-  results.set(key, { value, at: Date.now() });
+  results.set(key, { value, at: serverNow(), lacksEvents: lacksQuarantined.has(signal) });
   if (results.size > RESULTS_MAX) results.delete([...results.keys()][0]);
-  // An error stays until a whole round succeeds. Otherwise each retry would flash the parts that work.
-  if (shownSubject === "error") return;
-  // A placeholder would take the focus from a table that is being sorted.
-  const isIncomplete = sourcesOf(currentState()).some(source => !source.isOptional && !results.has(source.key));
-  render(isIncomplete && byId("content").classList.contains("stale") ? "heading" : "all");
+  render();
 }
 
 /** @param {number} reuseMs results that are younger are not loaded again */
 async function refresh(reuseMs = 0) {
   clearTimeout(refreshTimer);
+  if (awaitsKey) return;
   round?.abort();
   round = new AbortController();
   const { signal } = round;
   const began = performance.now();
   const due = sourcesOf(currentState()).filter(
-    ({ key, keepMs = reuseMs }) => !keepMs || results.get(key)?.isOutdated || Date.now() - (results.get(key)?.at ?? 0) >= keepMs,
+    ({ key, keepMs = reuseMs }) => !keepMs || results.get(key)?.isOutdated || serverNow() - (results.get(key)?.at ?? 0) >= keepMs,
   );
   const outcomes = await Promise.allSettled(
     due.map(async ({ key, load }) => {
       // A preliminary result is only better than none.
-      const value = await load(signal, preliminary => results.has(key) || storeResult(key, preliminary));
+      const value = await load(signal, preliminary => results.has(key) || storeResult(key, preliminary, signal));
       signal.throwIfAborted();
-      storeResult(key, value);
-      if (session.isLocal) showOutage();
+      storeResult(key, value, signal);
     }),
   );
   if (signal.aborted) return;
   round = undefined;
   const errors = outcomes.flatMap(outcome => (outcome.status === "rejected" ? [outcome.reason] : []));
   const error = errors.find(one => !(one instanceof ApiError) || one.needsKey || one.needsSession) ?? errors[0];
-  if (error?.needsKey) return showLogin(error);
+  if (error?.needsKey) return requireKey(error);
   refreshTimer = setTimeout(() => document.hidden || refresh(), error ? RETRY_MS : pauseAfter(performance.now() - began));
-  if (!error && shownSubject === "error") render();
-  if (!error) return showOutage();
-  if (!(error instanceof ApiError)) throw error;
-  showError(error);
-}
-
-/** @param {ClusterResponse | undefined} cluster */
-function isLeaderless(cluster) {
-  return cluster?.partitions.some(partition => partition.leader === null);
-}
-
-/** Nothing waits for the warnings, because a node that hangs can delay them. */
-async function showWarnings() {
-  if (!(await refreshWarnings())) return;
-  renderHeader(currentState(), knownCluster);
-  const showsView = shownSubject && !["login", "error"].includes(shownSubject);
-  if (showsView && [clusterView, overviewView].includes(viewOf(currentState()))) render();
+  if (error && !(error instanceof ApiError)) throw error;
+  health.viewError = error;
+  awaited = [];
+  // The queries may be the first to notice that the node has gone, or is back.
+  if (Boolean(error?.affectsAll) !== Boolean(health.error)) watchHealth();
+  render();
 }
 
 /** Has its own timer, so that slow queries delay neither the news of an outage nor the news of its end. */
 async function watchHealth() {
+  if (isChecking || awaitsKey) return;
   clearTimeout(healthTimer);
-  const cluster = await fetchCluster(AbortSignal.timeout(REFRESH_MS)).catch(() => undefined);
-  const hasLostLeader = isLeaderless(cluster) && !isLeaderless(knownCluster);
-  knownCluster = cluster;
-  if (cluster) otherNodes = cluster.nodes.filter(node => node.alive && node.id !== cluster.node_id);
-  renderHeader(currentState(), cluster);
-  if (cluster) showWarnings();
-  if (shownSubject === "login") return;
+  const hadAllLeaders = !leaderlessCount();
+  isChecking = true;
+  const hasKey = await checkCluster();
+  isChecking = false;
+  const { cluster, error } = health;
+  const isUrgent = error || session.localSince || session.isDemoLoading;
+  healthTimer = setTimeout(() => document.hidden || watchHealth(), isUrgent ? RETRY_MS : CHECK_PAUSE_MS);
+  // The view's queries ask for the key.
+  if (!hasKey) return void (round || refresh());
   if (cluster && session.isDemoLoading !== (cluster.notice === DEMO_LOADING_NOTICE)) {
     session.isDemoLoading = !session.isDemoLoading;
     refresh();
   }
-  if (hasLostLeader && !session.isLocal) {
+  if (hadAllLeaders && leaderlessCount() && !session.localSince) {
     // The queries in flight would wait for their deadline.
-    session.isLocal = true;
+    session.localSince = serverNow();
     refresh();
-  } else if (session.isLocal && !round && !isLeaderless(cluster) && (await hasMajority())) {
-    session.isLocal = false;
-    refresh();
-  } else if (session.isLocal && cluster && !round) {
-    showOutage();
   }
-  clearTimeout(healthTimer);
-  healthTimer = setTimeout(() => document.hidden || watchHealth(), session.isLocal || session.isDemoLoading ? RETRY_MS : REFRESH_MS);
+  render();
+  if (error) return;
+  // Nothing waits for the warnings, because a node that hangs can delay them.
+  if (cluster) checkWarnings().then(isNew => isNew && render());
+  if (session.localSince && !round && !leaderlessCount() && (await hasMajority(AbortSignal.timeout(CHECK_MS_MAX)))) {
+    session.localSince = 0;
+    refresh();
+  }
 }
 
 function reload() {
   refresh();
   watchHealth();
+}
+
+/** The sign-in form stays until a response arrives, which may be another request to sign in. */
+function retryWithKey() {
+  awaitsKey = false;
+  reload();
 }
 
 function closeMenu() {
@@ -269,10 +289,15 @@ function navigate(event) {
   setTimeZone(state.tz || LOCAL_ZONE);
   closeMenu();
   setNotice("action", "");
-  renderHeader(state, knownCluster);
+  renderHeader(state);
   syncSearchField();
+  health.viewError = undefined;
+  const missing = sourcesOf(state).filter(({ key }) => !results.has(key));
+  const required = missing.filter(({ isOptional }) => !isOptional);
+  awaited = (required.length ? required : missing).map(({ key }) => key);
+  if (event && shownSubject === "login") return retryWithKey();
   // The first render waits for a response, which may be a request to sign in.
-  if (event && shownSubject !== "login") render("heading");
+  if (event) render();
   refresh(REFRESH_MS);
 }
 
@@ -297,9 +322,13 @@ addEventListener("changed", () => {
 addEventListener("keydown", handleShortcut);
 addEventListener("pointerdown", ({ target }) => (target instanceof Element && target.closest("details")) || closeMenu());
 for (const type of /** @type {const} */ (["dragover", "dragleave", "drop"])) addEventListener(type, handleDrag);
-document.addEventListener("visibilitychange", () => document.hidden || shownSubject === "login" || reload());
+document.addEventListener("visibilitychange", () => document.hidden || reload());
 // A canvas does not follow the theme by itself.
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => results.size && render());
 byId("skip").addEventListener("click", () => (main.querySelector(/** @type {"a"} */ (".findings a, tbody a")) ?? main).focus());
+byId("api").addEventListener("click", downloadWithKey);
+new BroadcastChannel(KEY_ITEM).addEventListener("message", () => session.key && endSession(""));
+if (history.state?.signedOut !== undefined) showLogin(history.state.signedOut);
+history.replaceState(null, "");
 navigate();
 watchHealth();

@@ -1,4 +1,4 @@
-// The banners below the header.
+// The banners below the header, and the result of the last action, which floats above the page.
 
 import { byId, fill, h } from "./components/dom.js";
 import { icon } from "./components/widgets.js";
@@ -9,13 +9,13 @@ const NOTICE_ICONS = /** @type {const} */ ({ good: "check", plain: "pulse", warn
 const notices = new Map();
 
 /**
- * @param {"outage" | "action" | "rejections"} topic each topic has one banner
+ * @param {"outage" | "action" | "rejections" | "quarantine" | "insecure"} topic each topic has one banner
  * @param {string} text an empty text removes it
  * @param {Tone} tone
  * @param {Child} button
  */
 export function setNotice(topic, text, tone = "plain", button = null) {
-  if (text) notices.set(topic, { tone, text, button });
+  if (text) notices.set(topic, { tone, text, button: topic === "action" ? dismissButton() : button });
   else notices.delete(topic);
   fill(
     byId("notices"),
@@ -25,7 +25,6 @@ export function setNotice(topic, text, tone = "plain", button = null) {
   );
 }
 
-/** Returns whether the banner about rejected writes is shown. Nothing else may then say that all is well. */
-export function areWritesRejected() {
-  return notices.has("rejections");
+function dismissButton() {
+  return h("button.tool", { "aria-label": "Dismiss", onclick: () => setNotice("action", "") }, icon("close"));
 }

@@ -4,10 +4,10 @@ import { change, perform } from "./actions.js";
 import { getOptional } from "./api.js";
 import { h } from "./components/dom.js";
 import { MINUTE } from "./components/format.js";
-import { errorBudget, storedBudget } from "./components/outcomes.js";
+import { errorBudget, goalText, scopeText, storedBudget } from "./components/outcomes.js";
 import { card, dropdown } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
-import { currentState, filterOf, go, link } from "./state.js";
+import { OBJECTIVE_LIMITS, filterOf, go, link, subjectLink } from "./state.js";
 
 /** @param {State} state @returns {Source<ObjectiveList | undefined>} */
 export function objectivesSource({ app }) {
@@ -20,9 +20,9 @@ export function objectivesSource({ app }) {
   };
 }
 
-/** Returns the objective of the form. @param {State} state */
-export function objectiveOf(state) {
-  return { slo: state.slo || "99", below: state.below || "1000" };
+/** Returns the parameters that try the form's objective. Only the longest limit can stand for none. @param {State} state */
+export function objectiveOf({ slo, below }) {
+  return { slo: `${slo || 99}%`, below: below === "none" ? OBJECTIVE_LIMITS.below.max : below || 1000 };
 }
 
 /** The form's environment is the view's filter, so that its budget counts the same requests. @param {State} state */
@@ -31,13 +31,19 @@ function environmentOf(state) {
   return filter?.name === "environment" ? filter.value : "";
 }
 
-/**
- * Returns the form's values for the objective with exactly this route and environment, if there is one.
- * @param {ObjectiveStatus[]} stored @param {string} route @param {string} environment
- */
-function storedValues(stored, route, environment) {
-  const own = stored.find(one => (one.route ?? "") === route && (one.environment ?? "") === environment);
-  return own && { slo: String(own.objective), below: String(own.below_ms ?? "") };
+/** @param {ObjectiveStatus[]} stored @param {ObjectiveTarget} target */
+function findObjective(stored, { app_id: app, route, environment }) {
+  return stored.find(one => one.app_id === app && one.route === route && one.environment === environment);
+}
+
+/** Returns the state that puts an objective in the form. @param {ObjectiveStatus | undefined} stored */
+function formValues(stored) {
+  return stored && { slo: String(stored.objective), below: String(stored.below_ms ?? "none") };
+}
+
+/** Returns what the form's objective applies to. @param {State} state @returns {ObjectiveTarget} */
+function targetOf(state, environment = environmentOf(state)) {
+  return { app_id: state.app, route: state.route || null, environment: environment || undefined };
 }
 
 /** Routes are not stored by environment. @param {State} state @param {ObjectiveStatus[]} stored @param {string[]} environments */
@@ -46,46 +52,74 @@ function environmentField(state, stored, environments) {
   const named = stored.map(one => one.environment ?? "").filter(name => name !== "(hidden)");
   const choices = nameChoices([...environments, ...named, chosen]);
   if (state.route || !choices.length) return undefined;
-  const choose = (/** @type {string} */ name) => go({ label: name && `environment:${name}`, ...storedValues(stored, "", name) });
+  const choose = (/** @type {string} */ name) =>
+    go({ label: name && `environment:${name}`, ...formValues(findObjective(stored, targetOf(state, name))) });
   return [" in", dropdown("Scope of the objective", [["", "all environments"], ...choices], chosen, choose)];
 }
 
-/** Reads the state at the click, because leaving a field has only just changed it. */
-function saveObjective() {
-  const state = currentState();
-  const { slo, below } = objectiveOf(state);
-  const target = { app_id: state.app, route: state.route || null, environment: environmentOf(state) || undefined };
-  const body = { ...target, objective: Number(slo), below_ms: Number(below) };
-  perform(change("PUT", "v1/objectives", body), "The objective was saved.");
+/** Saves what the fields show, which the link lacks if it is invalid. @param {HTMLFormElement} form @param {ObjectiveTarget} target */
+function saveObjective(form, target) {
+  if (!form.reportValidity()) return;
+  const [slo, below] = form.querySelectorAll("input");
+  const body = { ...target, objective: slo.valueAsNumber, below_ms: below.value ? below.valueAsNumber : null };
+  perform(change("PUT", "v1/objectives", body), (/** @type {ObjectiveList} */ { objectives }) => {
+    const saved = findObjective(objectives, target);
+    return saved ? [`Saved. ${scopeText(saved)}: ${goalText(saved)}.`, "good"] : ["The objective is no longer stored.", "warn"];
+  });
 }
 
-/** @param {State} state @param {SummaryResponse | undefined} summary @param {Child} environment */
-function sloCard(state, summary, environment) {
-  const objective = objectiveOf(state);
-  const field = (/** @type {"slo" | "below"} */ name, /** @type {string} */ label, /** @type {Attributes} */ limits) =>
+/** @param {ObjectiveStatus} stored */
+function removeObjective(stored) {
+  const { app_id: app, route, environment } = stored;
+  if (!confirm(`Remove this objective? ${scopeText(stored)}: ${goalText(stored)}.`)) return;
+  const query = new URLSearchParams({ app_id: app ?? "", ...(route && { route }), ...(environment && { environment }) });
+  perform(change("DELETE", `v1/objectives?${query}`), "The objective was removed.");
+}
+
+/** The objective of a prefix also applies to other apps. @param {ObjectiveStatus} stored */
+function objectiveActions(stored) {
+  const { app_id: app, route, environment } = stored;
+  if (!app) return h("p", {}, "To change it, run ", h("code", {}, "hourmark slo set --prefix"), ".");
+  const label = environment ? `environment:${environment}` : "";
+  const href = subjectLink(app, route ?? "", { label, tab: "objectives", ...formValues(stored) });
+  return h("p.actions", {}, h("a.control", { href }, "Edit"), h("button.control", { onclick: () => removeObjective(stored) }, "Remove"));
+}
+
+/** @param {State} state @param {SummaryResponse | undefined} summary @param {ObjectiveStatus[]} stored @param {string[]} environments */
+function sloCard(state, summary, stored, environments) {
+  const values = { slo: state.slo || "99", below: state.below || "1000" };
+  const field = (/** @type {"slo" | "below"} */ name, /** @type {string} */ label, /** @type {Attributes} */ more) =>
     h("input.control", {
       type: "number",
-      required: true,
+      step: "any",
       "aria-label": label,
-      value: objective[name],
-      ...limits,
-      onchange: ({ target }) => target.reportValidity() && go({ ...objective, [name]: String(target.valueAsNumber) }),
+      value: values[name].replace("none", ""),
+      ...OBJECTIVE_LIMITS[name],
+      ...more,
+      onchange: ({ target }) => target.reportValidity() && go({ ...values, [name]: target.value ? String(target.valueAsNumber) : "none" }),
     });
   const isChosen = state.slo || state.below;
+  const target = targetOf(state);
+  const replaced = findObjective(stored, target);
+  const save = h("button.control", { type: "button", onclick: event => saveObjective(event.target.form, target) }, "Save objective");
   return card(
     "Objective",
-    !isChosen && h("span.unit", {}, "Example objective. Enter your own."),
+    h("span.unit", {}, scopeText(target), !isChosen && ". This is an example, so enter your own."),
     h(
-      "p.objective",
+      "form",
       {},
-      field("slo", "Objective in percent", { min: 1, max: 99.9999, step: "any" }),
-      "% of requests succeed in under",
-      field("below", "Response time limit in ms", { min: 0.001, max: 999_999_999, step: "any" }),
-      "ms",
-      environment,
+      h(
+        "p.objective",
+        {},
+        field("slo", "Objective in percent", { required: true }),
+        "% of requests succeed in under",
+        field("below", "Response time limit in ms", { placeholder: "no limit" }),
+        "ms",
+        environmentField(state, stored, environments),
+      ),
+      h("div", {}, summary && errorBudget(summary, isChosen ? "chosen" : "example")),
+      h("p.remark.actions", {}, save, replaced ? `This replaces “${goalText(replaced)}”.` : "A saved objective opens incidents."),
     ),
-    summary && errorBudget(summary, isChosen ? "chosen" : "example"),
-    h("p.remark.actions", {}, h("button.control", { onclick: saveObjective }, "Save objective"), "A saved objective opens incidents."),
   );
 }
 
@@ -100,11 +134,11 @@ export function objectivesInView(state, list) {
  */
 export function objectiveCards(state, list, summary, labels) {
   const stored = objectivesInView(state, list);
-  const environment = environmentField(state, stored, labels?.environments ?? []);
-  const edit = h("a", { href: link(storedValues(stored, state.route, environmentOf(state)) ?? { slo: "99" }) }, "Edit");
+  const hasForm = state.slo || state.below || !stored.length;
+  const add = !hasForm && !findObjective(stored, targetOf(state)) && h("a.control", { href: link({ slo: "99" }) }, "Add");
   const note = state.label && h("span.unit", {}, "These budgets ignore the filter.");
   return [
-    (state.slo || state.below || !stored.length) && sloCard(state, summary, environment),
-    stored.length > 0 && card("Objectives", [note, !state.slo && !state.below && edit], stored.map(storedBudget)),
+    hasForm && sloCard(state, summary, stored, labels?.environments ?? []),
+    stored.length > 0 && card("Objectives", [note, add], stored.map(one => storedBudget(one, objectiveActions(one)))),
   ];
 }

@@ -28,7 +28,7 @@ export function routeMatchesSource(state) {
     async load(signal) {
       const { from, to } = selectedSpan(state);
       const params = { "match[]": selector, start: iso(from), end: iso(to - 1), limit: ROUTE_MATCHES_MAX + 1 };
-      const response = await getOptional("api/v1/series", { ...params, consistency: session.isLocal ? "local" : "" }, signal);
+      const response = await getOptional("api/v1/series", { ...params, consistency: session.localSince ? "local" : "" }, signal);
       return response?.data ?? [];
     },
   };

@@ -243,7 +243,7 @@ interface Evidence {
   /** The requests that the incident's numbers describe. */
   symptom?: Timeline;
   /** The calls to the origin, or the requests with the label that is the cause. */
-  blamed?: { name: string; timeline: Timeline };
+  blamed?: { name: string; timeline: Timeline; isLabel?: boolean };
   /** All requests of the origin's app, to which `deploys` belong too. */
   origin?: Timeline;
   deploys?: Deploy[];
@@ -320,8 +320,32 @@ interface RoutesData {
   ranking: AllRoutesResult;
   environments: string[];
 }
+interface Health {
+  /** From the last check that succeeded. It is absent if the API key may not view the cluster. */
+  cluster?: ClusterResponse;
+  /** The time of that check, or 0. */
+  at: number;
+  /** Why the cluster cannot be checked now. */
+  error?: import("./api.js").ApiError;
+  /** Why the view's last round of queries failed. It stays until a whole round succeeds. */
+  viewError?: import("./api.js").ApiError;
+  /** Absent while they are not known. */
+  warnings?: ClusterWarning[];
+}
+/** `doubt` says why an empty list of problems does not mean that all is well, or is empty. */
+interface Outlook {
+  now: number;
+  doubt: string;
+}
+/** A Raft group. `replicas` are the nodes that are up to date. `holders` have any replica, and are all such nodes if `isComplete`. */
+interface ReplicaGroup {
+  leader: number | null;
+  replicas: number[];
+  holders: number[];
+  positions: ReplicaPosition[];
+  isComplete: boolean;
+}
 interface ClusterData {
-  status: { cluster?: ClusterResponse };
   positions?: ReplicaPositions;
   quarantined: { quarantine?: QuarantineResponse };
   kafka: { statuses?: SourceStatuses };

@@ -1,6 +1,6 @@
 // The queries behind the views. They choose the step for a time range, and fall back to hours where minutes are missing.
 
-import { ApiError, ifAvailable, query, serverNow, unless } from "./api.js";
+import { ApiError, getOptional, ifAvailable, query, serverNow, unless } from "./api.js";
 import { DAY, HOUR, MINUTE, iso, spanOf, timeZone } from "./components/format.js";
 import { rowName } from "./components/ranking.js";
 import { QUANTILES } from "./components/statistics.js";
@@ -22,6 +22,8 @@ const CURVE_STEPS_MAX = 390;
 const FEW_APPS = 200;
 /** The most extra queries that a table makes to measure short bursts. */
 const BURST_QUERIES_MAX = 4;
+/** The most bursts that the rate of a page measures, with a query each. */
+const SERIES_BURSTS_MAX = 12;
 
 /** Settles when the latest query for the attention list has ended. @type {Promise<unknown>} */
 let attentionLoaded = Promise.resolve();
@@ -60,27 +62,52 @@ function startsLate({ from, cut }) {
   return cut !== undefined && Date.parse(from) > Date.parse(cut.asked.from);
 }
 
+/** Days that follow each other can each have a short burst, so they are measured whenever their hours fit. @param {string} step */
+function burstMsMax(step) {
+  return (STEPS[step] > HOUR ? CURVE_STEPS_MAX : 2) * HOUR;
+}
+
 /** Returns the span of dense traffic that is short enough to measure with `step` or better. @param {Load[]} loads @param {string} step */
 function burstOf(loads, step) {
   if (!isDense(loads)) return undefined;
   const span = { from: loads[0].from, to: loads[loads.length - 1].to };
-  return span.to - span.from <= Math.max(2 * STEPS[step], 2 * HOUR) ? span : undefined;
+  return span.to - span.from <= burstMsMax(step) ? span : undefined;
+}
+
+/** Splits loads at their pauses, unless the parts are close enough to be one burst. @param {Load[]} loads @param {string} step */
+function runsOf(loads, step) {
+  /** @type {Load[][]} */
+  const runs = [];
+  for (const load of loads) {
+    const run = runs.at(-1);
+    if (run && (run[run.length - 1].to === load.from || load.to - run[0].from <= burstMsMax(step))) run.push(load);
+    else runs.push([load]);
+  }
+  return runs;
 }
 
 /**
- * Returns the time that has events. A load test may fill only a part of a step, so a burst is queried again with finer steps.
- * @param {Timeline} timeline @param {string} step @param {Params} selection @param {AbortSignal} signal @returns {Promise<number>}
+ * Returns the time that has events. A load test may fill only a part of a step, so each burst is queried again with finer steps.
+ * @param {Load[]} loads @param {string} step @param {Params} selection @param {AbortSignal} signal
+ * @param {number} burstsMax with more bursts, none is measured, because a mix of both methods would mean nothing
+ * @returns {Promise<number>}
  */
-async function measureSeries(timeline, step, selection, signal) {
-  const loads = loadsOf(timeline);
-  const burst = burstOf(loads, step);
-  const finer = burst ? stepFor(burst, CURVE_STEPS_MAX) : step;
-  if (burst && STEPS[finer] < STEPS[step]) {
-    /** @type {SeriesResponse | undefined} */
-    const series = await unless(400, query("v1/series", { ...selection, ...spanParams(burst), step: finer }, signal));
-    if (series?.points.length && !startsLate(series)) return measureSeries(timelineOf(series, STEPS[finer]), finer, selection, signal);
-  }
-  return activeTime(loads, serverNow());
+async function measureSeries(loads, step, selection, signal, burstsMax = SERIES_BURSTS_MAX) {
+  const runs = runsOf(loads, step);
+  const count = runs.filter(run => burstOf(run, step)).length;
+  if (step === "1m" || !isDense(loads) || count > burstsMax) return activeTime(loads, serverNow());
+  const times = await Promise.all(
+    runs.map(async run => {
+      const burst = burstOf(run, step);
+      const finer = burst ? stepFor(burst, CURVE_STEPS_MAX) : step;
+      if (!burst || STEPS[finer] >= STEPS[step]) return activeTime(run, serverNow());
+      /** @type {SeriesResponse | undefined} */
+      const series = await unless(400, query("v1/series", { ...selection, ...spanParams(burst), step: finer }, signal));
+      if (!series?.points.length || startsLate(series)) return activeTime(run, serverNow());
+      return measureSeries(loadsOf(timelineOf(series, STEPS[finer])), finer, selection, signal, burstsMax / count);
+    }),
+  );
+  return times.reduce((sum, ms) => sum + ms, 0);
 }
 
 /** Returns whether the range has so many apps that its queries compete for the CPU. @param {State} state @param {AbortSignal} signal */
@@ -136,7 +163,7 @@ export function seriesSource(state) {
       const isCrowded = await hasManyApps(state, signal);
       if (isCrowded) await attentionLoaded;
       const series = await readTimeline(state, chartStep(state, isCrowded), { histogram }, signal);
-      return { ...series, activeMs: await measureSeries(series.timeline, series.params.step, selection, signal) };
+      return { ...series, activeMs: await measureSeries(loadsOf(series.timeline), series.params.step, selection, signal) };
     },
   };
 }
@@ -260,13 +287,18 @@ async function measureBursts(loads, step, top, selection, signal) {
   }
 }
 
-/** The gaps in sparse traffic are chance, so such a row has no time of its own. @param {Map<string, Load[]>} loads */
+/**
+ * A row has no time of its own if its traffic is sparse, because its gaps are chance, or if it has several bursts, which are not measured.
+ * @param {Map<string, Load[]>} loads
+ */
 function ownRatesOf(loads) {
   /** @type {Map<string, ActiveRate>} */
   const rates = new Map();
   for (const [name, own] of loads) {
     const activeMs = activeTime(own, serverNow());
-    if (isDense(own)) rates.set(name, { perSecond: (1000 * totalCount(own)) / activeMs, activeMs });
+    const step = stepFor({ from: 0, to: Math.max(...own.map(({ from, to }) => to - from)) }, 1);
+    const isRough = step !== "1m" && !burstOf(own, step) && runsOf(own, step).some(run => burstOf(run, step));
+    if (isDense(own) && !isRough) rates.set(name, { perSecond: (1000 * totalCount(own)) / activeMs, activeMs });
   }
   return rates;
 }
@@ -371,20 +403,64 @@ export function summarySource(state, objective) {
   };
 }
 
-/** The list describes the end of the time range. @param {State} state @returns {Source<AttentionResponse>} */
+/**
+ * Lists the problems at the end of the time range. `/v1/attention` has only the worst problem of each app and no severity, so the
+ * incidents that were open complete it.
+ * @param {State} state @returns {Source<AttentionResponse>}
+ */
 export function attentionSource(state) {
-  const at = state.to && Date.parse(state.to) < serverNow() ? iso(Date.parse(state.to)) : "";
-  const params = { app_id: state.app, prefix: prefixOf(state), contains: state.app ? "" : state.search, at, limit: 100 };
+  const end = Date.parse(state.to);
+  const at = end < serverNow() ? iso(end) : "";
+  const apps = { app_id: state.app, prefix: prefixOf(state), contains: state.app ? "" : state.search };
+  const period = at ? spanParams({ from: end - MINUTE, to: end }) : { open: "true" };
+  const explain = (/** @type {unknown} */ error) => {
+    if (!(error instanceof ApiError) || error.needsKey || error.affectsAll) throw error;
+    const unavailable = `cannot check for problems: ${error.message}`;
+    return { at: at || iso(serverNow()), app_count: 0, flagged_count: 0, apps: [], unavailable };
+  };
   return {
-    key: ["attention", params],
+    key: ["attention", apps, at],
     isOptional: true,
-    load(signal) {
-      const loaded = query("v1/attention", params, signal).catch(error => {
-        if (!(error instanceof ApiError) || error.needsKey || error.needsSession || error.status === 0) throw error;
-        return { at, app_count: 0, flagged_count: 0, apps: [], unavailable: `cannot check for problems: ${error.message}` };
-      });
+    async load(signal) {
+      /** @type {Promise<[AttentionResponse, IncidentList | undefined]>} */
+      const loaded = Promise.all([
+        query("v1/attention", { ...apps, at, limit: 100 }, signal).catch(explain),
+        getOptional("v1/incidents", { ...apps, ...period, limit: 1000 }, signal),
+      ]);
       attentionLoaded = Promise.allSettled([loaded]);
-      return loaded;
+      const [attention, list] = await loaded;
+      const open = list?.incidents.filter(({ until }) => !until || Date.parse(until) > end) ?? [];
+      const findings = withIncidents(attention.apps, open).map(finding => (at ? asOf(finding, end) : finding));
+      return { ...attention, isPast: Boolean(at), apps: findings.map(withoutEndedDetails) };
     },
   };
+}
+
+/** @param {Finding[]} findings @param {Incident[]} incidents @returns {Finding[]} */
+function withIncidents(findings, incidents) {
+  const others = new Set(incidents);
+  const completed = findings.map(finding => {
+    const { id, app_id: app, problem, route } = finding;
+    const own = incidents.find(one => (id ? one.id === id : one.app_id === app && one.problem === problem && one.route === route));
+    if (!own) return finding;
+    others.delete(own);
+    return { ...finding, id: own.id, severity: own.severity, muted: own.muted };
+  });
+  return [...completed, ...others];
+}
+
+/** Removes what has happened to an incident after a time. @param {Finding} finding @param {number} at @returns {Finding} */
+function asOf(finding, at) {
+  const { acknowledged, recovering_since: recovering } = finding;
+  return {
+    ...finding,
+    acknowledged: acknowledged && Date.parse(acknowledged.at) <= at ? acknowledged : undefined,
+    recovering_since: recovering && Date.parse(recovering) < at ? recovering : undefined,
+    muted: false,
+  };
+}
+
+/** These sentences are in the present tense, but stay as they were when the symptom ends. @param {Finding} finding @returns {Finding} */
+function withoutEndedDetails(finding) {
+  return finding.recovering_since ? { ...finding, origin_detail: undefined, load_detail: undefined } : finding;
 }

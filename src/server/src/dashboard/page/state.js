@@ -26,6 +26,9 @@ export const ROWS_MAX = 200;
 /** The days that the API accepts from start to end. */
 export const DATE_LIMITS = { min: "1970-01-01", max: "2261-12-30" };
 
+/** The percentages and the response times in ms that the API accepts for an objective. */
+export const OBJECTIVE_LIMITS = { slo: { min: 0.000_001, max: 99.999_999_9 }, below: { min: 0.000_001, max: 100_000_000_000 } };
+
 /** These parameters belong to one app. */
 const NO_LABELS = { label: "", split: "", version: "", baseline: "" };
 
@@ -55,13 +58,18 @@ const VALIDATORS = {
   rows: text => /^[1-9]\d*$/.test(text) && Number(text) <= ROWS_MAX,
   compare: text => ["day", "week"].includes(text),
   scale: text => text === "log",
-  slo: text => /^\d{1,2}(\.\d{1,4})?$/.test(text) && Number(text) >= 1,
-  below: text => /^\d{1,9}(\.\d{1,3})?$/.test(text) && Number(text) > 0,
+  slo: text => isWithin(text, OBJECTIVE_LIMITS.slo),
+  below: text => text === "none" || isWithin(text, OBJECTIVE_LIMITS.below),
   flagged: text => text === "all",
   tz: isZone,
   theme: text => ["light", "dark"].includes(text),
   wall: text => text === "on",
 };
+
+/** @param {string} text @param {{min: number, max: number}} limits */
+function isWithin(text, { min, max }) {
+  return /^\d+(\.\d+)?$/.test(text) && Number(text) >= min && Number(text) <= max;
+}
 
 /** @param {string} text */
 function isTime(text) {
@@ -85,8 +93,9 @@ function isZone(zone) {
 const systemZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 export const LOCAL_ZONE = systemZone && isZone(systemZone) ? systemZone : "UTC";
 
-/** Translates the parameters of links from earlier versions. @param {URLSearchParams} given */
+/** Translates the parameters of links from notifications and from earlier versions. @param {URLSearchParams} given */
 function upgradeLink(given) {
+  if (given.has("notice")) given.set("incident", given.get("notice") ?? "");
   if (given.get("view") === "changes" && !given.has("app")) {
     given.set("by", "p95_change");
     given.set("range", given.get("range") === "24h" ? "24h" : "7d");
@@ -164,9 +173,9 @@ export function link(changes) {
  * @param {Partial<State>} changes
  */
 export function subjectLink(app = "", route = "", changes = {}) {
-  const ofApp = { by: "", order: "", rows: "", min: "", slo: "", below: "", date: "", tab: "", ...NO_LABELS };
+  const ofApp = { by: "", order: "", rows: "", min: "", date: "", ...NO_LABELS };
   const reset = app === currentState().app ? {} : ofApp;
-  return link({ ...reset, view: "", incident: "", around: "", app, route, ...changes });
+  return link({ ...reset, view: "", incident: "", around: "", tab: "", slo: "", below: "", app, route, ...changes });
 }
 
 /** Returns the link to the calls of an app, to one of their targets, or to one of its operations. @param {string} app */

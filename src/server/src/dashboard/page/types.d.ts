@@ -123,8 +123,9 @@ interface Finding {
   recovering_since?: string;
   /** Set by the page for the entries of `watching`. */
   isWatched?: boolean;
-  /** Set by the page if a mute covers the problem. */
-  isMuted?: boolean;
+  /** This and `muted` are present only if an incident is recorded. */
+  severity?: "critical" | "warning";
+  muted?: boolean;
   route: string | null;
   of_route: boolean;
   cause?: { label: string; value: string } | null;
@@ -143,7 +144,6 @@ interface Finding {
   target?: string;
 }
 interface Incident extends Finding {
-  severity?: "critical" | "warning";
   severity_reason?: string;
   page?: string;
   recovered_after?: Finding["deploy"];
@@ -165,9 +165,13 @@ interface IncidentList {
   incidents: Incident[];
   truncated: boolean;
 }
-interface ObjectiveStatus {
+interface ObjectiveTarget {
+  app_id: string | null;
+  prefix?: string | null;
   route: string | null;
   environment?: string;
+}
+interface ObjectiveStatus extends ObjectiveTarget {
   objective: number;
   below_ms: number | null;
   budget: { days: number; count: number; bad_count: number; remaining: number | null; from_buckets?: boolean } | null;
@@ -184,7 +188,6 @@ interface Budget {
   from_buckets?: boolean;
 }
 interface BudgetedObjective extends ObjectiveStatus {
-  prefix: string | null;
   budgets: Budget[];
 }
 interface BudgetList extends RangeResponse {
@@ -236,6 +239,8 @@ interface RouteMatch {
 }
 interface AttentionResponse {
   at: string;
+  /** Set by the page if the time range has ended. */
+  isPast?: boolean;
   latest_round?: boolean;
   app_count: number;
   flagged_count: number;
@@ -294,7 +299,7 @@ interface ClusterResponse {
   partitions: PartitionResponse[];
   disk_used_bytes: number | null;
   settings: { relative_accuracy: number; replication_factor: number };
-  security: { needs_key: boolean; https: boolean; nodes_encrypted: boolean; warnings: string[] };
+  security: { needs_key: boolean; https: boolean; nodes_encrypted: boolean; insecure?: boolean; warnings: string[] };
 }
 interface ClusterWarning {
   code: string;

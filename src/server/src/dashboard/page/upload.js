@@ -1,14 +1,15 @@
 // Imports a file that the user dropped or chose, and goes to the time of its events.
 
 import { ApiError, request } from "./api.js";
-import { counted, sentence } from "./components/format.js";
+import { DAY, counted, sentence } from "./components/format.js";
 import { listApps, rangeShowing, spanOfApps } from "./extent.js";
 import { setNotice } from "./notices.js";
 import { link } from "./state.js";
 
 /** The default of `body_bytes_max`. */
 const UPLOAD_BYTES_MAX = 16 * 1024 * 1024;
-const USE_SEND = "Import it with “hourmark send FILE”, which has no size limit and has options for any format.";
+/** The node's errors advise parameters. */
+const USE_SEND = "The dashboard passes no parameters. “hourmark send FILE” has no size limit, and options for any format.";
 
 /** Hashes a file with two 32-bit multiplicative hashes. `crypto.subtle` is unavailable on plain HTTP. @param {Uint8Array} data */
 function fingerprint(data) {
@@ -43,38 +44,58 @@ function importReport(file, { accepted, duplicate, rejected, errors, warnings = 
       ? `${file.name} was imported before, so nothing was counted twice.`
       : `Imported ${counted(accepted, "event")} from ${file.name}.`;
   const example = errors.length ? `, such as line ${errors[0].line}: ${errors[0].message}` : "";
-  return [result, ...(rejected ? [`Skipped ${counted(rejected, "invalid line")}${example}.`] : []), ...warnings.map(sentence)].join(" ");
+  const remarks = [...(rejected ? [`Skipped ${counted(rejected, "invalid line")}${example}.`] : []), ...warnings.map(sentence)];
+  return [result, ...remarks, ...(remarks.length ? [USE_SEND] : [])].join(" ");
 }
 
-/** @param {File} file */
-export async function importFile(file) {
-  if (file.size > UPLOAD_BYTES_MAX)
-    return setNotice("action", `${file.name} is larger than the 16 MiB that the dashboard can send. ${USE_SEND}`, "warn");
+/** @param {File} file @returns {Promise<{text: string, tone: Tone}>} */
+async function importFile(file) {
+  if (file.size > UPLOAD_BYTES_MAX) {
+    return { text: `${file.name} is larger than the 16 MiB that the dashboard can send. ${USE_SEND}`, tone: "bad" };
+  }
   setNotice("action", `Importing ${file.name}…`);
   try {
-    const before = new Set((await listApps("")).apps.map(app => JSON.stringify(app)));
     const response = await postFile(file);
-    const { apps } = await listApps("");
-    const changed = apps.filter(app => !before.has(JSON.stringify(app)));
-    const span = await spanOfApps(changed.length ? changed : apps, {});
-    if (span) history.pushState(null, "", link({ ...rangeShowing(span), app: "", route: "", search: "", env: "" }));
-    dispatchEvent(new HashChangeEvent("hashchange"));
-    setNotice("action", importReport(file, response), response.rejected || response.warnings ? "warn" : "good");
+    return { text: importReport(file, response), tone: response.rejected || response.warnings ? "warn" : "good" };
   } catch (error) {
     const reason = error instanceof ApiError ? sentence(error.message) : "The browser cannot read it.";
     const advice = error instanceof ApiError && error.isTransient ? "Drop it again. No event will be counted twice." : USE_SEND;
-    setNotice("action", `Cannot import ${file.name}. ${reason} ${advice}`, "bad");
+    return { text: `Cannot import ${file.name}. ${reason} ${advice}`, tone: "bad" };
   }
 }
 
+/** Goes to the time of the apps that have new hours. @param {AppsResponse["apps"]} before the import */
+async function showImported(before) {
+  const known = new Set(before.map(app => JSON.stringify(app)));
+  const { apps } = await listApps("");
+  const changed = apps.filter(app => !known.has(JSON.stringify(app)));
+  const span = await spanOfApps(changed.length ? changed : apps, {});
+  const everything = { view: "", incident: "", app: "", route: "", search: "", env: "" };
+  if (span) history.pushState(null, "", link({ ...rangeShowing(span, 365 * DAY), ...everything }));
+  dispatchEvent(new HashChangeEvent("hashchange"));
+}
+
+/** @param {File[]} files */
+export async function importFiles(files) {
+  // Without the list of apps, the page only stays where it is. The import reports the cause.
+  const before = await listApps("").catch(() => undefined);
+  const outcomes = [];
+  for (const file of files) outcomes.push(await importFile(file));
+  const tones = new Set(outcomes.map(({ tone }) => tone));
+  if (before && (tones.has("good") || tones.has("warn"))) await showImported(before.apps).catch(() => undefined);
+  setNotice("action", outcomes.map(({ text }) => text).join(" "), tones.has("bad") ? "bad" : tones.has("warn") ? "warn" : "good");
+}
+
 /**
- * Accepts a drop anywhere, but only while the view offers it, so that a slip cannot write to a cluster that is in use.
+ * Accepts a drop anywhere. A view that does not offer it asks first, so that a slip cannot write to a cluster that is in use.
  * @param {DragEvent} event
  */
 export function handleDrag(event) {
-  const zone = document.querySelector(".dropzone");
-  if (!zone || !event.dataTransfer?.types.includes("Files")) return;
+  if (!event.dataTransfer?.types.includes("Files")) return;
   event.preventDefault();
-  zone.classList.toggle("active", event.type === "dragover");
-  if (event.type === "drop" && event.dataTransfer.files.length) importFile(event.dataTransfer.files[0]);
+  const zone = document.querySelector(".dropzone");
+  zone?.classList.toggle("active", event.type === "dragover");
+  const files = [...event.dataTransfer.files];
+  if (event.type !== "drop" || !files.length) return;
+  if (zone || confirm(`Import ${files.map(file => file.name).join(", ")} into this cluster?`)) importFiles(files);
 }

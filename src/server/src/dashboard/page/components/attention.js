@@ -1,10 +1,12 @@
 // Shows the problems of apps, with their causes.
 
 import { h } from "./dom.js";
-import { DAY, MINUTE, counted, elapsed, moment, sentence, shortName, timeOfDay, visibleName, whole } from "./format.js";
+import { DAY, MINUTE, counted, elapsed, moment, recentTime, sentence, shortName, timeOfDay, visibleName, whole } from "./format.js";
 import { bucketsTag, icon, nameText } from "./widgets.js";
 
 const AFFECTED_SHOWN = 8;
+/** A list that is older says its time. */
+const NOW_MS = 10_000;
 
 /** @type {Record<string, {label: string, tone: Tone, sign: Parameters<typeof icon>[0]}>} */
 const PROBLEMS = {
@@ -16,10 +18,24 @@ const PROBLEMS = {
   burning: { label: "Burning budget", tone: "warn", sign: "pulse" },
 };
 
+/** @type {Record<string, Tone>} */
+const SEVERITY_TONES = { critical: "bad", warning: "warn" };
+
+/** The other notices are about the cluster. @type {Record<string, string>} */
+const NOTICE_LABELS = {
+  no_telemetry: "No telemetry",
+  interrupted: "Not checked",
+  partitions_unchecked: "Not checked",
+  apps_unchecked: "Not checked",
+  checks_failing: "Not checked",
+  minutes_off: "Not checked",
+};
+
 /** A newer node may report a problem that this page does not know. @param {Finding} finding */
-export function problemOf({ problem, notice }) {
-  if (notice) return { ...PROBLEMS.silent, label: notice === "no_telemetry" ? "No telemetry" : "Not checked" };
-  return PROBLEMS[problem] ?? { label: problem, tone: "warn", sign: "alert" };
+export function problemOf({ problem, notice, severity }) {
+  const look = PROBLEMS[problem] ?? { label: problem, tone: "warn", sign: "alert" };
+  const tone = SEVERITY_TONES[severity ?? ""] ?? look.tone;
+  return { ...look, label: notice ? (NOTICE_LABELS[notice] ?? "Cluster") : look.label, tone };
 }
 
 /** A waiting state takes the place of the problem. @param {Finding} finding @returns {(typeof PROBLEMS)[string]} */
@@ -28,9 +44,32 @@ export function phaseOf(finding) {
   return finding.recovering_since ? { label: "Recovering", tone: "plain", sign: "pulse" } : problemOf(finding);
 }
 
-/** Returns the problems, and then the changes that await their confirmation. @param {AttentionResponse | undefined} attention */
-export function withWatched(attention) {
-  return [...(attention?.apps ?? []), ...(attention?.watching ?? []).map(finding => ({ ...finding, isWatched: true }))];
+/** @param {Finding} finding */
+function isCritical({ severity, recovering_since: recovering }) {
+  return severity === "critical" && !recovering;
+}
+
+/** Returns a low number for what must be read first. @param {Finding[]} group */
+function urgency(group) {
+  return Math.min(...group.map(one => (isCritical(one) ? 0 : one.isWatched ? 3 : one.recovering_since ? 2 : 1)));
+}
+
+/** Returns the problems and the unconfirmed changes, most urgent first. @param {AttentionResponse | undefined} attention */
+export function findingsOf(attention) {
+  const all = [...(attention?.apps ?? []), ...(attention?.watching ?? []).map(finding => ({ ...finding, isWatched: true }))];
+  return byOrigin(all)
+    .toSorted((one, other) => urgency(one) - urgency(other))
+    .flat();
+}
+
+/** @param {Finding[]} group */
+function criticalMark(group) {
+  return group.some(isCritical) && h("span.chip.bad.critical", {}, "Critical");
+}
+
+/** A row is as red as its worst incident. @param {Finding[]} group */
+function rowTone(group) {
+  return group.some(isCritical) ? "bad" : phaseOf(group[0]).tone;
 }
 
 /** @param {Finding} finding */
@@ -106,9 +145,9 @@ export function appAnchors(apps, href) {
 }
 
 /** @param {Finding} finding */
-function acknowledgement({ acknowledged, isMuted }) {
+function acknowledgement({ acknowledged, muted }) {
   const taken = acknowledged && ["Acknowledged", acknowledged.by !== "anybody" && [" by ", nameText(acknowledged.by)], ". "];
-  return isMuted ? [taken, "Muted. "] : taken;
+  return muted ? [taken, "Muted. "] : taken;
 }
 
 /** @param {Finding[]} others @param {SubjectHref} href */
@@ -136,6 +175,7 @@ function spread(finding, others, href) {
 
 /**
  * Groups the findings that have one origin. The server has put the origin's own first, and those of a shared target next to each other.
+ * A row has one problem of each app, so a further one gets a row of its own.
  * @param {Finding[]} findings
  */
 function byOrigin(findings) {
@@ -148,7 +188,9 @@ function byOrigin(findings) {
     const before = findings[index - 1]?.origin;
     if (!origin?.shared) key = origin?.app_id ?? finding;
     else if (!before?.shared || before.target !== origin.target) key = finding;
-    groups.set(key, [...(groups.get(key) ?? []), finding]);
+    const group = groups.get(key) ?? [];
+    if (group.some(one => one.app_id === finding.app_id)) groups.set(finding, [finding]);
+    else groups.set(key, [...group, finding]);
   }
   return [...groups.values()];
 }
@@ -165,13 +207,14 @@ export function findingRow(finding, when, href, others = []) {
   // The page of the cause shows a higher rate. If the cause is a label, the detail already says so.
   const isDiluted = finding.cause?.label === "route" && !finding.of_route && ["failing", "rejecting"].includes(finding.problem);
   return h(
-    `li.${phaseOf(finding).tone}`,
+    `li.${rowTone([finding, ...others])}`,
     {},
     problemChip(finding),
     h("a.app", { href: href(finding.notice ? "" : app, "", { label: "" }) }, nameText(app)),
     h(
       "p.evidence",
       {},
+      criticalMark([finding, ...others]),
       h("b", {}, visibleName(detail)),
       isDiluted && h("span", {}, " (whole app)"),
       explanation(finding, href),
@@ -189,14 +232,15 @@ function sharedRow(group, when, href) {
   const basis = first.target ? " (only these calls)" : first.from_buckets && " (from buckets)";
   const own = [appAnchor(first.app_id, href), basis, `: ${visibleName(detail)}. `];
   return h(
-    `li.${phaseOf(first).tone}`,
+    `li.${rowTone(group)}`,
     {},
     problemChip(first),
     h("a.app", { href: href("", "", { view: "map", search: "" }) }, nameText(origin?.target ?? "")),
     h(
       "p.evidence",
       {},
-      h("b", {}, calls ? visibleName(calls) : "several apps have trouble with it"),
+      criticalMark(group),
+      h("b", {}, calls ? visibleName(calls) : `several apps ${first.recovering_since ? "had" : "have"} trouble with it`),
       calls && origin && h("span", {}, " (from ", nameText(origin.app_id), ")"),
       h("span.spread", {}, acknowledgement(first), own, alsoAffected(others, href)),
     ),
@@ -218,8 +262,7 @@ export function findingList(findings, at, href) {
   const rows = byOrigin(findings).map(group => {
     const [first, ...others] = group;
     const when = sinceText(first, Date.parse(at));
-    const isShared = first.origin?.shared && others.some(other => other.app_id !== first.app_id);
-    return isShared ? sharedRow(group, when, href) : findingRow(first, when, href, others);
+    return first.origin?.shared && others.length ? sharedRow(group, when, href) : findingRow(first, when, href, others);
   });
   return h("ul.findings", {}, rows);
 }
@@ -231,7 +274,7 @@ export function attentionSection(...body) {
 
 /** Says which apps could not be checked. @param {AttentionResponse | undefined} attention */
 export function uncheckedNote(attention) {
-  const detail = attention?.unchecked?.detail;
+  const detail = attention?.unavailable ?? attention?.unchecked?.detail;
   return detail ? h("p.calm", {}, icon("alert"), h("b", {}, sentence(visibleName(detail)))) : null;
 }
 
@@ -240,66 +283,67 @@ function neutralNote(text) {
   return h("p.calm", {}, icon("pulse"), text);
 }
 
-function lackingEventsNote() {
-  return h("p.calm", {}, icon("alert"), "The accepted events show no problem, but some writes are rejected.");
-}
-
-/** Says which time the list describes. @param {AttentionResponse} attention @param {{isLive: boolean}} options */
-function checkedWhen(attention, { isLive }) {
+/** Says which time the list describes. @param {AttentionResponse} attention @param {number} now */
+function checkedWhen(attention, now) {
   const at = Date.parse(attention.at);
-  if (!isLive) return `at ${moment(Math.floor(at / MINUTE) * MINUTE)}`;
-  return attention.latest_round ? `at ${timeOfDay(at)}` : "now";
+  if (attention.isPast) return `at ${moment(Math.floor(at / MINUTE) * MINUTE)}`;
+  return attention.latest_round || now - at > NOW_MS ? `at ${recentTime(at)}` : "now";
 }
 
 /**
  * Says what is known about an app or a route that has no problem. It is not green, because the numbers beneath it may still be bad.
  * @param {AttentionResponse | undefined} attention absent while it is loading
- * @param {{subject: "app" | "route", isLive: boolean, lacksEvents: boolean}} options
+ * @param {"app" | "route"} subject
+ * @param {Outlook} outlook
  */
-export function noProblemNote(attention, options) {
+export function noProblemNote(attention, subject, { now, doubt }) {
   if (!attention) return neutralNote("Checking for problems…");
-  if (attention.unavailable) return neutralNote(sentence(attention.unavailable));
-  if (attention.unchecked) return null;
-  const when = checkedWhen(attention, options);
+  if (attention.unavailable || attention.unchecked) return null;
+  if (doubt) return h("p.calm", {}, icon("alert"), doubt);
+  const when = checkedWhen(attention, now);
   if (!attention.app_count) return neutralNote(`This app has no recent events to check ${when}.`);
-  if (options.isLive && options.lacksEvents) return lackingEventsNote();
-  return neutralNote(h("b", {}, `No problem is detected for this ${options.subject} ${when}.`));
+  // Of the problems that have no incident, the node reports only an app's worst one.
+  if (findingsOf(attention).length) return neutralNote(`No incident is open for this route ${when}, but another route has a problem.`);
+  return neutralNote(h("b", {}, `No problem is detected for this ${subject} ${when}.`));
 }
 
 /**
  * @param {AttentionResponse | undefined} attention absent while it is loading
- * @param {{href: SubjectHref, rows: number, moreHref: string, isLive: boolean, lacksEvents: boolean}} options
+ * @param {{href: SubjectHref, rows: number, moreHref: string}} options
+ * @param {Outlook} outlook
  */
-export function attentionCard(attention, { href, rows, moreHref, isLive, lacksEvents }) {
+export function attentionCard(attention, { href, rows, moreHref }, { now, doubt }) {
   if (!attention) return attentionSection(neutralNote("Checking for problems…"));
-  if (attention.unavailable) return attentionSection(neutralNote(sentence(attention.unavailable)));
-  const when = checkedWhen(attention, { isLive });
-  const findings = withWatched(attention);
+  const when = checkedWhen(attention, now);
+  const findings = findingsOf(attention);
   if (!findings.length) {
+    if (attention.unavailable) return attentionSection(uncheckedNote(attention));
+    if (doubt) return attentionSection(uncheckedNote(attention), h("p.calm", {}, icon("alert"), doubt));
     if (attention.unchecked) return attentionSection(uncheckedNote(attention), h("footer", {}, `No other app needs attention ${when}.`));
     if (!attention.app_count) return attentionSection(neutralNote(`No app has recent events to check ${when}.`));
-    if (isLive && lacksEvents) return attentionSection(lackingEventsNote());
     const detail = `${counted(attention.app_count, "app")} checked.`;
     return attentionSection(
       h("p.calm.good", {}, icon("check"), h("span", {}, h("b", {}, `Nothing needs attention ${when}. `), h("span.wide", {}, detail))),
     );
   }
-  const shown = byOrigin(findings).slice(0, rows).flat();
-  // An app may have several problems.
-  const hidden = Math.max(attention.flagged_count, attention.apps.length) + (attention.watching?.length ?? 0) - shown.length;
-  const counts = attention.apps.length ? `${whole(attention.flagged_count)} of ${counted(attention.app_count, "app")}` : "unconfirmed changes";
+  const groups = byOrigin(findings);
+  const cut = groups.slice(rows).flat();
+  const unlisted = Math.max(0, attention.flagged_count - new Set(attention.apps.map(one => one.app_id)).size);
+  const critical = cut.filter(isCritical).length;
+  const rest = `${whole(cut.length + unlisted)} more${critical ? `, including ${whole(critical)} critical` : ""}`;
+  const { flagged_count: count } = attention;
+  const flagged = count ? `${whole(count)} of ${counted(attention.app_count, "app")}` : "open incidents";
   return attentionSection(
     h(
       "header",
       {},
       h("h2", {}, attention.apps.length ? "Needs attention" : "Watching"),
-      h("p.unit", {}, `${counts} ${when} · numbers of the last minutes`),
+      h("p.unit", {}, `${attention.apps.length ? flagged : "unconfirmed changes"} ${when} · numbers of the last minutes`),
     ),
     uncheckedNote(attention),
     attention.all_silent &&
       h("p.calm", {}, icon("silent"), h("b", {}, "No app is sending events. Check the senders, their API key and the network.")),
-    findingList(shown, attention.at, href),
-    hidden > 0 &&
-      h("footer", {}, `${whole(hidden)} more`, shown.length < findings.length && h("a", { href: moreHref }, "Show more problems")),
+    findingList(groups.slice(0, rows).flat(), attention.at, href),
+    cut.length + unlisted > 0 && h("footer", {}, rest, cut.length > 0 && h("a", { href: moreHref }, "Show more problems")),
   );
 }

@@ -59,7 +59,8 @@ function update(old, wanted) {
   }
   // A custom element manages its own attributes and children.
   if (old.localName.includes("-")) return;
-  const value = wanted instanceof HTMLInputElement || wanted instanceof HTMLSelectElement ? wanted.value : undefined;
+  const isControl = wanted instanceof HTMLInputElement || wanted instanceof HTMLSelectElement;
+  const value = isControl && !isBeingEdited(old, wanted) ? wanted.value : undefined;
   for (const name of old.getAttributeNames()) {
     if (!wanted.hasAttribute(name)) old.removeAttribute(name);
   }
@@ -68,8 +69,17 @@ function update(old, wanted) {
     else if (old.getAttribute(attribute.name) !== attribute.value) old.setAttribute(attribute.name, attribute.value);
   }
   fill(old, [...wanted.childNodes]);
-  // What the user is typing is newer than what was rendered.
-  if (value !== undefined && old !== document.activeElement) Object.assign(old, { value });
+  if (value !== undefined && value !== Reflect.get(old, "value")) Object.assign(old, { value });
+}
+
+/**
+ * What the user is typing, or has yet to correct, outlasts a refresh, but not a new value such as that of the back button.
+ * @param {HTMLElement} old @param {HTMLElement} wanted
+ */
+function isBeingEdited(old, wanted) {
+  if (!(old instanceof HTMLInputElement)) return false;
+  if (!wanted.hasAttribute("value")) return true;
+  return old.getAttribute("value") === wanted.getAttribute("value") && (old === document.activeElement || !old.validity.valid);
 }
 
 /** @param {string} id of an element that is known to exist */

@@ -156,6 +156,11 @@ export function moment(ms) {
   return `${dayName(ms)}, ${timeOfDay(ms)}`;
 }
 
+/** Returns the time to the second, with its day if that is not obvious. @param {number} ms */
+export function recentTime(ms) {
+  return Date.now() - ms < DAY / 2 ? timeOfDay(ms) : moment(ms);
+}
+
 /** Returns `Sun 22 Nov, 20:00 – 21:00`. @param {Span} span */
 export function spanText({ from, to }) {
   return `${moment(from)} – ${dayName(from) === dayName(to - 1) && to - from < DAY ? timeOfDay(to) : moment(to)}`;

@@ -2,12 +2,12 @@
 
 import { legendEntry, stepTitle, timeAxis } from "./charts.js";
 import { h } from "./dom.js";
-import { compact, durationText, growth, percent, whole } from "./format.js";
+import { compact, growth, percent, visibleName, whole } from "./format.js";
 import { chart } from "./plot.js";
 import { bucketMark } from "./statistics.js";
 import { rejectionRate, rejectsMore, statusClass, statusShare } from "./statuses.js";
 import { totalCount } from "./timeline.js";
-import { card, meter, nameText, placeholder } from "./widgets.js";
+import { card, meter, placeholder } from "./widgets.js";
 
 /** Explains the mark on a budget that has a limit for the response time. Failures are counted exactly. */
 export const BUDGET_BUCKETS_NOTE = "≈ marks numbers for which the slow requests are estimated from histogram buckets.";
@@ -127,12 +127,24 @@ export function errorBudget(statistics, origin) {
   );
 }
 
-/** @param {ObjectiveStatus} status */
-export function storedBudget(status) {
-  const { route, environment, objective, below_ms: belowMs, budget } = status;
-  const goal = `: ${objective}% of requests succeed${belowMs ? ` in under ${durationText(belowMs)}` : ""}`;
-  const title = h("p", {}, h("b", {}, route ? nameText(route) : "Whole app", environment && [" in ", nameText(environment)]), goal);
-  if (budget?.remaining == null) return h("div.budget", {}, title, budget && h("p", {}, `No requests in the last ${budget.days} days.`));
+/** @param {ObjectiveTarget} target */
+export function scopeText({ prefix, route, environment }) {
+  const apps = typeof prefix === "string" ? `, as for all apps that match ${prefix}*` : "";
+  return visibleName(`${route ?? "Whole app"}${environment ? ` in ${environment}` : ""}${apps}`);
+}
+
+/** Rounds nothing, because these are the numbers that somebody has typed. @param {ObjectiveStatus} goal */
+export function goalText({ objective, below_ms: belowMs }) {
+  return `${objective}% of requests succeed${belowMs ? ` in under ${belowMs} ms` : ""}`;
+}
+
+/** @param {ObjectiveStatus} status @param {Child} actions */
+export function storedBudget(status, actions) {
+  const { budget } = status;
+  const title = h("p", {}, h("b", {}, h("bdi", {}, scopeText(status))), `: ${goalText(status)}`);
+  if (budget?.remaining == null) {
+    return h("div.budget", {}, title, budget && h("p", {}, `No requests in the last ${budget.days} days.`), actions);
+  }
   const [tone, verdict] = budget.remaining < 0 ? ["bad", "Missed"] : ["good", "Met"];
   const mark = budgetMark(status, budget);
   return h(
@@ -142,5 +154,6 @@ export function storedBudget(status) {
     budgetMeter(1 - budget.remaining, tone, verdict, mark),
     h("p", {}, `${mark}${whole(budget.bad_count)} of ${whole(budget.count)} requests were bad in the last ${budget.days} days.`),
     mark && h("p", {}, BUDGET_BUCKETS_NOTE),
+    actions,
   );
 }

@@ -7,6 +7,8 @@ import { DAY, dayName, timeOfDay, timeZone } from "./format.js";
 
 /** A shorter drag is a click. */
 const DRAG_PX_MIN = 6;
+/** Leaves room for half of the last label. */
+const PADDING_RIGHT = 18;
 
 /** @param {ChartSpec} spec */
 export function chart(spec) {
@@ -122,7 +124,7 @@ class ChartElement extends HTMLElement {
       width: this.clientWidth,
       height: this.clientHeight,
       ms: 1,
-      padding: [8, 18, 0, 0],
+      padding: [8, PADDING_RIGHT, 0, 0],
       tzDate: (/** @type {number} */ ms) => uPlot.tzDate(new Date(ms), timeZone()),
       legend: { show: false },
       scales: {
@@ -161,8 +163,14 @@ class ChartElement extends HTMLElement {
       ticks.map(tick => this.spec.xTicks?.format(tick) ?? timeLabel(tick, increment));
     /** @type {(plot: uPlot, axis: number, low: number, high: number) => number[]} */
     const ySplits = (plot, _axis, low, high) => logTicks(low, high, Math.max(3, plot.height / (2.6 * em)));
-    /** Leaves out every other tick if the labels would touch. @param {uPlot} plot */
-    const xSplits = plot => this.spec.xTicks?.values.filter((_, index, all) => index % 2 === 0 || plot.width >= 5.5 * em * all.length);
+    /** Leaves out each tick whose label would touch the previous one. @param {uPlot} plot */
+    const xSplits = plot => {
+      const { xTicks, xRange } = this.spec;
+      const distance = (4.5 * em * (xRange[1] - xRange[0])) / (plot.width - yAxis.size - PADDING_RIGHT);
+      const kept = [-Infinity];
+      for (const tick of xTicks?.values ?? []) if (tick - kept[kept.length - 1] >= distance) kept.push(tick);
+      return kept.slice(1);
+    };
     const xAxis = { ...shared, size: 2.2 * em, gap: 6, space: 5.5 * em, grid: { show: false }, values: xLabels };
     const yAxis = {
       ...shared,

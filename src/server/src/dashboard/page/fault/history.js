@@ -57,11 +57,14 @@ function entriesOf(member) {
     one ? [entryAt(one.first_seen, `Version ${one.version} ${one.rollback ? "returned in a rollback" : "deployed"}`, "plain", [app])] : [],
   );
   const end = `${ENDINGS[ending ?? ""] ?? ending} (${label.toLowerCase()})`;
+  // `until` is a whole minute, but nobody can have acknowledged an incident after its closing.
+  const isLater = ending === "dismissed" && acknowledged && until && Date.parse(acknowledged.at) > Date.parse(until);
+  const ended = isLater ? acknowledged.at : until;
   return [
     ...deploys,
     entryAt(since, label, tone, [app]),
     ...(acknowledged ? [entryAt(acknowledged.at, acknowledged.by === "anybody" ? "Acknowledged" : `Acknowledged by ${acknowledged.by}`)] : []),
-    ...(until ? [entryAt(until, end, ending === "recovered" ? "good" : "plain", [app])] : []),
+    ...(ended ? [entryAt(ended, end, ending === "recovered" ? "good" : "plain", [app])] : []),
     ...notified.map(({ at, event }) => entryAt(at, `Notification queued (${NOTIFICATIONS[event] ?? event})`, "plain", [app])),
   ];
 }

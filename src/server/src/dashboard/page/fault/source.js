@@ -86,5 +86,5 @@ async function readBlamed(around, incident, members, signal) {
   const { app_id: own, cause } = sourceOf(incident, members);
   if (!cause || cause.label === "route") return undefined;
   const { name, selection } = labeledSeries(own, cause);
-  return read(name, selection);
+  return { ...(await read(name, selection)), isLabel: true };
 }

@@ -1,5 +1,6 @@
 // The two cards at the top of an incident: what broke, and why. Each has a few sentences and the one chart that shows them.
 
+import { session } from "../api.js";
 import { appAnchor, appAnchors, explanation, measurement, problemChip } from "../components/attention.js";
 import { singleChart } from "../components/charts.js";
 import { h } from "../components/dom.js";
@@ -41,16 +42,17 @@ export function causeCard({ incident, members, evidence, href, optionsFor }) {
   const source = sourceOf(incident, members);
   const { app_id: app, cause, deploy, load_detail: load } = source;
   const calling = incident.origin?.target && incident.origin_detail ? incident : farthestCaller(incident, members);
-  const detail = !incident.until && calling?.origin_detail;
+  const detail = !incident.until && !calling?.recovering_since && calling?.origin_detail;
   const caller = longestChain(incident, members).at(incident.origin?.target ? -1 : -2);
   const label = cause && cause.label !== "route" && cause;
   const labelAnchor = label && h("a", { href: href(app, "", { label: `${label.label}:${label.value}` }) }, nameText(label.value));
   const how = deploy?.rollback ? " returned in a rollback at " : " was deployed at ";
   const text = [
     h("p.lead", {}, h("b", {}, originSentence(incident, href))),
+    !incident.origin && h("p", {}, `The calls show no origin${session.key ? " among the apps that your API key may read" : ""}.`),
     incident.origin?.shared && sharingSentence(incident, members, href),
     detail && caller && h("p", {}, "Seen from ", nameText(caller), `, ${visibleName(detail)}.`),
-    load && !source.until && h("p", {}, visibleName(load)),
+    load && !source.until && !source.recovering_since && h("p", {}, visibleName(load)),
     label && h("p", {}, "Only ", nameText(label.label), " ", labelAnchor, " of ", nameText(app), " has the problem."),
     deploy && h("p", {}, "Version ", nameText(deploy.version), " of ", nameText(app), how, timeOfDay(Date.parse(deploy.first_seen)), "."),
     chainList(incident, members, href),
@@ -58,7 +60,8 @@ export function causeCard({ incident, members, evidence, href, optionsFor }) {
   // The calls of one caller may fall while the load from another one grows.
   const isOverloaded = load && !incident.origin?.target;
   const { name = "", timeline } = (isOverloaded ? { name: `all routes of ${app}`, timeline: evidence?.origin } : evidence?.blamed) ?? {};
-  const kind = isOverloaded ? "Rate" : tellingChart(timeline, source);
+  // A version that fails from its first minute has no earlier errors to compare with.
+  const kind = isOverloaded ? "Rate" : (evidence?.blamed?.isLabel && PROBLEM_CHARTS[source.problem]) || tellingChart(timeline, source);
   const isRepeated = !isOverloaded && app === incident.app_id && name === measuredSeries(incident).name;
   const chart = timeline && !isRepeated && singleChart(kind, name, timeline, optionsFor(app, timeline));
   return storyCard("Why", text, chart);
@@ -82,10 +85,10 @@ function typicalFailure(incident, timeline, failed) {
 }
 
 /** @param {Incident} incident @param {SubjectHref} href @returns {Child} */
-function originSentence({ origin, until }, href) {
-  if (!origin) return "The calls do not show an origin";
-  const start = `The origin ${until ? "was" : "is"} `;
-  return [start, origin.target ? nameText(origin.target) : appAnchor(origin.app_id, href)];
+function originSentence({ origin, cause, until }, href) {
+  const verb = until ? "was" : "is";
+  if (!origin) return cause ? [`The cause ${verb} in `, nameText(`${cause.label} ${cause.value}`)] : "The origin is not known";
+  return [`The origin ${verb} `, origin.target ? nameText(origin.target) : appAnchor(origin.app_id, href)];
 }
 
 /** @param {Incident} incident @param {Incident[]} members @param {SubjectHref} href */

@@ -1,66 +1,12 @@
 // The view of the cluster: warnings, nodes, partitions, sources, notifications, lag, disk and quarantine.
 
-import { get, getOptional, session, unless } from "../api.js";
+import { get, getOptional, unless } from "../api.js";
 import { h } from "../components/dom.js";
 import { MINUTE, bytes, compact, counted, moment, sentence, visibleName, whole } from "../components/format.js";
 import { amount, card, head, message, nameText, pageHeading, statusText, table, tile, withCode } from "../components/widgets.js";
 import { csvButton } from "../download.js";
-import { areWritesRejected, setNotice } from "../notices.js";
+import { clusterVerdict, health } from "../health.js";
 import { subjectLink } from "../state.js";
-
-/** The request goes to every node. */
-const WARNINGS_KEEP_MS = 15_000;
-/** The banner must leave room for the view. */
-const REJECTIONS_SHOWN = 2;
-
-/** The header and the view show the same list. @type {ClusterWarning[]} */
-let clusterWarnings = [];
-/** On the clock of `performance.now`. It is infinite while a request is in flight. */
-let warningsDueAt = 0;
-
-/** Loads the warnings if they are due, and returns whether it did. After any error, there are no warnings to show. */
-export async function refreshWarnings() {
-  if (performance.now() < warningsDueAt) return false;
-  warningsDueAt = Infinity;
-  const response = await get("v1/cluster/warnings", { all: "true" }).catch(() => undefined);
-  clusterWarnings = response?.warnings ?? [];
-  warningsDueAt = performance.now() + WARNINGS_KEEP_MS;
-  showRejections(clusterWarnings.filter(({ code }) => code === "senders_rejected"));
-  return true;
-}
-
-/** Lost events make every view misleading, so these warnings get a banner. @param {ClusterWarning[]} warnings */
-function showRejections(warnings) {
-  const texts = warnings.slice(0, REJECTIONS_SHOWN).map(({ node, detail }) => visibleName(`${node}: ${detail}.`));
-  if (warnings.length > texts.length) texts.push(`The Cluster view has ${counted(warnings.length - texts.length, "more warning")}.`);
-  setNotice("rejections", texts.join(" "), "warn");
-}
-
-/** Returns nothing if the API key is limited to some apps. @param {AbortSignal} signal */
-export async function fetchCluster(signal) {
-  /** @type {ClusterResponse | undefined} */
-  const cluster = await unless(403, get("v1/cluster", {}, signal));
-  cluster?.nodes.sort((one, other) => one.name.localeCompare(other.name, "en", { numeric: true }));
-  return cluster;
-}
-
-/** What is known about the cluster while this node does not respond. @type {{tone: Tone, text: string}} */
-export const NO_CONNECTION = { tone: "bad", text: "No connection" };
-
-/** @param {ClusterResponse} cluster @returns {{tone: Tone, text: string}} */
-export function healthOf({ nodes, partitions }) {
-  if (session.isUnreachable) return NO_CONNECTION;
-  const dead = nodes.filter(node => !node.alive);
-  const leaderless = partitions.filter(partition => partition.leader === null).length;
-  const behind = partitions.filter(partition => partition.replicas.length < partition.voters.length + partition.learners.length).length;
-  const down = dead.length === 1 ? `${dead[0].name} is down` : `${dead.length} of ${nodes.length} nodes are down`;
-  if (leaderless) return { tone: "bad", text: dead.length ? down : `${counted(leaderless, "partition")} without a leader` };
-  if (dead.length) return { tone: "warn", text: down };
-  if (behind) return { tone: "warn", text: `${counted(behind, "partition")} catching up` };
-  if (areWritesRejected()) return { tone: "warn", text: "Writes are rejected" };
-  if (clusterWarnings.length) return { tone: "warn", text: counted(clusterWarnings.length, "cluster warning") };
-  return { tone: "good", text: "Cluster healthy" };
-}
 
 /** @param {ClusterWarning} warning */
 function warningRemark({ node, detail }) {
@@ -94,8 +40,29 @@ function clusterTiles({ nodes, node_id, partitions, disk_used_bytes: disk, setti
   );
 }
 
-/** @param {ClusterResponse} cluster */
-function nodesCard({ nodes, node_id, partitions }) {
+/**
+ * Only a leader reports all replicas of its partition. Without one, the others are known only if every node has a replica.
+ * @param {ClusterResponse} cluster @param {ReplicaPositions | undefined} all @returns {ReplicaGroup[]} one for each partition
+ */
+function replicaGroups({ nodes, partitions, settings }, all) {
+  const isEverywhere = nodes.length <= settings.replication_factor && nodes.every(node => node.standing === "active");
+  return partitions.map(({ id, leader, replicas, voters, learners }) => {
+    const positions = all?.replicas.filter(one => one.partition === id) ?? [];
+    const implied = leader === null && isEverywhere ? nodes.map(node => node.id) : [];
+    const holders = [...replicas, ...voters, ...learners, ...positions.map(one => one.node), ...implied];
+    return { leader, replicas, holders, positions, isComplete: leader !== null || isEverywhere };
+  });
+}
+
+/** @param {ReplicaGroup[]} groups @param {NodeResponse} node */
+function replicaCount(groups, { id }) {
+  const count = groups.filter(({ holders }) => holders.includes(id)).length;
+  if (groups.every(({ holders, isComplete }) => isComplete || holders.includes(id))) return whole(count);
+  return count ? `≥ ${whole(count)}` : "–";
+}
+
+/** @param {ClusterResponse} cluster @param {ReplicaGroup[]} groups */
+function nodesCard({ nodes, node_id, partitions }, groups) {
   const heads = [
     head("Node", "name"),
     head("State", "text"),
@@ -121,21 +88,16 @@ function nodesCard({ nodes, node_id, partitions }) {
           h("td.wide", {}, node.http_addr),
           h("td.wide", {}, node.version ?? "–"),
           h("td.number", {}, whole(partitions.filter(partition => partition.leader === node.id).length)),
-          h("td.number.wide", {}, whole(partitions.filter(partition => partition.replicas.includes(node.id)).length)),
+          h("td.number.wide", {}, replicaCount(groups, node)),
         );
       }),
     ),
   );
 }
 
-/**
- * @param {Pick<PartitionResponse, "leader" | "replicas" | "voters" | "learners">} group
- * @param {NodeResponse} node
- * @param {ReplicaPosition[]} positions those of the group
- */
-function replica({ leader, replicas, voters, learners }, { id, name, alive }, positions) {
+/** @param {ReplicaGroup} group @param {NodeResponse} node */
+function replica({ leader, replicas, positions }, { id, name, alive }) {
   const position = positions.find(one => one.node === id);
-  if (!position && ![...replicas, ...voters, ...learners].includes(id)) return null;
   const offset = alive && typeof position?.applied_offset === "number" && ` at ${whole(position.applied_offset)}`;
   const chip = (/** @type {string} */ tone, /** @type {string} */ role) =>
     h(`span.chip.${tone}`, {}, h("bdi", {}, name), role && ` ${role}`, offset);
@@ -144,36 +106,37 @@ function replica({ leader, replicas, voters, learners }, { id, name, alive }, po
   return replicas.includes(id) || leader === null ? chip("plain", "") : chip("warn", "behind");
 }
 
-/** @param {Parameters<typeof replica>[0]} group @param {NodeResponse[]} nodes @param {ReplicaPosition[]} positions */
-function replicasCell(group, nodes, positions) {
-  const chips = nodes.map(node => replica(group, node, positions));
-  return h("td", {}, h("div.chips", {}, group.leader === null && h("span.chip.bad", {}, "no leader"), chips));
+/** @param {ReplicaGroup} group @param {NodeResponse[]} nodes */
+function replicasCell(group, nodes) {
+  const chips = nodes.filter(node => group.holders.includes(node.id)).map(node => replica(group, node));
+  const unknown = !group.isComplete && h("span.chip.plain", {}, "others unknown");
+  return h("td", {}, h("div.chips", {}, group.leader === null && h("span.chip.bad", {}, "no leader"), chips, unknown));
 }
 
 /** @param {NodeResponse[]} nodes @param {ReplicaPositions} all */
 function metadataRow(nodes, { metadata_leader: leader, replicas }) {
   const positions = replicas.filter(one => one.partition === null);
-  const group = { leader, replicas: nodes.map(node => node.id), voters: [], learners: [] };
+  const holders = nodes.map(node => node.id);
   return h(
     "tr",
     {},
     h("th", { scope: "row" }, "metadata"),
-    replicasCell(group, nodes, positions),
+    replicasCell({ leader, replicas: holders, holders, positions, isComplete: true }, nodes),
     h("td.number", {}, whole(Math.max(0, ...positions.map(one => one.term)))),
     [0, 1].map(() => h("td.number.wide", {}, "–")),
   );
 }
 
-/** @param {ClusterResponse} cluster @param {ReplicaPositions | undefined} all absent on an older node */
-function partitionsCard({ nodes, partitions }, all) {
+/** @param {ClusterResponse} cluster @param {ReplicaGroup[]} groups @param {ReplicaPositions | undefined} all */
+function partitionsCard({ nodes, partitions }, groups, all) {
   const heads = [head("Partition", "text"), head("Replicas", "text"), head("Term")];
   heads.push(head("Aggregation backlog", "number.wide"), head("Log size", "number.wide"));
-  const rows = partitions.map(partition =>
+  const rows = partitions.map((partition, index) =>
     h(
       "tr",
       {},
       h("th", { scope: "row" }, String(partition.id)),
-      replicasCell(partition, nodes, all?.replicas.filter(one => one.partition === partition.id) ?? []),
+      replicasCell(groups[index], nodes),
       h("td.number", {}, whole(partition.term)),
       h("td.number.wide", {}, partition.lag_events === null ? "–" : whole(partition.lag_events)),
       h("td.number.wide", {}, amount(bytes(partition.log_bytes))),
@@ -285,7 +248,7 @@ function featureStatus(isOn, feature) {
 function securityCard({ security }) {
   return card(
     "Security",
-    null,
+    security.insecure && statusText("warn", "insecure"),
     h(
       "p.remark.states",
       {},
@@ -293,7 +256,7 @@ function securityCard({ security }) {
       featureStatus(security.https, "HTTPS"),
       featureStatus(security.nodes_encrypted, "TLS between nodes"),
     ),
-    security.warnings.map(warning => h("p.remark.warn", {}, warning)),
+    security.warnings.map(warning => h("p.remark.warn", {}, withCode(warning))),
   );
 }
 
@@ -306,7 +269,6 @@ async function partitionsCsv({ partitions }) {
 /** @type {View<ClusterData>} */
 export const clusterView = {
   sources: () => ({
-    status: { key: "cluster", load: async signal => ({ cluster: await fetchCluster(signal) }) },
     positions: { key: "positions", isOptional: true, load: signal => getOptional("v1/cluster/replicas", {}, signal) },
     quarantined: { key: "quarantine", load: async signal => ({ quarantine: await unless(403, get("v1/quarantine", {}, signal)) }) },
     kafka: { key: "kafka", load: async signal => ({ statuses: await unless(403, get("v1/cluster/sources", {}, signal)) }) },
@@ -320,27 +282,28 @@ export const clusterView = {
     },
   }),
 
-  heading(_state, { status }) {
-    const cluster = status?.cluster;
-    const health = cluster && healthOf(cluster);
+  heading() {
+    const { cluster } = health;
+    const verdict = clusterVerdict();
     const download = csvButton("Download CSV", "partitions", cluster && (() => partitionsCsv(cluster)));
-    return pageHeading("Cluster", health && statusText(health.tone, health.text), download);
+    return pageHeading("Cluster", verdict && statusText(verdict.tone, verdict.text), download);
   },
 
-  content(_state, { status, positions, quarantined, kafka, notifications, uncovered }) {
-    if (!status) return null;
-    const { cluster } = status;
+  content(_state, { positions, quarantined, kafka, notifications, uncovered }) {
+    const { cluster, warnings = [], at } = health;
+    if (!at) return null;
     if (!cluster) {
       return [
         message("lock", "This API key cannot view the cluster", h("p", {}, "Sign in with a key that has read permission for all apps.")),
         h("div.stack", {}, uncovered && card("Notifications", null, uncoveredRemark(uncovered))),
       ];
     }
+    const groups = replicaGroups(cluster, positions);
     return [
       clusterTiles(cluster),
-      h("div.stack", {}, clusterWarnings.length > 0 && card("Warnings", null, clusterWarnings.map(warningRemark))),
-      nodesCard(cluster),
-      partitionsCard(cluster, positions),
+      h("div.stack", {}, warnings.length > 0 && card("Warnings", null, warnings.map(warningRemark))),
+      nodesCard(cluster, groups),
+      partitionsCard(cluster, groups, positions),
       h("div.stack", {}, notifications && notificationsCard(notifications, uncovered)),
       sourcesCard(kafka?.statuses?.sources ?? [], cluster),
       h("div.halves", {}, quarantined && quarantineCard(quarantined.quarantine), securityCard(cluster)),

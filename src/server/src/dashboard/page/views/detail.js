@@ -3,7 +3,7 @@
 import { muteMenu, muteNotices, mutesSource } from "../actions.js";
 import { callCards, callSources, routeCallsCard } from "../calls.js";
 import { attentionSection, findingList, findingsBy, measurement, noProblemNote, uncheckedNote } from "../components/attention.js";
-import { withWatched } from "../components/attention.js";
+import { findingsOf } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { h } from "../components/dom.js";
@@ -16,12 +16,12 @@ import { card, nameText, pageHeading, placeholder } from "../components/widgets.
 import { chartOptions, coverage, crumb, scaleToggle, scopeHeading, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
 import { exemplarCards, exemplarsSource } from "../exemplars.js";
+import { outlookOf } from "../health.js";
 import { hoursCard, hoursSource } from "../hours.js";
 import { findingsInView, incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { labelsSource, splitSource, versionsSource } from "../label-sources.js";
 import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
 import { linkBar, linksSource } from "../links.js";
-import { areWritesRejected } from "../notices.js";
 import { objectiveCards, objectiveOf, objectivesInView, objectivesSource } from "../objectives.js";
 import { lastMinutes } from "../present.js";
 import { attentionSource, rankingSource, seriesSource, summarySource, usualSource } from "../sources.js";
@@ -148,9 +148,9 @@ export const detailView = {
   ],
 
   content(state, { attention, totals, series, routes, hours, curves, usual, labels, versions, incidents, objectives, ...others }) {
-    const findings = findingsInView(state, withWatched(attention));
-    const [worst] = findings;
-    const list = attention && worst && [findingList(findings, attention.at, subjectLink), measurementFooter(state, worst)];
+    const findings = findingsInView(state, findingsOf(attention));
+    const rows = findings.map(finding => [findingList([finding], attention?.at ?? "", subjectLink), measurementFooter(state, finding)]);
+    const list = rows.length > 0 && rows;
     const byHour = hoursCard(state, hours, downloadName(state));
     if (totals?.latest) {
       const problem = attentionSection(uncheckedNote(attention), list);
@@ -164,8 +164,7 @@ export const detailView = {
     const rate = series && { perSecond: averageRate(series), activeMs: series.activeMs };
     const routesCsv = routes && csvButton("Download routes as CSV", `${downloadName(state)} routes`, () => rankingCsv(routes));
     const [failures, slowest] = exemplarCards(state, others);
-    const subject = state.route ? "route" : "app";
-    const verdict = list || noProblemNote(attention, { subject, isLive: !state.from, lacksEvents: areWritesRejected() });
+    const verdict = list || noProblemNote(attention, state.route ? "route" : "app", outlookOf(attention));
     return [
       attentionSection(uncheckedNote(attention), verdict),
       scopeHeading(state, selectionName(state), summary && spanOf(summary)),

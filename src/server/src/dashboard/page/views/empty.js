@@ -6,14 +6,15 @@ import { h } from "../components/dom.js";
 import { counted, iso, moment, visibleName } from "../components/format.js";
 import { icon, message, withCode } from "../components/widgets.js";
 import { rangeShowing } from "../extent.js";
-import { areWritesRejected } from "../notices.js";
+import { rejectionsText } from "../health.js";
 import { RANGES, link, rangeName } from "../state.js";
-import { importFile } from "../upload.js";
+import { importFiles } from "../upload.js";
 
 const METRICS_ONLY_NAMES = 5;
 /** Each app has its own advice, and the notices must leave room for the view. */
 const ADVICE_NOTICES_MAX = 3;
 
+const RETRY_HINT = "A unique Idempotency-Key makes the request safe to retry.";
 const ONLY_METRICS = "metrics, which Hourmark discards, but no requests. Check that traces are exported too (OTEL_TRACES_EXPORTER=otlp).";
 const ONLY_OTHER_SPANS =
   "spans, but no requests. Only server and consumer spans count: install the instrumentation of the web framework or the queue, " +
@@ -67,7 +68,11 @@ function sentNotice(tone, apps, what) {
 
 /** After a space, a name that begins with a dash would be read as a flag. @param {string} app */
 function switchCommand(app) {
-  return `hourmark otlp histograms --app${app.startsWith("-") ? "=" : " "}${shellWord(app)}`;
+  return `hourmark otlp histograms --server ${shellWord(serverAddress())} --app${app.startsWith("-") ? "=" : " "}${shellWord(app)}`;
+}
+
+function serverAddress() {
+  return serverUrl().href.replace(/\/$/, "");
 }
 
 /** Any sender can choose a name, so a pasted command must neither run a part of it nor hide one. @param {string} text */
@@ -80,7 +85,7 @@ function shellWord(text) {
 
 /** @param {{target: HTMLInputElement}} event */
 function importChosenFile({ target }) {
-  if (target.files?.length) importFile(target.files[0]);
+  importFiles([...(target.files ?? [])]);
   target.value = "";
 }
 
@@ -91,7 +96,7 @@ function dropzone() {
     icon("upload"),
     h("span", {}, h("b", {}, "Drop a file here, or ", h("u", {}, "choose one"))),
     h("span", {}, "JMeter, k6 or Gatling results, access logs, NDJSON or CSV, up to 16 MiB"),
-    h("input.spoken", { type: "file", onchange: importChosenFile }),
+    h("input.spoken", { type: "file", multiple: true, onchange: importChosenFile }),
   );
 }
 
@@ -101,19 +106,16 @@ function recipe(title, text, command) {
 }
 
 function gettingStarted() {
-  const address = serverUrl().href.replace(/\/$/, "");
-  const event = JSON.stringify({
-    app_id: "checkout",
-    timestamp: `${iso(Date.now()).slice(0, 16)}:00Z`,
-    response_time_ms: 12.75,
-    status: 200,
-  });
+  const address = serverAddress();
+  const timestamp = `${iso(Date.now()).slice(0, 16)}:00Z`;
+  const event = JSON.stringify({ app_id: "checkout", timestamp, response_time_ms: 12.75, status: 200 });
   const authorization = session.key ? ['-H "Authorization: Bearer $HOURMARK_KEY"'] : [];
-  const curl = [`curl -sS '${address}/v1/events'`, "-H 'Content-Type: application/x-ndjson'", ...authorization, `-d '${event}'`];
+  const headers = ["-H 'Content-Type: application/x-ndjson'", `-H 'Idempotency-Key: example-${timestamp}'`, ...authorization];
+  const curl = [`curl -sS '${address}/v1/events'`, ...headers, `-d '${event}'`];
   const exporter = [`export OTEL_EXPORTER_OTLP_ENDPOINT=${address} OTEL_SERVICE_NAME=checkout`];
   if (session.key) exporter.push('export OTEL_EXPORTER_OTLP_HEADERS="authorization=Bearer%20$HOURMARK_KEY"');
   const keyHint = session.key ? " First set HOURMARK_KEY to an API key that can write to the app “checkout”." : "";
-  const state = areWritesRejected()
+  const state = rejectionsText()
     ? "Senders reach the cluster, but their writes are rejected. The banner above has the cause."
     : [
         session.key && "The apps that this API key can read have no events. ",
@@ -131,7 +133,7 @@ function gettingStarted() {
       recipe("Explore a demo", "Start a cluster with a week of generated data and an incident.", "hourmark dev --demo"),
       recipe("Import a file of any size", "The format is detected automatically.", `hourmark send --server ${address} FILE`),
       recipe("Connect OpenTelemetry", `Restart an instrumented service with these variables.${keyHint}`, exporter.join("\n")),
-      recipe("Send an event over HTTP", `Post one JSON object per line.${keyHint}`, curl.join(" \\\n  ")),
+      recipe("Send an event over HTTP", `Post one JSON object per line. ${RETRY_HINT}${keyHint}`, curl.join(" \\\n  ")),
     ),
   );
 }
@@ -140,17 +142,19 @@ function gettingStarted() {
 export function emptyRange(state, { span, isComplete }) {
   if (session.isDemoLoading) return message("clock", "Loading the demo", h("p", {}, "This page opens when a week of history has arrived."));
   const showAll = h("a.button", { href: link({ app: "", route: "", search: "", env: "" }) }, "Show all apps");
+  const scope = state.label ? "for this filter " : state.route && "for this route ";
   if (!span) {
+    const showApp = h("a.button", { href: link({ route: "", label: "" }) }, "Show the whole app");
+    if (scope) return message("search", `No events ${scope}at any time`, showApp);
     if (state.app) return message("search", "App not found", h("p", {}, "This app has no events, or its data was deleted."), showAll);
     if (!state.search && state.env) return message("search", `No apps in “${visibleName(state.env)}”`, showAll);
     if (!state.search) return gettingStarted();
     return message("search", `No apps ${isComplete ? "" : "in this time range "}match “${visibleName(state.search)}”`, showAll);
   }
-  const scope = state.label ? "for this filter " : state.route && "for this route ";
   return message(
     "clock",
     `No events ${scope}in ${state.from ? "this time range" : `the last ${RANGES[rangeName(state)].words}`}`,
-    h("p", {}, `${state.app ? "The app has data" : "Data is available"} from ${moment(span.from)} to ${moment(span.to)}.`),
+    h("p", {}, `Data is available ${scope}from ${moment(span.from)} to ${moment(span.to)}.`),
     h("a.button", { href: link(rangeShowing(span)) }, "Go to the latest data"),
     !state.app && !state.search && dropzone(),
   );

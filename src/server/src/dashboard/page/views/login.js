@@ -1,6 +1,6 @@
 // Signing in: with an API key, or at the proxy in front of the node.
 
-import { storeKey, session } from "../api.js";
+import { KEY_ITEM, storeKey } from "../api.js";
 import { h } from "../components/dom.js";
 import { message } from "../components/widgets.js";
 
@@ -9,7 +9,23 @@ export function signInButton() {
   return h("button.button", { onclick: () => location.reload() }, "Sign in");
 }
 
-/** @param {string} reason why the last key was rejected @param {() => void} retry */
+/** Tells all tabs of this cluster, including this one. */
+export function signOut() {
+  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Only a window takes an origin.
+  new BroadcastChannel(KEY_ITEM).postMessage("sign out");
+}
+
+/**
+ * Forgets the API key, and reloads the page, so that nothing that the key has read or is still reading remains.
+ * @param {string} reason for the form that the new page shows
+ */
+export function endSession(reason) {
+  storeKey("");
+  history.replaceState({ signedOut: reason }, "");
+  location.reload();
+}
+
+/** @param {string} reason why the last key was rejected, or empty @param {() => void} retry */
 export function loginForm(reason, retry) {
   const submit = (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
@@ -30,7 +46,7 @@ export function loginForm(reason, retry) {
         { onsubmit: submit },
         h("label", { for: "key" }, "API key"),
         h("input.control", field),
-        h("p.rejection", { role: "alert" }, session.key && reason),
+        h("p.rejection", { role: "alert" }, reason),
         h("label.check", {}, h("input", { type: "checkbox", name: "remember" }), "Remember the key on this device"),
         h("button.button", {}, "Sign in"),
       ),

@@ -2,7 +2,7 @@
 
 import { query } from "../api.js";
 import { CALLS_KEEP_MS, callParams } from "../calls.js";
-import { findingsBy, phaseOf, uncheckedNote } from "../components/attention.js";
+import { findingsBy, findingsOf, phaseOf, uncheckedNote } from "../components/attention.js";
 import { h } from "../components/dom.js";
 import { counted, durationText, percent, shortName, throughput, visibleName, whole } from "../components/format.js";
 import { graphPicture } from "../components/graph-picture.js";
@@ -32,7 +32,7 @@ function mapHealth(edges, { attention, calls, top, at }) {
   const largest = Math.max(0, ...calls.calls.map(one => presentRate([one], calls, at)));
   return {
     origins,
-    findings: findingsBy("app_id", attention.apps),
+    findings: findingsBy("app_id", findingsOf({ ...attention, watching: [] })),
     callsOf: edge => edge.calls.flatMap(one => recent.get(`${one.caller}\n${one.target}`) ?? []),
     requestsOf: app => top.apps.filter(row => row.app_id === app),
     rateText: (parts, kind) => {
@@ -104,7 +104,8 @@ function mapBox({ id, name, kind }, edges, health, center) {
   const finding = own ?? cause;
   const tone = finding ? phaseOf(finding).tone : !isApp && isFailing(parts) ? "bad" : "plain";
   const average = parts.length > 0 && `avg ${durationText(parts.reduce((sum, part) => sum + part.sum_ms, 0) / totalCount(parts))}`;
-  const status = [own && phaseOf(own).label, errorsText(parts)].filter(Boolean).join(" · ");
+  const label = own && (own.target ? `Calls ${phaseOf(own).label.toLowerCase()}` : phaseOf(own).label);
+  const status = [label, errorsText(parts)].filter(Boolean).join(" · ");
   const content = [
     h("bdi", {}, shortName(name)),
     h("small", {}, [health.rateText(parts, isApp ? "requests" : "calls"), average].filter(Boolean).join(" · ")),

@@ -1,7 +1,7 @@
 // The view of all apps: what needs attention, their combined charts, and a row for each.
 
-import { muteNotices, mutesSource, withMutes } from "../actions.js";
-import { attentionCard, findingsBy, withWatched } from "../components/attention.js";
+import { muteNotices, mutesSource } from "../actions.js";
+import { attentionCard, findingsBy, findingsOf } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
 import { compact, spanOf, throughput, visibleName } from "../components/format.js";
@@ -10,10 +10,10 @@ import { averageRate } from "../components/timeline.js";
 import { amount, pageHeading } from "../components/widgets.js";
 import { chartOptions, coverage, scaleToggle, scopeHeading, timeControls } from "../controls.js";
 import { csvButton } from "../download.js";
+import { outlookOf } from "../health.js";
 import { incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { environmentsSource } from "../label-sources.js";
 import { environmentBar } from "../labels.js";
-import { areWritesRejected } from "../notices.js";
 import { routeMatchesCard, routeMatchesSource } from "../route-search.js";
 import { attentionSource, rankingSource, seriesSource, usualSource } from "../sources.js";
 import { link, subjectLink } from "../state.js";
@@ -48,11 +48,10 @@ export const overviewView = {
     !state.wall && withoutRequestsNotices(metricsOnly),
   ],
 
-  content(state, { attention, ranking, series, usual, incidents, matches, mutes }) {
+  content(state, { attention, ranking, series, usual, incidents, matches }) {
     const rows = state.flagged ? Infinity : FINDING_ROWS;
     const moreHref = link({ flagged: "all" });
-    const marked = state.from ? attention : withMutes(attention, mutes);
-    const problems = attentionCard(marked, { href: subjectLink, rows, moreHref, isLive: !state.from, lacksEvents: areWritesRejected() });
+    const problems = attentionCard(attention, { href: subjectLink, rows, moreHref }, outlookOf(attention));
     const routes = h("div.stack", {}, routeMatchesCard(matches));
     const past = pastIncidentsCard(state, incidents);
     if (ranking?.latest) return [routes, Boolean(attention?.apps.length) && problems, emptyRange(state, ranking.latest), past];
@@ -76,7 +75,7 @@ export const overviewView = {
       scopeHeading(state, state.search || state.env ? "These apps together" : "All apps together", ranking && spanOf(ranking.top)),
       redCharts(series?.timeline, options, asides),
       past,
-      rankingCard(state, ranking, series, findingsBy("app_id", withWatched(attention))),
+      rankingCard(state, ranking, series, findingsBy("app_id", findingsOf(attention))),
     ];
   },
 };

@@ -1,0 +1,162 @@
+"""Tests what the dashboard's buttons store and report. dashboard.py runs the tests in order, on a node that records live incidents."""
+
+import json
+import re
+
+from browsing import MINUTE, Event, click, harness, hourmark, now, skip_pause
+from dashboard_views import sign_in
+from playwright.sync_api import expect
+from support.waiting import wait_until
+
+FAILING = "mail", "cart", "search"
+
+
+def events():
+    failures = [Event(app, now() - 2 * MINUTE, 5, 500, "/me") for app in FAILING]
+    return (failures + [Event("shop", now() - MINUTE, 50, 200, "/pay", {"environment": "production"})]) * 100
+
+
+def press(scope, name):
+    scope.get_by_role("button", name=name, exact=True).click()
+
+
+def outcome(page):
+    return page.locator(".notice.action")
+
+
+def stored(url):
+    objectives = harness.get(f"{url}/v1/objectives")[1]["objectives"]
+    return {(one["route"], one.get("environment")): (one["objective"], one["below_ms"]) for one in objectives if one["app_id"]}
+
+
+def objective_fields(page):
+    return page.get_by_label("Objective in percent"), page.get_by_label("Response time limit in ms")
+
+
+def an_objective_is_stored_as_typed_or_not_at_all(page, url):
+    page.goto(f"{url}/#app=shop&tab=objectives")
+    percent, limit = objective_fields(page)
+    expect(page.locator(".tabs")).to_be_in_viewport()
+    for text in "100", "":
+        percent.fill(text)
+        limit.focus()
+        with page.expect_response(re.compile("/v1/top")):
+            skip_pause(page)
+        press(page, "Save objective")
+        expect(percent).to_be_focused()
+        expect(percent).to_have_value(text)
+    assert stored(url) == {}
+    percent.fill("99.12345")
+    limit.fill("1234.5")
+    press(page, "Save objective")
+    expect(outcome(page)).to_have_text("Saved. Whole app: 99.12345% of requests succeed in under 1234.5 ms.")
+    expect(outcome(page)).to_be_in_viewport(ratio=1)
+    assert stored(url) == {(None, None): (99.12345, 1234.5)}
+    limit.fill("")
+    press(page, "Save objective")
+    expect(outcome(page)).to_have_text("Saved. Whole app: 99.12345% of requests succeed.")
+    assert stored(url) == {(None, None): (99.12345, None)}
+    page.go_back()
+    expect(limit).to_have_value("1234.5")
+
+
+def each_objective_is_edited_and_removed_by_itself(page, url):
+    hourmark(url, "slo", "set", "shop", "--route", "/pay", "--objective", "95", "--below", "300")
+    hourmark(url, "slo", "set", "shop", "--environment", "production", "--objective", "90")
+    percent, limit = objective_fields(page)
+    cases = [("/pay", "95", "300"), ("Whole app in production", "90", ""), ("Whole app:", "99.12345", "")]
+    for scope, old_percent, old_limit in cases:
+        page.goto(f"{url}/#app=shop&tab=objectives")
+        page.reload()
+        click(page.locator(".budget", has_text=scope), "Edit")
+        expect(percent).to_have_value(old_percent)
+        expect(limit).to_have_value(old_limit)
+        percent.fill("80")
+        press(page, "Save objective")
+        expect(outcome(page)).to_contain_text(f"Saved. {scope}")
+    assert stored(url) == {("/pay", None): (80, 300), (None, "production"): (80, None), (None, None): (80, None)}
+    for left, (scope, _, _) in zip((2, 1, 0), cases, strict=True):
+        page.once("dialog", lambda dialog: dialog.accept())
+        press(page.locator(".budget", has_text=scope), "Remove")
+        expect(page.get_by_role("button", name="Remove", exact=True)).to_have_count(left)
+        assert len(stored(url)) == left
+
+
+def open_incident(page, url, app):
+    [incident] = wait_until("an incident", lambda: harness.get(f"{url}/v1/incidents?app_id={app}")[1]["incidents"])
+    page.goto(f"{url}/#app={app}")
+    row = page.get_by_role("region", name="Needs attention").get_by_role("listitem")
+    expect(row.locator(".critical")).to_have_text("Critical")
+    expect(row).to_have_count(1)
+    click(row, "Details")
+    expect(page.get_by_label("Your name")).to_be_visible()
+    return incident
+
+
+def enter_acknowledges_and_the_focus_stays_with_the_buttons(page, url):
+    open_incident(page, url, "mail")
+    page.get_by_label("Your name").fill("Ann")
+    page.keyboard.press("Enter")
+    expect(outcome(page)).to_have_text("The incident is acknowledged by Ann (no key), and stays open.")
+    expect(page.get_by_label("Your name")).to_have_count(0)
+    expect(page.locator(".actions summary").first).to_be_focused()
+    page.once("dialog", lambda dialog: dialog.accept())
+    press(page, "Close")
+    expect(outcome(page)).to_have_text("1 incident is closed.")
+    expect(page.locator(".history p")).to_contain_text(["Failing", "Acknowledged by Ann", "Closed by an operator"])
+
+
+def a_button_reports_what_somebody_else_has_done_first(page, url):
+    cases = [("cart", "close", "The incident has already ended."), ("search", "acknowledge", "The incident is acknowledged by Bob")]
+    for app, action, words in cases:
+        path = f"{url}/v1/incidents/{open_incident(page, url, app)['id']}"
+
+        def overtake(route, _request, other=f"{path}/{action}"):
+            assert page.request.post(other, headers={"Hourmark-User": "Bob"}).ok
+            route.continue_()
+
+        page.route(f"{path}/acknowledge", overtake)
+        press(page, "Acknowledge")
+        expect(outcome(page)).to_contain_text(words)
+
+
+def all_that_a_key_has_shown_ends_with_it_in_every_tab(page, url):
+    admin = hourmark(url, "key", "create", "ops", "--can", "admin").strip()
+
+    def create(arguments):
+        return hourmark(url, "key", "create", *arguments.split(), "--key", admin).strip()
+
+    everything, tenant = create("everything --can read"), create("tenant --can read --apps shop")
+    rejected = {"code": "senders_rejected", "node": "node-1", "detail": "the key payroll may not write"}
+    page.route("**/v1/cluster/warnings?*", lambda route: route.fulfill(json={"warnings": [rejected]}))
+    page.goto("about:blank")
+    page.goto(url)
+    sign_in(page, everything)
+    expect(page.get_by_role("status")).to_contain_text("payroll")
+    with page.expect_download() as download:
+        click(page, "/v1/apps")
+    assert len(json.loads(download.value.path().read_text())["apps"]) == len(FAILING) + 1
+    hourmark(url, "key", "remove", "everything", "--key", admin)
+    skip_pause(page)
+    expect(page.get_by_role("alert")).to_contain_text("The API key is invalid")
+    expect(page.get_by_text("payroll")).to_have_count(0)
+    page.get_by_label("Remember the key on this device").check()
+    sign_in(page, tenant)
+    expect(page.locator("tbody th a")).to_have_text(["shop"])
+    expect(page.get_by_role("status")).to_be_empty()
+    with page.context.new_page() as other:
+        other.goto(url)
+        expect(other.locator("tbody th a")).to_have_text(["shop"])
+        press(page, "Sign out")
+        for one in page, other:
+            expect(one.get_by_label("API key", exact=True)).to_be_visible()
+            assert one.evaluate("localStorage.getItem('hourmark-key:/') ?? sessionStorage.getItem('hourmark-key:/')") is None
+
+
+TESTS = [
+    an_objective_is_stored_as_typed_or_not_at_all,
+    each_objective_is_edited_and_removed_by_itself,
+    enter_acknowledges_and_the_focus_stays_with_the_buttons,
+    a_button_reports_what_somebody_else_has_done_first,
+    all_that_a_key_has_shown_ends_with_it_in_every_tab,
+]

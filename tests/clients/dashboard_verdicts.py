@@ -1,0 +1,163 @@
+"""Tests that the dashboard lists every open incident, and claims no more than it knows. The tests use the events of dashboard_labels.py.
+
+Only live traffic gets recorded incidents, so those are mocked.
+"""
+
+import re
+
+from browsing import MINUTE, chart, click, iso, loaded, now
+from dashboard_labels import DEPLOY, END, RANGE
+from playwright.sync_api import expect
+
+
+def incident(letter, app, **more):
+    found = {"id": letter * 16, "app_id": app, "problem": "failing", "since": iso(DEPLOY), "until": None, "route": None}
+    return {**found, "severity": "warning", "detail": f"problem {letter}", **more}
+
+
+def mock(page, incidents, listed):
+    """`listed` are the incidents that `/v1/attention` has too, which is one of each app."""
+    apps = [{name: value for name, value in one.items() if name not in ("severity", "until")} for one in listed]
+    attention = {"at": iso(END), "app_count": 9, "flagged_count": len(apps), "apps": apps}
+    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    page.route(re.compile(r"/v1/incidents\?"), lambda route: route.fulfill(json={"incidents": incidents, "truncated": False}))
+    by_id = {one["id"]: one for one in incidents}
+    page.route(re.compile(r"/v1/incidents/\w+$"), lambda route: route.fulfill(json=by_id[route.request.url[-16:]]))
+
+
+def visit(page, address):
+    page.goto("about:blank")
+    page.goto(address)
+    loaded(page)
+
+
+def problems(page):
+    return page.get_by_role("region", name="Needs attention")
+
+
+def the_second_incident_of_an_app_is_on_the_list_its_app_and_its_route(page, url):
+    origin = {"app_id": "orders", "target": None}
+    first = incident("a", "orders", route="/me", origin=origin, muted=True)
+    second = incident("b", "orders", route="/pay", origin=origin, severity="critical")
+    mock(page, [second, first], [first])
+    for view in "", "app=orders":
+        visit(page, f"{url}/#{view}")
+        expect(problems(page).locator(".evidence")).to_have_text(["Criticalproblem b on /pay", "problem a on /meMuted. "])
+    visit(page, f"{url}/#app=orders&route=/other&{RANGE}")
+    expect(page.get_by_text("No problem is detected")).to_have_count(0)
+    visit(page, f"{url}/#app=orders&route=/pay&{RANGE}")
+    click(problems(page), "Details")
+    expect(page.locator(".coverage")).to_contain_text(f"incident {second['id']}")
+
+
+def critical_incidents_come_first_and_only_they_are_red(page, url):
+    minor = [incident(letter, f"app-{letter}") for letter in "1234"]
+    recovering = incident("5", "app-5", severity="critical", recovering_since=iso(END - MINUTE))
+    critical = [incident(letter, f"app-{letter}", severity="critical", problem="slower") for letter in "67"]
+    incidents = [recovering, *minor, *critical]
+    mock(page, incidents, incidents)
+    visit(page, f"{url}/#{RANGE}")
+    rows = problems(page).get_by_role("listitem")
+    expect(rows.locator(".app")).to_have_text([f"app-{letter}" for letter in "67123"])
+    expect(rows).to_have_class(["bad", "bad", "warn", "warn", "warn"])
+    expect(rows.locator(".critical")).to_have_count(2)
+    click(page, "Show more problems")
+    expect(rows.last).to_contain_text("Recovering")
+
+
+def a_list_has_neither_later_events_nor_the_numbers_of_an_ended_symptom(page, url):
+    shared = {"origin_detail": "calls to db have 86% errors", "recovering_since": iso(END - MINUTE), "detail": "0% errors now"}
+    shared["acknowledged"] = {"by": "Ann", "at": iso(END + MINUTE)}
+    incidents = [incident(app, app, origin={"app_id": app, "target": "db", "shared": True}, **shared) for app in "ab"]
+    mock(page, incidents, incidents)
+    visit(page, f"{url}/#{RANGE}")
+    expect(problems(page).locator(".evidence")).to_have_text("several apps had trouble with ita: 0% errors now. Also affected: b")
+
+
+def the_link_of_a_notice_leads_to_its_acknowledgement(page, url):
+    notice = incident("c", "(hourmark)", problem="silent", notice="no_telemetry", detail="no app has sent events")
+    mock(page, [notice], [])
+    visit(page, f"{url}/#{RANGE}&notice={notice['id']}")
+    expect(page.get_by_role("region", name="What broke")).to_contain_text("No app has sent events.")
+    expect(page.get_by_role("button", name="Acknowledge")).to_be_visible()
+
+
+def why_names_a_known_cause_and_charts_its_symptom(page, url):
+    # The version has had its errors since before the incident, so they do not rise.
+    failing = incident("d", "orders", since=iso(END - 2 * MINUTE), cause={"label": "version", "value": "1.10"})
+    mock(page, [failing], [failing])
+    visit(page, f"{url}/#incident={failing['id']}&{RANGE}")
+    why = page.get_by_role("region", name="Why")
+    expect(why.locator(".lead")).to_have_text("The cause is in version 1.10")
+    expect(chart(why, "Errors: all routes on version 1.10")).to_be_visible()
+
+
+def the_back_button_resets_a_focused_control(page, url):
+    visit(page, f"{url}/#app=orders&{RANGE}")
+    for label, value in ("Date", "2025-03-10"), ("Compare with", "week"), ("New version", "1.9"):
+        control = page.get_by_label(label, exact=True)
+        before = control.input_value()
+        control.focus()
+        if label == "Date":
+            control.fill(value)
+        else:
+            control.select_option(value)
+        expect(page).to_have_url(re.compile(value))
+        loaded(page)
+        page.go_back()
+        expect(control).to_have_value(before)
+
+
+def the_latest_data_is_that_of_the_route(page, url):
+    events = [{"app_id": "archive", "route": "/old", "timestamp": "2025-03-10T12:00:00Z", "response_time_ms": 7}]
+    events.append({"app_id": "archive", "route": "/new", "timestamp": now() - 60 * MINUTE, "response_time_ms": 9})
+    assert page.request.post(f"{url}/v1/events", data=events).ok
+    visit(page, f"{url}/#app=archive&route=/old&range=5m")
+    click(page, "Go to the latest data")
+    expect(page.locator(".tiles")).to_contain_text("7 ms in total")
+    visit(page, f"{url}/#app=archive&route=/never")
+    expect(page.get_by_role("heading", name="No events for this route at any time")).to_be_visible()
+
+
+def an_insecure_node_says_so_in_every_view(page, url):
+    def insecure(route):
+        cluster = route.fetch().json()
+        cluster["security"] |= {"insecure": True, "warnings": ["Every host can join."]}
+        route.fulfill(json=cluster)
+
+    page.route("**/v1/cluster", insecure)
+    for view in RANGE, "view=cluster":
+        visit(page, f"{url}/#{view}")
+        expect(page.get_by_role("status")).to_contain_text("This node runs with --insecure")
+    expect(page.get_by_text("Every host can join.")).to_be_visible()
+
+
+def results_that_may_lack_quarantined_events_say_so(page, url):
+    marked = {"Content-Type": "application/json", "Hourmark-Lacks-Quarantined": "true"}
+    page.route(re.compile(r"/v1/top\?.*app_id=orders"), lambda route: route.fulfill(body=route.fetch().body(), headers=marked))
+    visit(page, f"{url}/#app=orders&{RANGE}")
+    expect(page.get_by_role("status")).to_contain_text("These results may lack quarantined events.")
+    page.goto(f"{url}/#app=archive&{RANGE}")
+    expect(page.get_by_role("status")).to_be_empty()
+
+
+def a_node_without_an_admin_key_says_how_to_create_one(page, url):
+    problem = {"code": "admin_key_required", "detail": "run `hourmark key create` on a node"}
+    page.route("**/v1/**", lambda route: route.fulfill(status=403, json=problem))
+    for view in "", "view=cluster":
+        visit(page, f"{url}/#{view}")
+        expect(page.locator(".message")).to_have_text("This cluster has no admin key yetRun hourmark key create on a node.")
+
+
+TESTS = [
+    the_second_incident_of_an_app_is_on_the_list_its_app_and_its_route,
+    critical_incidents_come_first_and_only_they_are_red,
+    a_list_has_neither_later_events_nor_the_numbers_of_an_ended_symptom,
+    the_link_of_a_notice_leads_to_its_acknowledgement,
+    why_names_a_known_cause_and_charts_its_symptom,
+    the_back_button_resets_a_focused_control,
+    the_latest_data_is_that_of_the_route,
+    an_insecure_node_says_so_in_every_view,
+    results_that_may_lack_quarantined_events_say_so,
+    a_node_without_an_admin_key_says_how_to_create_one,
+]
