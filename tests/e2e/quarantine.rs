@@ -72,7 +72,7 @@ impl BuggyNode {
     fn send(&self, sequence: &str, events: &[(&str, &str, &str)]) {
         let line = |(app, route, version): &(&str, &str, &str)| {
             let time = "2026-01-01T12:00:00Z";
-            json!({"app_id": app, "timestamp": time, "response_time_ms": 20, "route": route, "version": version, "status": 200})
+            json!({"app_id": app, "timestamp": time, "response_time_ms": 20, "route": route, "labels": {"version": version}, "status": 200})
                 .to_string() + "\n"
         };
         let headers =
@@ -148,7 +148,7 @@ fn results_say_that_they_lack_quarantined_events_until_these_are_replayed_once()
 fn every_interface_shows_the_mark(node: &BuggyNode) {
     let is_marked = |answer: &Answer| answer.header("hourmark-lacks-quarantined") == Some("true");
     assert!(is_marked(&node.get("/v1/apps/shop/hours/2026-01-01T12")));
-    for path in ["summary?format=csv", "summary?consistency=local", "labels?", "exemplars?", "deploys?", "export?"] {
+    for path in ["summary?consistency=local", "labels?", "exemplars?", "deploys?", "export?"] {
         for (app, expected) in [("shop", true), ("mail", false)] {
             let answer = node.get(&format!("/v1/{path}&app_id={app}&{DAY}"));
             assert_eq!((answer.status, is_marked(&answer)), (200, expected), "{path} {app}");
@@ -159,7 +159,7 @@ fn every_interface_shows_the_mark(node: &BuggyNode) {
     assert_eq!((missing.status, &missing.body["lacks_quarantined"]), (404, &json!(true)));
     assert!(node.run(3, "query new --date 2026-01-01").contains(WARNING));
 
-    let promql = node.get("/api/v1/query?query=hourmark_responses&time=2026-01-01T13:00:00Z").body;
+    let promql = node.get("/api/v1/query?query=hourmark_responses&time=2026-01-01T12:30:00Z").body;
     assert!(promql["warnings"].to_string().contains(WARNING), "{promql}");
     let arguments = json!({"app": "shop", "from": "2026-01-01", "to": "2026-01-02"});
     let call = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "statistics", "arguments": arguments}});

@@ -76,7 +76,7 @@ async fn the_mark_changes_the_tag_of_a_result() {
 async fn a_key_does_not_learn_that_other_apps_are_affected() {
     let routes = fake(false).router();
     for (app, expected) in [("mail", false), ("shop", true)] {
-        for path in ["/v1/top?last=2h", "/v1/apps", "/v1/export"] {
+        for path in ["/v1/top?last=2h&format=csv", "/v1/apps", "/v1/export"] {
             let hash = cluster::SecretHash::of(b"reader");
             let apps = Scope::parse(&[app.to_owned()]).unwrap();
             let key = Key { hash, rights: [].into(), apps, created_ms: 0, expires_ms: None, quota: Quota::default() };
