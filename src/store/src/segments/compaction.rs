@@ -103,14 +103,20 @@ impl PartitionState {
     async fn merge(&self, (bucket, inputs): Job) -> Result<(), Error> {
         let (shared, tasks) = (&self.shared, &self.shared.environment.tasks);
         let bytes: u64 = inputs.iter().map(|input| input.segment.bytes()).sum();
-        // Leave the last free space to the log, which needs it more than a merge does.
-        if self.free_bytes().await? < 2 * bytes {
-            return Err(Error::Rows(io::ErrorKind::StorageFull.into()));
-        }
+        // A file whose data is all erased needs no space, and must be freed even on a disk that has no room for a copy of it.
+        let may_be_empty = inputs.iter().any(|input| !input.tombstones.is_empty());
+        let mut has_room = false;
         let mut merge = MergeToFile::new(&shared.files, bucket, &inputs, &shared.sketch);
         loop {
             if shared.lock().condition != Condition::Sound {
                 return Err(Error::Closed);
+            }
+            if !has_room && (!may_be_empty || merge.has_written()) {
+                // Leave the last free space to the log, which needs it more than a merge does.
+                has_room = self.free_bytes().await? >= 2 * bytes;
+                if !has_room {
+                    return Err(Error::Rows(io::ErrorKind::StorageFull.into()));
+                }
             }
             let step = move || merge.step().map(|has_read| (merge, has_read));
             let has_read;

@@ -379,6 +379,11 @@ impl SegmentWriter {
         self.pages.push(key, chunk);
     }
 
+    /// Returns whether a page has been written to the disk.
+    pub fn has_written(&self) -> bool {
+        self.file.is_some()
+    }
+
     /// Writes the pages that are full, to free their memory.
     pub fn write_full(&mut self) -> io::Result<()> {
         let pages = self.pages.take_full();

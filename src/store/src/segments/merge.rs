@@ -70,6 +70,11 @@ impl Merge {
 }
 
 impl MergeToFile {
+    /// Returns whether the result has begun to take disk space.
+    pub fn has_written(&self) -> bool {
+        self.writer.has_written()
+    }
+
     /// Begins to merge these segments.
     pub fn new(files: &Files, bucket: Bucket, inputs: &[Listed], sketch: &SketchConfig) -> MergeToFile {
         MergeToFile { merge: Merge::new(bucket, inputs, sketch), writer: files.writer(bucket) }

@@ -116,6 +116,22 @@ async fn a_full_disk_postpones_flushes_and_compactions() {
 }
 
 #[tokio::test]
+async fn files_whose_data_is_all_erased_need_no_room_for_a_copy() {
+    let mut world = World::new();
+    world.checkpoint(None, &some_events(0), NO_LIMITS);
+    world.replicas[1].state.flush().await.unwrap();
+    world.checkpoint(Some(Selection::Prefix(String::new(), hour(0)..hour(2))), &[], NO_LIMITS);
+    let replica = &world.replicas[1];
+    replica.state.flush().await.unwrap();
+    let before = listed_files(replica);
+    replica.disk.set_full(true);
+    // The flush of the shorter list still fails, because this disk has no byte left.
+    assert!(replica.state.sweep().await.is_err());
+    assert!(listed_files(replica) < before, "{before} files are still listed");
+    world.compare_all(replica).await;
+}
+
+#[tokio::test]
 async fn an_erasure_or_an_expiry_during_a_merge_applies_to_its_result() {
     for (erased, first_hour) in [(erasure(), Hour(0)), (None, hour(2))] {
         let mut world = World::new();
