@@ -62,8 +62,6 @@ pub struct Peer {
     pub address: String,
     /// Whether it is on this machine.
     pub is_local: bool,
-    /// Whether it is on this machine.
-    pub is_local: bool,
     /// Whether it uses TLS.
     pub is_encrypted: bool,
 }
