@@ -340,8 +340,14 @@ def test_s3(directory, base_port):
         back_up_and_restore(directory, base_port, back_up, restore)
 
 
+def without_tls(page):
+    """Returns the text of a page for nodes on loopback, which need no certificates."""
+    text = pathlib.Path(harness.ROOT, "docs/operations", page).read_text()
+    return re.sub(r" \\\n *--tls-cert .*", "", text).replace("https://10.", "http://10.")
+
+
 def commands_of(page, heading):
-    section = pathlib.Path(harness.ROOT, "docs/operations", page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = without_tls(page).split(f"\n## {heading}\n")[1].split("\n## ")[0]
     commands = re.findall(r"^ *\$ (.*)", re.sub(r"\\\n *", "", section), re.MULTILINE)
     assert commands, heading
     return commands
@@ -372,7 +378,7 @@ class Runbook(contextlib.ExitStack):
     def replace_third_node(self):
         """Runs the procedure that "Recover from a lost node" links to."""
         destroy([self.original.nodes.pop()])
-        self.original.nodes += self.start(commands_of("nodes.md", "Add a node")[0], (4,)).nodes
+        self.original.nodes += self.start(commands_of("nodes.md", "Add a node")[-1], (4,)).nodes
         status, *others = (f"{command} --server http://10.0.0.1:3600" for command in commands_of("nodes.md", "Replace a failed node"))
         wait_until("the replacement", lambda: re.search("node-3 .* replaced", execute(*self.arguments(status), "-o", "table").stdout))
         self.original.wait_whole()

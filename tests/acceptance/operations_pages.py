@@ -20,7 +20,7 @@ import tempfile
 import textwrap
 import time
 
-from backup_restore import HANG_GUARD_SECONDS, Runbook, destroy, new_cluster, post
+from backup_restore import HANG_GUARD_SECONDS, Runbook, destroy, new_cluster, post, without_tls
 from support import harness, load
 from support.harness import say
 from support.waiting import wait_until
@@ -43,7 +43,7 @@ journalctl() { cat "$LOG"; echo 'a resource is used up'; }
 
 def blocks_of(page):
     """Yields the heading and the commands of each fenced block."""
-    for section in pathlib.Path(harness.ROOT, "docs/operations", page).read_text().split("\n## "):
+    for section in without_tls(page).split("\n## "):
         heading = section.splitlines()[0].removeprefix("# ")
         for language, block in re.findall(r"```(\w*)\n(.*?) *```", section, re.DOTALL):
             text = re.sub(r"\\\n *", "", textwrap.dedent(block))

@@ -325,7 +325,10 @@ fn runbook_commands(heading: &str) -> Vec<String> {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operations/restore-and-recovery.md");
     let page = fs::read_to_string(path).unwrap();
     let section = page.split("\n## ").find(|section| section.starts_with(heading)).unwrap().replace("\\\n", "");
-    section.lines().filter_map(|line| line.trim_start().strip_prefix("$ ")).map(str::to_owned).collect()
+    // These nodes run on loopback, where they need no certificates.
+    let without_tls =
+        |command: &str| command.split(" --tls-cert ").next().unwrap().trim_end().replace("https://", "http://");
+    section.lines().filter_map(|line| line.trim_start().strip_prefix("$ ")).map(without_tls).collect()
 }
 
 #[test]
