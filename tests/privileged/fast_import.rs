@@ -1,10 +1,9 @@
 //! An import that is faster than the flushes, and larger than the disk.
 
-use crate::small_disk::on_small_disk;
+use crate::small_disk::{bytes_in, on_small_disk};
 use crate::support::{Node, eventually};
 use serde_json::Value;
 use std::ops::Range;
-use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
@@ -23,10 +22,6 @@ fn line(app: &str, time_ms: u64, number: u64) -> String {
 
 fn new_apps(numbers: Range<u64>, time_ms: u64) -> String {
     numbers.map(|number| line(&format!("new-{number:0>200}"), time_ms, number)).collect()
-}
-
-fn bytes_in(directory: &Path) -> u64 {
-    directory.read_dir().unwrap().filter_map(|entry| entry.ok()?.metadata().ok()).map(|file| file.len()).sum()
 }
 
 fn wait_for_flush(node: &Node) {
@@ -98,7 +93,7 @@ fn a_fast_import_stops_while_data_can_still_be_flushed_and_deleted() {
 
 #[test]
 fn a_request_that_cannot_fit_costs_no_retained_events() {
-    on_small_disk("fast_import::a_request_that_cannot_fit_costs_no_retained_events", "260m", |disk| {
+    on_small_disk("fast_import::a_request_that_cannot_fit_costs_no_retained_events", "230m", |disk| {
         let mut node = Node::new(disk, "n1", None, &["--partitions", "1", "--write-out-interval", "1s"]);
         node.start();
         node.wait_for_breakdowns();
@@ -109,7 +104,7 @@ fn a_request_that_cannot_fit_costs_no_retained_events() {
             (node.query("/v1/events/retention")["bytes"].as_u64() > Some(0)).then_some(())
         });
 
-        let large = new_apps(0..20_000, now_ms);
+        let large = new_apps(0..8_800, now_ms);
         eventually("the warning", || {
             // With an identity, a request is one entry.
             let identity = [("hourmark-producer", "large"), ("hourmark-sequence", "0")];

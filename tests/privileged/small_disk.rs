@@ -37,6 +37,11 @@ pub fn in_namespace(test: &str, flags: &[&str], setup: &str, body: impl FnOnce(&
     assert!(output.status.success() && stdout.contains(" 1 passed"), "{stdout}{stderr}");
 }
 
+/// Returns the size of the files in a directory.
+pub fn bytes_in(directory: &Path) -> u64 {
+    directory.read_dir().unwrap().filter_map(|entry| entry.ok()?.metadata().ok()).map(|file| file.len()).sum()
+}
+
 /// Writes to a new file until the disk is full.
 pub fn fill(path: &Path) -> File {
     let mut file = File::create(path).unwrap();
