@@ -138,6 +138,13 @@ def loaded(page: Page) -> None:
     page.locator("main[aria-busy=false]").wait_for()
 
 
+def mock_problems(page: Page, attention: dict[str, Any], incidents: Iterable[dict[str, Any]] = ()) -> None:
+    """Replaces both sources of the list of problems, because the node may record incidents for a test's events at any time."""
+    listed = {"incidents": list(incidents), "truncated": False}
+    page.route("**/v1/attention?*", lambda route: route.fulfill(json=attention))
+    page.route("**/v1/incidents?*", lambda route: route.fulfill(json=listed))
+
+
 def skip_pause(page: Page) -> None:
     """Makes the page refresh immediately, as when its tab becomes visible."""
     page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")

@@ -4,7 +4,7 @@ import re
 import shlex
 import subprocess
 
-from browsing import HOUR, MINUTE, Event, cells, chart, harness, hourmark, iso, loaded, now, send, tile
+from browsing import HOUR, MINUTE, Event, cells, chart, harness, hourmark, iso, loaded, mock_problems, now, send, tile
 from dashboard_labels import table
 from playwright.sync_api import expect
 
@@ -93,7 +93,7 @@ def an_incident_says_that_it_is_from_buckets(page, url):
     incident = {"id": "a" * 16, "app_id": "metered", "problem": "slower", "since": iso(START), "until": None, "route": None}
     incident |= {"detail": "p95 40 ms, usually 20 ms", "from_buckets": True}
     attention = {"at": iso(END), "app_count": 2, "flagged_count": 1, "apps": [incident]}
-    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    mock_problems(page, attention)
     page.route(re.compile("/v1/incidents/a"), lambda route: route.fulfill(json=incident))
     open_page(page, f"{url}/#{RANGE}")
     expect(page.locator(".findings .tag")).to_have_text("from buckets")

@@ -3,7 +3,7 @@
 import re
 from urllib.parse import quote, urlencode
 
-from browsing import DAY, MINUTE, Event, cells, chart, click, hourmark, iso, loaded, send, tile
+from browsing import DAY, MINUTE, Event, cells, chart, click, hourmark, iso, loaded, mock_problems, send, tile
 from dashboard_incidents import link_state
 from dashboard_labels import DEPLOY, END, ODD_POD, RANGE, START, table
 from playwright.sync_api import expect
@@ -40,8 +40,7 @@ def a_fault_is_one_row_and_has_its_own_view(page, url):
     first = {**shared, "id": "a" * 16, "app_id": "orders", "deploy": {"version": "1.10", "first_seen": iso(DEPLOY)}}
     incidents = [first, {**shared, "id": "b" * 16, "app_id": "web", "via": ["cart"]}]
     attention = {"at": iso(END), "app_count": 3, "flagged_count": 2, "apps": incidents}
-    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
-    page.route(re.compile(r"/v1/incidents\?"), lambda route: route.fulfill(json={"incidents": incidents, "truncated": False}))
+    mock_problems(page, attention, incidents)
     page.route(re.compile("/v1/incidents/a"), lambda route: route.fulfill(json=first))
     page.goto(f"{url}/#{RANGE}")
     page.reload()
@@ -89,7 +88,7 @@ def a_shared_database_is_one_row_under_its_own_name(page, url):
     apps = [finding("orders", "orders", "<b>db"), finding("stock", "stock", "<b>db"), finding("web", "stock", "<b>db")]
     apps += [finding("cart", "cart", "redis"), finding("login", "login", "redis"), finding("mail", "mail", None, load_detail=load)]
     attention = {"at": iso(END), "app_count": 6, "flagged_count": 6, "apps": apps}
-    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    mock_problems(page, attention)
     page.goto(f"{url}/#{RANGE}")
     page.reload()
     expect(page.locator(".findings .app")).to_have_text(["<b>db", "redis", "mail"])
@@ -111,7 +110,7 @@ def a_headline_says_what_it_covers_and_leads_to_the_same_number(page, url):
     finding = {"app_id": "orders", "problem": "failing", "since": iso(DEPLOY), "route": "/pay", "of_route": True, "detail": "50% errors"}
     finding["cause"] = {"label": "instance", "value": ODD_POD}
     attention = {"at": iso(END), "app_count": 1, "flagged_count": 1, "apps": [finding]}
-    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    mock_problems(page, attention)
     page.goto(f"{url}/#app=orders&{RANGE}")
     page.reload()
     expect(page.get_by_text("Measured on /pay, with every instance, over the last 5 minutes at most.")).to_be_visible()
@@ -126,7 +125,7 @@ def a_headline_about_one_instance_leads_to_the_number_of_that_instance(page, url
     finding = {"app_id": "orders", "problem": "failing", "since": iso(DEPLOY), "route": "/pay", "of_route": True, "detail": detail}
     finding |= {"cause": {"label": "instance", "value": ODD_POD}, "contrast": {"share": 0.5, "others_share": 0}}
     attention = {"at": iso(END), "app_count": 1, "flagged_count": 1, "apps": [finding]}
-    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    mock_problems(page, attention)
     page.goto(f"{url}/#app=orders&{RANGE}")
     page.reload()
     expect(page.locator(".findings .evidence")).to_have_text(f"{detail} · instance {ODD_POD} on /pay")
@@ -226,7 +225,7 @@ def the_map_shows_the_last_minutes_and_the_origin(page, url):
     finding = {"app_id": "shop", "problem": "failing", "since": iso(end - 3 * MINUTE)}
     finding["origin"] = {"app_id": "shop", "target": "redis baskets"}
     calling = {"app_id": "stock", "problem": "failing", "since": finding["since"], "target": "redis baskets"}
-    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json={"at": iso(end), "apps": [finding, calling]}))
+    mock_problems(page, {"at": iso(end), "apps": [finding, calling]})
     size = page.viewport_size
     page.set_viewport_size({"width": 390, "height": 844})
     page.goto(f"{url}/#view=map&tz=UTC&from={iso(end - 20 * MINUTE)}&to={iso(end)}")
@@ -301,7 +300,7 @@ def unchecked_apps_are_named(page, url):
     warning = {"detail": "app <b>import</b> cannot be checked"}
     attention = {"at": iso(END), "app_count": 3, "flagged_count": 0, "apps": [], "unchecked": warning}
     health = {"open_incidents": 0, "receivers": 1, "failing": [], "muted": False, "detection": [warning]}
-    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    mock_problems(page, attention)
     page.route("**/v1/notifications", lambda route: route.fulfill(json=health))
     for view in (RANGE, f"app=orders&{RANGE}", "view=cluster"):
         page.goto(f"{url}/#{view}")

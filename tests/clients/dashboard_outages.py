@@ -6,7 +6,7 @@ import signal
 import time
 from pathlib import Path
 
-from browsing import Event, click, harness, iso, names, now, send, skip_pause, tile
+from browsing import Event, click, harness, iso, mock_problems, names, now, send, skip_pause, tile
 from playwright.sync_api import expect
 from proxy import eventually, is_listening, running
 
@@ -96,7 +96,7 @@ def expect_no_verdict_without_a_majority(page, url):
     expect(page.get_by_role("status")).to_have_text("2 of 3 nodes are down: new events are not accepted.")
     # The node returns an empty list only after minutes, when it no longer expects the apps' events.
     attention = {"at": iso(now()), "app_count": 2, "flagged_count": 0, "apps": []}
-    page.route("**/v1/attention?*", lambda route: route.fulfill(json=attention))
+    mock_problems(page, attention)
     for view in "app=cart", "range=6h":
         page.goto(f"{url}/#{view}")
         expect(page.locator(".scope")).to_contain_text("All routes" if view == "app=cart" else "All apps")

@@ -5,7 +5,7 @@ Only live traffic gets recorded incidents, so those are mocked.
 
 import re
 
-from browsing import MINUTE, chart, click, iso, loaded, now
+from browsing import MINUTE, chart, click, iso, loaded, mock_problems, now
 from dashboard_labels import DEPLOY, END, RANGE
 from playwright.sync_api import expect
 
@@ -19,8 +19,7 @@ def mock(page, incidents, listed):
     """`listed` are the incidents that `/v1/attention` has too, which is one of each app."""
     apps = [{name: value for name, value in one.items() if name not in ("severity", "until")} for one in listed]
     attention = {"at": iso(END), "app_count": 9, "flagged_count": len(apps), "apps": apps}
-    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
-    page.route(re.compile(r"/v1/incidents\?"), lambda route: route.fulfill(json={"incidents": incidents, "truncated": False}))
+    mock_problems(page, attention, incidents)
     by_id = {one["id"]: one for one in incidents}
     page.route(re.compile(r"/v1/incidents/\w+$"), lambda route: route.fulfill(json=by_id[route.request.url[-16:]]))
 
@@ -48,6 +47,9 @@ def the_second_incident_of_an_app_is_on_the_list_its_app_and_its_route(page, url
     visit(page, f"{url}/#app=orders&route=/pay&{RANGE}")
     click(problems(page), "Details")
     expect(page.locator(".coverage")).to_contain_text(f"incident {second['id']}")
+    page.route("**/v1/incidents?*", lambda route: route.fulfill(status=503, json={"code": "unavailable"}))
+    visit(page, f"{url}/#app=orders&route=/pay&{RANGE}")
+    expect(problems(page)).to_have_text("The incidents cannot be loaded, so only the worst problem of each app is listed.")
 
 
 def critical_incidents_come_first_and_only_they_are_red(page, url):

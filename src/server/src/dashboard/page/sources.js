@@ -24,6 +24,7 @@ const FEW_APPS = 200;
 const BURST_QUERIES_MAX = 4;
 /** The most bursts that the rate of a page measures, with a query each. */
 const SERIES_BURSTS_MAX = 12;
+const INCIDENTS_MISSING = "the incidents cannot be loaded, so only the worst problem of each app is listed";
 
 /** Settles when the latest query for the attention list has ended. @type {Promise<unknown>} */
 let attentionLoaded = Promise.resolve();
@@ -431,7 +432,8 @@ export function attentionSource(state) {
       const [attention, list] = await loaded;
       const open = list?.incidents.filter(({ until }) => !until || Date.parse(until) > end) ?? [];
       const findings = withIncidents(attention.apps, open).map(finding => (at ? asOf(finding, end) : finding));
-      return { ...attention, isPast: Boolean(at), apps: findings.map(withoutEndedDetails) };
+      const unchecked = attention.unchecked ?? (findings.length && !list ? { detail: INCIDENTS_MISSING } : undefined);
+      return { ...attention, isPast: Boolean(at), apps: findings.map(withoutEndedDetails), unchecked };
     },
   };
 }
@@ -441,7 +443,10 @@ function withIncidents(findings, incidents) {
   const others = new Set(incidents);
   const completed = findings.map(finding => {
     const { id, app_id: app, problem, route } = finding;
-    const own = incidents.find(one => (id ? one.id === id : one.app_id === app && one.problem === problem && one.route === route));
+    // A finding has no ID until its incident is recorded, which may since have found the route, or spread beyond it.
+    const isAlike = (/** @type {Incident} */ one) =>
+      one.app_id === app && one.problem === problem && (one.route ?? route) === (route ?? one.route);
+    const own = incidents.find(one => (id ? one.id === id : isAlike(one)));
     if (!own) return finding;
     others.delete(own);
     return { ...finding, id: own.id, severity: own.severity, muted: own.muted };
