@@ -240,7 +240,7 @@ impl EventLog for FakeLog {
     }
 
     fn annotation_policy(&self) -> AnnotationPolicy {
-        AnnotationPolicy::Nothing
+        AnnotationPolicy::TraceIds
     }
 
     fn retains_events(&self) -> bool {
