@@ -36,6 +36,11 @@ pub struct ClusterResponse {
     #[serde(default)]
     #[schema(required)]
     pub security: SecurityResponse,
+    /// A label for the dashboard: the first line of `notice.txt` in the responding node's data directory. Absent if there is no such
+    /// file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub notice: Option<String>,
 }
 
 /// The security status of a node.
@@ -201,6 +206,10 @@ pub struct DigestResponse {
     pub node_id: u64,
     /// One digest per open replica, sorted by partition.
     pub partitions: Vec<Digest>,
+    /// The check of the replicas' files. Present only if the request has `check`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub check: Option<FileCheck>,
 }
 
 /// A check in which a node reads the files of all its replicas.
@@ -219,17 +228,6 @@ pub struct ReplicaCheck {
     pub partition: u16,
     /// Why the replica is not known to be whole; null if it is whole.
     pub problem: Option<String>,
-}
-
-/// The response of `/v1/digest`. [`DigestResponse`] cannot gain a field, because programs may construct it.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct CheckedDigests {
-    /// The released fields.
-    #[serde(flatten)]
-    pub digests: DigestResponse,
-    /// Absent if the request did not ask for a check, or if the node is too old for one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub check: Option<FileCheck>,
 }
 
 /// The digest of a replica, and counts of the events in its log: `events` = `counted` + `duplicate` + `quarantined` +

@@ -75,18 +75,12 @@ pub struct EraseResponse {
     /// The nodes that have not confirmed the erasure. Until these nodes catch up, their `local` queries without `after`
     /// may return erased data.
     pub pending_nodes: Vec<u64>,
-}
-
-/// The response of the routes that erase. [`EraseResponse`] cannot gain a field, because programs may construct it.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Erasure {
-    /// The released fields.
-    #[serde(flatten)]
-    pub rollups: EraseResponse,
-    /// The number of incidents that name the erased data.
-    #[serde(default)]
-    pub incidents: u64,
-    /// What else a dry run has found.
+    /// The number of incidents that name the data, and are erased with it. Absent when settings are changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub incidents: Option<u64>,
+    /// What else would be erased. Present only in the dry run of an erasure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub details: Option<ErasedDetails>,
 }

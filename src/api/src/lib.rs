@@ -8,6 +8,7 @@ mod admin;
 mod bad_records;
 mod command_error;
 mod erasures;
+mod error_cause;
 mod histograms;
 mod incidents;
 mod otlp;
@@ -20,17 +21,18 @@ mod templates;
 mod warnings;
 
 pub use access::{
-    AuditEntry, AuditResponse, JoinTokenRequest, JoinTokenResponse, KeyChange, KeyList, KeyRequest, KeyResponse,
-    KeysResponse, Permission, TokensRevoked,
+    AuditEntry, AuditResponse, JoinTokenRequest, JoinTokenResponse, KeyChange, KeyRequest, KeyResponse, KeysResponse,
+    TokensRevoked,
 };
 pub use admin::{
-    CheckedDigests, ClusterResponse, Digest, DigestResponse, FileCheck, LACKS_QUARANTINED, LACKS_QUARANTINED_HEADER,
-    NodeChange, NodeResponse, NodeState, PartitionResponse, QuarantineResponse, QuarantinedEntry, ReleasedEntry,
-    ReplicaCheck, SecurityResponse, SettingsResponse,
+    ClusterResponse, Digest, DigestResponse, FileCheck, LACKS_QUARANTINED, LACKS_QUARANTINED_HEADER, NodeChange,
+    NodeResponse, NodeState, PartitionResponse, QuarantineResponse, QuarantinedEntry, ReleasedEntry, ReplicaCheck,
+    SecurityResponse, SettingsResponse,
 };
 pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use command_error::CommandError;
-pub use erasures::{AppRange, EraseRequest, EraseResponse, Erasure, FOREVER, RANGES_MAX, parse_retention};
+pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX, parse_retention};
+pub use error_cause::ErrorCause;
 pub use histograms::{HistogramPeriodView, HistogramSender, HistogramSwitch};
 pub use incidents::{
     AlertingRequest, AlertingResponse, AppBudget, CreatedReceiver, DetectionWarning, Difference, ErrorBudget,
@@ -42,7 +44,7 @@ pub use otlp::{MetricsOnlyResponse, OtlpChange, OtlpResponse, SpanPatterns};
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};
 pub use replicas::{ReplicaPosition, ReplicaPositions};
 pub use replication::{Replication, ZoneStatus};
-pub use settings::{AllSettings, AllSettingsUpdate, ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};
+pub use settings::{OFF, Settings, SettingsChange};
 pub use sources::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
     SourceStatuses, SourcesResponse,

@@ -12,8 +12,7 @@ pub const OFF: &str = "off";
 /// The settings that can change while a cluster runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = Settings)]
-pub struct AllSettings {
+pub struct Settings {
     /// How long an hour is kept after it ends: a whole number of hours or days, or `forever`.
     #[schema(example = "400d")]
     pub retention: String,
@@ -87,74 +86,6 @@ pub struct AllSettings {
 }
 
 /// The new settings, and the data that expired because of them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = SettingsChange)]
-pub struct AllSettingsUpdate {
-    /// The new settings.
-    pub settings: AllSettings,
-    /// The data that the new settings erased, or would erase in a dry run.
-    pub expired: EraseResponse,
-}
-
-/// `AllSettings` without the settings for labels. Released programs construct it, so it cannot gain fields.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = Settings)]
-pub struct ChangeableSettings {
-    /// How long an hour is kept after it ends: a whole number of hours or days, or `forever`.
-    #[schema(example = "400d")]
-    pub retention: String,
-    /// The retention for apps whose names start with a prefix. If several prefixes match, the longest one wins.
-    /// It is required even if it is empty, so that a request cannot delete these rules by accident.
-    #[schema(example = json!({"staging-": "7d"}))]
-    pub retention_by_prefix: BTreeMap<String, String>,
-    /// The time resolution. With `15m`, hours that get their first event after the change also have 15-minute windows.
-    /// If a request omits this field, the resolution stays unchanged.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub window: Option<Window>,
-    /// How long an hour keeps its minutes after it ends: a whole number of hours or days up to `31d`, or `off`. The
-    /// default is `8d`. If a request omits this field, the value stays unchanged.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false, example = "8d")]
-    pub minute_retention: Option<String>,
-    /// The disk space that minutes may use on each node. When they exceed it, the oldest minutes are deleted, but never
-    /// those of a partition's newest two hours. The default is `2GiB`.
-    /// If a request omits this field, the value stays unchanged.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false, example = "2GiB")]
-    pub minute_disk_max: Option<String>,
-    /// The number of times that the settings have changed. A request with an outdated revision is rejected.
-    pub revision: Option<u64>,
-}
-
-/// `AllSettingsUpdate` without the settings for labels.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = SettingsChange)]
-pub struct SettingsUpdate {
-    /// The new settings.
-    pub settings: ChangeableSettings,
-    /// The data that the new settings erased, or would erase in a dry run.
-    pub expired: EraseResponse,
-}
-
-/// [`ChangeableSettings`] without the settings for minutes. Released programs construct it, so it cannot gain fields.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Settings {
-    /// See [`ChangeableSettings::retention`].
-    pub retention: String,
-    /// See [`ChangeableSettings::retention_by_prefix`].
-    pub retention_by_prefix: BTreeMap<String, String>,
-    /// See [`ChangeableSettings::window`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub window: Option<Window>,
-    /// See [`ChangeableSettings::revision`].
-    pub revision: Option<u64>,
-}
-
-/// [`SettingsUpdate`] without the settings for minutes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SettingsChange {
     /// The new settings.

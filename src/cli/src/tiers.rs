@@ -1,6 +1,6 @@
 //! Which environments page: the flag `settings --environment`, and their list in `status`.
 
-use hourmark_api::AllSettings;
+use hourmark_api::Settings;
 use hourmark_client::{Client, Error};
 use hourmark_model::domain::{Environments, Tier};
 use serde::Serialize;
@@ -51,7 +51,7 @@ impl Rule {
 
 /// Returns the environments of the last day's events and of the setting. The list is empty if all environments page alike.
 pub async fn fetch(client: &Client, timeout: Duration) -> Result<Vec<Treatment>, Error> {
-    let settings: AllSettings = client.ask("/v1/settings?incidents=true&environments=true", timeout).await?;
+    let settings: Settings = client.ask("/v1/settings?incidents=true&environments=true", timeout).await?;
     if settings.severity_by_harm != Some(true) {
         return Ok(Vec::new());
     }

@@ -12,9 +12,7 @@ use crate::read::partitions::{Conditions, Partitions};
 use crate::read::quarantine::Extent;
 use crate::read::reader::PartitionReader;
 use crate::read::replica::{ReadError, StoredReads};
-use crate::response::AppResponse;
-use crate::response::AsOf;
-use crate::response::apps::PlacedApp;
+use crate::response::{AppResponse, AsOf};
 use bytes::Bytes;
 use cluster_base::environment::Tasks;
 use cluster_base::{Offset, PartitionId};
@@ -244,14 +242,20 @@ impl Query {
     }
 
     /// Adds each app's partition and its leader.
-    pub fn place_apps(&self, apps: &[AppHours]) -> Vec<PlacedApp> {
+    pub fn place_apps(&self, apps: &[AppHours]) -> Vec<AppResponse> {
         let partitions = &self.inner.partitions;
         let mut leaders = BTreeMap::new();
         let place = |app: &AppHours| {
-            let AppResponse { app_id, first_hour, last_hour } = app.into();
+            let app_id = app.app.as_str().to_owned();
             let partition = partitions.of_slot(slot_of(&app_id));
             let leader = *leaders.entry(partition).or_insert_with(|| partitions.leader(partition));
-            PlacedApp { app_id, first_hour, last_hour, partition: partition.0, leader }
+            AppResponse {
+                app_id,
+                first_hour: app.first.to_string(),
+                last_hour: app.last.to_string(),
+                partition: partition.0,
+                leader,
+            }
         };
         apps.iter().map(place).collect()
     }

@@ -4,7 +4,7 @@ use crate::alert_targets::warn_of_split;
 use crate::confirm::{Confirmation, amount, new_key, prompt_for, require_yes, tell_outcome, tell_pending_settings};
 use crate::{environments, replication, tiers};
 use clap::ArgGroup;
-use hourmark_api::{AllSettings, AllSettingsUpdate, parse_retention};
+use hourmark_api::{Settings, SettingsChange, parse_retention};
 use hourmark_client::Method;
 use hourmark_console::connection::Connection;
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -125,7 +125,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
 async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) =
         (arguments.connection.client_with(arguments.confirmation.timeout)?, &arguments.confirmation);
-    let current: AllSettings = client
+    let current: Settings = client
         .ask(
             "/v1/settings?minutes=true&labels=true&exemplars=true&incidents=true&environments=true",
             confirmation.timeout.duration,
@@ -144,7 +144,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let put = async |dry_run: bool| {
         let path = format!("/v1/settings?dry_run={dry_run}");
         client
-            .change_once::<AllSettingsUpdate>(
+            .change_once::<SettingsChange>(
                 Method::Put,
                 &path,
                 &json(&settings),
@@ -202,7 +202,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
 
 impl Arguments {
     /// Applies the flags to the settings; `None` if no flag changes a setting.
-    fn changed(&self, mut settings: AllSettings) -> Result<Option<AllSettings>, Failure> {
+    fn changed(&self, mut settings: Settings) -> Result<Option<Settings>, Failure> {
         let has_minutes = self.minute_retention.is_some() || self.minute_disk_max.is_some();
         if has_minutes && settings.minute_retention.is_none() {
             return Err(too_old_for("minutes"));
@@ -276,14 +276,14 @@ fn too_old_for(what: &str) -> Failure {
 }
 
 /// Says what a change deletes besides events; `None` if nothing.
-fn loss_of_detail(new: &AllSettings, old: &AllSettings) -> Option<String> {
-    let instance_hours = |settings: &AllSettings| {
+fn loss_of_detail(new: &Settings, old: &Settings) -> Option<String> {
+    let instance_hours = |settings: &Settings| {
         settings.instance_retention.as_deref().and_then(|text| parse_retention(text).ok()).flatten().unwrap_or(u32::MAX)
     };
     let minutes = keeps_less(new, old, |all| (&all.minute_retention, &all.minute_disk_max)).then_some(MINUTES_DELETED);
     let events = keeps_less(new, old, |all| (&all.event_retention, &all.event_disk_max)).then_some(EVENTS_DELETED);
     let instances = (instance_hours(new) < instance_hours(old)).then_some(INSTANCES_MERGED);
-    let exemplar_bytes = |settings: &AllSettings| settings.exemplar_disk_max.as_deref().and_then(parse_bytes);
+    let exemplar_bytes = |settings: &Settings| settings.exemplar_disk_max.as_deref().and_then(parse_bytes);
     let exemplars =
         (exemplar_bytes(new) < exemplar_bytes(old)).then_some("permanently delete the exemplars beyond the new limit");
     let losses: Vec<&str> = minutes.into_iter().chain(instances).chain(exemplars).chain(events).collect();
@@ -291,16 +291,16 @@ fn loss_of_detail(new: &AllSettings, old: &AllSettings) -> Option<String> {
 }
 
 /// Selects a retention and its disk space among the settings.
-type Limits = fn(&AllSettings) -> (&Option<String>, &Option<String>);
+type Limits = fn(&Settings) -> (&Option<String>, &Option<String>);
 
 /// Compares two responses of a node. `off` is not a duration, so it is less than every retention.
-fn keeps_less(new: &AllSettings, old: &AllSettings, limits: Limits) -> bool {
+fn keeps_less(new: &Settings, old: &Settings, limits: Limits) -> bool {
     let retention = |settings| limits(settings).0.as_deref().and_then(parse_duration);
     let bytes_max = |settings| limits(settings).1.as_deref().and_then(parse_bytes);
     retention(old).is_some() && (retention(new) < retention(old) || bytes_max(new) < bytes_max(old))
 }
 
-fn show(settings: &AllSettings, format: Format) -> Outcome {
+fn show(settings: &Settings, format: Format) -> Outcome {
     let mut table = Table::new(["prefix", "retention"]);
     table.rows.push(vec![if format == Format::Table { "(any)" } else { "" }.to_owned(), settings.retention.clone()]);
     table.rows.extend(settings.retention_by_prefix.iter().map(|(prefix, kept)| vec![prefix.clone(), kept.clone()]));

@@ -112,20 +112,21 @@ impl AddAssign for Erased {
     }
 }
 
-/// What an erasure would remove besides the events in [`Erased`]. A name that exceeded a limit may be found only here.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// What an erasure would remove besides the counted events. A name that exceeded a limit may be found only here.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[schema(as = EraseAnswerDetails)]
 pub struct ErasedDetails {
-    /// Outgoing calls.
+    /// The number of outgoing calls that `events` does not include.
     pub calls: u64,
-    /// All exemplars of the selected apps and hours, because any of their messages may repeat an erased name.
+    /// The number of exemplars. Erasing a route or a label removes all of its app and hours, because any message may have the name.
     pub exemplars: u64,
-    /// Those of the exemplars that have the erased route or label, or all of them if whole hours are erased.
+    /// The number of those exemplars that have the erased route or label, or of all of them if whole hours are erased.
     pub matching_exemplars: u64,
-    /// Retained events and calls.
+    /// The number of retained events and calls.
     pub retained_events: u64,
-    /// Quarantined log entries.
+    /// The number of quarantined log entries.
     pub quarantined_entries: u64,
-    /// Whether counting took too long, so that there may be more.
+    /// Whether there may be more, because counting took over eight seconds or a file of events is damaged.
     pub incomplete: bool,
 }
 

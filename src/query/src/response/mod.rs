@@ -3,7 +3,6 @@
 //! The fields `as_of` are here for the description of the interface only. They are always `None`: `as_of` is appended to a response
 //! after it was serialized ([`crate::cache::responses`]).
 
-pub mod apps;
 pub(crate) mod as_of;
 pub mod body;
 pub mod hours_writer;
@@ -15,7 +14,6 @@ pub use as_of::AsOf;
 use super::state::{HourState, Version};
 use body::{Csv, Tabular};
 use hourmark_model::domain::{AppId, Hour, Quantile, Rollup, SketchConfig};
-use hourmark_scan::AppHours;
 use hourmark_table::{Cell, Comparison, Cut, Incomplete, Measured, Numbers, Row, Times, Value};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -139,6 +137,11 @@ pub struct AppResponse {
     /// The start of the app's last hour with events, in UTC.
     #[schema(format = DateTime, example = "2026-11-23T08:00:00Z")]
     pub last_hour: String,
+    /// The partition that has the app's events. It is not in CSV.
+    pub partition: u16,
+    /// The ID of the node that leads this partition, or null if none is known. It is not in CSV.
+    #[schema(required, example = 1)]
+    pub leader: Option<u64>,
 }
 
 impl HourResponse {
@@ -158,16 +161,6 @@ impl HourResponse {
             revision: version.revision,
             numbers: Numbers::new(rollup, quantiles, sketch),
             as_of: None,
-        }
-    }
-}
-
-impl From<&AppHours> for AppResponse {
-    fn from(app: &AppHours) -> AppResponse {
-        AppResponse {
-            app_id: app.app.as_str().to_owned(),
-            first_hour: app.first.to_string(),
-            last_hour: app.last.to_string(),
         }
     }
 }

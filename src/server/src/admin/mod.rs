@@ -8,7 +8,6 @@
 //! `/v1/templates` the templates that name routes. `/v1/otlp` has the settings for spans.
 
 mod commands;
-mod compat;
 mod replicas;
 mod routes;
 mod settings;
@@ -17,7 +16,6 @@ mod sources;
 mod warnings;
 
 pub use commands::{CommandSender, Outcome};
-pub use compat::{Eraser, erase_endpoints};
 pub use hourmark_api::CommandError;
 pub use replicas::{PositionSource, replica_endpoints};
 pub use routes::corrections::correction_endpoints;
@@ -28,7 +26,7 @@ pub use routes::sources::source_endpoints;
 pub use routes::starting::Starting;
 pub use routes::startup::startup_endpoints;
 pub use routes::templates::{TemplateStore, template_endpoints};
-pub use settings::{MinuteChange, SettingsEdit, SettingsStore, SettingsView};
+pub use settings::{SettingsEdit, SettingsStore, SettingsView};
 pub use source::{Progress, Release, ReleaseError, Source};
-pub use sources::{SourceAction, SourceCorrector, SourceError, SourceManager};
+pub use sources::{SourceAction, SourceError, SourceManager, TopicSharing};
 pub use warnings::{WarningSource, warning_endpoints};

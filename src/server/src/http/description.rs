@@ -72,11 +72,3 @@ fn any_refusal() -> Response {
     let content = ContentBuilder::new().schema(Some(schema)).build();
     ResponseBuilder::new().description(description).content(PROBLEM_MEDIA_TYPE, content).build()
 }
-
-/// Adds an optional field to a schema whose Rust type is released, and therefore cannot gain the field itself.
-pub(crate) fn add_field(openapi: &mut OpenApi, schema: &str, name: &str, field: impl Into<RefOr<Schema>>) {
-    match openapi.components.as_mut().and_then(|components| components.schemas.get_mut(schema)) {
-        Some(RefOr::T(Schema::Object(object))) => object.properties.insert(name.to_owned(), field.into()),
-        _ => panic!("the description has no object {schema}"),
-    };
-}

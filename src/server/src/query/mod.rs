@@ -40,10 +40,9 @@ use hourmark_query::request;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_query::request::{AppsParameters, Consistency, HourParameters, HoursParameters, SummaryParameters};
-use hourmark_query::response::apps::PlacedApps;
 use hourmark_query::response::body::Encoding;
 use hourmark_query::response::hours_writer::HoursWriter;
-use hourmark_query::response::{HourResponse, HoursResponse, SummaryResponse};
+use hourmark_query::response::{AppsResponse, HourResponse, HoursResponse, SummaryResponse};
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::{Accumulator, Reduction};
 use hourmark_scan::{AppFilter, Spans};
@@ -177,7 +176,10 @@ pub(crate) fn describe_quarantine(openapi: &mut utoipa::openapi::OpenApi, is_sel
             Some(RefOr::T(Schema::AllOf(parts))) => {
                 parts.items.push(ObjectBuilder::new().property("lacks_quarantined", field()).into());
             }
-            _ => description::add_field(openapi, &name, "lacks_quarantined", field()),
+            Some(RefOr::T(Schema::Object(object))) => {
+                object.properties.insert("lacks_quarantined".to_owned(), field().into());
+            }
+            _ => panic!("the description has no object {name}"),
         }
     }
 }
@@ -222,7 +224,7 @@ fn app_path(path: PathOf<AppPath>) -> Result<Option<String>, Problem> {
         apps, hours, hour, summary, top::top, series::series, attention::attention, labels::labels, labels::label_values,
         deploys::deploys, compare::compare, exemplars::exemplars, calls::calls
     ),
-    components(schemas(HourResponse, HoursResponse, SummaryResponse, PlacedApps, request::ConsistencyName)),
+    components(schemas(HourResponse, HoursResponse, SummaryResponse, AppsResponse, request::ConsistencyName)),
     tags((name = "query", description = "Querying response time statistics"))
 )]
 struct Api;
@@ -417,7 +419,7 @@ async fn summary(
     tag = "query",
     params(AppsParameters),
     responses(
-        (status = 200, description = "A page of apps", body = PlacedApps),
+        (status = 200, description = "A page of apps", body = AppsResponse),
         (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: there is no majority, the query timed out, or the node has too many unread large responses", body = Problem, content_type = "application/problem+json")
@@ -438,7 +440,7 @@ async fn apps(Limited(query): Limited, caller: Caller, uri: Uri, headers: Header
         };
         let (page, as_of) = found.map_err(|error| to_problem(&error))?;
         let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
-        let result = PlacedApps { apps: query.place_apps(&page.apps), next, as_of: None };
+        let result = AppsResponse { apps: query.place_apps(&page.apps), next, as_of: None };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
         exchange.respond(exchange.encoding.write(&result), as_of.as_ref())
     };

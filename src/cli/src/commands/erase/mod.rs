@@ -6,7 +6,7 @@ use crate::confirm::{Confirmation, amount, counted, new_key, tell_outcome, tell_
 use crate::environments::{is_split, on_or_off};
 use clap::{Arg, ArgGroup};
 use file::FileHours;
-use hourmark_api::{AppRange, EraseRequest, EraseResponse, Erasure};
+use hourmark_api::{AppRange, EraseRequest, EraseResponse};
 use hourmark_client::{Client, Error, Method, encode, join_tokens};
 use hourmark_console::connection::Connection;
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -129,19 +129,19 @@ async fn execute(arguments: &Arguments) -> Outcome {
         return arguments.show(&client, &send(&client, &requests, false, arguments).await?).await;
     }
     let mut found = counted?;
-    if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.rollups.events)) {
-        return Err(Failure::new(Exit::Failed, not_the_files(events, found.rollups.events)));
+    if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.events)) {
+        return Err(Failure::new(Exit::Failed, not_the_files(events, found.events)));
     }
     arguments.tell_objectives(&client).await;
     if confirmation.dry_run || !confirmation.yes || expected.is_some() {
         arguments.name_apps(&client).await?;
         if confirmation.dry_run || is_empty(&found) {
-            found.rollups.dry_run = confirmation.dry_run;
+            found.dry_run = confirmation.dry_run;
             return arguments.show(&client, &found).await;
         }
         confirmation.prompt(&arguments.what(&found))?;
     }
-    let erased = Erasure { details: found.details, ..send(&client, &requests, false, arguments).await? };
+    let erased = EraseResponse { details: found.details, ..send(&client, &requests, false, arguments).await? };
     arguments.show(&client, &erased).await?;
     if arguments.file.is_some() {
         tell("To import this file again, use `hourmark send` with --again.");
@@ -153,9 +153,9 @@ fn cannot_count(error: &Error) -> bool {
     matches!(error, Error::Refused(response) if response.code == "cannot_count")
 }
 
-fn is_empty(erasure: &Erasure) -> bool {
-    erasure.rollups.events == 0
-        && erasure.incidents == 0
+fn is_empty(erasure: &EraseResponse) -> bool {
+    erasure.events == 0
+        && erasure.incidents.unwrap_or(0) == 0
         && erasure.details.is_none_or(|details| details.matches_nothing())
 }
 
@@ -281,16 +281,16 @@ impl Arguments {
         }
     }
 
-    fn what(&self, found: &Erasure) -> String {
+    fn what(&self, found: &EraseResponse) -> String {
         let details = found.details.unwrap_or_default();
         let others = [
-            (found.incidents, "incident"),
+            (found.incidents.unwrap_or(0), "incident"),
             (details.calls, "call"),
             (details.exemplars, "exemplar"),
             (details.retained_events, "retained event"),
             (details.quarantined_entries, "quarantined request"),
         ];
-        let mut parts = Vec::from_iter((found.rollups.events > 0).then(|| self.what_of_rollups(&found.rollups)));
+        let mut parts = Vec::from_iter((found.events > 0).then(|| self.what_of_rollups(found)));
         parts.extend(others.into_iter().filter(|(count, _)| *count > 0).map(|(count, noun)| counted(count, noun)));
         parts.extend(details.incomplete.then(|| "any matching data that could not be counted".to_owned()));
         match parts.split_last() {
@@ -309,20 +309,19 @@ impl Arguments {
         }
     }
 
-    async fn show(&self, client: &Client, erasure: &Erasure) -> Outcome {
-        let response = &erasure.rollups;
+    async fn show(&self, client: &Client, response: &EraseResponse) -> Outcome {
         let mut table = Table::new(["apps", "hours", "events"]);
         table.rows.push([response.apps, response.hours, response.events].map(|count| count.to_string()).into());
         match self.output.format() {
-            Format::Json => output::print(&json(erasure))?,
+            Format::Json => output::print(&json(response))?,
             Format::Csv => output::print(&table.to_csv())?,
             Format::Table => {}
         }
-        if is_empty(erasure) {
+        if is_empty(response) {
             tell_pending(client, response).await;
             // Without --yes, an erasure that matches nothing is not sent.
             if let Some(ErasedDetails { exemplars: count @ 1.., .. }) =
-                erasure.details.filter(|_| self.confirmation.yes || response.dry_run)
+                response.details.filter(|_| self.confirmation.yes || response.dry_run)
             {
                 let verb = if response.dry_run { "with --yes, this would still erase" } else { "erased" };
                 tell(format_args!(
@@ -341,17 +340,20 @@ impl Arguments {
             };
             return Err(Failure::new(Exit::NotFound, format!("no matching events to erase{hint}")));
         }
-        tell_outcome(client, response, &self.what(erasure)).await;
+        tell_outcome(client, response, &self.what(response)).await;
         Ok(())
     }
 }
 
 /// Sends all requests, and adds up their responses.
-async fn send(client: &Client, requests: &[Request], dry_run: bool, arguments: &Arguments) -> Result<Erasure, Error> {
+async fn send(
+    client: &Client,
+    requests: &[Request],
+    dry_run: bool,
+    arguments: &Arguments,
+) -> Result<EraseResponse, Error> {
     let series = arguments.series().map_or(String::new(), |(name, text)| format!("&{name}={}", encode(text)));
-    let mut all = EraseResponse { dry_run, ..EraseResponse::default() };
-    let mut all_incidents = 0;
-    let mut all_details: Option<ErasedDetails> = None;
+    let mut all = EraseResponse { dry_run, incidents: Some(0), ..EraseResponse::default() };
     for (number, request) in (1..).zip(requests) {
         if requests.len() > 1 {
             tell(format_args!("{} part {number} of {}", if dry_run { "counting" } else { "erasing" }, requests.len()));
@@ -360,12 +362,12 @@ async fn send(client: &Client, requests: &[Request], dry_run: bool, arguments: &
             Request::Ranges(ranges) => (Method::Post, format!("/v1/erase?dry_run={dry_run}"), json(ranges)),
             Request::Apps(query) => (Method::Delete, format!("/v1/apps?dry_run={dry_run}&{query}"), String::new()),
         };
-        let Erasure { rollups: response, incidents, details } = client
+        let response: EraseResponse = client
             .change_once(method, &(path + &series), &body, &new_key(), arguments.confirmation.timeout.duration)
             .await?;
-        all_incidents += incidents;
-        if let Some(details) = details {
-            *all_details.get_or_insert_default() += details;
+        *all.incidents.get_or_insert(0) += response.incidents.unwrap_or(0);
+        if let Some(details) = response.details {
+            *all.details.get_or_insert_default() += details;
         }
         all.apps += response.apps;
         all.hours += response.hours;
@@ -375,7 +377,7 @@ async fn send(client: &Client, requests: &[Request], dry_run: bool, arguments: &
     }
     all.pending_nodes.sort_unstable();
     all.pending_nodes.dedup();
-    Ok(Erasure { rollups: all, incidents: all_incidents, details: all_details })
+    Ok(all)
 }
 
 #[cfg(test)]

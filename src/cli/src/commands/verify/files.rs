@@ -2,7 +2,7 @@
 
 use crate::cluster_view::{ClusterView, NodeView};
 use futures::future::join_all;
-use hourmark_api::{CheckedDigests, FileCheck, ReplicaCheck};
+use hourmark_api::{DigestResponse, FileCheck, ReplicaCheck};
 use hourmark_client::{Client, Error};
 use hourmark_console::failure::Failure;
 use hourmark_console::process::tell;
@@ -62,7 +62,7 @@ async fn check_node(
     let mut check = "new".to_owned();
     let mut told_at = Instant::now();
     loop {
-        match client.ask::<CheckedDigests>(&format!("/v1/digest?check={check}"), timeout).await?.check {
+        match client.ask::<DigestResponse>(&format!("/v1/digest?check={check}"), timeout).await?.check {
             Some(FileCheck { replicas: Some(replicas), .. }) => return Ok(replicas),
             Some(running) => check = running.number.to_string(),
             None => {

@@ -55,6 +55,8 @@ pub fn response(outcome: Outcome, dry_run: bool) -> EraseResponse {
         repeated: outcome.is_repeat,
         token: outcome.token.to_string(),
         pending_nodes,
+        incidents: None,
+        details: None,
     }
 }
 

@@ -5,7 +5,6 @@ use super::settings;
 use crate::access::{Audit, Caller, hashed_name};
 use crate::admin::commands::CommandSender;
 use crate::admin::settings::SettingsStore;
-use crate::http::description::add_field;
 use crate::http::{Endpoints, Problem, flag, read_json};
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
@@ -13,7 +12,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
-use hourmark_api::{EraseRequest, EraseResponse, Erasure, RANGES_MAX};
+use hourmark_api::{EraseRequest, EraseResponse, RANGES_MAX};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, ErasedSeries, EventTime, Hour, ProducerId, Route, Selection};
 use hourmark_query::request::time_range::TimeRange;
 use serde::Deserialize;
@@ -21,7 +20,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use utoipa::OpenApi;
-use utoipa::openapi::{ObjectBuilder, Type};
 
 /// The audit names the first so many ranges of a request.
 const AUDITED_RANGES_MAX: usize = 20;
@@ -36,36 +34,7 @@ pub fn command_endpoints(sender: Arc<dyn CommandSender>, store: Arc<dyn Settings
         .route("/v1/erase", post(erase_ranges))
         .route("/v1/settings", settings)
         .with_state(sender);
-    let mut openapi = Api::openapi();
-    let text = "The number of incidents that name the data, and are erased with it. Absent when settings are changed.";
-    let incidents = ObjectBuilder::new().schema_type(Type::Integer).description(Some(text));
-    add_field(&mut openapi, "EraseAnswer", "incidents", incidents);
-    add_field(&mut openapi, "EraseAnswer", "details", details_schema());
-    Endpoints { routes, openapi, shortcut: None }
-}
-
-fn details_schema() -> ObjectBuilder {
-    let text =
-        "What else would be erased. Present only in the dry run of an erasure, once all nodes run 0.4.0 or later.";
-    let fields = [
-        ("calls", Type::Integer, "The number of outgoing calls that `events` does not include."),
-        (
-            "exemplars",
-            Type::Integer,
-            "The number of exemplars. Erasing a route or a label removes all of its app and hours.",
-        ),
-        ("matching_exemplars", Type::Integer, "The number of those exemplars that have the erased route or label."),
-        ("retained_events", Type::Integer, "The number of retained events and calls."),
-        ("quarantined_entries", Type::Integer, "The number of quarantined log entries."),
-        (
-            "incomplete",
-            Type::Boolean,
-            "Whether there may be more, because counting took over eight seconds or a file of events is damaged.",
-        ),
-    ];
-    fields.into_iter().fold(ObjectBuilder::new().description(Some(text)), |object, (name, kind, text)| {
-        object.property(name, ObjectBuilder::new().schema_type(kind).description(Some(text))).required(name)
-    })
+    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
 }
 
 #[derive(OpenApi)]
@@ -132,7 +101,7 @@ async fn erase_app(
     path: Result<Path<String>, PathRejection>,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Json<Erasure>, Problem> {
+) -> Result<Json<EraseResponse>, Problem> {
     let Path(name) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
     let AppParameters { from, to, route, label, dry_run } = commands::parameters(&uri)?;
     let series = parse_series(route.as_deref(), label.as_deref())?;
@@ -169,7 +138,7 @@ async fn erase_apps(
     audit: Audit,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Json<Erasure>, Problem> {
+) -> Result<Json<EraseResponse>, Problem> {
     let AppsParameters { prefix, all, from, to, route, label, dry_run } = commands::parameters(&uri)?;
     let series = parse_series(route.as_deref(), label.as_deref())?;
     if prefix.is_some() == flag("all", all.as_deref())? {
@@ -208,7 +177,7 @@ async fn erase_ranges(
     uri: Uri,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<Erasure>, Problem> {
+) -> Result<Json<EraseResponse>, Problem> {
     let RangesParameters { route, label, dry_run } = commands::parameters(&uri)?;
     let series = parse_series(route.as_deref(), label.as_deref())?;
     let EraseRequest { ranges } = read_json(&headers, body).await?;
@@ -239,11 +208,11 @@ async fn erase(
     series: Option<ErasedSeries>,
     dry_run: bool,
     key: Option<ProducerId>,
-) -> Result<Erasure, Problem> {
+) -> Result<EraseResponse, Problem> {
     let incidents = sender.count_incidents(&selection, series.as_ref());
     let outcome = sender.give(command(selection.clone(), dry_run), series.clone(), key).await?;
     let details = if dry_run { sender.count_details(&selection, series.as_ref(), &outcome.token).await? } else { None };
-    Ok(Erasure { rollups: response(outcome, dry_run), incidents, details })
+    Ok(EraseResponse { incidents: Some(incidents), details, ..response(outcome, dry_run) })
 }
 
 /// A name and its hours, for the audit. No file may keep the name of what is erased whole, so that is given by its hash.

@@ -19,7 +19,6 @@ mod state;
 pub mod templates;
 
 use super::source::{Progress, Source};
-use crate::http::description::add_field;
 use crate::http::{Endpoints, Problem, read_parameters};
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
@@ -27,12 +26,11 @@ use axum::routing::{delete, get, post, put};
 use axum::{Json, Router};
 use cluster::{NodeId, PartitionStatus};
 use futures::future::join_all;
-use hourmark_api::{CheckedDigests, ClusterResponse, DigestResponse, FileCheck, NodeResponse, PartitionResponse};
+use hourmark_api::{ClusterResponse, DigestResponse, NodeResponse, PartitionResponse};
 use hourmark_metrics::Metrics;
 use serde::{Deserialize, Serialize};
 use state::{Admin, RETRY_AFTER, number, unreadable};
 use std::sync::Arc;
-use utoipa::openapi::{ObjectBuilder, Ref, Type};
 use utoipa::{IntoParams, OpenApi, ToSchema};
 
 /// All routes of this module.
@@ -53,18 +51,7 @@ pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
         .route("/v1/nodes/{id}", delete(nodes::remove))
         .route("/v1/nodes/{id}/drain", put(nodes::drain).delete(nodes::undrain))
         .with_state(Admin { source, metrics });
-    Endpoints { routes, openapi: description(), shortcut: None }
-}
-
-/// Describes the routes, including the fields that [`ClusterWithNotice`] and [`CheckedDigests`] add.
-fn description() -> utoipa::openapi::OpenApi {
-    let mut openapi = Api::openapi();
-    let text = "A label for the dashboard: the first line of `notice.txt` in the responding node's data directory. \
-                Absent if there is no such file.";
-    let notice = ObjectBuilder::new().schema_type(Type::String).description(Some(text));
-    add_field(&mut openapi, "ClusterAnswer", "notice", notice);
-    add_field(&mut openapi, "DigestAnswer", "check", Ref::from_schema_name("FileCheck"));
-    openapi
+    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
 }
 
 #[derive(OpenApi)]
@@ -73,7 +60,6 @@ fn description() -> utoipa::openapi::OpenApi {
         quarantine::quarantine, quarantine::quarantined_entry, quarantine::replay_entry, quarantine::discard_entry,
         nodes::remove, nodes::drain, nodes::undrain,
         replication::replication, replication::change_replication),
-    components(schemas(FileCheck)),
     tags((name = "operation", description = "Health checks, monitoring and cluster administration"))
 )]
 struct Api;
@@ -85,15 +71,6 @@ struct StateResponse {
     /// `ok` or `ready`.
     #[schema(example = "ok")]
     status: &'static str,
-}
-
-/// The response of `/v1/cluster`. [`ClusterResponse`] cannot gain a field, because programs may construct it.
-#[derive(Serialize)]
-struct ClusterWithNotice {
-    #[serde(flatten)]
-    cluster: ClusterResponse,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    notice: Option<String>,
 }
 
 /// Checks whether the process is running.
@@ -127,7 +104,7 @@ fn probe_response(result: Result<(), String>) -> Result<Json<StateResponse>, Pro
 #[utoipa::path(get, path = "/v1/cluster", tag = "operation", responses(
     (status = 200, description = "Nodes, partitions and settings", body = ClusterResponse)
 ))]
-async fn cluster(State(admin): State<Admin>) -> Json<ClusterWithNotice> {
+async fn cluster(State(admin): State<Admin>) -> Json<ClusterResponse> {
     let status = admin.source.status();
     let progress = join_all(status.partitions.iter().map(|partition| admin.source.progress(partition.id))).await;
     let partitions = status.partitions.into_iter().zip(progress).map(|(status, progress)| partition(status, progress));
@@ -141,7 +118,7 @@ async fn cluster(State(admin): State<Admin>) -> Json<ClusterWithNotice> {
         feature_level: node.build.as_ref().map(|build| build.feature_level),
         version: node.build.map(|build| build.version),
     });
-    let cluster = ClusterResponse {
+    Json(ClusterResponse {
         cluster_id: status.cluster_id.to_string(),
         node_id: status.node.0,
         feature_level: Some(status.feature_level),
@@ -150,8 +127,8 @@ async fn cluster(State(admin): State<Admin>) -> Json<ClusterWithNotice> {
         settings: admin.source.settings(),
         disk_used_bytes: admin.source.disk_used_bytes().await,
         security: admin.source.security(),
-    };
-    Json(ClusterWithNotice { cluster, notice: admin.source.notice() })
+        notice: admin.source.notice(),
+    })
 }
 
 fn partition(status: PartitionStatus, progress: Option<Progress>) -> PartitionResponse {
@@ -187,14 +164,14 @@ struct DigestParameters {
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
     (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
 ))]
-async fn digest(State(admin): State<Admin>, uri: Uri) -> Result<Json<CheckedDigests>, Problem> {
+async fn digest(State(admin): State<Admin>, uri: Uri) -> Result<Json<DigestResponse>, Problem> {
     let check = match read_parameters::<DigestParameters>(&uri)?.check.as_deref() {
         None => None,
         Some("new") => admin.source.check_files(None).await,
         Some(text) => admin.source.check_files(number("check", text)?).await,
     };
     let partitions = admin.source.digests().await.map_err(unreadable)?;
-    Ok(Json(CheckedDigests { digests: DigestResponse { node_id: admin.source.status().node.0, partitions }, check }))
+    Ok(Json(DigestResponse { node_id: admin.source.status().node.0, partitions, check }))
 }
 
 #[cfg(test)]
@@ -210,9 +187,10 @@ mod tests {
     use bytes::Bytes;
     use cluster::PartitionId;
     use cluster::{ClusterId, NodeStatus, Offset, Status, Term};
-    use hourmark_api::{Digest, QuarantinedEntry, SettingsResponse};
-    use hourmark_metrics::Gauges;
+    use hourmark_api::{Digest, FileCheck, QuarantinedEntry, SettingsResponse};
+    use hourmark_metrics::{Gauges, HealthGauges, MinuteGauges};
     use serde_json::json;
+    use std::collections::BTreeMap;
 
     /// A node of one partition that is ready or not.
     struct Fake {
@@ -314,8 +292,52 @@ mod tests {
             format!("busiest{{prefix=\"{prefix}\"}} {apps_max}\n")
         }
 
-        async fn figures(&self) -> Gauges {
-            Gauges { log_bytes: 4242, ..Gauges::default() }
+        async fn gauges(&self) -> (Gauges, HealthGauges) {
+            (Gauges { log_bytes: 4242, ..Gauges::default() }, HealthGauges::default())
+        }
+
+        fn notice(&self) -> Option<String> {
+            None
+        }
+
+        async fn check_files(&self, _: Option<u64>) -> Option<FileCheck> {
+            None
+        }
+
+        fn damaged_files(&self) -> usize {
+            0
+        }
+
+        async fn missing_for_removal(&self, _: NodeId) -> Vec<NodeId> {
+            Vec::new()
+        }
+
+        fn pending_removal(&self, _: NodeId) -> Option<String> {
+            None
+        }
+
+        fn replication(&self) -> cluster::Replication {
+            cluster::Replication::default()
+        }
+
+        async fn change_replication_factor(&self, _: u8, _: u8) -> Result<cluster::FactorChange, String> {
+            Err("no majority".to_owned())
+        }
+
+        fn stored_minutes(&self) -> BTreeMap<u16, MinuteGauges> {
+            BTreeMap::new()
+        }
+
+        fn retained_events(&self) -> BTreeMap<u16, MinuteGauges> {
+            BTreeMap::new()
+        }
+
+        fn body_horizon_seconds(&self) -> Option<u64> {
+            None
+        }
+
+        fn last_backup_ms(&self) -> u64 {
+            0
         }
     }
 

@@ -9,7 +9,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use hourmark_api::{AllSettings, AllSettingsUpdate, FOREVER, OFF, parse_retention};
+use hourmark_api::{FOREVER, OFF, Settings, SettingsChange, parse_retention};
 use hourmark_model::domain::{
     AppId, Environments, EventRetention, EventSettings, LabelValue, MinuteRetention, Retention, Selection,
     format_bytes, format_duration, parse_bytes, parse_duration,
@@ -58,11 +58,11 @@ struct Parameters {
         ("environments" = Option<bool>, Query, description = "Include the tiers of environments. They are still omitted until all nodes are upgraded")
     ),
     responses(
-        (status = 200, description = "The settings that this node knows", body = AllSettings),
+        (status = 200, description = "The settings that this node knows", body = Settings),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
     )
 )]
-pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Json<AllSettings>, Problem> {
+pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Json<Settings>, Problem> {
     let Parameters { minutes, labels, exemplars, incidents, environments } = read_parameters(&uri)?;
     let has_environments = flag("environments", environments.as_deref())?;
     let has_incidents = flag("incidents", incidents.as_deref())?;
@@ -86,13 +86,13 @@ pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Jso
 ///
 /// A lower `minute_retention` or `minute_disk_max` also deletes minutes, which `expired` does not count. Their events stay in
 /// the hours. It does not count the instances that a lower `instance_retention` merges either.
-#[utoipa::path(put, path = "/v1/settings", tag = "erase", request_body = AllSettings,
+#[utoipa::path(put, path = "/v1/settings", tag = "erase", request_body = Settings,
     params(
         ("dry_run" = Option<bool>, Query, description = "Count what would expire, without changing anything"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: a retry with the same key returns the same counts. Requires `revision`")
     ),
     responses(
-        (status = 200, description = "All partitions have applied the settings", body = AllSettingsUpdate),
+        (status = 200, description = "All partitions have applied the settings", body = SettingsChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`feature_level`, `settings_changed`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the settings may or may not have changed", body = Problem, content_type = "application/problem+json")
@@ -104,10 +104,10 @@ pub(super) async fn change_settings(
     uri: Uri,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<AllSettingsUpdate>, Problem> {
+) -> Result<Json<SettingsChange>, Problem> {
     let DryRun { dry_run } = commands::parameters(&uri)?;
     let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
-    let wanted: AllSettings = read_json(&headers, body).await?;
+    let wanted: Settings = read_json(&headers, body).await?;
     if key.is_some() && wanted.revision.is_none() && !dry_run {
         // Only partitions remember keys. A late repeat would put its retention back, and so erase what has come since.
         let why = "is required with an Idempotency-Key, so that a retry cannot undo a later change: read it from GET \
@@ -137,7 +137,7 @@ pub(super) async fn change_settings(
         // Every erasure makes all nodes replace their log files, which still have the messages and trace IDs. This one selects nothing.
         parts.sender.give(Command::Erase(Selection::Named(BTreeMap::new())), None, None).await?;
     }
-    Ok(Json(AllSettingsUpdate { settings, expired: response(outcome, dry_run) }))
+    Ok(Json(SettingsChange { settings, expired: response(outcome, dry_run) }))
 }
 
 /// Returns whether a change turns off exemplars or retained events, or may be the retry of a request that did.
@@ -150,7 +150,7 @@ fn turns_off_details(change: &EventChange, current: &SettingsView, base: Option<
 }
 
 /// Describes a change for the audit log.
-fn described(wanted: &AllSettings, edited: &SettingsView) -> String {
+fn described(wanted: &Settings, edited: &SettingsView) -> String {
     let SettingsView { expiry: _, window, minutes, labels, events, severity_by_harm, ref environments } = *edited;
     let by_prefix: String = wanted
         .retention_by_prefix
@@ -179,7 +179,7 @@ fn described(wanted: &AllSettings, edited: &SettingsView) -> String {
     what + severity_by_harm.map_or("", |is_on| if is_on { ", severity by harm" } else { ", severity by kind" })
 }
 
-fn retention(settings: &AllSettings) -> Result<Retention, Problem> {
+fn retention(settings: &Settings) -> Result<Retention, Problem> {
     let name = "retention_by_prefix";
     if settings.retention_by_prefix.len() > PREFIXES_MAX {
         return Err(Problem::bad_parameter(name, format!("must have at most {PREFIXES_MAX} prefixes")));
@@ -192,7 +192,7 @@ fn retention(settings: &AllSettings) -> Result<Retention, Problem> {
     Ok(retention)
 }
 
-fn environments(settings: &AllSettings) -> Result<Option<Environments>, Problem> {
+fn environments(settings: &Settings) -> Result<Option<Environments>, Problem> {
     let name = "environments";
     let Some(tiers) = &settings.environments else { return Ok(None) };
     if tiers.len() > ENVIRONMENTS_MAX {
@@ -204,19 +204,19 @@ fn environments(settings: &AllSettings) -> Result<Option<Environments>, Problem>
     }
 }
 
-fn minute_change(settings: &AllSettings) -> Result<MinuteChange, Problem> {
+fn minute_change(settings: &Settings) -> Result<MinuteChange, Problem> {
     Ok(MinuteChange {
         hours: settings.minute_retention.as_deref().map(minute_hours).transpose()?,
         bytes_max: settings.minute_disk_max.as_deref().map(|text| size("minute_disk_max", text)).transpose()?,
     })
 }
 
-fn label_change(settings: &AllSettings) -> Result<LabelChange, Problem> {
+fn label_change(settings: &Settings) -> Result<LabelChange, Problem> {
     let instance_hours = settings.instance_retention.as_deref().map(|text| hours("instance_retention", text));
     Ok(LabelChange { instance_hours: instance_hours.transpose()?, split_environments: settings.split_environments })
 }
 
-fn event_change(settings: &AllSettings) -> Result<EventChange, Problem> {
+fn event_change(settings: &Settings) -> Result<EventChange, Problem> {
     let bytes = settings
         .exemplar_disk_max
         .as_deref()
@@ -265,11 +265,11 @@ fn hours(name: &str, text: &str) -> Result<Option<u32>, Problem> {
     parse_retention(text).map_err(|why| Problem::bad_parameter(name, why))
 }
 
-fn written(view: &SettingsView) -> AllSettings {
+fn written(view: &SettingsView) -> Settings {
     let SettingsView { ref expiry, window, minutes, labels, events, severity_by_harm, ref environments } = *view;
     let kept = events.and_then(|events| events.retention);
     let mut rules = expiry.retention.0.clone();
-    AllSettings {
+    Settings {
         retention: retention_text(rules.remove("").flatten()),
         retention_by_prefix: rules.into_iter().map(|(prefix, hours)| (prefix, retention_text(hours))).collect(),
         window: Some(window),
