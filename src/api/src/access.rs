@@ -1,6 +1,6 @@
 //! The requests and responses of the routes for API keys, join tokens and the audit log.
 
-use hourmark_auth::Right;
+use hourmark_auth::Permission;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -12,8 +12,7 @@ pub struct KeyRequest {
     #[schema(example = "checkout-servers")]
     pub name: String,
     /// The key's permissions. At least one is required.
-    #[schema(value_type = Vec<Permission>)]
-    pub can: Vec<Right>,
+    pub can: Vec<Permission>,
     /// The apps that the key can access: app names, or prefixes that end with `*`. The default is all apps.
     #[schema(example = json!(["checkout*"]))]
     pub apps: Option<Vec<String>>,
@@ -41,7 +40,8 @@ pub struct KeyResponse {
     /// The key's name.
     pub name: String,
     /// The key's permissions.
-    pub can: Vec<Right>,
+    #[schema(value_type = Vec<ListedPermission>)]
+    pub can: Vec<Permission>,
     /// The apps that the key can access.
     pub apps: Vec<String>,
     /// The time at which the key was created.
@@ -60,19 +60,21 @@ pub struct KeyResponse {
     pub bytes_in_flight: Option<u64>,
 }
 
+/// A permission of an API key.
+// Lists never have `respond`, because clients that were generated from this schema would reject them.
+#[derive(ToSchema)]
+#[schema(as = Right, rename_all = "lowercase")]
+#[allow(dead_code, reason = "only its schema is used")]
+enum ListedPermission {
+    Write,
+    Read,
+    Admin,
+}
+
 /// All API keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = KeysAnswer)]
 pub struct KeysResponse {
-    /// The keys, sorted by name.
-    pub keys: Vec<KeyResponse>,
-}
-
-/// All API keys.
-// The released type cannot get another field.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = KeysAnswer)]
-pub struct KeyList {
     /// The keys, sorted by name.
     pub keys: Vec<KeyResponse>,
     /// The names of those that were created with `respond`. Their `can` has `read` in its place. Present only if there are any.
@@ -82,21 +84,6 @@ pub struct KeyList {
     /// authentication is disabled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keyless_senders: Vec<String>,
-}
-
-/// A permission of a new API key: `write`, `read`, `admin`, or `respond`, which adds the actions on incidents to `read`.
-// The released `Right` cannot get another variant.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Permission {
-    /// [`Right::Write`].
-    Write,
-    /// [`Right::Read`].
-    Read,
-    /// Read, and also acknowledge and close incidents, mute apps and set objectives.
-    Respond,
-    /// [`Right::Admin`].
-    Admin,
 }
 
 /// The result of creating or removing an API key.

@@ -14,11 +14,8 @@ use std::time::Duration;
 pub struct Account {
     /// The name of the key.
     pub name: String,
-    /// The key's rights, scope and quotas.
+    /// The key's permissions, scope and quotas.
     pub key: Key,
-    /// Whether the key is one of the responders. Not part of the stable interface.
-    #[doc(hidden)]
-    pub is_responder: bool,
     events: Option<Mutex<Bucket>>,
     new_apps: Option<Mutex<Bucket>>,
     bytes: AtomicU64,
@@ -100,15 +97,7 @@ impl Account {
         let bucket = |size: Option<u64>, period| size.map(|size| Mutex::new(Bucket::new(size, period)));
         let events = bucket(key.quota.events_per_second, Duration::from_secs(1));
         let new_apps = bucket(key.quota.new_apps_per_hour, Duration::from_hours(1));
-        Account {
-            name: name.to_owned(),
-            is_responder: false,
-            key,
-            events,
-            new_apps,
-            bytes: AtomicU64::new(0),
-            requests: AtomicU64::new(0),
-        }
+        Account { name: name.to_owned(), key, events, new_apps, bytes: AtomicU64::new(0), requests: AtomicU64::new(0) }
     }
 
     /// Counts a request, unless the key already has `requests_max` in progress.
@@ -258,8 +247,8 @@ pub(crate) mod tests {
     use cluster_base::SecretHash;
 
     pub fn account(quota: Quota) -> Option<Arc<Account>> {
-        let (hash, rights) = (SecretHash::of(b""), [].into());
-        let key = Key { hash, rights, apps: Scope::all(), created_ms: 0, expires_ms: None, quota };
+        let (hash, permissions) = (SecretHash::of(b""), [].into());
+        let key = Key { hash, permissions, apps: Scope::all(), created_ms: 0, expires_ms: None, quota };
         Some(Arc::new(Account::new("key", key)))
     }
 

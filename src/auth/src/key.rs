@@ -1,5 +1,5 @@
 //! A key, and how all keys are stored in the cluster's metadata: a sealed layout (version 1, CRC32C) of a map by name in postcard.
-//! Version 2 adds the [`Responders`], and is written only if there are any.
+//! No key in that map has [`Permission::Respond`]. Version 2 adds the set of those that do, and is written only if there are any.
 
 use super::quota::Quota;
 use super::scope::Scope;
@@ -19,24 +19,27 @@ pub const KEY_PREFIX: &str = "hm_";
 /// All keys are written at each change of the metadata.
 pub const KEYS_MAX: usize = 1000;
 
-/// A permission of an API key.
+/// A permission of an API key: `write`, `read`, `admin`, or `respond`, which adds the actions on incidents to `read`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Right {
+pub enum Permission {
     /// Send events.
     Write,
     /// Run queries. A key for all apps can also read the cluster's status and metrics.
     Read,
-    /// Send events, run queries and erase data. A key for all apps can also change the cluster and its API keys.
+    /// Do what the other permissions allow, and erase data. A key for all apps can also change the cluster and its API keys.
     Admin,
+    /// Acknowledge and close incidents, mute apps and set objectives. Such a key is also given [`Permission::Read`].
+    Respond,
 }
 
-impl fmt::Display for Right {
+impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Right::Write => "write",
-            Right::Read => "read",
-            Right::Admin => "admin",
+            Permission::Write => "write",
+            Permission::Read => "read",
+            Permission::Admin => "admin",
+            Permission::Respond => "respond",
         })
     }
 }
@@ -47,7 +50,7 @@ pub struct Key {
     /// The hash of the secret. The secret itself is never stored.
     pub hash: SecretHash,
     /// The kinds of requests that the key may make.
-    pub rights: BTreeSet<Right>,
+    pub permissions: BTreeSet<Permission>,
     /// The apps that the key may read and write.
     pub apps: Scope,
     /// In ms since 1970.
@@ -61,18 +64,15 @@ pub struct Key {
 /// Keys by name.
 pub type Keys = BTreeMap<String, Key>;
 
-/// The keys that may also act on incidents. [`Right`] and [`Key`] are released, so neither can hold this.
-pub type Responders = BTreeSet<SecretHash>;
-
 impl Key {
-    /// Whether the key has this right. An admin key has all rights.
-    pub fn can(&self, right: Right) -> bool {
-        self.rights.contains(&right) || self.rights.contains(&Right::Admin)
+    /// Whether the key has this permission. An admin key has all permissions.
+    pub fn can(&self, permission: Permission) -> bool {
+        self.permissions.contains(&permission) || self.permissions.contains(&Permission::Admin)
     }
 
     /// Whether it may do everything. Such a key closes the cluster, also after it has expired.
     pub fn is_unlimited_admin(&self) -> bool {
-        self.can(Right::Admin) && self.apps.is_all()
+        self.can(Permission::Admin) && self.apps.is_all()
     }
 
     /// Whether the key has expired at `now_ms`, in ms since 1970.
@@ -97,27 +97,31 @@ pub fn check_name(name: &str) -> Result<(), &'static str> {
 
 /// Encodes all keys for the cluster's metadata.
 pub fn encode(keys: &Keys) -> Bytes {
-    codec::seal_value(VERSION, keys)
-}
-
-/// No bytes are no keys.
-pub fn decode(bytes: &[u8]) -> Result<Keys, codec::Error> {
-    decode_all(bytes).map(|(keys, _)| keys)
-}
-
-/// Like [`encode`], with those of the responders that are among the keys.
-pub fn encode_all(keys: &Keys, responders: &Responders) -> Bytes {
-    let kept: Responders = keys.values().map(|key| key.hash).filter(|hash| responders.contains(hash)).collect();
-    if kept.is_empty() { encode(keys) } else { codec::seal_value(WITH_RESPONDERS, &(keys, kept)) }
-}
-
-/// Like [`decode`], with the responders.
-pub fn decode_all(bytes: &[u8]) -> Result<(Keys, Responders), codec::Error> {
-    match bytes.first() {
-        None => Ok(Default::default()),
-        Some(&WITH_RESPONDERS) => codec::open("keys", WITH_RESPONDERS, bytes)?.last_value(),
-        Some(_) => Ok((codec::open("keys", VERSION, bytes)?.last_value()?, Responders::new())),
+    let mut keys = keys.clone();
+    let mut responders = BTreeSet::new();
+    for key in keys.values_mut() {
+        if key.permissions.remove(&Permission::Respond) {
+            responders.insert(key.hash);
+        }
     }
+    if responders.is_empty() {
+        codec::seal_value(VERSION, &keys)
+    } else {
+        codec::seal_value(WITH_RESPONDERS, &(keys, responders))
+    }
+}
+
+/// Decodes what [`encode`] wrote. No bytes are no keys.
+pub fn decode(bytes: &[u8]) -> Result<Keys, codec::Error> {
+    let (mut keys, responders): (Keys, BTreeSet<SecretHash>) = match bytes.first() {
+        None => Default::default(),
+        Some(&WITH_RESPONDERS) => codec::open("keys", WITH_RESPONDERS, bytes)?.last_value()?,
+        Some(_) => (codec::open("keys", VERSION, bytes)?.last_value()?, BTreeSet::new()),
+    };
+    for key in keys.values_mut().filter(|key| responders.contains(&key.hash)) {
+        key.permissions.insert(Permission::Respond);
+    }
+    Ok(keys)
 }
 
 #[cfg(test)]
@@ -129,7 +133,7 @@ mod tests {
     fn stored_keys_are_read_as_ever() {
         let key = Key {
             hash: SecretHash::of(b"secret"),
-            rights: [Right::Write, Right::Admin].into(),
+            permissions: [Permission::Write, Permission::Admin].into(),
             apps: Scope::parse(&["a".into(), "b*".into()]).unwrap(),
             created_ms: 1,
             expires_ms: Some(2),
@@ -138,5 +142,27 @@ mod tests {
         let keys = Keys::from([("name".to_owned(), key)]);
         golden::check("keys-v1", &encode(&keys));
         assert_eq!(decode(&golden::read("keys-v1")).unwrap(), keys);
+    }
+
+    #[test]
+    fn the_permission_to_respond_is_stored_beside_the_keys() {
+        let key = |secret: &[u8], permissions: &[Permission]| Key {
+            hash: SecretHash::of(secret),
+            permissions: permissions.iter().copied().collect(),
+            apps: Scope::all(),
+            created_ms: 1,
+            expires_ms: None,
+            quota: Quota::default(),
+        };
+        let keys = |on_call: &[Permission]| {
+            Keys::from([
+                ("on-call".to_owned(), key(b"a", on_call)),
+                ("reader".to_owned(), key(b"b", &[Permission::Read])),
+            ])
+        };
+        let stored = codec::seal_value(2, &(keys(&[Permission::Read]), vec![SecretHash::of(b"a")]));
+        let current = keys(&[Permission::Read, Permission::Respond]);
+        assert_eq!(encode(&current), stored);
+        assert_eq!(decode(&stored).unwrap(), current);
     }
 }

@@ -1,7 +1,7 @@
 //! The keys that this node accepts now, by the hashes of their secrets.
 
 use super::account::Account;
-use super::key::{self, Key, Keys, Right};
+use super::key::{self, Key, Keys, Permission};
 use super::quota::Quota;
 use super::scope::Scope;
 use cluster_base::environment::{Tasks, read_lock, write_lock};
@@ -56,22 +56,16 @@ impl Keyring {
         }
         let mut last = write_lock(&self.last);
         let (revision, bytes) = source.keys();
-        let (stored, responders) =
-            key::decode_all(&bytes).inspect_err(|error| self.tasks.fail(error.to_string())).ok()?;
+        let stored = key::decode(&bytes).inspect_err(|error| self.tasks.fail(error.to_string())).ok()?;
         let before = last.take().unwrap_or_default();
         let own = self.own.map(|hash| {
-            let (rights, quota) = ([Right::Admin].into(), Quota::default());
-            (OWN_KEY.to_owned(), Key { hash, rights, apps: Scope::all(), created_ms: 0, expires_ms: None, quota })
+            let (permissions, quota) = ([Permission::Admin].into(), Quota::default());
+            (OWN_KEY.to_owned(), Key { hash, permissions, apps: Scope::all(), created_ms: 0, expires_ms: None, quota })
         });
         // A key that has not changed keeps what it has used of its quotas.
         let account = |(name, key): (String, Key)| {
             let kept = before.accounts.get(&key.hash).filter(|account| account.name == name && account.key == key);
-            let mut new = Account::new(&name, key);
-            new.is_responder = responders.contains(&new.key.hash);
-            (
-                new.key.hash,
-                kept.filter(|kept| kept.is_responder == new.is_responder).cloned().unwrap_or_else(|| Arc::new(new)),
-            )
+            (key.hash, kept.cloned().unwrap_or_else(|| Arc::new(Account::new(&name, key))))
         };
         let mut accounts: BTreeMap<_, _> = stored.clone().into_iter().chain(own).map(account).collect();
         if cluster_base::planted::has("keeps-removed-keys") {

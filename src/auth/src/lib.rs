@@ -1,6 +1,6 @@
 //! API keys, and the scopes and quotas that limit them. This crate decides; `hourmark-server` applies the decisions to requests.
 //!
-//! A [`key::Key`] has rights, a [`Scope`] of apps and a [`quota::Quota`]. Keys are stored in the cluster's metadata, and each node
+//! A [`key::Key`] has permissions, a [`Scope`] of apps and a [`quota::Quota`]. Keys are stored in the cluster's metadata, and each node
 //! follows them in its [`keyring::Keyring`]. Quotas are counted per node, in the key's [`Account`]. [`KnownApps`] limits the number of
 //! apps in the cluster.
 //!
@@ -15,5 +15,5 @@ pub mod scope;
 
 pub use account::{Account, Denied, RequestQuota};
 pub use apps::{AppList, KnownApps};
-pub use key::{KEY_PREFIX, Right, check_name};
+pub use key::{KEY_PREFIX, Permission, check_name};
 pub use scope::{Pattern, Scope};

@@ -59,11 +59,10 @@ impl Changes {
         }
 
         let (revision, current) = cluster.access().keys();
-        let (current, mut responders) = key::decode_all(&current).map_err(unreadable)?;
-        let (added, added_responders) = key::decode_all(&restored.keys).map_err(unreadable)?;
-        responders.extend(added_responders.into_iter().filter(|hash| current.values().all(|key| key.hash != *hash)));
+        let current = key::decode(&current).map_err(unreadable)?;
+        let added = key::decode(&restored.keys).map_err(unreadable)?;
         let merged = merge_keys(current.clone(), added)?;
-        let keys = (merged != current).then(|| (revision, key::encode_all(&merged, &responders)));
+        let keys = (merged != current).then(|| (revision, key::encode(&merged)));
 
         let (revision, current) = cluster.sources();
         let current = SourceDefinitions::decode(&current).map_err(unreadable)?;
@@ -178,7 +177,7 @@ mod tests {
     fn keys<'a>(secrets: impl IntoIterator<Item = (&'a str, &'a str)>) -> Keys {
         let key = |secret: &str| Key {
             hash: SecretHash::of(secret.as_bytes()),
-            rights: [].into(),
+            permissions: [].into(),
             apps: Scope::all(),
             created_ms: 0,
             expires_ms: None,

@@ -5,8 +5,8 @@ use crate::confirm::{new_key, require_yes};
 use cluster::Secret;
 use cluster::environment::SystemEntropy;
 use futures::future::join_all;
-use hourmark_api::{KeyChange, KeyList, KeyRequest, Permission};
-use hourmark_auth::{KEY_PREFIX, Right, check_name};
+use hourmark_api::{KeyChange, KeyRequest, KeysResponse};
+use hourmark_auth::{KEY_PREFIX, Permission, check_name};
 use hourmark_client::{Client, Credentials, Error, Method};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -167,7 +167,7 @@ impl Create {
         if credentials.key.is_none() && self.can.contains(&Permission::Admin) {
             credentials.key = Some(secret.clone());
         }
-        let client = Client::with(self.cluster.connection.servers(), &credentials)?;
+        let client = Client::new(self.cluster.connection.servers(), &credentials)?;
         tell_pending(&client, &change).await;
         if change.closed {
             tell_exposure(&client).await;
@@ -192,7 +192,7 @@ impl Create {
     async fn send(&self, secret: &Secret, mut credentials: Credentials) -> Result<KeyChange, Error> {
         let request = KeyRequest {
             name: self.name.clone(),
-            can: Vec::new(),
+            can: self.can.clone(),
             apps: self.apps.clone(),
             expires: self.expires.clone(),
             events_per_second: self.events_per_second,
@@ -200,18 +200,16 @@ impl Create {
             bytes_in_flight: self.bytes_in_flight,
             secret_sha256: Some(secret.hash().to_string()),
         };
-        let mut request = serde_json::json!(request);
-        request["can"] = serde_json::json!(self.can);
         let request = json(&request);
         let post = async |client: Client| {
             client.change_once(Method::Post, "/v1/keys", &request, &new_key(), self.cluster.timeout.duration).await
         };
         let servers = self.cluster.connection.servers();
-        match post(Client::with(servers, &credentials)?.notifying(|line| tell(line))).await {
+        match post(Client::new(servers, &credentials)?.notifying(|line| tell(line))).await {
             // An attempt whose response was lost may have created this key, and so enabled authentication.
             Err(Error::Refused(response)) if response.status == 401 && self.can.contains(&Permission::Admin) => {
                 credentials.key = Some(secret.clone());
-                post(Client::with(servers, &credentials)?).await.map_err(|_| Error::Refused(response))
+                post(Client::new(servers, &credentials)?).await.map_err(|_| Error::Refused(response))
             }
             created => created,
         }
@@ -220,7 +218,7 @@ impl Create {
 
 impl List {
     async fn run(&self) -> Outcome {
-        let all: KeyList = self
+        let all: KeysResponse = self
             .cluster
             .connection
             .client_with(self.cluster.timeout)?
@@ -230,8 +228,8 @@ impl List {
             ["name", "can", "apps", "created", "expires", "events_per_second", "new_apps_per_hour", "bytes_in_flight"];
         let mut table = Table::new(header);
         table.rows.extend(all.keys.iter().map(|key| {
-            let respond = all.responders.contains(&key.name).then(|| "respond".to_owned());
-            let can: Vec<String> = key.can.iter().map(Right::to_string).chain(respond).collect();
+            let respond = all.responders.contains(&key.name).then_some(&Permission::Respond);
+            let can: Vec<String> = key.can.iter().chain(respond).map(Permission::to_string).collect();
             let number = |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
             let bytes = key.bytes_in_flight.and_then(|bytes| usize::try_from(bytes).ok()).map(format_bytes);
             vec![
@@ -267,7 +265,7 @@ impl Remove {
 
 /// Returns the hosts that have recently written without a key, at the nodes that can be reached.
 async fn keyless_senders(client: &Client) -> BTreeSet<String> {
-    let list = async |client: &Client| client.ask::<KeyList>("/v1/keys", WARNINGS_TIMEOUT).await.ok();
+    let list = async |client: &Client| client.ask::<KeysResponse>("/v1/keys", WARNINGS_TIMEOUT).await.ok();
     let Some(own) = list(client).await else { return BTreeSet::new() };
     let mut lists = vec![own];
     if let Ok(view) = cluster_view::fetch(client, WARNINGS_TIMEOUT).await

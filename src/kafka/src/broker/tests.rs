@@ -65,8 +65,8 @@ struct Node {
 impl Node {
     fn new(quota: Option<Quota>) -> Node {
         let account = quota.map(|quota| {
-            let (hash, rights) = (SecretHash::of(PASSWORD), [].into());
-            let key = Key { hash, rights, apps: Scope::all(), created_ms: 0, expires_ms: None, quota };
+            let (hash, permissions) = (SecretHash::of(PASSWORD), [].into());
+            let key = Key { hash, permissions, apps: Scope::all(), created_ms: 0, expires_ms: None, quota };
             Arc::new(Account::new("key", key))
         });
         let (environment, metrics, log) = (environment(), Metrics::new(), Arc::new(FakeLog::default()));

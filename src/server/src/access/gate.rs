@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use cluster::environment::{Environment, lock};
 use cluster::{Cluster, KeySource, SecretHash};
 use hourmark_auth::account::{Account, InProgress};
-use hourmark_auth::key::Right;
+use hourmark_auth::key::Permission;
 use hourmark_auth::keyring::{Keyring, Table};
 use hourmark_metrics::{AccessMetrics, Overload, RecentSenders, Resource};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
@@ -198,7 +198,7 @@ impl KeyGate {
         let account = self.authorize(secret, need)?;
         match &account {
             // Before the body is read.
-            Some(account) if need == Requirement::ForItsApps(Right::Write) => account.count_events(0)?,
+            Some(account) if need == Requirement::ForItsApps(Permission::Write) => account.count_events(0)?,
             Some(_) => {}
             None => drop(self.0.metrics.without_key.inc()),
         }

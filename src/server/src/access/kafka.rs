@@ -4,10 +4,10 @@ use super::gate::KeyGate;
 use super::rules::Requirement;
 use crate::http::{self, Problem};
 use cluster::SecretHash;
-use hourmark_auth::Right;
+use hourmark_auth::Permission;
 use hourmark_kafka::broker::{Gate, Pass, Peer, Refusal};
 
-const WRITE: Requirement = Requirement::ForItsApps(Right::Write);
+const WRITE: Requirement = Requirement::ForItsApps(Permission::Write);
 
 impl Gate for KeyGate {
     fn admit_producer(&self, secret: Option<SecretHash>, peer: &Peer) -> Result<Pass, Refusal> {

@@ -9,16 +9,14 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use cluster::{Secret, SecretHash};
-use hourmark_api::{KeyChange, KeyList, KeyRequest, KeyResponse, Permission};
+use hourmark_api::{KeyChange, KeyRequest, KeyResponse, KeysResponse};
 use hourmark_auth::key;
-use hourmark_auth::key::{KEY_PREFIX, KEYS_MAX, Key, Keys, Responders, Right, check_name};
-use hourmark_auth::keyring::Table;
+use hourmark_auth::key::{KEY_PREFIX, KEYS_MAX, Key, Keys, Permission, check_name};
 use hourmark_auth::quota::Quota;
 use hourmark_auth::scope::Scope;
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::parse_duration;
 use serde::Deserialize;
-use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -31,13 +29,13 @@ const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Lists the API keys, without their secrets.
 #[utoipa::path(get, path = "/v1/keys", tag = "access", responses(
-    (status = 200, description = "The keys that this node knows", body = KeyList)
+    (status = 200, description = "The keys that this node knows", body = KeysResponse)
 ))]
-pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeyList>, Problem> {
+pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysResponse>, Problem> {
     let table = gate.table()?;
     let keys = table.stored.iter().map(|(name, key)| KeyResponse {
         name: name.clone(),
-        can: key.rights.iter().copied().collect(),
+        can: key.permissions.iter().copied().filter(|permission| *permission != Permission::Respond).collect(),
         apps: key.apps.texts(),
         created: written(key.created_ms),
         expires: key.expires_ms.map(written),
@@ -45,11 +43,10 @@ pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeyLis
         new_apps_per_hour: key.quota.new_apps_per_hour,
         bytes_in_flight: key.quota.bytes_in_flight,
     });
-    let hashes = responders(&table);
-    let responders = table.stored.iter().filter(|(_, key)| hashes.contains(&key.hash)).map(|(name, _)| name.clone());
-    Ok(Json(KeyList {
+    let responders = table.stored.iter().filter(|(_, key)| key.permissions.contains(&Permission::Respond));
+    Ok(Json(KeysResponse {
         keys: keys.collect(),
-        responders: responders.collect(),
+        responders: responders.map(|(name, _)| name.clone()).collect(),
         keyless_senders: gate.keyless_senders(),
     }))
 }
@@ -69,7 +66,7 @@ pub(super) async fn create_key(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<KeyChange>, Problem> {
-    let (request, can_respond) = read_request(read_json(&headers, body).await?)?;
+    let request: KeyRequest = read_json(&headers, body).await?;
     let (hash, secret) = match &request.secret_sha256 {
         Some(text) => {
             let refusal = || Problem::bad_parameter("secret_sha256", "must be 64 hexadecimal digits");
@@ -82,12 +79,13 @@ pub(super) async fn create_key(
     };
     let name = &request.name;
     let key = new_key(&request, hash, gate.environment().clock.now_ms())?;
-    if !gate.updated_cluster()?.feature_level().supports(Feature::Acknowledgements) && can_respond {
+    if !gate.updated_cluster()?.feature_level().supports(Feature::Acknowledgements)
+        && request.can.contains(&Permission::Respond)
+    {
         return Err(hourmark_incidents::Error::FeatureLevel(Feature::Acknowledgements.level()).into());
     }
-    let respond = if can_respond { "respond," } else { "" };
-    audit.begin(&format!("create key {name}: {respond}{}", described(&key)), false).await?;
-    let changed = change(&gate, can_respond.then_some(hash), |keys| add(keys, name, &key)).await?;
+    audit.begin(&format!("create key {name}: {}", described(&key)), false).await?;
+    let changed = change(&gate, |keys| add(keys, name, &key)).await?;
     Ok(Json(KeyChange { secret, ..changed }))
 }
 
@@ -123,29 +121,16 @@ pub(super) async fn remove_key(
     gate.updated_cluster()?;
     audit.begin(&format!("remove key {name}"), false).await?;
     let now_ms = gate.environment().clock.now_ms();
-    change(&gate, None, |keys| remove(keys, &name, opens, now_ms)).await.map(Json)
-}
-
-/// Returns a request with `read` in place of `respond`, and whether it had that.
-fn read_request(mut body: Value) -> Result<(KeyRequest, bool), Problem> {
-    let mut can_respond = false;
-    for permission in body.get_mut("can").and_then(Value::as_array_mut).into_iter().flatten() {
-        if *permission == json!(Permission::Respond) {
-            *permission = json!(Right::Read);
-            can_respond = true;
-        }
-    }
-    Ok((serde_json::from_value(body).map_err(|error| Problem::bad_parameter("body", error))?, can_respond))
-}
-
-fn responders(table: &Table) -> Responders {
-    table.accounts.values().filter(|account| account.is_responder).map(|account| account.key.hash).collect()
+    change(&gate, |keys| remove(keys, &name, opens, now_ms)).await.map(Json)
 }
 
 fn new_key(request: &KeyRequest, hash: SecretHash, now_ms: u64) -> Result<Key, Problem> {
     check_name(&request.name).map_err(|why| Problem::bad_parameter("name", why))?;
-    let rights: BTreeSet<Right> = request.can.iter().copied().collect();
-    if rights.is_empty() {
+    let mut permissions: BTreeSet<Permission> = request.can.iter().copied().collect();
+    if permissions.contains(&Permission::Respond) {
+        permissions.insert(Permission::Read);
+    }
+    if permissions.is_empty() {
         return Err(Problem::bad_parameter("can", "must include at least one of write, read, respond and admin"));
     }
     let apps = request.apps.as_deref().map_or_else(|| Ok(Scope::all()), Scope::parse);
@@ -160,11 +145,14 @@ fn new_key(request: &KeyRequest, hash: SecretHash, now_ms: u64) -> Result<Key, P
     };
     let expires_ms = request.expires.as_deref().map(|text| expiry(text, now_ms)).transpose()?;
     let apps = apps.map_err(|why| Problem::bad_parameter("apps", why))?;
-    Ok(Key { hash, rights, apps, created_ms: now_ms, expires_ms, quota })
+    Ok(Key { hash, permissions, apps, created_ms: now_ms, expires_ms, quota })
 }
 
 fn described(key: &Key) -> String {
-    let rights: Vec<String> = key.rights.iter().map(Right::to_string).collect();
+    // `respond` comes before the `read` that it includes.
+    let mut permissions = Vec::from_iter(&key.permissions);
+    permissions.sort_by_key(|permission| **permission != Permission::Respond);
+    let permissions: Vec<String> = permissions.into_iter().map(Permission::to_string).collect();
     let Quota { events_per_second, new_apps_per_hour, bytes_in_flight } = key.quota;
     let quotas = [
         (events_per_second, "events per second"),
@@ -174,7 +162,7 @@ fn described(key: &Key) -> String {
     let quotas = quotas.into_iter().filter_map(|(most, what)| Some(format!(", {} {what}", most?)));
     let limits: String =
         key.expires_ms.map(|end| format!(" until {}", written(end))).into_iter().chain(quotas).collect();
-    format!("{} for {}{limits}", rights.join(","), key.apps.texts().join(","))
+    format!("{} for {}{limits}", permissions.join(","), key.apps.texts().join(","))
 }
 
 /// The end of something that `expires` after this time, in ms since 1970.
@@ -204,7 +192,7 @@ fn add(keys: &mut Keys, name: &str, key: &Key) -> Result<(), Problem> {
         Some((known, _)) => return conflict("key_exists", format!("API key {known} already has this secret")),
         None => {}
     }
-    if key.can(Right::Admin) && !key.is_unlimited_admin() && !keys.values().any(Key::is_unlimited_admin) {
+    if key.can(Permission::Admin) && !key.is_unlimited_admin() && !keys.values().any(Key::is_unlimited_admin) {
         return conflict("no_admin_key", "the first admin key must cover all apps, because it enables authentication");
     }
     if keys.len() >= KEYS_MAX {
@@ -238,18 +226,13 @@ fn remove(keys: &mut Keys, name: &str, opens: bool, now_ms: u64) -> Result<(), P
 }
 
 /// Edits the newest keys, and waits a little for all nodes to have them.
-async fn change(
-    gate: &KeyGate,
-    new_responder: Option<SecretHash>,
-    edit: impl Fn(&mut Keys) -> Result<(), Problem>,
-) -> Result<KeyChange, Problem> {
+async fn change(gate: &KeyGate, edit: impl Fn(&mut Keys) -> Result<(), Problem>) -> Result<KeyChange, Problem> {
     let (access, deadline) = (gate.updated_cluster()?.access(), Instant::now() + DECISION_TIMEOUT);
     loop {
         let table = gate.table()?;
         let mut keys = table.stored.clone();
         edit(&mut keys)?;
-        let responders = responders(&table).into_iter().chain(new_responder).collect();
-        let changed = access.change_keys(table.revision, key::encode_all(&keys, &responders), deadline).await;
+        let changed = access.change_keys(table.revision, key::encode(&keys), deadline).await;
         let unknown =
             |error| Problem::unavailable(format!("{error}; the change may or may not have been applied"), RETRY_AFTER);
         if let Some(revision) = changed.map_err(unknown)? {

@@ -12,7 +12,8 @@ use axum::response::{IntoResponse, Response};
 use cluster::{Cluster, SecretHash};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use hourmark_auth::Right;
+use hourmark_api::ErrorCause;
+use hourmark_auth::Permission;
 use hourmark_auth::account::InProgress;
 use std::future::ready;
 use std::sync::Arc;
@@ -49,14 +50,15 @@ impl Gate for KeyGate {
                 return ready(rejection(&request, problem)).boxed();
             }
         };
-        if account.is_none() && need == Requirement::ForItsApps(Right::Write) {
+        if account.is_none() && need == Requirement::ForItsApps(Permission::Write) {
             self.note_keyless_write(&peer.address);
         }
         // Its empty results would pass for those of the real cluster. This response makes clients try another node.
         if let Some(reason) = self.cluster().ok().and_then(Cluster::conflict)
             && !asks_for_status(request.method(), request.uri().path())
         {
-            return ready(Problem::unavailable(reason, RETRY_AFTER).into_response()).boxed();
+            let problem = Problem::unavailable(reason, RETRY_AFTER).caused_by(ErrorCause::OtherCluster);
+            return ready(problem.into_response()).boxed();
         }
         let audit = changes_something(request.method(), request.uri().path(), need)
             .then(|| Audit::open(self, &request, peer, account.as_deref(), secret, need));

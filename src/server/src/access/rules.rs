@@ -2,7 +2,7 @@
 
 use crate::http::{MCP_PATH, is_ingest};
 use axum::http::Method;
-use hourmark_auth::{Account, Right};
+use hourmark_auth::{Account, Permission};
 use hourmark_backup::protocol;
 
 /// The roots of the query routes.
@@ -32,11 +32,9 @@ const QUERIES: [&str; 18] = [
 pub enum Requirement {
     Nothing,
     AnyKey,
-    /// The right for some apps. The handler has to check them with its [`Caller`](super::Caller).
-    ForItsApps(Right),
-    ForAllApps(Right),
-    /// The permission to act on incidents. The handler has to check the apps.
-    Responding,
+    /// The permission for some apps. The handler has to check them with its [`Caller`](super::Caller).
+    ForItsApps(Permission),
+    ForAllApps(Permission),
 }
 
 impl Requirement {
@@ -45,16 +43,16 @@ impl Requirement {
         let is_below =
             |root: &str| path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         match (method, path) {
-            (&Method::POST, _) if is_ingest(path) => Requirement::ForItsApps(Right::Write),
+            (&Method::POST, _) if is_ingest(path) => Requirement::ForItsApps(Permission::Write),
             (&Method::GET | &Method::HEAD, _) if QUERIES.into_iter().any(is_below) => {
-                Requirement::ForItsApps(Right::Read)
+                Requirement::ForItsApps(Permission::Read)
             }
             // Prometheus' API takes long questions as posted forms.
             (&Method::GET | &Method::HEAD | &Method::POST, _) if is_below("/api/v1") => {
-                Requirement::ForItsApps(Right::Read)
+                Requirement::ForItsApps(Permission::Read)
             }
             // A client tries other methods too, and must learn that they do not exist.
-            (_, MCP_PATH) | (&Method::GET | &Method::HEAD, "/v1/events") => Requirement::ForItsApps(Right::Read),
+            (_, MCP_PATH) | (&Method::GET | &Method::HEAD, "/v1/events") => Requirement::ForItsApps(Permission::Read),
             (&Method::GET | &Method::HEAD, "/healthz") => Requirement::Nothing,
             (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/startupz" | "/openapi.json") => Requirement::AnyKey,
             (
@@ -73,12 +71,14 @@ impl Requirement {
                 | "/v1/replication"
                 | "/v1/settings"
                 | "/v1/templates",
-            ) => Requirement::ForAllApps(Right::Read),
-            (&Method::DELETE, _) if is_below("/v1/apps") => Requirement::ForItsApps(Right::Admin),
-            (&Method::POST, "/v1/erase") => Requirement::ForItsApps(Right::Admin),
-            (&Method::POST, _) if is_below("/v1/incidents") => Requirement::Responding,
-            (&Method::PUT | &Method::DELETE, "/v1/mutes") | (&Method::PUT, "/v1/objectives") => Requirement::Responding,
-            _ => Requirement::ForAllApps(Right::Admin),
+            ) => Requirement::ForAllApps(Permission::Read),
+            (&Method::DELETE, _) if is_below("/v1/apps") => Requirement::ForItsApps(Permission::Admin),
+            (&Method::POST, "/v1/erase") => Requirement::ForItsApps(Permission::Admin),
+            (&Method::POST, _) if is_below("/v1/incidents") => Requirement::ForItsApps(Permission::Respond),
+            (&Method::PUT | &Method::DELETE, "/v1/mutes") | (&Method::PUT, "/v1/objectives") => {
+                Requirement::ForItsApps(Permission::Respond)
+            }
+            _ => Requirement::ForAllApps(Permission::Admin),
         }
     }
 
@@ -86,10 +86,9 @@ impl Requirement {
     pub fn lacking(self, account: &Account) -> Option<String> {
         let key = &account.key;
         match self {
-            Requirement::Responding if !account.is_responder && !key.can(Right::Admin) => Some("respond".to_owned()),
-            Requirement::ForItsApps(right) if !key.can(right) => Some(right.to_string()),
-            Requirement::ForAllApps(right) if !key.can(right) || !key.apps.is_all() => {
-                Some(format!("{right} for all apps"))
+            Requirement::ForItsApps(permission) if !key.can(permission) => Some(permission.to_string()),
+            Requirement::ForAllApps(permission) if !key.can(permission) || !key.apps.is_all() => {
+                Some(format!("{permission} for all apps"))
             }
             _ => None,
         }
@@ -115,7 +114,7 @@ pub fn asks_for_status(method: &Method, path: &str) -> bool {
 pub fn changes_something(method: &Method, path: &str, need: Requirement) -> bool {
     // One backup or restore has thousands of these. They have an effect only after a request that is recorded.
     let is_transfer = matches!(path, protocol::UNCHANGED | protocol::PAGE | protocol::ADD);
-    !method.is_safe() && !is_transfer && !matches!(need, Requirement::ForItsApps(Right::Write | Right::Read))
+    !method.is_safe() && !is_transfer && !matches!(need, Requirement::ForItsApps(Permission::Write | Permission::Read))
 }
 
 #[cfg(test)]
@@ -124,7 +123,7 @@ mod tests {
 
     #[test]
     fn only_an_admin_manages_sources_and_each_change_is_audited() {
-        assert_eq!(Requirement::of(&Method::GET, "/v1/cluster/sources"), Requirement::ForAllApps(Right::Read));
+        assert_eq!(Requirement::of(&Method::GET, "/v1/cluster/sources"), Requirement::ForAllApps(Permission::Read));
         for (method, path) in [
             (Method::GET, "/v1/sources"),
             (Method::PUT, "/v1/sources/shop"),
@@ -133,7 +132,7 @@ mod tests {
             (Method::POST, "/v1/sources/shop/resume"),
         ] {
             let need = Requirement::of(&method, path);
-            assert_eq!(need, Requirement::ForAllApps(Right::Admin), "{method} {path}");
+            assert_eq!(need, Requirement::ForAllApps(Permission::Admin), "{method} {path}");
             assert_eq!(changes_something(&method, path, need), method != Method::GET, "{method} {path}");
         }
     }
@@ -143,7 +142,7 @@ mod tests {
         use protocol::{ADD, BEGIN, COMPLETE, FINISH, METADATA, OPEN, PAGE};
         for path in [OPEN, PAGE, METADATA, COMPLETE, BEGIN, ADD, FINISH] {
             let need = Requirement::of(&Method::POST, path);
-            assert_eq!(need, Requirement::ForAllApps(Right::Admin), "{path}");
+            assert_eq!(need, Requirement::ForAllApps(Permission::Admin), "{path}");
             assert_eq!(changes_something(&Method::POST, path, need), path != PAGE && path != ADD, "{path}");
         }
     }

@@ -116,7 +116,7 @@ mod tests {
         let hash = SecretHash::of(b"");
         let key = Key {
             hash,
-            rights: [].into(),
+            permissions: [].into(),
             apps: Scope::all(),
             created_ms: 0,
             expires_ms: None,

@@ -176,7 +176,7 @@ pub mod testing {
     /// Like [`with_key`], for a key with a quota.
     pub fn with_quota(name: &str, quota: Quota, mut request: Request<Body>) -> Request<Body> {
         let hash = cluster::SecretHash::of(name.as_bytes());
-        let key = Key { hash, rights: [].into(), apps: Scope::all(), created_ms: 0, expires_ms: None, quota };
+        let key = Key { hash, permissions: [].into(), apps: Scope::all(), created_ms: 0, expires_ms: None, quota };
         request.extensions_mut().insert(Arc::new(Account::new(name, key)));
         request
     }

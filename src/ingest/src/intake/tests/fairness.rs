@@ -33,8 +33,8 @@ async fn rejected(requests: &[(usize, usize)], in_flight_requests_max: u64) -> V
 }
 
 fn account() -> Arc<Account> {
-    let (hash, rights) = (SecretHash::of(b""), [].into());
-    let key = Key { hash, rights, apps: Scope::all(), created_ms: 0, expires_ms: None, quota: Quota::default() };
+    let (hash, permissions) = (SecretHash::of(b""), [].into());
+    let key = Key { hash, permissions, apps: Scope::all(), created_ms: 0, expires_ms: None, quota: Quota::default() };
     Arc::new(Account::new("key", key))
 }
 

@@ -380,7 +380,7 @@ async fn a_key_ranks_only_the_routes_of_its_own_apps() {
     for (app, status) in [("good", 200), ("shop", 403)] {
         let hash = cluster::SecretHash::of(b"reader");
         let apps = Scope::parse(&["good".to_owned()]).unwrap();
-        let key = Key { hash, rights: [].into(), apps, created_ms: 0, expires_ms: None, quota: Quota::default() };
+        let key = Key { hash, permissions: [].into(), apps, created_ms: 0, expires_ms: None, quota: Quota::default() };
         let request = Request::get(format!("/v1/top?app_id={app}&group_by=route"));
         let request = request.extension(Arc::new(Account::new("reader", key)));
         assert_eq!(send(&router, request.body(Body::empty()).unwrap()).await.status.as_u16(), status, "{app}");

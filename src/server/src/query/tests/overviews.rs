@@ -88,7 +88,7 @@ async fn a_key_learns_nothing_about_the_routes_or_the_age_of_other_apps() {
     record(&fake, "shop-a /cart", 0, 1, 1, 200);
     let hash = cluster::SecretHash::of(b"reader");
     let apps = Scope::parse(&["mail".to_owned(), "shop-b*".to_owned()]).unwrap();
-    let key = Key { hash, rights: [].into(), apps, created_ms: 0, expires_ms: None, quota: Quota::default() };
+    let key = Key { hash, permissions: [].into(), apps, created_ms: 0, expires_ms: None, quota: Quota::default() };
     let request = Request::get("/v1/top?group_by=route&compare=hour").extension(Arc::new(Account::new("reader", key)));
     let top = send(&fake.router(), request.body(Body::empty()).unwrap()).await.json();
     assert_eq!(ranked(&top), ["shop-b /cart", "mail /send"]);

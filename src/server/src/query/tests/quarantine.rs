@@ -79,7 +79,8 @@ async fn a_key_does_not_learn_that_other_apps_are_affected() {
         for path in ["/v1/top?last=2h&format=csv", "/v1/apps", "/v1/export"] {
             let hash = cluster::SecretHash::of(b"reader");
             let apps = Scope::parse(&[app.to_owned()]).unwrap();
-            let key = Key { hash, rights: [].into(), apps, created_ms: 0, expires_ms: None, quota: Quota::default() };
+            let key =
+                Key { hash, permissions: [].into(), apps, created_ms: 0, expires_ms: None, quota: Quota::default() };
             let request = Request::get(path).extension(Arc::new(Account::new("reader", key)));
             let seen = send(&routes, request.body(Body::empty()).unwrap()).await;
             assert_eq!(seen.status, 200, "{path}");
