@@ -1,11 +1,11 @@
 //! One attempt at one server, and what its answer means.
 
 use super::download::Download;
-use super::error::{Error, ErrorResponse, RejectedParameter, Rejection};
+use super::error::{Error, ErrorResponse, Rejection};
 use super::servers::without_secret;
 use super::{page, tls};
 use bytes::{Bytes, BytesMut};
-use hourmark_api::LACKS_QUARANTINED_HEADER;
+use hourmark_api::{ErrorCause, LACKS_QUARANTINED_HEADER};
 use reqwest::{RequestBuilder, Response, StatusCode, header};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -33,6 +33,8 @@ pub struct Failed {
     /// The pause that `Retry-After` asked for.
     pub pause: Duration,
     pub cause: Cause,
+    /// What a node has responded, if one has.
+    pub response: Option<Box<ErrorResponse>>,
 }
 
 /// The kinds of failures.
@@ -63,12 +65,8 @@ struct Problem {
     code: String,
     #[serde(default)]
     detail: String,
-}
-
-/// The field that a `bad_parameter` response adds to [`Problem`].
-#[derive(Deserialize)]
-struct BadParameter {
-    parameter: String,
+    cause: Option<ErrorCause>,
+    parameter: Option<String>,
 }
 
 /// The field that a 403 response to events adds to [`Problem`].
@@ -101,7 +99,7 @@ pub async fn attempt_download(base: &str, request: RequestBuilder, limit: Durati
         }
     };
     let cause = Cause::Timeout { was_connected: true };
-    let late = |_| Failed { why: "the request timed out".into(), pause: Duration::ZERO, cause };
+    let late = |_| Failed { why: "the request timed out".into(), pause: Duration::ZERO, cause, response: None };
     tokio::time::timeout(limit, begin).await.map_err(late)?
 }
 
@@ -112,13 +110,13 @@ async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
         let target = without_secret(target.split('?').next().unwrap_or_default());
         let why =
             format!("the server redirects ({status}) to {target:?}; use the address that serves Hourmark directly");
-        return Err(Failed { why, pause, cause: Cause::Lasting });
+        return Err(Failed { why, pause, cause: Cause::Lasting, response: None });
     }
     let mut body = BytesMut::new();
     while let Some(chunk) = response.chunk().await.map_err(|error| broken(&error))? {
         if body.len() + chunk.len() > ANSWER_BYTES_MAX {
             let why = format!("the response is larger than {ANSWER_BYTES_MAX} bytes");
-            return Err(Failed { why, pause, cause: Cause::Passing });
+            return Err(Failed { why, pause, cause: Cause::Passing, response: None });
         }
         body.extend_from_slice(&chunk);
     }
@@ -132,11 +130,13 @@ async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
         Some(problem) if problem.code == "too_many_apps" => return Ok(reply),
         // The caller shows the progress, and repeats the request.
         Some(problem) if problem.code == "removal_pending" => return Ok(reply),
-        Some(ErrorResponse { status, code, detail, .. }) => {
-            Failed { why: crate::compat::describe(status, &code, &detail), pause, cause: Cause::Passing }
+        Some(problem) => {
+            let why = format!("{} {}: {}", problem.status, problem.code, problem.detail);
+            Failed { why, pause, cause: Cause::Passing, response: Some(Box::new(problem)) }
         }
         None => {
-            Failed { why: reply.foreign(), pause, cause: if pause.is_zero() { Cause::Proxy } else { Cause::Passing } }
+            let cause = if pause.is_zero() { Cause::Proxy } else { Cause::Passing };
+            Failed { why: reply.foreign(), pause, cause, response: None }
         }
     })
 }
@@ -150,7 +150,7 @@ fn broken(error: &reqwest::Error) -> Failed {
         }
         None => (innermost(error), if error.is_connect() { Cause::Unconnected } else { Cause::Passing }),
     };
-    Failed { why, pause: Duration::ZERO, cause }
+    Failed { why, pause: Duration::ZERO, cause, response: None }
 }
 
 /// The last cause in the chain of errors, such as "connection refused".
@@ -203,33 +203,33 @@ impl Reply {
 
     /// Like [`Reply::refusal`], with the scope of the API key.
     pub fn rejection(&self) -> Rejection {
-        let response = self.problem().unwrap_or_else(|| self.refused(None, self.foreign()));
+        let response = self.problem().unwrap_or_else(|| self.foreign_refusal());
         let scope = serde_json::from_slice::<Forbidden>(&self.body).ok().map(|forbidden| forbidden.scope);
         Rejection { response: Box::new(response), scope }
     }
 
-    /// Returns the parameter that a node has rejected, if the response names one.
-    pub fn rejected_parameter(&self) -> Option<RejectedParameter> {
-        let ErrorResponse { detail, .. } = self.problem().filter(|problem| problem.code == "bad_parameter")?;
-        let BadParameter { parameter: name } = serde_json::from_slice(&self.body).ok()?;
-        // The message repeats the name, which the caller shows in its own way. A message with other wording is kept whole.
-        let why = detail.strip_prefix(&format!("parameter {name}: ")).unwrap_or(&detail).to_owned();
-        Some(RejectedParameter { name, why })
-    }
-
     /// The refusal, if it is a node's.
     fn problem(&self) -> Option<ErrorResponse> {
-        let Problem { code, detail } = serde_json::from_slice(&self.body).ok()?;
-        Some(self.refused(Some(code), detail))
+        let Problem { code, detail, cause, parameter } = serde_json::from_slice(&self.body).ok()?;
+        Some(ErrorResponse {
+            server: self.server.clone(),
+            status: self.status.as_u16(),
+            code,
+            detail,
+            cause,
+            parameter,
+        })
     }
 
-    fn refused(&self, code: Option<String>, detail: String) -> ErrorResponse {
+    fn foreign_refusal(&self) -> ErrorResponse {
         let status = self.status.as_u16();
         ErrorResponse {
             server: self.server.clone(),
             status,
-            code: code.unwrap_or_else(|| format!("http_{status}")),
-            detail,
+            code: format!("http_{status}"),
+            detail: self.foreign(),
+            cause: None,
+            parameter: None,
         }
     }
 

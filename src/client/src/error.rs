@@ -1,5 +1,6 @@
 //! Why a request has no answer.
 
+use hourmark_api::ErrorCause;
 use std::time::Duration;
 
 /// Why a request has no answer.
@@ -25,6 +26,8 @@ pub enum Error {
         waited: Duration,
         /// The reason why the last attempt failed.
         last: String,
+        /// The response to that attempt, if a node gave one.
+        response: Option<Box<ErrorResponse>>,
         /// Whether any server received the request.
         was_reached: bool,
     },
@@ -54,6 +57,17 @@ pub enum Error {
     },
 }
 
+impl Error {
+    /// Returns the response that refused the request or ended its retries, if there was one.
+    pub fn response(&self) -> Option<&ErrorResponse> {
+        match self {
+            Error::Refused(response) => Some(response),
+            Error::Unavailable { response, .. } => response.as_deref(),
+            _ => None,
+        }
+    }
+}
+
 /// A refusal, from an RFC 9457 `application/problem+json` document.
 #[derive(Debug, thiserror::Error)]
 #[error("{server} returned {status} {code}: {detail}")]
@@ -66,6 +80,20 @@ pub struct ErrorResponse {
     pub code: String,
     /// A sentence for people.
     pub detail: String,
+    /// Which case of the code this is, if the node says so. Nodes of 0.7.0 never do.
+    pub cause: Option<ErrorCause>,
+    /// The parameter that is at fault, if the node names one.
+    pub parameter: Option<String>,
+}
+
+impl ErrorResponse {
+    /// Returns the parameter that a node has rejected, if the response names one.
+    pub fn rejected_parameter(&self) -> Option<RejectedParameter<'_>> {
+        let name = self.parameter.as_deref().filter(|_| self.code == "bad_parameter")?;
+        // The message repeats the name, which the caller shows in its own way. A message with other wording is kept whole.
+        let why = self.detail.strip_prefix(&format!("parameter {name}: ")).unwrap_or(&self.detail);
+        Some(RejectedParameter { name, why })
+    }
 }
 
 /// A node's rejection of a whole request with events. This attempt stored nothing, unless the code is `partly_refused`.
@@ -79,11 +107,11 @@ pub struct Rejection {
 
 /// A node's rejection of one parameter of a request.
 #[derive(Debug, PartialEq, Eq)]
-pub struct RejectedParameter {
+pub struct RejectedParameter<'a> {
     /// The name of the parameter, or the path of a field in the body, such as `receivers.0.prefix`.
-    pub name: String,
+    pub name: &'a str,
     /// What is wrong with it, for people.
-    pub why: String,
+    pub why: &'a str,
 }
 
 /// Formats a duration for people: in seconds, with one decimal if needed.

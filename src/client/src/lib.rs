@@ -8,7 +8,6 @@
 //! a redirect, a rejected certificate, or a proxy's error page in response to a query.
 
 mod attempt;
-pub mod compat;
 mod download;
 mod error;
 mod page;
@@ -17,6 +16,7 @@ mod tls;
 
 pub use download::Download;
 pub use error::{Error, ErrorResponse, RejectedParameter, Rejection};
+pub use hourmark_api::ErrorCause;
 pub use servers::without_secret;
 pub use tls::{Credentials, Encrypter};
 
@@ -185,12 +185,7 @@ enum Kind {
 
 impl Client {
     /// A client of the cluster whose nodes serve at `addresses`: URLs or `host:port`, at least one.
-    pub fn new(addresses: &[String]) -> Result<Client, Error> {
-        Client::with(addresses, &Credentials::default())
-    }
-
-    /// Like [`Client::new`], with what it trusts and shows.
-    pub fn with(addresses: &[String], credentials: &Credentials) -> Result<Client, Error> {
+    pub fn new(addresses: &[String], credentials: &Credentials) -> Result<Client, Error> {
         let servers = Servers::new(addresses)?;
         let http = reqwest::Client::builder()
             .no_proxy()
@@ -228,7 +223,7 @@ impl Client {
         let mut credentials = self.credentials.clone();
         // An open cluster needs none, and a password may be that of a proxy.
         credentials.key = self.servers.password().or(credentials.key).filter(|_| security.needs_key);
-        Client::with(&[server], &credentials)
+        Client::new(&[server], &credentials)
     }
 
     /// Has `notify` called with a line for people when a request has had no answer for a second, at most once until there is
@@ -294,7 +289,11 @@ impl Client {
         key: &str,
         timeout: Duration,
     ) -> Result<T, Error> {
-        self.send_json(method, path, json, key, timeout).await?.success()
+        let build = |http: &reqwest::Client, base: &str| {
+            let request = http.request(method.into(), format!("{base}{path}")).header("Idempotency-Key", key);
+            request.header(header::CONTENT_TYPE, "application/json").body(json.to_owned())
+        };
+        self.exchange(Kind::Change, build, timeout).await
     }
 
     /// Posts a binary body to any server, and returns the body of the response. The request may be carried out more than once.
@@ -310,22 +309,6 @@ impl Client {
             http.post(format!("{base}{path}")).header(header::CONTENT_TYPE, media_type).body(body.clone())
         };
         self.try_servers(Kind::Change, 0, body.len(), build, || give_up).await?.bytes()
-    }
-
-    async fn send_json(
-        &self,
-        method: Method,
-        path: &str,
-        json: &str,
-        key: &str,
-        timeout: Duration,
-    ) -> Result<Reply, Error> {
-        let give_up = Instant::now() + timeout;
-        let build = |http: &reqwest::Client, base: &str| {
-            let request = http.request(method.into(), format!("{base}{path}")).header("Idempotency-Key", key);
-            request.header(header::CONTENT_TYPE, "application/json").body(json.to_owned())
-        };
-        self.try_servers(Kind::Change, 0, 0, build, || give_up).await
     }
 
     async fn exchange<T: DeserializeOwned>(
@@ -385,6 +368,7 @@ impl Client {
     ) -> Result<Reply, Error> {
         let started = Instant::now();
         let mut last = String::new();
+        let mut response = None;
         let mut was_reached = false;
         let mut attempt_max = self.attempt_timeout;
         let mut hopeless = BTreeSet::new();
@@ -444,6 +428,7 @@ impl Client {
             let is_timeout = matches!(failed.cause, Cause::Timeout { .. });
             if last.is_empty() || !(is_timeout && time_left < attempt_max) {
                 last = format!("{base}: {}", failed.why);
+                response = failed.response;
             }
 
             // A client fails fast only until it has reached a server.
@@ -468,7 +453,13 @@ impl Client {
                 break;
             }
         }
-        Err(Error::Unavailable { servers: self.servers.to_string(), waited: started.elapsed(), last, was_reached })
+        Err(Error::Unavailable {
+            servers: self.servers.to_string(),
+            waited: started.elapsed(),
+            last,
+            response,
+            was_reached,
+        })
     }
 
     /// Reports why there is no answer yet, at most once until there is one.
@@ -478,23 +469,6 @@ impl Client {
             let left = in_seconds(gives_up.saturating_duration_since(Instant::now()));
             notify(&format!("no response yet from {last}; retrying for another {left}"));
         }
-    }
-}
-
-/// Posts JSON like [`Client::change_once`], and returns a rejected parameter as the inner error.
-///
-/// This is not a method, so that it stays out of the stable interface of [`Client`].
-pub async fn post_checked<T: DeserializeOwned>(
-    client: &Client,
-    path: &str,
-    json: &str,
-    key: &str,
-    timeout: Duration,
-) -> Result<Result<T, RejectedParameter>, Error> {
-    let reply = client.send_json(Method::Post, path, json, key, timeout).await?;
-    match reply.rejected_parameter() {
-        Some(invalid) => Ok(Err(invalid)),
-        None => reply.success().map(Ok),
     }
 }
 

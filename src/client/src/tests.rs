@@ -6,6 +6,10 @@ use axum::routing::{get, post};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+fn client_of(addresses: &[String]) -> Client {
+    Client::new(addresses, &Credentials::default()).unwrap()
+}
+
 /// Serves `router` on a free port until the runtime ends, and returns the address.
 async fn serve(router: Router) -> String {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -71,7 +75,7 @@ fn soon() -> Instant {
 async fn fails_over_from_a_dead_server_to_a_living_one() {
     let living = serve(Router::new().route("/x", get(async || "[1, 2]"))).await;
     let dead = closed_port().await;
-    let client = Client::new(&[dead.address.clone(), living]).unwrap();
+    let client = client_of(&[dead.address.clone(), living]);
     let answer: Vec<u64> = client.ask("/x", Duration::from_secs(20)).await.unwrap();
     assert_eq!(answer, [1, 2]);
 }
@@ -80,7 +84,7 @@ async fn fails_over_from_a_dead_server_to_a_living_one() {
 async fn gives_up_at_the_timeout_and_says_why_the_last_attempt_failed() {
     pace_clock();
     let dead = closed_port().await;
-    let client = Client::new(std::slice::from_ref(&dead.address)).unwrap();
+    let client = client_of(std::slice::from_ref(&dead.address));
     let error = client.ask::<u64>("/x", Duration::from_millis(150)).await.unwrap_err();
     assert!(matches!(error, Error::Unavailable { .. }));
     assert!(error.to_string().to_lowercase().contains("refused"), "{error}");
@@ -91,7 +95,7 @@ async fn failing_fast_gives_up_without_a_connection_but_retries_a_server_that_re
     static REQUESTS: AtomicUsize = AtomicUsize::new(0);
     pace_clock();
     let dead = closed_port().await;
-    let client = Client::new(std::slice::from_ref(&dead.address)).unwrap().failing_fast();
+    let client = client_of(std::slice::from_ref(&dead.address)).failing_fast();
     let error = client.ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
     assert!(matches!(error, Error::Unavailable { was_reached: false, waited, .. } if waited.as_secs() < 10), "{error}");
 
@@ -99,7 +103,7 @@ async fn failing_fast_gives_up_without_a_connection_but_retries_a_server_that_re
         0 => problem(503, "unavailable"),
         _ => "7".into_response(),
     };
-    let client = Client::new(&[serve(Router::new().route("/x", get(busy_once))).await]).unwrap().failing_fast();
+    let client = client_of(&[serve(Router::new().route("/x", get(busy_once))).await]).failing_fast();
     assert_eq!(client.ask::<u64>("/x", Duration::from_secs(20)).await.unwrap(), 7);
 }
 
@@ -107,7 +111,7 @@ async fn failing_fast_gives_up_without_a_connection_but_retries_a_server_that_re
 async fn a_silent_server_is_given_up_at_the_timeout() {
     pace_clock();
     let silent = serve(Router::new().route("/x", get(std::future::pending::<()>))).await;
-    let client = Client::new(&[silent]).unwrap();
+    let client = client_of(&[silent]);
     let error = client.ask::<u64>("/x", Duration::from_millis(150)).await.unwrap_err();
     assert!(matches!(&error, Error::Unavailable { last, .. } if last.contains("the request timed out")), "{error}");
 }
@@ -117,7 +121,7 @@ async fn a_wait_is_reported_once_after_a_second_with_its_reason_and_its_end() {
     static TOLD: std::sync::Mutex<Vec<(String, Instant)>> = std::sync::Mutex::new(Vec::new());
     pace_clock();
     let dead = closed_port().await;
-    let client = Client::new(std::slice::from_ref(&dead.address)).unwrap();
+    let client = client_of(std::slice::from_ref(&dead.address));
     let client = client.notifying(|line| TOLD.lock().unwrap().push((line.to_owned(), Instant::now())));
     let begin = Instant::now();
     client.ask::<u64>("/x", Duration::from_millis(500)).await.unwrap_err();
@@ -138,7 +142,7 @@ async fn an_answer_that_comes_just_at_the_timeout_counts() {
         tokio::time::sleep(Duration::from_millis(600)).await;
         problem_after(503, "unavailable", 1)
     });
-    let client = Client::new(&[serve(Router::new().route("/x", refuse)).await]).unwrap();
+    let client = client_of(&[serve(Router::new().route("/x", refuse)).await]);
     let error = client.ask::<u64>("/x", Duration::from_millis(550)).await.unwrap_err();
     let Error::Unavailable { last, was_reached: true, .. } = error else { panic!("{error}") };
     assert!(last.contains("503 unavailable: because"), "{last}");
@@ -153,7 +157,7 @@ async fn a_refusal_is_typed_and_not_repeated() {
         problem(404, "unknown_app")
     });
     let server = serve(Router::new().route("/x", refuse)).await;
-    let error = Client::new(&[server]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+    let error = client_of(&[server]).ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
     let Error::Refused(refusal) = error else { panic!("{error}") };
     assert_eq!((refusal.status, refusal.code.as_str(), refusal.detail.as_str()), (404, "unknown_app", "because"));
     assert_eq!(asked.load(Ordering::Relaxed), 1);
@@ -163,7 +167,7 @@ async fn a_refusal_is_typed_and_not_repeated() {
 async fn the_limit_of_apps_is_reported_with_the_servers_message() {
     let handler = post(async || problem_after(429, "too_many_apps", 60));
     let server = serve(Router::new().route("/v1/events", handler)).await;
-    let error = Client::new(&[server]).unwrap().send(&events("{}\n"), soon).await.unwrap_err();
+    let error = client_of(&[server]).send(&events("{}\n"), soon).await.unwrap_err();
     assert!(matches!(error, Error::Refused(_)), "{error}");
     assert!(error.to_string().ends_with("returned 429 too_many_apps: because"), "{error}");
 }
@@ -183,7 +187,7 @@ async fn events_are_sent_again_unchanged_until_they_are_answered() {
         }
     });
     let server = serve(Router::new().route("/v1/events", handler)).await;
-    let receipt = Client::new(&[server]).unwrap().send(&events("{}\n"), soon).await.unwrap();
+    let receipt = client_of(&[server]).send(&events("{}\n"), soon).await.unwrap();
     assert_eq!((receipt.accepted, receipt.token.as_deref()), (1, Some("0.1")));
     let seen = seen.lock().unwrap();
     assert_eq!(seen.len(), 3);
@@ -201,7 +205,7 @@ async fn a_large_body_gets_its_time_after_an_attempt_that_was_too_short() {
         r#"{"accepted":1,"duplicate":0,"rejected":0}"#
     });
     let server = serve(Router::new().route("/v1/events", slow)).await;
-    let client = Client { attempt_timeout: Duration::from_millis(200), ..Client::new(&[server]).unwrap() };
+    let client = Client { attempt_timeout: Duration::from_millis(200), ..client_of(&[server]) };
     assert_eq!(client.send(&events(&"x".repeat(64 * 1024)), soon).await.unwrap().accepted, 1);
     let give_up = Instant::now() + Duration::from_millis(500);
     let small = client.send(&events("{}\n"), || give_up).await;
@@ -216,18 +220,18 @@ async fn a_body_of_bad_lines_only_is_a_receipt_but_another_400_is_a_refusal() {
         (StatusCode::BAD_REQUEST, errors)
     });
     let server = serve(Router::new().route("/v1/events", bad_lines)).await;
-    let receipt = Client::new(&[server]).unwrap().send(&events("x\n"), soon).await.unwrap();
+    let receipt = client_of(&[server]).send(&events("x\n"), soon).await.unwrap();
     assert_eq!((receipt.rejected, receipt.errors[0].line), (1, 1));
 
     let refusing = serve(Router::new().route("/v1/events", post(async || problem(400, "bad_parameter")))).await;
-    let error = Client::new(&[refusing]).unwrap().send(&events("x\n"), soon).await.unwrap_err();
+    let error = client_of(&[refusing]).send(&events("x\n"), soon).await.unwrap_err();
     assert!(matches!(error, Error::Refused(refusal) if refusal.code == "bad_parameter"));
 }
 
 #[tokio::test]
 async fn an_answer_that_is_not_ours_is_called_foreign() {
     let server = serve(Router::new().route("/x", get(async || "<html>"))).await;
-    let error = Client::new(&[server]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+    let error = client_of(&[server]).ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
     assert!(matches!(error, Error::Foreign { .. }), "{error}");
 }
 
@@ -258,7 +262,7 @@ async fn a_server_that_is_skipped_beyond_the_timeout_gets_a_last_attempt() {
             }
         }
     };
-    let client = Client::new(&[serve(Router::new().route("/x", get(later))).await]).unwrap();
+    let client = client_of(&[serve(Router::new().route("/x", get(later))).await]);
     assert_eq!(client.ask::<u64>("/x", Duration::from_millis(900)).await.unwrap(), 7);
     assert_eq!(asked.load(Ordering::Relaxed), 2);
 }
@@ -267,7 +271,7 @@ async fn a_server_that_is_skipped_beyond_the_timeout_gets_a_last_attempt() {
 async fn retries_go_on_until_the_timeout_and_the_most_telling_reason_is_given() {
     pace_clock();
     let refuses = || async { problem_after(503, "unavailable", 30) };
-    let client = Client::new(&[serve(Router::new().route("/x", get(refuses))).await]).unwrap();
+    let client = client_of(&[serve(Router::new().route("/x", get(refuses))).await]);
     let begin = Instant::now();
     let error = client.ask::<u64>("/x", Duration::from_millis(1200)).await.unwrap_err();
     assert!(begin.elapsed() >= Duration::from_millis(1200), "{:?}", begin.elapsed());
@@ -304,7 +308,7 @@ async fn what_a_proxy_answers_is_named_in_one_line_at_once() {
             (StatusCode::from_u16(status).unwrap(), [("location", "https://login.test/?token=secret")], page)
         });
         let proxy = format!("http://user:secret@{}", serve(Router::new().route("/x", answer)).await);
-        let error = Client::new(&[proxy]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+        let error = client_of(&[proxy]).ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
         let line = error.to_string();
         assert!(line.contains(said) && !line.contains(['\n', '<']) && !line.contains("secret"), "{line}");
         assert_eq!(asked.load(Ordering::Relaxed), 1, "{line}");
@@ -320,16 +324,16 @@ async fn a_proxy_without_a_node_is_passed_over_and_events_wait_for_it() {
     });
     let router = Router::new().route("/v1/events", restarting).route("/x", get(async || StatusCode::BAD_GATEWAY));
     let (proxy, node) = (serve(router).await, serve(Router::new().route("/x", get(async || "7"))).await);
-    let both = Client::new(&[proxy.clone(), node]).unwrap();
+    let both = client_of(&[proxy.clone(), node]);
     assert_eq!(both.ask::<u64>("/x", Duration::from_secs(20)).await.unwrap(), 7);
     let give_up = soon();
-    assert_eq!(Client::new(&[proxy]).unwrap().send(&events("{}"), || give_up).await.unwrap().accepted, 1);
+    assert_eq!(client_of(&[proxy]).send(&events("{}"), || give_up).await.unwrap().accepted, 1);
 }
 
 #[tokio::test]
 async fn a_server_that_speaks_no_tls_is_named_at_once() {
     let plain = format!("https://{}", serve(Router::new()).await);
-    let error = Client::new(&[plain]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+    let error = client_of(&[plain]).ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
     assert!(matches!(&error, Error::Unreachable { why, .. } if why.contains("does not use TLS")), "{error}");
 }
 
@@ -337,7 +341,7 @@ async fn a_server_that_speaks_no_tls_is_named_at_once() {
 async fn pages_leave_a_silent_server_and_do_not_return_to_it() {
     let silent = serve(Router::new().route("/x", get(std::future::pending::<()>)).route("/y", get("first"))).await;
     let healthy = serve(Router::new().fallback(get("second"))).await;
-    let mut client = Client { attempt_timeout: Duration::from_millis(200), ..Client::new(&[silent, healthy]).unwrap() };
+    let mut client = Client { attempt_timeout: Duration::from_millis(200), ..client_of(&[silent, healthy]) };
     client.download_page("/x", Duration::from_mins(1)).await.unwrap();
     // The silent server is no longer skipped.
     tokio::time::pause();
@@ -353,15 +357,33 @@ async fn pages_leave_a_silent_server_and_do_not_return_to_it() {
 #[tokio::test]
 async fn an_invalid_parameter_is_named_by_its_field_whatever_the_message_says() {
     let echo = post(async |body: String| (StatusCode::BAD_REQUEST, body));
-    let client = Client::new(&[serve(Router::new().route("/x", echo)).await]).unwrap();
-    let rejected_with =
-        async |body: &str| post_checked::<()>(&client, "/x", body, "key", Duration::from_secs(20)).await;
-    let invalid = |why: &str| Err(RejectedParameter { name: "links.0.url".to_owned(), why: why.to_owned() });
+    let client = client_of(&[serve(Router::new().route("/x", echo)).await]);
+    let rejected_with = async |body: &str| {
+        let error =
+            client.change_once::<()>(Method::Post, "/x", body, "key", Duration::from_secs(20)).await.unwrap_err();
+        error.response().unwrap().rejected_parameter().map(|RejectedParameter { name, why }| format!("{name}|{why}"))
+    };
 
-    let released = r#"{"code":"bad_parameter","parameter":"links.0.url","detail":"parameter links.0.url: use: https"}"#;
-    assert_eq!(rejected_with(released).await.unwrap(), invalid("use: https"));
+    let usual = r#"{"code":"bad_parameter","parameter":"links.0.url","detail":"parameter links.0.url: use: https"}"#;
+    assert_eq!(rejected_with(usual).await.unwrap(), "links.0.url|use: https");
     let reworded = r#"{"code":"bad_parameter","parameter":"links.0.url","detail":"wrong scheme: ftp"}"#;
-    assert_eq!(rejected_with(reworded).await.unwrap(), invalid("wrong scheme: ftp"));
+    assert_eq!(rejected_with(reworded).await.unwrap(), "links.0.url|wrong scheme: ftp");
     let unnamed = r#"{"code":"bad_parameter","detail":"parameter links.0.url: use https"}"#;
-    assert!(matches!(rejected_with(unnamed).await, Err(Error::Refused(_))));
+    assert_eq!(rejected_with(unnamed).await, None);
+}
+
+#[tokio::test]
+async fn a_cause_is_optional_and_may_be_of_a_newer_version() {
+    let echo = post(async |body: String| (StatusCode::CONFLICT, body));
+    let client = client_of(&[serve(Router::new().route("/x", echo)).await]);
+    for (body, cause) in [
+        (r#"{"code":"a"}"#, None),
+        (r#"{"code":"a","cause":"restoring"}"#, Some(ErrorCause::Restoring)),
+        (r#"{"code":"a","cause":"newer"}"#, Some(ErrorCause::Other)),
+    ] {
+        let error =
+            client.change_once::<()>(Method::Post, "/x", body, "key", Duration::from_secs(20)).await.unwrap_err();
+        let response = error.response().unwrap();
+        assert_eq!((response.code.as_str(), response.cause), ("a", cause));
+    }
 }

@@ -108,7 +108,7 @@ impl Connection {
 
     /// Creates a client that retries until the timeout, also if it has never reached a server.
     pub fn patient_client(&self) -> Result<Client, Failure> {
-        Ok(Client::with(&self.servers, &self.credentials()?)?.notifying(|line| tell(line)))
+        Ok(Client::new(&self.servers, &self.credentials()?)?.notifying(|line| tell(line)))
     }
 
     fn is_default(&self) -> bool {

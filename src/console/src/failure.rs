@@ -2,7 +2,6 @@
 
 use super::DEFAULT_SERVER;
 use super::process::tell;
-use hourmark_client::compat::{Outage, advises_recovery};
 use std::process::{ExitCode, ExitStatus};
 use {hourmark_client as client, hourmark_config as config};
 
@@ -60,9 +59,9 @@ impl Failure {
         Failure::new(Exit::Failed, format!("{what}: {error}"))
     }
 
-    /// Appends [`LOST_MAJORITY_HINT`], unless a node has given that advice already.
+    /// Appends [`LOST_MAJORITY_HINT`], unless the message has that advice already.
     pub fn with_lost_majority_hint(self) -> Failure {
-        if advises_recovery(&self.message) {
+        if self.message.contains("--from-data-dir") {
             return self;
         }
         Failure::new(self.exit, format!("{}\n{LOST_MAJORITY_HINT}", self.message))
@@ -112,9 +111,7 @@ impl From<client::Error> for Failure {
                 let hint = "Check that the node is running, or pass other nodes with --server URL.";
                 Failure::new(Exit::Unavailable, format!("{error}\n{hint}"))
             }
-            client::Error::Unavailable { .. }
-                if matches!(Outage::of(&error), Some(Outage::Starting | Outage::Restoring | Outage::Explained)) =>
-            {
+            client::Error::Unavailable { response: Some(response), .. } if names_its_cause(response) => {
                 Failure::new(Exit::Unavailable, error.to_string())
             }
             client::Error::Unavailable { .. } => {
@@ -134,6 +131,11 @@ impl From<client::Error> for Failure {
     }
 }
 
+/// Returns whether a node has said why it is unavailable, so that advice about a lost majority would mislead.
+fn names_its_cause(response: &client::ErrorResponse) -> bool {
+    response.cause.is_some() || matches!(response.code.as_str(), "not_ready" | "disk_full")
+}
+
 impl From<config::Error> for Failure {
     fn from(error: config::Error) -> Self {
         Failure::new(Exit::Usage, error.to_string())
@@ -148,26 +150,35 @@ pub fn unreadable(error: impl std::fmt::Display) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hourmark_model::format::RESTORING_MESSAGE;
+    use hourmark_client::ErrorCause;
     use std::time::Duration;
 
     #[test]
     fn the_recovery_of_a_majority_is_suggested_once_and_only_if_it_can_help() {
-        for (last, was_reached, mentions) in [
-            ("no leader", true, 1),
-            (cluster_base::LOST_MAJORITY_ADVICE, true, 1),
-            (RESTORING_MESSAGE, true, 0),
-            ("but its data belongs to another cluster", true, 0),
-            ("the node is starting: opening its files", true, 0),
-            ("503 disk_full: some events may have been counted", true, 0),
-            ("503 unavailable: the audit log cannot be written: the leader's disk is full", true, 0),
-            ("connection refused", false, 0),
+        for (code, cause, last, mentions) in [
+            (Some("unavailable"), None, "no leader", 1),
+            (Some("unavailable"), None, cluster_base::LOST_MAJORITY_ADVICE, 1),
+            (Some("unavailable"), Some(ErrorCause::Restoring), "", 0),
+            (Some("unavailable"), Some(ErrorCause::OtherCluster), "", 0),
+            (Some("unavailable"), Some(ErrorCause::DiskFull), "", 0),
+            (Some("not_ready"), None, "", 0),
+            (Some("disk_full"), None, "", 0),
+            (None, None, "connection refused", 0),
         ] {
+            let response = code.map(|code| client::ErrorResponse {
+                server: "a".into(),
+                status: 503,
+                code: code.into(),
+                detail: last.into(),
+                cause,
+                parameter: None,
+            });
             let error = client::Error::Unavailable {
                 servers: "a".into(),
                 waited: Duration::ZERO,
                 last: last.into(),
-                was_reached,
+                was_reached: response.is_some(),
+                response: response.map(Box::new),
             };
             let message = Failure::from(error).message;
             assert_eq!(message.matches("--from-data-dir").count(), mentions, "{message}");

@@ -2,7 +2,7 @@
 
 use super::*;
 use hourmark_backup::cluster::{ClusterError, ExportPage};
-use hourmark_client::{Client, Events};
+use hourmark_client::{Client, Credentials, Events};
 use std::path::Path;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -26,9 +26,15 @@ async fn start(directory: &Path, config: Config) -> Running {
         let shutdown = async {
             let _ = stopped.await;
         };
-        run(config, environment, Engine::Journal, Arc::new(|path| std::fs::read(path)), shutdown, |ready| {
-            drop(sender.send(ready.clone()))
-        })
+        run(
+            config,
+            hourmark_store::PRODUCER_CAPACITY,
+            environment,
+            Engine::Journal,
+            Arc::new(|path| std::fs::read(path)),
+            shutdown,
+            |ready| drop(sender.send(ready.clone())),
+        )
         .await
         .unwrap();
     });
@@ -62,7 +68,7 @@ async fn the_log_stays_within_its_bound_although_one_partition_is_idle() {
         ..Config::default()
     };
     let node = start(directory.path(), config).await;
-    let client = Client::new(std::slice::from_ref(&node.http)).unwrap();
+    let client = Client::new(std::slice::from_ref(&node.http), &Credentials::default()).unwrap();
     for round in 0..150 {
         let (body, media_type) = (body(round, 2000).into(), "application/x-ndjson");
         let events = Events { body, media_type, encoding: None, producer: "p", sequence: round, errors_max: 0 };
@@ -95,7 +101,7 @@ async fn a_stopped_node_exports_the_events_that_are_only_in_its_log() {
         ..Config::default()
     };
     let node = start(directory.path(), config).await;
-    let client = Client::new(std::slice::from_ref(&node.http)).unwrap();
+    let client = Client::new(std::slice::from_ref(&node.http), &Credentials::default()).unwrap();
     let (body, media_type) = (body(0, 100).into(), "application/x-ndjson");
     let events = Events { body, media_type, encoding: None, producer: "p", sequence: 0, errors_max: 0 };
     let give_up = Instant::now() + HANG_GUARD;
@@ -105,7 +111,7 @@ async fn a_stopped_node_exports_the_events_that_are_only_in_its_log() {
     let _ = node.task.await;
 
     let stopped = (Environment::system(directory.path()).unwrap(), Engine::Journal);
-    let source = open_stopped_nodes(vec![stopped], MissingPartitions::Reject).await.unwrap();
+    let source = open_stopped_nodes(vec![stopped], AcceptedLoss::Nothing).await.unwrap();
     let mut exported = 0;
     for export in source.open(None).await.unwrap() {
         assert!(matches!(source.page(export, 2).await, Err(ClusterError::ExportLost(_))), "no page can be skipped");

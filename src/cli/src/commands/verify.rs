@@ -8,8 +8,7 @@ use crate::cluster_view;
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use futures::future::join_all;
 use hourmark_api::{Digest, DigestResponse};
-use hourmark_client::compat::Outage;
-use hourmark_client::{Client, Error};
+use hourmark_client::{Client, Error, ErrorCause};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
@@ -148,8 +147,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
 
 /// The replicas of a partly restored cluster are identical, and only a query shows that data is missing.
 async fn is_restoring(client: &Client) -> bool {
-    let response = client.ask::<IgnoredAny>("/v1/apps?limit=1", POLL_INTERVAL).await;
-    response.is_err_and(|error| Outage::of(&error) == Some(Outage::Restoring))
+    let Err(error) = client.ask::<IgnoredAny>("/v1/apps?limit=1", POLL_INTERVAL).await else { return false };
+    // A node of 0.7.0 sends no cause, and its partly restored cluster must not pass either.
+    error.response().is_some_and(|response| {
+        response.cause == Some(ErrorCause::Restoring) || response.detail.contains(RESTORING_MESSAGE)
+    })
 }
 
 async fn verify_backup(arguments: &Arguments, target: &Path) -> Outcome {

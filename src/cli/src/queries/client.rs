@@ -2,7 +2,7 @@
 
 use super::flags::{Parameters, flag};
 use crate::cluster_view::NodeNames;
-use hourmark_client::{Client, Download, Error, encode};
+use hourmark_client::{Client, Download, Error, ErrorCause, ErrorResponse, RejectedParameter, encode};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::Failure;
 use hourmark_table::{Cut, Times};
@@ -158,24 +158,22 @@ pub fn with_query(path: &str, parameters: Parameters) -> String {
 
 /// Converts an error, and names flags instead of query parameters in its message.
 pub fn failure(error: Error) -> Failure {
-    let reworded = match &error {
-        Error::Refused(response) if response.code == "bad_parameter" => in_flags(&response.detail),
-        _ => None,
-    };
+    let reworded = error.response().and_then(in_flags);
     let failure = Failure::from(error);
     Failure { message: reworded.unwrap_or(failure.message), ..failure }
 }
 
 /// Rewords the server's error for a parameter, so that it names flags instead of parameters.
-fn in_flags(message: &str) -> Option<String> {
-    let (name, why) = hourmark_client::compat::parameter_in(message).filter(|(name, _)| *name != "app_id")?;
+fn in_flags(response: &ErrorResponse) -> Option<String> {
+    let RejectedParameter { name, why } =
+        response.rejected_parameter().filter(|parameter| parameter.name != "app_id")?;
     // The node's list of parameters would not help with flags.
-    let Some(why) = why else {
+    if response.cause == Some(ErrorCause::UnknownParameter) {
         return Some(format!(
             "{}: unknown parameter\nThe node may run an older version than this command.",
             flag(name)
         ));
-    };
+    }
     let named = |why: String, name: &str| why.replace(&format!("`{name}`"), &flag(name));
     let why =
         ["from", "to", "last", "compare", "below", "label"].into_iter().fold(why.replace("step=", "--step "), named);
@@ -189,11 +187,20 @@ mod tests {
 
     #[test]
     fn a_parameter_error_names_flags() {
-        assert_eq!(in_flags("parameter by: a change needs `compare`").unwrap(), "--by: a change needs --compare");
-        assert_eq!(in_flags("parameter q: no").unwrap(), "--quantiles: no");
-        assert!(
-            in_flags("parameter last: is not known here").unwrap().ends_with("an older version than this command.")
-        );
-        assert_eq!(in_flags("no answer: parameter q: no"), None);
+        let reworded = |name: &str, why: &str, cause| {
+            in_flags(&ErrorResponse {
+                server: String::new(),
+                status: 400,
+                code: "bad_parameter".to_owned(),
+                detail: format!("parameter {name}: {why}"),
+                cause,
+                parameter: Some(name.to_owned()),
+            })
+        };
+        assert_eq!(reworded("by", "a change needs `compare`", None).unwrap(), "--by: a change needs --compare");
+        assert_eq!(reworded("q", "no", None).unwrap(), "--quantiles: no");
+        let unknown = reworded("last", "no", Some(ErrorCause::UnknownParameter));
+        assert!(unknown.unwrap().ends_with("an older version than this command."));
+        assert_eq!(reworded("app_id", "no", None), None);
     }
 }

@@ -197,7 +197,14 @@ mod tests {
     }
 
     fn rejection(code: &str, scope: Option<Vec<String>>) -> Rejection {
-        let response = ErrorResponse { server: String::new(), status: 400, code: code.into(), detail: String::new() };
+        let response = ErrorResponse {
+            server: String::new(),
+            status: 400,
+            code: code.into(),
+            detail: String::new(),
+            cause: None,
+            parameter: None,
+        };
         Rejection { response: Box::new(response), scope }
     }
 

@@ -5,12 +5,21 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use hourmark_api::ErrorCause;
+use hourmark_model::format::RESTORING_MESSAGE;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::time::Duration;
 
 /// The media type of a refusal's body.
 pub const PROBLEM_MEDIA_TYPE: &str = "application/problem+json";
+
+/// The causes that are recognized by their wording. The messages between nodes carry the reason for a failure only as text.
+const REPORTED_CAUSES: [(&str, ErrorCause); 3] = [
+    ("the node is starting", ErrorCause::Starting),
+    (RESTORING_MESSAGE, ErrorCause::Restoring),
+    ("disk is full", ErrorCause::DiskFull),
+];
 
 /// An error response (RFC 9457).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -35,6 +44,11 @@ pub struct Problem {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     pub parameter: Option<Box<str>>,
+    /// Tells apart some cases of one code: `starting`, `restoring`, `disk_full` and `other_cluster` for `unavailable`, and
+    /// `unknown_parameter` for `bad_parameter`. Later versions may add values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    pub cause: Option<ErrorCause>,
     /// Sent as `Retry-After`, in seconds.
     #[serde(skip)]
     pub retry_after: Option<u32>,
@@ -51,6 +65,7 @@ impl Problem {
             detail: detail.into(),
             code: Cow::Borrowed(code),
             parameter: None,
+            cause: None,
             retry_after: None,
         }
     }
@@ -69,7 +84,15 @@ impl Problem {
 
     /// `503` `unavailable`: no leader, no majority or no answer in time. Always safe to ask again after `retry_after`.
     pub fn unavailable(detail: impl Into<String>, retry_after: Duration) -> Problem {
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail).retry_after(retry_after)
+        let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail).retry_after(retry_after);
+        let cause =
+            REPORTED_CAUSES.into_iter().find(|(text, _)| problem.detail.contains(*text)).map(|(_, cause)| cause);
+        Problem { cause, ..problem }
+    }
+
+    /// The same refusal with a `cause`.
+    pub fn caused_by(self, cause: ErrorCause) -> Problem {
+        Problem { cause: Some(cause), ..self }
     }
 
     /// The response for a refusal whose body has more fields than those of a problem.
@@ -117,6 +140,17 @@ mod tests {
         let problem = Problem::bad_parameter("q", "1.5 is not between 0 and 1");
         assert_eq!((problem.status, problem.parameter.as_deref()), (400, Some("q")));
         assert!(problem.detail.starts_with("parameter q:"));
+    }
+
+    #[test]
+    fn a_reason_from_another_node_has_its_cause() {
+        let cause = |reason: &str| {
+            let problem = Problem::unavailable(format!("partition 3: {reason}"), Duration::ZERO);
+            serde_json::to_value(problem).unwrap().get("cause").cloned()
+        };
+        assert_eq!(cause(RESTORING_MESSAGE), Some("restoring".into()));
+        assert_eq!(cause(&cluster::AppendError::DiskFull.to_string()), Some("disk_full".into()));
+        assert_eq!(cause("no leader"), None);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use super::error::Problem;
 use axum::http::Uri;
+use hourmark_api::ErrorCause;
 use percent_encoding::percent_decode_str;
 use serde::de::value::MapDeserializer;
 use serde::de::{self, DeserializeOwned, Deserializer, IntoDeserializer, Visitor};
@@ -38,12 +39,14 @@ pub(crate) fn repeated(name: &str) -> Problem {
 
 fn unknown(name: &str, mut valid: Vec<&str>) -> Problem {
     if valid.is_empty() {
-        return Problem::bad_parameter(name, "unknown parameter; this endpoint has none");
+        return Problem::bad_parameter(name, "unknown parameter; this endpoint has none")
+            .caused_by(ErrorCause::UnknownParameter);
     }
     valid.sort_unstable();
     let advice =
         if name == "format" { ". `format=csv` works only in queries of statistics, such as /v1/top" } else { "" };
     Problem::bad_parameter(name, format!("unknown parameter; the valid ones are {}{advice}", valid.join(", ")))
+        .caused_by(ErrorCause::UnknownParameter)
 }
 
 /// Reads a parameter that is `true` or `false`.

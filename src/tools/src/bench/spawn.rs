@@ -60,7 +60,7 @@ impl Cluster {
 
     /// A client for the few questions beside the measured ones.
     pub fn client(&self) -> Result<Client, Error> {
-        Client::with(&self.servers, &self.credentials)
+        Client::new(&self.servers, &self.credentials)
     }
 }
 

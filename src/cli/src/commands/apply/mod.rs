@@ -8,7 +8,7 @@ use crate::alert_targets::{Target, warn_of_unmatched};
 use crate::confirm::{counted, new_key, require_yes};
 use file::File;
 use hourmark_api::{AlertingRequest, AlertingResponse, Difference, TemplatesChange, TemplatesResponse};
-use hourmark_client::{Client, RejectedParameter, post_checked};
+use hourmark_client::{Client, ErrorResponse, Method, RejectedParameter};
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::{Failure, Outcome};
 use hourmark_console::output::{self, json};
@@ -116,11 +116,14 @@ async fn apply(client: &Client, file: &File, arguments: &Arguments) -> Outcome {
 }
 
 async fn post(client: &Client, file: &File, request: &AlertingRequest) -> Result<AlertingResponse, Failure> {
-    let response = post_checked(client, "/v1/alerting", &json(request), &new_key(), DEFAULT_TIMEOUT).await?;
-    response.map_err(|RejectedParameter { name, why }| {
+    let response = client.change_once(Method::Post, "/v1/alerting", &json(request), &new_key(), DEFAULT_TIMEOUT).await;
+    response.map_err(|error| {
+        let Some(RejectedParameter { name, why }) = error.response().and_then(ErrorResponse::rejected_parameter) else {
+            return Failure::from(error);
+        };
         // The name is a place such as `receivers.0.prefix`. The line number stands for the list and the index.
         let field = name.split('.').nth(2).map(|field| format!("{field}: ")).unwrap_or_default();
-        file.error_at(&name, field + &why)
+        file.error_at(name, field + why)
     })
 }
 

@@ -3,7 +3,7 @@
 use super::child::Plan;
 use crate::cluster_view::{self, ClusterView, NodeNames, NodeView, PartitionView};
 use futures::future::join_all;
-use hourmark_client::Client;
+use hourmark_client::{Client, Credentials};
 use hourmark_console::failure::Failure;
 use hourmark_console::process::tell;
 use std::cell::RefCell;
@@ -68,7 +68,7 @@ impl Failover {
             let added = Vec::from_iter(self.state.borrow().members.iter().map(|node| node.http_addr.clone()));
             for address in plans.iter().map(|plan| format!("127.0.0.1:{}", plan.http_port)).chain(added) {
                 if let Entry::Vacant(entry) = clients.entry(address) {
-                    let client = Client::new(&[format!("http://{}", entry.key())])?;
+                    let client = Client::new(&[format!("http://{}", entry.key())], &Credentials::default())?;
                     entry.insert(client);
                 }
             }

@@ -6,7 +6,7 @@ use crate::cluster_view;
 use crate::cluster_view::ClusterView;
 use cluster::environment::{Tasks, ThreadPool};
 use futures::future::join_all;
-use hourmark_client::{Client, Error};
+use hourmark_client::{Client, Credentials, Error};
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_console::process::{cores, tell};
 use hourmark_console::signals::Signals;
@@ -57,7 +57,7 @@ impl Fleet {
             signals: Signals::with_hangup()?,
             tasks: Tasks::new(Arc::new(ThreadPool::default())),
             children: Vec::new(),
-            client: Client::new(&plans.iter().map(Plan::url).collect::<Vec<_>>())?,
+            client: Client::new(&plans.iter().map(Plan::url).collect::<Vec<_>>(), &Credentials::default())?,
             share: Share::of(cores(), plans.len()),
         })
     }
@@ -233,7 +233,7 @@ impl Fleet {
 
 /// Whether a server responds at this node's address.
 async fn responds(plan: &Plan) -> bool {
-    let Ok(client) = Client::new(&[plan.url()]) else { return false };
+    let Ok(client) = Client::new(&[plan.url()], &Credentials::default()) else { return false };
     match cluster_view::fetch(&client, RESPONSE_TIMEOUT).await {
         Err(Error::Unavailable { was_reached, .. }) => was_reached,
         _ => true,

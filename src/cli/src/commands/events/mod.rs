@@ -5,7 +5,6 @@ mod sink;
 
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::Parameters;
-use hourmark_client::compat::Outage;
 use hourmark_client::{Client, Error};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -207,8 +206,8 @@ impl Arguments {
 
     fn explain(&self, error: Error) -> Failure {
         let files = if self.state.is_some() { ", with a new --state and --output" } else { "" };
-        if let Error::Unavailable { last, .. } = &error
-            && Outage::of(&error) == Some(Outage::EventsDamaged)
+        if let Error::Unavailable { last, response: Some(response), .. } = &error
+            && response.code == "events_damaged"
         {
             return Failure::new(Exit::Unavailable, format!("{last}\nTo do so, pass that time to --from{files}."));
         }

@@ -9,7 +9,7 @@ use super::child::Plan;
 use crate::confirm::new_key;
 use cluster::IS_DEVELOPMENT_BUILD;
 use cluster::environment::{SystemClock, WallClock};
-use hourmark_client::{Client, Error, Events, Method, batch_media_type};
+use hourmark_client::{Client, Credentials, Error, Events, Method, batch_media_type};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::process::{program, tell};
@@ -83,7 +83,7 @@ fn begin_detection(plans: &[Plan]) -> Outcome {
 ///
 /// The banner includes `hint`. Whenever the cluster has `recovered`, its counts are compared with the acknowledged events.
 pub async fn run(plans: &[Plan], hint: &str, recovered: &Notify) -> Outcome {
-    let client = Client::new(&plans.iter().map(Plan::url).collect::<Vec<_>>())?;
+    let client = Client::new(&plans.iter().map(Plan::url).collect::<Vec<_>>(), &Credentials::default())?;
     check_is_own(&client.ask::<Value>("/v1/cluster", TIMEOUT).await?, plans.len())?;
     let start = now();
     let first = start - start % HOUR - HISTORY;
