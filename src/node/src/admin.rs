@@ -219,10 +219,6 @@ impl Source for NodeSource {
         self.cluster.last_backup_ms()
     }
 
-    async fn figures(&self) -> Gauges {
-        self.gauges().await.0
-    }
-
     async fn gauges(&self) -> (Gauges, HealthGauges) {
         self.exposure.measure();
         let disk = self.disk_usage().await;

@@ -8,7 +8,8 @@ use async_trait::async_trait;
 use cluster::Secret;
 use futures::future::join_all;
 use hourmark_api::{
-    SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
+    SaslRequest, SourceChange, SourcePartition, SourcePreview, SourceRecords, SourceRequest, SourceResponse,
+    SourceStart, SourceState, SourceStatus,
 };
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
@@ -16,7 +17,7 @@ use hourmark_model::format::source_fields::{self, Credentials, DETECTED, REGISTR
 use hourmark_model::format::{
     Brokers, Sasl, SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets, topic_positions,
 };
-use hourmark_server::admin::{SourceAction, SourceError, SourceManager};
+use hourmark_server::admin::{SourceAction, SourceError, SourceManager, TopicSharing};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,14 +40,18 @@ impl SourceManager for Manager {
         join_all(sources.into_iter().map(|(name, source)| self.describe(name, source))).await
     }
 
-    async fn add(&self, name: &str, request: SourceRequest) -> Result<SourceChange, SourceError> {
+    async fn add(
+        &self,
+        name: &str,
+        request: SourceRequest,
+        sharing: TopicSharing,
+    ) -> Result<SourceChange, SourceError> {
         let new = self.define(request).await?;
-        self.definitions.change(|sources| add(sources, name, &new)).await
-    }
-
-    async fn add_sharing_topic(&self, name: &str, request: SourceRequest) -> Result<SourceChange, SourceError> {
-        let new = self.define(request).await?;
-        self.definitions.change(|sources| add_unless(has_same_events, sources, name, &new)).await
+        let added = self.definitions.change(|sources| match sharing {
+            TopicSharing::Rejected => add(sources, name, &new),
+            TopicSharing::Allowed => add_unless(has_same_events, sources, name, &new),
+        });
+        added.await
     }
 
     async fn change(&self, name: &str, action: SourceAction) -> Result<(), SourceError> {
@@ -74,6 +79,26 @@ impl SourceManager for Manager {
             Ok(())
         });
         resumed.await
+    }
+
+    async fn preview(&self, request: SourceRequest) -> Result<SourcePreview, SourceError> {
+        self.read_sample(request).await
+    }
+
+    async fn records(&self) -> SourceRecords {
+        self.count_records().await
+    }
+
+    async fn change_fields(&self, name: &str, request: SourceRequest) -> Result<(), SourceError> {
+        self.resume_with_fields(name, request).await
+    }
+
+    async fn accept_loss(&self, name: &str) -> Result<(), SourceError> {
+        self.resume_at_unread(name).await
+    }
+
+    async fn keep_offsets(&self, name: &str) -> Result<(), SourceError> {
+        self.resume_at_stored(name).await
     }
 }
 

@@ -54,9 +54,7 @@ pub trait Source: Send + Sync + 'static {
     fn security(&self) -> SecurityResponse;
 
     /// Returns the text that the dashboard shows in its header, if there is one.
-    fn notice(&self) -> Option<String> {
-        None
-    }
+    fn notice(&self) -> Option<String>;
 
     /// Disk space of this node, in bytes, if it can be determined.
     async fn disk_used_bytes(&self) -> Option<u64>;
@@ -72,15 +70,11 @@ pub trait Source: Send + Sync + 'static {
 
     /// Waits briefly for the check with this number, or for a new one. Not part of the stable interface.
     #[doc(hidden)]
-    async fn check_files(&self, _number: Option<u64>) -> Option<FileCheck> {
-        None
-    }
+    async fn check_files(&self, number: Option<u64>) -> Option<FileCheck>;
 
     /// Returns how many files are known to be damaged. Not part of the stable interface.
     #[doc(hidden)]
-    fn damaged_files(&self) -> usize {
-        0
-    }
+    fn damaged_files(&self) -> usize;
 
     /// The quarantined entries of this node's replicas, by partition and offset; at most `entries_max`.
     async fn quarantined(&self, entries_max: usize) -> Result<Vec<QuarantinedEntry>, String>;
@@ -93,63 +87,42 @@ pub trait Source: Send + Sync + 'static {
     async fn drain_node(&self, node: NodeId, drains: bool) -> Result<bool, String>;
 
     /// Returns the nodes that are down but would be needed for a majority if `node` were removed; empty if the removal is safe.
-    async fn missing_for_removal(&self, _node: NodeId) -> Vec<NodeId> {
-        Vec::new()
-    }
+    async fn missing_for_removal(&self, node: NodeId) -> Vec<NodeId>;
 
     /// Removes a node for good. Returns `false` if there is no such node, or if it is the last one.
     async fn remove_node(&self, node: NodeId) -> Result<bool, String>;
 
     /// Says what a removal that has not finished is waiting for, if any group still needs the node.
-    fn pending_removal(&self, _node: NodeId) -> Option<String> {
-        None
-    }
+    fn pending_removal(&self, node: NodeId) -> Option<String>;
 
     /// Returns the zones, and how far the replicas are. Not part of the stable interface.
     #[doc(hidden)]
-    fn replication(&self) -> cluster::Replication {
-        cluster::Replication::default()
-    }
+    fn replication(&self) -> cluster::Replication;
 
     /// Replaces the replication factor `from`. An error says why nothing could be decided. Not part of the stable interface.
     #[doc(hidden)]
-    async fn change_replication_factor(&self, _from: u8, _to: u8) -> Result<cluster::FactorChange, String> {
-        Err("this node cannot change the replication factor".to_owned())
-    }
+    async fn change_replication_factor(&self, from: u8, to: u8) -> Result<cluster::FactorChange, String>;
 
     /// Takes an entry out of the quarantine, and returns how many events were replayed; `None` if this node has no such entry.
     async fn release(&self, partition: PartitionId, offset: u64, release: Release)
     -> Result<Option<u64>, ReleaseError>;
 
     /// The figures on `/metrics` that are read when someone asks for them.
-    async fn figures(&self) -> Gauges;
-
-    /// Returns [`Source::figures`] together with the health gauges, so that a scrape measures the disk only once.
-    async fn gauges(&self) -> (Gauges, HealthGauges) {
-        (self.figures().await, HealthGauges::default())
-    }
+    async fn gauges(&self) -> (Gauges, HealthGauges);
 
     /// Returns the stored minutes of this node's replicas, by partition.
-    fn stored_minutes(&self) -> BTreeMap<u16, MinuteGauges> {
-        BTreeMap::new()
-    }
+    fn stored_minutes(&self) -> BTreeMap<u16, MinuteGauges>;
 
     /// Like [`Source::stored_minutes`] for retained events. Not part of the stable interface.
     #[doc(hidden)]
-    fn retained_events(&self) -> BTreeMap<u16, MinuteGauges> {
-        BTreeMap::new()
-    }
+    fn retained_events(&self) -> BTreeMap<u16, MinuteGauges>;
 
     /// Returns for how long all of this node's replicas recognise a body; `None` without replicas. Not part of the stable interface.
     #[doc(hidden)]
-    fn body_horizon_seconds(&self) -> Option<u64> {
-        None
-    }
+    fn body_horizon_seconds(&self) -> Option<u64>;
 
     /// Returns when the cluster's last successful backup began, in ms since the epoch; 0 if there was none.
-    fn last_backup_ms(&self) -> u64 {
-        0
-    }
+    fn last_backup_ms(&self) -> u64;
 
     /// The metrics of the busiest apps with this prefix, as the text of a scrape. It comes soon, also without a majority.
     async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String;

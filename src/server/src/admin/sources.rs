@@ -10,20 +10,12 @@ pub trait SourceManager: Send + Sync + 'static {
     async fn list(&self) -> Vec<SourceResponse>;
 
     /// Adds a source after connecting to its topic. If it exists with this topic and mapping, replaces its brokers and credentials.
-    async fn add(&self, name: &str, request: SourceRequest) -> Result<SourceChange, SourceError>;
-
-    /// Like [`SourceManager::add`], but other sources may read the same topic with other mappings.
-    async fn add_sharing_topic(&self, name: &str, request: SourceRequest) -> Result<SourceChange, SourceError> {
-        self.add(name, request).await
-    }
+    async fn add(&self, name: &str, request: SourceRequest, sharing: TopicSharing)
+    -> Result<SourceChange, SourceError>;
 
     /// Changes a source that exists.
     async fn change(&self, name: &str, action: SourceAction) -> Result<(), SourceError>;
-}
 
-/// Finds and corrects mistakes in what sources read. It is separate from [`SourceManager`], which is part of the stable interface.
-#[async_trait]
-pub trait SourceCorrector: Send + Sync + 'static {
     /// Reads a sample of a topic as this source would.
     async fn preview(&self, request: SourceRequest) -> Result<SourcePreview, SourceError>;
 
@@ -38,6 +30,15 @@ pub trait SourceCorrector: Send + Sync + 'static {
 
     /// Continues a source at its stored offsets, although Kafka has reported that they refer to other records.
     async fn keep_offsets(&self, name: &str) -> Result<(), SourceError>;
+}
+
+/// Whether a new source may read a topic that another source reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TopicSharing {
+    /// It may not.
+    Rejected,
+    /// It may, with another mapping.
+    Allowed,
 }
 
 /// A change to a source.

@@ -5,19 +5,17 @@
 
 use super::{Manager, check_not_diverged, connect_like, has_same_events, has_same_topic, look_up, position_of};
 use crate::messages::{self, LeaderOffsets};
-use async_trait::async_trait;
 use futures::future::join_all;
 use hourmark_api::{SourcePreview, SourceRecords, SourceRequest, SourceStart};
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Preview, Reader};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::{SourceDefinition, SourceId, SourceMode, source_fields};
-use hourmark_server::admin::{SourceCorrector, SourceError};
+use hourmark_server::admin::SourceError;
 use std::fmt::Display;
 use std::sync::Arc;
 
-#[async_trait]
-impl SourceCorrector for Manager {
-    async fn preview(&self, request: SourceRequest) -> Result<SourcePreview, SourceError> {
+impl Manager {
+    pub(super) async fn read_sample(&self, request: SourceRequest) -> Result<SourcePreview, SourceError> {
         let (mut fields, warning) = self.detect(&request).await?;
         let preview = look_up(async {
             let topic = self.open_requested(&request).await?;
@@ -28,7 +26,7 @@ impl SourceCorrector for Manager {
         Ok(SourcePreview { layout: fields.remove(source_fields::LAYOUT), records, counts, warnings })
     }
 
-    async fn records(&self) -> SourceRecords {
+    pub(super) async fn count_records(&self) -> SourceRecords {
         let definitions = &self.definitions;
         let counts = definitions.get().1.0.into_iter().map(|(name, source)| async move {
             Some((name, messages::counts(&definitions.cluster, definitions.home(source.id), source.id).await?))
@@ -36,7 +34,7 @@ impl SourceCorrector for Manager {
         SourceRecords { source_records: join_all(counts).await.into_iter().flatten().collect() }
     }
 
-    async fn change_fields(&self, name: &str, request: SourceRequest) -> Result<(), SourceError> {
+    pub(super) async fn resume_with_fields(&self, name: &str, request: SourceRequest) -> Result<(), SourceError> {
         let known = self.correctable(name).await?;
         check_not_diverged(name, &known)?;
         // The new layout applies to the next records, so it comes from the newest ones.
@@ -61,20 +59,18 @@ impl SourceCorrector for Manager {
         self.resume_as(name, revision, SourceDefinition { fields: new.fields, exclude: new.exclude, ..source }).await
     }
 
-    async fn accept_loss(&self, name: &str) -> Result<(), SourceError> {
+    pub(super) async fn resume_at_unread(&self, name: &str) -> Result<(), SourceError> {
         let (mut topic, revision, mut source) = self.take_over_offsets(name).await?;
         look_up(consumer::rewind(&mut topic, &mut source)).await.map_err(|error| unfinished(name, error))?;
         self.resume_as(name, revision, source).await
     }
 
-    async fn keep_offsets(&self, name: &str) -> Result<(), SourceError> {
+    pub(super) async fn resume_at_stored(&self, name: &str) -> Result<(), SourceError> {
         let (topic, revision, mut source) = self.take_over_offsets(name).await?;
         consumer::keep_offsets(&topic, &mut source).map_err(|error| unfinished(name, error))?;
         self.resume_as(name, revision, source).await
     }
-}
 
-impl Manager {
     /// Pauses a source. Returns its topic, the revision, and a definition that starts at the stored offsets.
     async fn take_over_offsets(&self, name: &str) -> Result<(consumer::Topic, u64, SourceDefinition), SourceError> {
         let known = self.correctable(name).await?;

@@ -2,7 +2,7 @@
 
 use super::sources::{Name, check, checked_name};
 use crate::access::Audit;
-use crate::admin::sources::SourceCorrector;
+use crate::admin::sources::SourceManager;
 use crate::http::{Endpoints, Problem, read_json};
 use axum::body::Body;
 use axum::extract::State;
@@ -13,17 +13,17 @@ use hourmark_api::{SourceChange, SourcePreview, SourceRecords, SourceRequest};
 use std::sync::Arc;
 use utoipa::OpenApi;
 
-type Corrector = State<Arc<dyn SourceCorrector>>;
+type Manager = State<Arc<dyn SourceManager>>;
 
 /// The routes of this module.
-pub fn correction_endpoints(corrector: Arc<dyn SourceCorrector>) -> Endpoints {
+pub fn correction_endpoints(manager: Arc<dyn SourceManager>) -> Endpoints {
     let routes = Router::new()
         .route("/v1/cluster/source-records", get(source_records))
         .route("/v1/sources/{name}/preview", post(preview_source))
         .route("/v1/sources/{name}/change-fields", post(change_fields))
         .route("/v1/sources/{name}/accept-loss", post(accept_loss))
         .route("/v1/sources/{name}/keep-offsets", post(keep_offsets))
-        .with_state(corrector);
+        .with_state(manager);
     Endpoints { routes, openapi: Api::openapi(), shortcut: None }
 }
 
@@ -35,8 +35,8 @@ struct Api;
 #[utoipa::path(get, path = "/v1/cluster/source-records", tag = "sources", responses(
     (status = 200, description = "The counts", body = SourceRecords)
 ))]
-async fn source_records(State(corrector): Corrector) -> Json<SourceRecords> {
-    Json(corrector.records().await)
+async fn source_records(State(manager): Manager) -> Json<SourceRecords> {
+    Json(manager.records().await)
 }
 
 /// Shows how a source would read a few records. Changes nothing.
@@ -49,7 +49,7 @@ async fn source_records(State(corrector): Corrector) -> Json<SourceRecords> {
     )
 )]
 async fn preview_source(
-    State(corrector): Corrector,
+    State(manager): Manager,
     path: Name,
     headers: HeaderMap,
     body: Body,
@@ -57,7 +57,7 @@ async fn preview_source(
     checked_name(path)?;
     let request: SourceRequest = read_json(&headers, body).await?;
     check(&request)?;
-    Ok(Json(corrector.preview(request).await?))
+    Ok(Json(manager.preview(request).await?))
 }
 
 /// Changes the field mapping of a source, and continues at its offsets.
@@ -73,7 +73,7 @@ async fn preview_source(
     )
 )]
 async fn change_fields(
-    State(corrector): Corrector,
+    State(manager): Manager,
     audit: Audit,
     path: Name,
     headers: HeaderMap,
@@ -83,7 +83,7 @@ async fn change_fields(
     let request: SourceRequest = read_json(&headers, body).await?;
     check(&request)?;
     audit.begin(&format!("change the fields of source {name} at {}", request.brokers.join(",")), false).await?;
-    corrector.change_fields(&name, request).await?;
+    manager.change_fields(&name, request).await?;
     Ok(Json(SourceChange::default()))
 }
 
@@ -99,10 +99,10 @@ async fn change_fields(
         (status = 503, description = "`unavailable`: the source may be paused; repeat the request", body = Problem, content_type = "application/problem+json")
     )
 )]
-async fn accept_loss(State(corrector): Corrector, audit: Audit, path: Name) -> Result<Json<SourceChange>, Problem> {
+async fn accept_loss(State(manager): Manager, audit: Audit, path: Name) -> Result<Json<SourceChange>, Problem> {
     let name = checked_name(path)?;
     audit.begin(&format!("resume source {name}, accepting that Kafka has lost records"), false).await?;
-    corrector.accept_loss(&name).await?;
+    manager.accept_loss(&name).await?;
     Ok(Json(SourceChange::default()))
 }
 
@@ -118,9 +118,9 @@ async fn accept_loss(State(corrector): Corrector, audit: Audit, path: Name) -> R
         (status = 503, description = "`unavailable`: the source may be paused; repeat the request", body = Problem, content_type = "application/problem+json")
     )
 )]
-async fn keep_offsets(State(corrector): Corrector, audit: Audit, path: Name) -> Result<Json<SourceChange>, Problem> {
+async fn keep_offsets(State(manager): Manager, audit: Audit, path: Name) -> Result<Json<SourceChange>, Problem> {
     let name = checked_name(path)?;
     audit.begin(&format!("resume source {name} at its offsets, despite a divergence"), false).await?;
-    corrector.keep_offsets(&name).await?;
+    manager.keep_offsets(&name).await?;
     Ok(Json(SourceChange::default()))
 }

@@ -2,7 +2,7 @@
 
 use super::state::RETRY_AFTER;
 use crate::access::Audit;
-use crate::admin::sources::{SourceAction, SourceError, SourceManager};
+use crate::admin::sources::{SourceAction, SourceError, SourceManager, TopicSharing};
 use crate::http::{Endpoints, Problem, flag, read_json, read_parameters};
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
@@ -99,8 +99,8 @@ async fn add_source(
     check(&request)?;
     let what = format!("add source {name}: topic {} at {}", request.topic, request.brokers.join(","));
     audit.begin(&what, false).await?;
-    let added = if shares_topic { manager.add_sharing_topic(&name, request) } else { manager.add(&name, request) };
-    Ok(Json(added.await?))
+    let sharing = if shares_topic { TopicSharing::Allowed } else { TopicSharing::Rejected };
+    Ok(Json(manager.add(&name, request, sharing).await?))
 }
 
 /// Pauses a source. It keeps its offsets.
