@@ -7,19 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub async fn fetch_sources(client: &Client, timeout: Duration) -> Result<SourceRecords, Error> {
-    or_nothing(client.ask("/v1/cluster/source-records", timeout).await)
+    client.ask("/v1/cluster/source-records", timeout).await
 }
 
 pub async fn fetch_producers(node: &Client, timeout: Duration) -> Result<ProducerRecords, Error> {
-    or_nothing(node.ask("/v1/cluster/producer-records", timeout).await)
-}
-
-/// An older node has nothing to report. It requires an admin key for the routes that it does not know.
-fn or_nothing<T: Default>(response: Result<T, Error>) -> Result<T, Error> {
-    match response {
-        Err(Error::Refused(response)) if [403, 404].contains(&response.status) => Ok(T::default()),
-        response => response,
-    }
+    node.ask("/v1/cluster/producer-records", timeout).await
 }
 
 /// Returns a warning for each kind of record that `reader` has read in an unusual way, apart from the discarded ones.

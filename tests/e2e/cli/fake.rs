@@ -7,6 +7,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
 use cluster::environment::{Tasks, ThreadPool};
+use hourmark_model::format::RecordCounts;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -48,6 +49,10 @@ impl Fake {
             .route("/v1/summary", get(summary))
             .route("/v1/export", get(broken_export))
             .route("/v1/cluster", get(cluster_view))
+            .route(
+                "/v1/cluster/producer-records",
+                get(async || axum::Json(json!({"mapping": {}, "counts": RecordCounts::default()}))),
+            )
             .route("/v1/nodes/{id}", delete(remove_node))
             .route(
                 "/v1/digest",
@@ -136,7 +141,7 @@ async fn take(
     let mut errors = Vec::new();
     let is_batch = header("content-type").starts_with("application/vnd.hourmark.batch");
     if is_batch {
-        events = hourmark::format::Batch::decode(&body).unwrap().events();
+        events = hourmark_model::format::Batch::decode(&body).unwrap().events();
     }
     let lines: &[u8] = if is_batch { b"" } else { &body };
     for (index, line) in lines.split(|byte| *byte == b'\n').enumerate() {

@@ -220,21 +220,18 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
     });
     // One long name must not push the other columns of every incident into the second line.
     let app_width_max = screen.width.saturating_sub(OTHER_COLUMNS_WIDTH).max(APP_WIDTH_MIN);
-    let mut columns = vec![
+    let columns = vec![
         Column::left("app", NEEDED, findings().map(|finding| screen.clip(&finding.app_id, app_width_max))),
         Column::left(
             "problem",
             NEEDED,
             incidents.iter().map(|incident| incident.notice.as_ref().unwrap_or(&incident.finding.problem).clone()),
         ),
+        Column::left("severity", NEEDED, incidents.iter().map(|incident| incident.severity.clone())),
         Column::left(format!("since ({})", clock.zone()), NEEDED, since),
         Column::left("state", NEEDED, state),
         Column::left("cause", NEEDED, findings().map(cause_beside_detail)),
     ];
-    // An older node reports no severity.
-    if incidents.iter().any(|incident| !incident.severity.is_empty()) {
-        columns.insert(2, Column::left("severity", NEEDED, incidents.iter().map(|incident| incident.severity.clone())));
-    }
     let ids = Column::left("id", NEEDED, incidents.iter().map(|incident| incident.id.clone()));
     let details: Vec<_> = findings().map(|finding| finding.detail.as_str()).collect();
     table::text_with_details(&ids, &columns, &details, screen)

@@ -142,12 +142,12 @@ async fn execute(arguments: &Arguments) -> Outcome {
 }
 
 /// What each node reports about itself, by node id. Responses that name another node are left out: a loopback address or
-/// 0.0.0.0 may lead to one. Nodes of older versions do not tell their id.
+/// 0.0.0.0 may lead to one.
 async fn own_views(client: &Client, view: &ClusterView) -> BTreeMap<u64, ClusterView> {
     let views = view.nodes.iter().filter(|node| node.alive).map(|node| async move {
         let client = client.of_node(&node.http_addr, &view.security).ok()?;
         let own = cluster_view::fetch(&client, NODE_TIMEOUT).await.ok()?;
-        [node.id, 0].contains(&own.node_id).then_some((node.id, own))
+        (own.node_id == node.id).then_some((node.id, own))
     });
     join_all(views).await.into_iter().flatten().collect()
 }
@@ -515,8 +515,7 @@ impl PartitionStatus {
             // With a leader, a node that has no replica reports the leader's offset.
             let has_replica = |own: &PartitionView| own.leader.is_none() && own.applied_offset.is_some();
             shown_replicas.extend(own_views.keys().filter(|node| of(node).is_some_and(has_replica)));
-            // Nodes of older versions do not tell their id.
-            shown_replicas.extend(Some(viewer).filter(|viewer| *viewer != 0 && has_replica(partition)));
+            shown_replicas.extend(has_replica(partition).then_some(viewer));
             shown_replicas.sort_unstable();
             shown_replicas.dedup();
         }

@@ -47,7 +47,6 @@ struct EventsParameters {
     /// How long to wait if there are no new events, up to `30s`.
     wait: Option<String>,
     /// Return only the events of this app.
-    #[serde(alias = "app")]
     app_id: Option<String>,
     /// Filter apps by name prefix.
     prefix: Option<String>,

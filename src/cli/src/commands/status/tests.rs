@@ -39,6 +39,7 @@ fn status_shows_leaders_lag_and_disk() {
 #[test]
 fn without_a_majority_the_tables_show_the_replicas_of_the_survivor() {
     let mut view = view(100, None);
+    view.node_id = 1;
     view.partitions.truncate(1);
     view.partitions[0].leader = None;
     view.partitions[0].replicas.clear();
