@@ -5,7 +5,7 @@ use crate::lane::Lane;
 use crate::log::AppendError;
 use bytes::Bytes;
 use hourmark_model::domain::{DedupResult, DedupResults};
-use hourmark_model::format::{Entry, EventsEntry, PARTS_MAX, Part};
+use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Entry, EventsEntry, PARTS_MAX, Part};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +26,9 @@ pub const SEQUENCE_SPAN_MAX: u64 = 1024;
 pub const PARTS_WAITING_MAX: usize = 1024;
 /// The log counts as silent if it has answered no entry for this long: well above a slow fsync.
 const SILENCE_MIN: Duration = Duration::from_millis(250);
+/// Parts share an entry only up to this much [repeated text](Batch::repeated_bytes). The checkpoint of one entry cannot be divided, and
+/// gives up labels if it does not fit into the log. It can have each text in hours, in minutes and in exemplars.
+const REPEATED_BYTES_MAX: u64 = ENTRY_BYTES_MAX as u64 / 4;
 /// Bytes of a part in the header of its entry, besides its producer's name.
 const PART_HEADER_BYTES: usize = 32;
 
@@ -157,10 +160,19 @@ impl Queue {
         let mut parts = Vec::new();
         let mut waiters = Vec::new();
         let mut bytes = 0;
+        let mut repeated_bytes = 0;
         while bytes < self.lane.entry_bytes_target()
             && parts.len() < PARTS_MAX
-            && let Some(next) = self.parts.pop_front()
+            && let Some(next) = self.parts.front()
         {
+            // A part that cannot be joined with another one need not be read.
+            if !parts.is_empty() || self.parts.len() > 1 {
+                repeated_bytes += Batch::repeated_bytes(&next.part.batch);
+            }
+            if repeated_bytes > REPEATED_BYTES_MAX && !parts.is_empty() {
+                break;
+            }
+            let next = self.parts.pop_front().expect("the queue has a first part");
             self.bytes -= next.bytes();
             if next.is_wanted(now) {
                 bytes += next.bytes();

@@ -71,6 +71,33 @@ fn identified(sequence: u64, body_hash: u64) -> Part {
 const FIRST: Result<Outcome, AppendError> = Ok(Outcome { result: DedupResult::Accepted, offset: 10 });
 
 #[tokio::test(start_paused = true)]
+async fn small_parts_whose_labels_would_not_fit_into_one_checkpoint_share_no_entry() {
+    let sparse_history = || {
+        let mut builder = BatchBuilder::default();
+        let value = "v".repeat(60);
+        for day in 0..990 {
+            builder.add("a", EventTime(day * 86_400_000), ResponseTime(1));
+            let set = builder
+                .label_sets()
+                .number(["version", "instance", "region"].map(|name| (name, value.as_str())).into_iter());
+            builder.label_last(set);
+        }
+        Part { identity: None, events: 990, batch: builder.finish() }
+    };
+    let part = sparse_history();
+    let fixture = Fixture::new(&[]);
+    let deadline = Instant::now() + Duration::from_secs(10);
+    let (metrics, admission) = (Metrics::new().ingest, Admission::new(1 << 30, 1 << 20, Level::default()));
+    let bulk = Batcher::start(&environment(), fixture.log.clone(), PartitionId(0), Lane::Bulk, 8, admission, metrics);
+    let sends = (0..60).map(|_| bulk.send(part.clone(), deadline, Arc::new(permit())));
+    assert!(futures::future::join_all(sends).await.iter().all(Result::is_ok));
+
+    let parts_max = fixture.entries().into_iter().max().unwrap();
+    assert!(parts_max > 1 && (parts_max + 1) * part.batch.len() < ENTRY_BYTES_TARGET, "{parts_max} parts");
+    assert!(parts_max as u64 * hourmark_model::format::Batch::repeated_bytes(&part.batch) <= 13 << 18);
+}
+
+#[tokio::test(start_paused = true)]
 async fn parts_beyond_those_that_may_wait_get_their_turn() {
     let fixture = Fixture::new(&[]);
     let outcomes = fixture.send_all((0..3 * PARTS_WAITING_MAX as u64).map(part).collect()).await;
