@@ -70,7 +70,7 @@ def main() -> None:
     binary, harness.BINARY, history = harness.BINARY, options.before, History(options.rows, 10)
     machines.DISK_BYTES += 1000 * options.rows
     devices = {run.CLIENTS: network.open_tun(run.CLIENTS)}
-    cluster = machines.Cluster(options.nodes, tempfile.mkdtemp(prefix="hourmark-upgrade-"), ["--log-filter", "warn,hourmark::rollup=debug"])
+    cluster = machines.Cluster(options.nodes, tempfile.mkdtemp(prefix="hourmark-upgrade-"), ["--log-filter", "warn,hourmark_store=debug"])
     network.Network(devices | {machine.number: machine.namespace.device for machine in cluster.nodes}, 1)
     first = cluster.nodes[0]
     with cluster:

@@ -50,9 +50,17 @@ impl BuggyNode {
             let environment = Environment::system(Path::new(&config.data_dir)).unwrap();
             let read_file: hourmark_node::ReadFile = Arc::new(|path| std::fs::read(path));
             let tell = move |ready: &hourmark_node::Ready| sender.send(ready.http_address.clone()).unwrap();
-            hourmark_node::run(config, environment, Engine::Journal, read_file, std::future::pending(), tell)
-                .await
-                .unwrap();
+            hourmark_node::run(
+                config,
+                hourmark_store::PRODUCER_CAPACITY,
+                environment,
+                Engine::Journal,
+                read_file,
+                std::future::pending(),
+                tell,
+            )
+            .await
+            .unwrap();
         });
         BuggyNode { http: ready.recv().unwrap(), _runtime: runtime, _directory: directory }
     }

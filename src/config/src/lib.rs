@@ -4,7 +4,7 @@
 //! and `HOURMARK_MAX_FUTURE` in the environment. A flag overrides the environment, which overrides the file, which overrides the default.
 //!
 //! [`all_settings`] describes every setting. The help of `hourmark start` and `docs/reference/configuration.md` are generated from it. To add a setting,
-//! add a field to [`NodeConfig`] and an entry to [`all_settings`]. [`telemetry`] sets up logging.
+//! add a field to [`Config`] and an entry to [`all_settings`]. [`telemetry`] sets up logging.
 
 mod exposure;
 mod kafka;
@@ -17,7 +17,7 @@ pub mod telemetry;
 
 pub use kafka::KafkaConfig;
 pub use setting::Setting;
-pub use settings::{Config, NodeConfig, OtlpConfig};
+pub use settings::{Config, OtlpConfig};
 pub use table::all_settings;
 
 use hourmark_model::domain::{format_bytes, format_duration};
@@ -84,30 +84,30 @@ pub enum Error {
     Conflict(String),
 }
 
-impl NodeConfig {
+impl Config {
     /// Builds the configuration from the command line (`flags`), the `environment` (returns the value of a variable), the
-    /// TOML `file`, and the defaults, in this order of precedence. Then it is [validated](NodeConfig::validate).
+    /// TOML `file`, and the defaults, in this order of precedence. Then it is [validated](Config::validate).
     ///
     /// A variable that is set to an empty text counts as not set. A list from one place replaces that from another.
     pub fn load(
         flags: &Flags,
         environment: impl Fn(&str) -> Option<String>,
         file: Option<&Path>,
-    ) -> Result<NodeConfig, Error> {
+    ) -> Result<Config, Error> {
         let file = file.map(|path| read_table(path).map(|table| (path, table))).transpose()?;
         // Some defaults follow from `memory_max`, so that is read first.
-        let memory_max = NodeConfig::read(NodeConfig::default(), flags, &environment, file.as_ref())?.base.memory_max;
-        let config = NodeConfig::read(Config::within(memory_max).into(), flags, &environment, file.as_ref())?;
+        let memory_max = Config::read(Config::default(), flags, &environment, file.as_ref())?.memory_max;
+        let config = Config::read(Config::within(memory_max), flags, &environment, file.as_ref())?;
         config.validate()?;
         Ok(config)
     }
 
     fn read(
-        mut config: NodeConfig,
+        mut config: Config,
         flags: &Flags,
         environment: impl Fn(&str) -> Option<String>,
         file: Option<&(&Path, toml::Table)>,
-    ) -> Result<NodeConfig, Error> {
+    ) -> Result<Config, Error> {
         if let Some((path, table)) = file {
             config.take_file(path, table)?;
         }
@@ -125,7 +125,7 @@ impl NodeConfig {
 
     /// Checks what the limits of single settings cannot: whether settings fit together.
     pub fn validate(&self) -> Result<(), Error> {
-        self.base.validate()?;
+        self.validate_node()?;
         self.kafka.options().map_err(Error::Conflict)?;
         self.otlp.error_statuses().map_err(Error::Conflict)?;
         if !self.kafka.address.is_empty() && self.kafka.topics.is_empty() {
@@ -143,7 +143,7 @@ impl NodeConfig {
         if !advertised_address.is_empty() {
             return advertised_address.clone();
         }
-        let address = if is_unspecified(address) { self.base.advertised_http_address(port) } else { address.clone() };
+        let address = if is_unspecified(address) { self.advertised_http_address(port) } else { address.clone() };
         let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
         format!("{host}:{port}")
     }
@@ -168,17 +168,6 @@ impl NodeConfig {
             origin: origin.to_owned(),
             why,
         })
-    }
-}
-
-impl Config {
-    /// Like [`NodeConfig::load`], but returns only the base settings.
-    pub fn load(
-        flags: &Flags,
-        environment: impl Fn(&str) -> Option<String>,
-        file: Option<&Path>,
-    ) -> Result<Config, Error> {
-        NodeConfig::load(flags, environment, file).map(|config| config.base)
     }
 
     /// The name of a new node that was given none.
@@ -227,8 +216,8 @@ impl Config {
         }
     }
 
-    /// Checks what the limits of single settings cannot: whether settings fit together.
-    pub fn validate(&self) -> Result<(), Error> {
+    /// Checks the addresses, sizes, timeouts and files.
+    fn validate_node(&self) -> Result<(), Error> {
         let conflict = |text: String| Err(Error::Conflict(text));
         let Config { http_addr, cluster_addr, .. } = self;
         if http_addr == cluster_addr && !http_addr.ends_with(":0") {

@@ -1,6 +1,6 @@
 //! One setting: its spellings, and how its value is read and described.
 
-use super::settings::NodeConfig;
+use super::settings::Config;
 use crate::telemetry::LogFormat;
 use cluster_base::Secret;
 use hourmark_model::domain::{format_bytes, format_duration, parse_bytes, parse_duration};
@@ -30,29 +30,29 @@ pub struct Setting {
     pub(crate) kind: Kind,
 }
 
-/// The type of a setting, its field in [`NodeConfig`], and its limits.
+/// The type of a setting, its field in [`Config`], and its limits.
 #[derive(Debug)]
 pub(crate) enum Kind {
-    Text(fn(&mut NodeConfig) -> &mut String),
-    File(fn(&mut NodeConfig) -> &mut String),
-    Secret(fn(&mut NodeConfig) -> &mut Option<Secret>),
-    Switch(fn(&mut NodeConfig) -> &mut bool),
-    LogFormat(fn(&mut NodeConfig) -> &mut LogFormat),
-    Dialled(fn(&mut NodeConfig) -> &mut String),
-    Address(fn(&mut NodeConfig) -> &mut String),
-    Addresses(fn(&mut NodeConfig) -> &mut Vec<String>),
-    Origins(fn(&mut NodeConfig) -> &mut Vec<String>),
+    Text(fn(&mut Config) -> &mut String),
+    File(fn(&mut Config) -> &mut String),
+    Secret(fn(&mut Config) -> &mut Option<Secret>),
+    Switch(fn(&mut Config) -> &mut bool),
+    LogFormat(fn(&mut Config) -> &mut LogFormat),
+    Dialled(fn(&mut Config) -> &mut String),
+    Address(fn(&mut Config) -> &mut String),
+    Addresses(fn(&mut Config) -> &mut Vec<String>),
+    Origins(fn(&mut Config) -> &mut Vec<String>),
     OtlpAddresses,
     OtlpExclude,
     KafkaTopics,
     /// The text is the placeholder of one label.
-    Labels(fn(&mut NodeConfig) -> &mut Vec<LabelField>, &'static str),
-    Duration(fn(&mut NodeConfig) -> &mut Duration, RangeInclusive<Duration>),
-    DurationOrOff(fn(&mut NodeConfig) -> &mut Option<Duration>, RangeInclusive<Duration>),
-    Bytes(fn(&mut NodeConfig) -> &mut usize, RangeInclusive<usize>),
-    Integer(fn(&mut NodeConfig) -> &mut u16, RangeInclusive<u16>),
-    Count(fn(&mut NodeConfig) -> &mut usize, RangeInclusive<usize>),
-    Ratio(fn(&mut NodeConfig) -> &mut f64, RangeInclusive<f64>),
+    Labels(fn(&mut Config) -> &mut Vec<LabelField>, &'static str),
+    Duration(fn(&mut Config) -> &mut Duration, RangeInclusive<Duration>),
+    DurationOrOff(fn(&mut Config) -> &mut Option<Duration>, RangeInclusive<Duration>),
+    Bytes(fn(&mut Config) -> &mut usize, RangeInclusive<usize>),
+    Integer(fn(&mut Config) -> &mut u16, RangeInclusive<u16>),
+    Count(fn(&mut Config) -> &mut usize, RangeInclusive<usize>),
+    Ratio(fn(&mut Config) -> &mut f64, RangeInclusive<f64>),
 }
 
 impl Setting {
@@ -68,7 +68,7 @@ impl Setting {
 
     /// Its default as a user would write it; empty if [`Setting::empty_default`] describes it.
     pub fn default_text(&self) -> String {
-        let mut config = NodeConfig::default();
+        let mut config = Config::default();
         match &self.kind {
             Kind::Text(field) | Kind::File(field) | Kind::Dialled(field) | Kind::Address(field) => {
                 field(&mut config).clone()
@@ -170,7 +170,7 @@ impl Setting {
     }
 
     /// Parses `values` and sets its field. The error describes the valid values.
-    pub(crate) fn set(&self, config: &mut NodeConfig, values: &[String]) -> Result<(), String> {
+    pub(crate) fn set(&self, config: &mut Config, values: &[String]) -> Result<(), String> {
         if self.is_list() {
             return self.set_list(config, values);
         }
@@ -184,7 +184,7 @@ impl Setting {
         }
     }
 
-    fn set_list(&self, config: &mut NodeConfig, values: &[String]) -> Result<(), String> {
+    fn set_list(&self, config: &mut Config, values: &[String]) -> Result<(), String> {
         let items = values.iter().flat_map(|value| value.split(',')).map(str::trim);
         match &self.kind {
             Kind::Addresses(field) => *field(config) = items.map(member_address).collect::<Result<_, _>>()?,
@@ -205,7 +205,7 @@ impl Setting {
         Ok(())
     }
 
-    fn set_one(&self, config: &mut NodeConfig, text: &str) -> Option<()> {
+    fn set_one(&self, config: &mut Config, text: &str) -> Option<()> {
         match &self.kind {
             Kind::Text(field) | Kind::File(field) => *field(config) = (!text.is_empty()).then(|| text.to_owned())?,
             Kind::Secret(field) => {

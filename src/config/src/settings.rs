@@ -1,7 +1,7 @@
 //! The settings: their fields and their defaults.
 //!
-//! To add a setting: add a field to [`NodeConfig`], its default to `NodeConfig::from`, and a row to a file in `table`; pass it on in
-//! `src/node/src/lib.rs`. If it has to fit together with others, check that in [`NodeConfig::validate`]. `UPDATE=1 cargo test` then
+//! To add a setting: add a field to [`Config`], its default to `Config::default`, and a row to a file in `table`; pass it on in
+//! `src/node/src/lib.rs`. If it has to fit together with others, check that in [`Config::validate`]. `UPDATE=1 cargo test` then
 //! prints it into `docs/reference/configuration.md` and the help texts.
 
 use crate::kafka::KafkaConfig;
@@ -11,7 +11,7 @@ use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
 use hourmark_readers::{LabelField, RoutePattern};
 use std::time::Duration;
 
-/// The base settings of one node. [`all_settings`](super::all_settings) says what each means.
+/// The settings of one node. [`all_settings`](super::all_settings) says what each means.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
     /// Not a setting, but `--restored` of one start: the data directory was restored, and is the newest that there is.
@@ -102,14 +102,6 @@ pub struct Config {
     pub threads: u16,
     /// Which messages are logged, in the syntax of `RUST_LOG`.
     pub log_filter: String,
-}
-
-/// All settings of one node.
-#[non_exhaustive]
-#[derive(Debug, Clone, PartialEq)]
-pub struct NodeConfig {
-    /// The base settings.
-    pub base: Config,
     /// How log messages are written.
     pub log_format: LogFormat,
     /// The zone of the node; empty for none. Not part of the stable interface.
@@ -125,7 +117,6 @@ pub struct NodeConfig {
 }
 
 /// The settings whose names begin with `otlp_`.
-#[non_exhaustive]
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct OtlpConfig {
     /// `host:port` of each port that serves OTLP besides the HTTP port.
@@ -145,25 +136,6 @@ impl OtlpConfig {
     /// Reads [`OtlpConfig::error_status`]. The error names the setting.
     pub fn error_statuses(&self) -> Result<hourmark_readers::ErrorStatuses, String> {
         crate::kafka::parse("otlp_error_status", &self.error_status).map(Option::unwrap_or_default)
-    }
-}
-
-impl From<Config> for NodeConfig {
-    fn from(base: Config) -> Self {
-        NodeConfig {
-            base,
-            log_format: LogFormat::Text,
-            zone: String::new(),
-            otlp: OtlpConfig::default(),
-            kafka: KafkaConfig::default(),
-            feature_level: hourmark_model::format::FEATURE_LEVEL,
-        }
-    }
-}
-
-impl Default for NodeConfig {
-    fn default() -> Self {
-        Config::default().into()
     }
 }
 
@@ -214,6 +186,11 @@ impl Default for Config {
             cache_bytes: 64 << 20,
             threads: 0,
             log_filter: crate::telemetry::FILTER_DEFAULT.into(),
+            log_format: LogFormat::Text,
+            zone: String::new(),
+            otlp: OtlpConfig::default(),
+            kafka: KafkaConfig::default(),
+            feature_level: hourmark_model::format::FEATURE_LEVEL,
         }
     }
 }

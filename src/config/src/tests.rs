@@ -64,13 +64,13 @@ fn every_setting_reads_its_own_default_from_every_place() {
         if default.is_empty() {
             continue;
         }
-        let expected = NodeConfig::load(&Flags::new(), nothing, None).unwrap();
-        let by_flag = NodeConfig::load(&Flags::from([(setting.name, vec![default.clone()])]), nothing, None).unwrap();
+        let expected = Config::load(&Flags::new(), nothing, None).unwrap();
+        let by_flag = Config::load(&Flags::from([(setting.name, vec![default.clone()])]), nothing, None).unwrap();
         let variable = setting.variable();
         let environment = |name: &str| (name == variable).then(|| default.clone());
-        let by_variable = NodeConfig::load(&Flags::new(), environment, None).unwrap();
+        let by_variable = Config::load(&Flags::new(), environment, None).unwrap();
         let file = file(&format!("{} = {default:?}", setting.name));
-        let by_file = NodeConfig::load(&Flags::new(), nothing, Some(file.path())).unwrap();
+        let by_file = Config::load(&Flags::new(), nothing, Some(file.path())).unwrap();
         assert_eq!((&by_flag, &by_variable, &by_file), (&expected, &expected, &expected), "{}", setting.name);
     }
 }
@@ -150,23 +150,23 @@ fn settings_that_do_not_go_together_are_refused() {
 
 #[test]
 fn an_otlp_host_stands_for_both_standard_ports() {
-    let config = NodeConfig::load(&flags(&[("otlp_addr", "[::1],0.0.0.0:5317")]), nothing, None).unwrap();
+    let config = Config::load(&flags(&[("otlp_addr", "[::1],0.0.0.0:5317")]), nothing, None).unwrap();
     assert_eq!(config.otlp.addresses, ["[::1]:4317", "[::1]:4318", "0.0.0.0:5317"]);
 }
 
 #[test]
 fn labels_are_part_of_the_kafka_mapping() {
     let given = flags(&[("kafka_addr", "a:1"), ("kafka_topics", "t"), ("kafka_labels", "a=b.c, d=e")]);
-    let kafka = NodeConfig::load(&given, nothing, None).unwrap().kafka;
+    let kafka = Config::load(&given, nothing, None).unwrap().kafka;
     assert_eq!(kafka.mapping()["kafka_labels"], "a=b.c,d=e");
     assert_eq!(kafka.options().unwrap().labels.len(), 2);
 }
 
 #[test]
 fn the_kafka_port_needs_a_list_of_topics() {
-    let error = NodeConfig::load(&flags(&[("kafka_addr", "a:1")]), nothing, None).unwrap_err().to_string();
+    let error = Config::load(&flags(&[("kafka_addr", "a:1")]), nothing, None).unwrap_err().to_string();
     assert!(error.contains("--kafka-topics"), "{error}");
-    let config = NodeConfig::load(&flags(&[("kafka_addr", "a:1"), ("kafka_topics", "a.b, c")]), nothing, None).unwrap();
+    let config = Config::load(&flags(&[("kafka_addr", "a:1"), ("kafka_topics", "a.b, c")]), nothing, None).unwrap();
     assert_eq!(config.kafka.topics, ["a.b", "c"]);
 }
 
@@ -174,7 +174,7 @@ fn the_kafka_port_needs_a_list_of_topics() {
 fn kafka_producers_are_told_an_address_that_they_can_reach() {
     let advertised = |given: &[(&'static str, &str)]| {
         let given = [given, &[("kafka_topics", "*")][..]].concat();
-        NodeConfig::load(&flags(&given), nothing, None).unwrap().advertised_kafka_address("9092")
+        Config::load(&flags(&given), nothing, None).unwrap().advertised_kafka_address("9092")
     };
     assert_eq!(advertised(&[("kafka_addr", "10.0.0.5:0")]), "10.0.0.5:9092");
     assert_eq!(advertised(&[("kafka_addr", "0.0.0.0:9092"), ("advertise_http_addr", "a.test:443")]), "a.test:9092");

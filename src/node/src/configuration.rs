@@ -2,11 +2,11 @@
 
 use cluster::log::LogConfig;
 use cluster::tls::Tls;
-use hourmark_config::{Config, NodeConfig};
+use hourmark_config::Config;
 use hourmark_settings::ClusterSettings;
 
-pub fn cluster_config(node_config: &NodeConfig, http_address: &str, tls: Option<Tls>) -> cluster::Config {
-    let NodeConfig { base: ref config, feature_level, .. } = *node_config;
+pub fn cluster_config(config: &Config, http_address: &str, tls: Option<Tls>) -> cluster::Config {
+    let feature_level = config.feature_level;
     let is_named = !config.node_name.is_empty();
     cluster::Config {
         build: cluster::Build { version: env!("CARGO_PKG_VERSION").to_owned(), feature_level },

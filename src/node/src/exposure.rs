@@ -2,7 +2,7 @@
 
 use cluster::Cluster;
 use hourmark_api::SecurityResponse;
-use hourmark_config::NodeConfig;
+use hourmark_config::Config;
 use hourmark_metrics::AccessMetrics;
 use hourmark_server::access::KeyGate;
 
@@ -22,8 +22,8 @@ pub struct Exposure {
 
 impl Exposure {
     /// That of the node with these settings. Logs what is open.
-    pub fn announce(config: &NodeConfig, gate: &KeyGate, cluster: &Cluster, metrics: &AccessMetrics) -> Exposure {
-        let (http, nodes) = (beyond_loopback(&config.base.http_addr), beyond_loopback(&config.base.cluster_addr));
+    pub fn announce(config: &Config, gate: &KeyGate, cluster: &Cluster, metrics: &AccessMetrics) -> Exposure {
+        let (http, nodes) = (beyond_loopback(&config.http_addr), beyond_loopback(&config.cluster_addr));
         let otlp = config.otlp.addresses.iter().map(String::as_str).find_map(beyond_loopback);
         let kafka = Some(&config.kafka.address).filter(|address| !address.is_empty());
         let kafka = kafka.and_then(|address| beyond_loopback(address));
@@ -33,8 +33,8 @@ impl Exposure {
             otlp,
             kafka,
             nodes,
-            has_https: !config.base.tls_cert.is_empty(),
-            is_insecure: config.base.is_insecure,
+            has_https: !config.tls_cert.is_empty(),
+            is_insecure: config.is_insecure,
             gate,
             cluster,
             metrics,

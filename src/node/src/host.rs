@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
 use cluster::{Cluster, Host, KeySource, NodeId, Offset, PartitionId, StateMachine};
-use hourmark_config::NodeConfig;
+use hourmark_config::Config;
 use hourmark_incidents::Incidents;
 use hourmark_metrics::{Metrics, StoreMetrics};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
@@ -63,18 +63,17 @@ impl ProductHost {
     /// Creates the host. Its store is opened when the cluster's settings are known.
     pub fn new(
         environment: &Environment,
-        config: &NodeConfig,
+        config: &Config,
         engine: Engine,
         metrics: &Metrics,
         starting: Starting,
         gate: KeyGate,
     ) -> ProductHost {
-        let NodeConfig { base, zone, .. } = config;
         ProductHost {
-            zone: zone.clone(),
+            zone: config.zone.clone(),
             environment: environment.clone(),
             engine,
-            policy: Policy { interval: base.write_out_interval, ..Policy::within(base.changed_rollups_bytes()) },
+            policy: Policy { interval: config.write_out_interval, ..Policy::within(config.changed_rollups_bytes()) },
             metrics: metrics.store.clone(),
             starting,
             gate,

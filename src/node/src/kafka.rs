@@ -7,7 +7,7 @@ use cluster::Cluster;
 use cluster::environment::{Environment, Listener, lock};
 use cluster::tls::Tls;
 use hourmark_api::ProducerRecords;
-use hourmark_config::NodeConfig;
+use hourmark_config::Config;
 use hourmark_ingest::{EventLog, Intake};
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_kafka::broker::{Context, Warnings};
@@ -57,7 +57,7 @@ struct Bound {
 impl Kafka {
     /// Checks the settings and listens, if `kafka_addr` is given. A mistake thus stops the node before it joins a cluster.
     pub async fn open(
-        config: &NodeConfig,
+        config: &Config,
         environment: &Environment,
         read_file: &ReadFile,
         metrics: &Metrics,
@@ -133,7 +133,7 @@ impl Kafka {
 }
 
 async fn bind(
-    config: &NodeConfig,
+    config: &Config,
     environment: &Environment,
     read_file: &ReadFile,
     metrics: &Metrics,
@@ -142,7 +142,7 @@ async fn bind(
     let options = settings.options().map_err(OpenError::Configuration)?;
     // The readers name the flags of `hourmark send`, and the settings have the same names with a prefix.
     let mapper = Mapper::new(&options).map_err(|why| OpenError::Configuration(why.replace("--", "--kafka-")))?;
-    let tls = match Files::of_http(&config.base, read_file) {
+    let tls = match Files::of_http(config, read_file) {
         Some(files) => Some(files.follow(environment, metrics).await.map_err(OpenError::Configuration)?),
         None => None,
     };
@@ -160,6 +160,6 @@ async fn bind(
         mapper,
         topics: settings.topics.clone(),
         partitions: settings.partitions,
-        open_files_max: config.base.open_files_max,
+        open_files_max: config.open_files_max,
     })
 }

@@ -41,7 +41,7 @@ mod templates;
 mod warnings;
 
 pub use certificates::ReadFile;
-pub use hourmark_recovery::{AcceptedLoss, MissingPartitions};
+pub use hourmark_recovery::AcceptedLoss;
 pub use hourmark_settings::current_settings::restored_retention;
 pub use notice::{LOADING_FILE, NOTICE_FILE};
 
@@ -62,7 +62,7 @@ use host::ProductHost;
 use hourmark_aggregate::Aggregation;
 use hourmark_auth::KnownApps;
 use hourmark_backup::cluster::Source;
-use hourmark_config::{Config, NodeConfig};
+use hourmark_config::Config;
 use hourmark_incidents::Incidents;
 use hourmark_ingest::{EventLog, intake};
 use hourmark_limits::Workers;
@@ -119,33 +119,11 @@ const _: () = assert!(hourmark_model::domain::SLOTS as usize == cluster::SLOTS);
 /// How long requests in progress may take when the node shuts down.
 const HTTP_GRACE: Duration = Duration::from_secs(5);
 
-/// Like [`run_with`], with the defaults for all but the base settings.
+/// Runs a node until `shutdown` completes. Calls `ready` once the node serves.
+///
+/// `capacity` is the size of each table of producers. Only the simulator differs from [`hourmark_store::PRODUCER_CAPACITY`].
 pub async fn run(
     config: Config,
-    environment: Environment,
-    engine: Engine,
-    read_file: ReadFile,
-    shutdown: impl Future<Output = ()>,
-    ready: impl FnOnce(&Ready),
-) -> Result<(), Error> {
-    run_with(config.into(), environment, engine, read_file, shutdown, ready).await
-}
-
-/// Runs a node until `shutdown` completes. Calls `ready` once the node serves.
-pub async fn run_with(
-    config: NodeConfig,
-    environment: Environment,
-    engine: Engine,
-    read_file: ReadFile,
-    shutdown: impl Future<Output = ()>,
-    ready: impl FnOnce(&Ready),
-) -> Result<(), Error> {
-    run_with_capacity(config, hourmark_store::PRODUCER_CAPACITY, environment, engine, read_file, shutdown, ready).await
-}
-
-/// Like [`run_with`], with another capacity for producers. The simulator needs a tiny one.
-pub async fn run_with_capacity(
-    config: NodeConfig,
     capacity: ProducerCapacity,
     environment: Environment,
     engine: Engine,
@@ -188,15 +166,6 @@ pub async fn run_with_capacity(
 pub async fn open_data_directories(
     directories: &[PathBuf],
     scratch: &Path,
-    missing: MissingPartitions,
-) -> Result<Arc<dyn Source>, Error> {
-    open_data_directories_with(directories, scratch, missing.into()).await
-}
-
-/// Like [`open_data_directories`], with a finer choice of what the backup may lack.
-pub async fn open_data_directories_with(
-    directories: &[PathBuf],
-    scratch: &Path,
     accepted: AcceptedLoss,
 ) -> Result<Arc<dyn Source>, Error> {
     hourmark_recovery::open_data_directories(directories, scratch, accepted).await.map_err(recovery_error)
@@ -206,14 +175,14 @@ pub async fn open_data_directories_with(
 /// of their environments.
 pub async fn open_stopped_nodes(
     nodes: Vec<(Environment, Engine)>,
-    missing: MissingPartitions,
+    accepted: AcceptedLoss,
 ) -> Result<Arc<dyn Source>, Error> {
-    hourmark_recovery::open_stopped_nodes(nodes, missing.into()).await.map_err(recovery_error)
+    hourmark_recovery::open_stopped_nodes(nodes, accepted).await.map_err(recovery_error)
 }
 
-/// Boxed, so that the node is compiled once, here, and not again in each crate that awaits [`run_with`].
+/// Boxed, so that the node is compiled once, here, and not again in each crate that awaits [`run`].
 fn start<'a>(
-    config: &'a NodeConfig,
+    config: &'a Config,
     capacity: ProducerCapacity,
     environment: &'a Environment,
     engine: Engine,
@@ -239,26 +208,25 @@ struct Node {
 
 impl Node {
     async fn start(
-        node_config: &NodeConfig,
+        config: &Config,
         capacity: ProducerCapacity,
         environment: &Environment,
         engine: Engine,
         read_file: ReadFile,
     ) -> Result<Node, Error> {
-        let config = &node_config.base;
         let metrics = Metrics::new();
 
         // The HTTP server starts first, so that it can report what the starting node is waiting for.
         let starting = Starting::default();
-        let (server, gate) = start_http(node_config, environment, &read_file, &starting, &metrics).await?;
-        let mut kafka = Kafka::open(node_config, environment, &read_file, &metrics).await.map_err(kafka_error)?;
+        let (server, gate) = start_http(config, environment, &read_file, &starting, &metrics).await?;
+        let mut kafka = Kafka::open(config, environment, &read_file, &metrics).await.map_err(kafka_error)?;
         let (_, port) = server.address().rsplit_once(':').unwrap_or_default();
         let http_address = config.advertised_http_address(port);
 
         // The cluster opens this node's replicas. They need the store, which the host opens once the cluster's settings are known.
-        let host = Arc::new(ProductHost::new(environment, node_config, engine, &metrics, starting, gate.clone()));
+        let host = Arc::new(ProductHost::new(environment, config, engine, &metrics, starting, gate.clone()));
         let tls = tls(Files::of_cluster(config, &read_file), environment, &metrics).await?;
-        let (cluster, settings, store) = join(node_config, environment, &http_address, tls, &host).await?;
+        let (cluster, settings, store) = join(config, environment, &http_address, tls, &host).await?;
         let current = CurrentSettings::new(&cluster, environment);
 
         // From here on, partitions that this node leads are aggregated, and their logs are purged.
@@ -282,7 +250,7 @@ impl Node {
         let otlp = Arc::new(otlp::Otlp {
             cluster: cluster.clone(),
             settings: current.clone(),
-            rules: otlp::rules(&node_config.otlp).map_err(Error::Configuration)?,
+            rules: otlp::rules(&config.otlp).map_err(Error::Configuration)?,
             metric_senders: host.metric_senders.clone(),
             span_senders: host.span_senders.clone(),
             histogram_senders: host.histogram_senders.clone(),
@@ -314,7 +282,7 @@ impl Node {
             store: store.clone(),
             checks: start_checks(environment, &cluster, &store, &host),
             settings,
-            exposure: Exposure::announce(node_config, &gate, &cluster, &metrics.access),
+            exposure: Exposure::announce(config, &gate, &cluster, &metrics.access),
             notices,
             environment: environment.clone(),
         };
@@ -368,14 +336,14 @@ impl Node {
 
 /// Enters the cluster, and returns it with its fixed settings and this node's store.
 async fn join(
-    config: &NodeConfig,
+    config: &Config,
     environment: &Environment,
     http_address: &str,
     tls: Option<Tls>,
     host: &Arc<ProductHost>,
 ) -> Result<(Cluster, ClusterSettings, Store), Error> {
     let cluster = Cluster::start(environment.clone(), cluster_config(config, http_address, tls), host.clone()).await;
-    let cluster = cluster.map_err(|error| start_error(&config.base, &error))?;
+    let cluster = cluster.map_err(|error| start_error(config, &error))?;
     let settings = ClusterSettings::decode(&cluster.settings()).map_err(|error| Error::Failed(error.to_string()))?;
     let store = host.store_when_there_is_room(&settings).await;
     let store = store.map_err(|error| Error::Failed(format!("cannot open the store: {error}")))?;
@@ -415,18 +383,17 @@ fn start_reads(
 }
 
 async fn start_http(
-    node_config: &NodeConfig,
+    config: &Config,
     environment: &Environment,
     read_file: &ReadFile,
     starting: &Starting,
     metrics: &Metrics,
 ) -> Result<(http::Server, KeyGate), Error> {
-    let config = &node_config.base;
     let tls = tls(Files::of_http(config, read_file), environment, metrics).await?;
     let mut server = BoundServer::listen(environment, &config.http_addr).await.map_err(|error| {
         Error::Failed(format!("cannot listen for HTTP on {}: {error}; choose another --http-addr", config.http_addr))
     })?;
-    for address in &node_config.otlp.addresses {
+    for address in &config.otlp.addresses {
         server.listen_for_otlp(address).await.map_err(|error| {
             Error::Failed(format!("cannot listen for OTLP on {address}: {error}; choose another --otlp-addr"))
         })?;

@@ -19,7 +19,7 @@ mod replicas;
 mod restore;
 mod stopped;
 
-pub use offline::{AcceptedLoss, Error, MissingPartitions, open_data_directories, open_stopped_nodes};
+pub use offline::{AcceptedLoss, Error, open_data_directories, open_stopped_nodes};
 pub use replicas::{Replicas, read_barrier};
 
 use cluster::Cluster;

@@ -48,15 +48,6 @@ pub enum Error {
     Failed(String),
 }
 
-/// What to do about a partition of which no directory has a complete replica.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MissingPartitions {
-    /// Fail.
-    Reject,
-    /// Back it up as empty, with a warning.
-    Empty,
-}
-
 /// What a backup may lack. Each variant includes the earlier ones, and the backup's warnings name what is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AcceptedLoss {
@@ -66,15 +57,6 @@ pub enum AcceptedLoss {
     DamagedFiles,
     /// Whole partitions.
     Partitions,
-}
-
-impl From<MissingPartitions> for AcceptedLoss {
-    fn from(missing: MissingPartitions) -> AcceptedLoss {
-        match missing {
-            MissingPartitions::Reject => AcceptedLoss::Nothing,
-            MissingPartitions::Empty => AcceptedLoss::Partitions,
-        }
-    }
 }
 
 /// Copies the directories into `scratch`, and replays their logs. The originals are not changed.

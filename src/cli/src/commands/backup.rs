@@ -11,7 +11,7 @@ use hourmark_console::output::Output;
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_console::signals::Signals;
-use hourmark_node::{AcceptedLoss, open_data_directories_with};
+use hourmark_node::{AcceptedLoss, open_data_directories};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
@@ -169,7 +169,7 @@ async fn back_up_directories(arguments: &Arguments, context: &Context) -> Result
     };
     tell(format_args!("copying the data to {} and replaying its log", scratch.path().display()));
     let source =
-        open_data_directories_with(&arguments.from_data_dir, scratch.path(), accepted).await.map_err(node_failure)?;
+        open_data_directories(&arguments.from_data_dir, scratch.path(), accepted).await.map_err(node_failure)?;
     back_up(context, &*source).await.map_err(backups::failure)
 }
 

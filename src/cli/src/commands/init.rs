@@ -2,7 +2,7 @@
 
 use cluster::environment::{self, SystemDisk};
 use cluster::{IDENTITY_FILE, INIT_FILE};
-use hourmark_config::{Flags, NodeConfig};
+use hourmark_config::{Config, Flags};
 use hourmark_console::failure::{Failure, Outcome};
 use hourmark_console::process::{tell, unless_empty};
 use std::path::{Path, PathBuf};
@@ -31,8 +31,8 @@ pub struct Arguments {
 /// Marks the data directory, unless a node has already used it.
 pub fn run(arguments: &Arguments) -> Outcome {
     let flags: Flags = arguments.data_dir.iter().map(|directory| ("data_dir", vec![directory.clone()])).collect();
-    let config = NodeConfig::load(&flags, |name| std::env::var(name).ok(), arguments.config.as_deref())?;
-    let data_dir = &config.base.data_dir;
+    let config = Config::load(&flags, |name| std::env::var(name).ok(), arguments.config.as_deref())?;
+    let data_dir = &config.data_dir;
     let directory = Path::new(data_dir);
     if directory.join(IDENTITY_FILE).exists() {
         tell(format_args!("{data_dir} already belongs to a cluster, or is joining one; nothing was changed"));

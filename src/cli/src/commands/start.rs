@@ -4,11 +4,11 @@ use crate::node_failure::node_failure;
 use clap::{Arg, ArgAction, ArgMatches};
 use cluster::environment::{self, Environment};
 use hourmark_config::telemetry::LogFormat;
-use hourmark_config::{Config, Flags, NodeConfig, Setting, all_settings, telemetry};
+use hourmark_config::{Config, Flags, Setting, all_settings, telemetry};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::{cores, tell, unless_empty};
 use hourmark_console::signals::Signals;
-use hourmark_store::Engine;
+use hourmark_store::{Engine, PRODUCER_CAPACITY};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::io::AsyncReadExt as _;
@@ -115,25 +115,25 @@ fn flag(setting: &'static Setting) -> Arg {
 /// Loads the configuration and runs the node on its own runtime.
 pub fn run(arguments: &Arguments) -> Outcome {
     let environment = |name: &str| std::env::var(name).ok();
-    let mut config = NodeConfig::load(&arguments.settings.0, environment, arguments.config.as_deref())?;
+    let mut config = Config::load(&arguments.settings.0, environment, arguments.config.as_deref())?;
     if arguments.check {
         tell("the settings are valid");
-        let Config { http_addr, is_insecure, admin_key, .. } = &config.base;
+        let Config { http_addr, is_insecure, admin_key, .. } = &config;
         if !cluster::is_loopback(http_addr) && !is_insecure && admin_key.is_none() {
             tell("note: the node serves other machines only if its cluster has an admin key, or with --insecure");
         }
         return Ok(());
     }
-    telemetry::start_as(config.log_format, &config.base.log_filter).map_err(|error| {
+    telemetry::start(config.log_format, &config.log_filter).map_err(|error| {
         Failure::new(
             Exit::Usage,
             format!("invalid log_filter: {error}; use a value such as warn or info,cluster=debug"),
         )
     })?;
     environment::create_private_files();
-    config.base.open_files_max = environment::allow_many_open_files();
-    config.base.is_restored = arguments.restored;
-    let threads = match config.base.threads {
+    config.open_files_max = environment::allow_many_open_files();
+    config.is_restored = arguments.restored;
+    let threads = match config.threads {
         0 => cores(),
         threads => usize::from(threads),
     };
@@ -162,10 +162,10 @@ pub fn run(arguments: &Arguments) -> Outcome {
     }
 }
 
-async fn serve(config: NodeConfig, exit_with_parent: bool) -> Outcome {
+async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
     let mut signals = Signals::new()?;
     let format = config.log_format;
-    let data_dir = config.base.data_dir.clone();
+    let data_dir = config.data_dir.clone();
     if data_dir == Config::default().data_dir {
         let message = format!("using the default data directory {data_dir}; set --data-dir to change it");
         match format {
@@ -199,7 +199,7 @@ async fn serve(config: NodeConfig, exit_with_parent: bool) -> Outcome {
         // A dropped sender means to stop, too.
         let _ = stopped.await;
     };
-    let engine = Engine::Sled { data_directory: data_dir.into(), cache_bytes: config.base.store_cache_bytes() };
+    let engine = Engine::Sled { data_directory: data_dir.into(), cache_bytes: config.store_cache_bytes() };
     let read_file = Arc::new(|path: &str| std::fs::read(path));
     let on_ready = |ready: &hourmark_node::Ready| {
         tracing::info!(
@@ -216,7 +216,15 @@ async fn serve(config: NodeConfig, exit_with_parent: bool) -> Outcome {
             ));
         }
     };
-    let mut node = std::pin::pin!(hourmark_node::run_with(config, environment, engine, read_file, shutdown, on_ready));
+    let mut node = std::pin::pin!(hourmark_node::run(
+        config,
+        PRODUCER_CAPACITY,
+        environment,
+        engine,
+        read_file,
+        shutdown,
+        on_ready
+    ));
     let reason = tokio::select! {
         outcome = &mut node => return outcome.map_err(node_failure),
         () = signals.next() => "received a shutdown signal",

@@ -10,7 +10,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "There is no default certificate, because only the operator can make clients trust one.",
         empty_default: "none; plain HTTP",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.base.tls_cert),
+        kind: Kind::File(|config| &mut config.tls_cert),
     },
     Setting {
         name: "tls_key",
@@ -18,7 +18,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "",
         empty_default: "none",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.base.tls_key),
+        kind: Kind::File(|config| &mut config.tls_key),
     },
     Setting {
         name: "tls_client_ca",
@@ -27,7 +27,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "API keys alone are enough for most deployments.",
         empty_default: "none; clients need no certificate",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.base.tls_client_ca),
+        kind: Kind::File(|config| &mut config.tls_client_ca),
     },
     Setting {
         name: "allow_plain_http",
@@ -37,7 +37,7 @@ pub const SETTINGS: &[Setting] = &[
               noticing.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Switch(|config| &mut config.base.allow_plain_http),
+        kind: Kind::Switch(|config| &mut config.allow_plain_http),
     },
     Setting {
         name: "cluster_ca",
@@ -47,7 +47,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "There is no default CA, because only the operator can decide which certificates to trust.",
         empty_default: "none; traffic between nodes is not encrypted",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.base.cluster_ca),
+        kind: Kind::File(|config| &mut config.cluster_ca),
     },
     Setting {
         name: "cluster_cert",
@@ -56,7 +56,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "One certificate can serve both ports. Set a separate one if the HTTP certificate comes from a public CA.",
         empty_default: "`tls_cert`",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.base.cluster_cert),
+        kind: Kind::File(|config| &mut config.cluster_cert),
     },
     Setting {
         name: "cluster_key",
@@ -64,7 +64,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "",
         empty_default: "`tls_key`",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.base.cluster_key),
+        kind: Kind::File(|config| &mut config.cluster_key),
     },
     Setting {
         name: "join_token",
@@ -73,7 +73,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "Nodes that create a cluster together do not need a token.",
         empty_default: "none",
         is_basic: false,
-        kind: Kind::Secret(|config| &mut config.base.join_token),
+        kind: Kind::Secret(|config| &mut config.join_token),
     },
     Setting {
         name: "admin_key",
@@ -84,7 +84,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "There is no default key, so that you can try Hourmark without authentication.",
         empty_default: "none",
         is_basic: false,
-        kind: Kind::Secret(|config| &mut config.base.admin_key),
+        kind: Kind::Secret(|config| &mut config.admin_key),
     },
     Setting {
         name: "insecure",
@@ -93,7 +93,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "This is disabled by default because anyone who can reach such a node can read and erase its data.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Switch(|config| &mut config.base.is_insecure),
+        kind: Kind::Switch(|config| &mut config.is_insecure),
     },
     Setting {
         name: "apps_max",
@@ -104,7 +104,7 @@ pub const SETTINGS: &[Setting] = &[
               keeps about 26 bytes for each app that it has seen.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Count(|config| &mut config.base.apps_max, 1..=1_000_000_000),
+        kind: Kind::Count(|config| &mut config.apps_max, 1..=1_000_000_000),
     },
     Setting {
         name: "cors_origins",
@@ -115,6 +115,6 @@ pub const SETTINGS: &[Setting] = &[
               network.",
         empty_default: "none",
         is_basic: false,
-        kind: Kind::Origins(|config| &mut config.base.cors_origins),
+        kind: Kind::Origins(|config| &mut config.cors_origins),
     },
 ];

@@ -12,7 +12,7 @@ pub const SETTINGS: &[Setting] = &[
               find. For a service, set a persistent location.",
         empty_default: "",
         is_basic: true,
-        kind: Kind::Text(|config| &mut config.base.data_dir),
+        kind: Kind::Text(|config| &mut config.data_dir),
     },
     Setting {
         name: "http_addr",
@@ -22,7 +22,7 @@ pub const SETTINGS: &[Setting] = &[
               Port 3600 is the number of seconds in an hour.",
         empty_default: "",
         is_basic: true,
-        kind: Kind::Address(|config| &mut config.base.http_addr),
+        kind: Kind::Address(|config| &mut config.http_addr),
     },
     Setting {
         name: "cluster_addr",
@@ -32,7 +32,7 @@ pub const SETTINGS: &[Setting] = &[
               reach, and set `cluster_ca`. 0.0.0.0 is rejected unless `advertise_cluster_addr` is set.",
         empty_default: "",
         is_basic: true,
-        kind: Kind::Address(|config| &mut config.base.cluster_addr),
+        kind: Kind::Address(|config| &mut config.cluster_addr),
     },
     Setting {
         name: "join",
@@ -44,7 +44,7 @@ pub const SETTINGS: &[Setting] = &[
               disk may only be unmounted.",
         empty_default: "none; a new node creates its own cluster",
         is_basic: true,
-        kind: Kind::Addresses(|config| &mut config.base.join),
+        kind: Kind::Addresses(|config| &mut config.join),
     },
     Setting {
         name: "node_name",
@@ -52,7 +52,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default name includes the port so that nodes on the same machine have different names.",
         empty_default: "the previous name, or `node-` plus the HTTP port for a new node",
         is_basic: true,
-        kind: Kind::Text(|config| &mut config.base.node_name),
+        kind: Kind::Text(|config| &mut config.node_name),
     },
     Setting {
         name: "zone",
@@ -69,7 +69,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "Most nodes are reachable at their listen address and do not need this setting.",
         empty_default: "derived from `http_addr`",
         is_basic: false,
-        kind: Kind::Dialled(|config| &mut config.base.advertise_http_addr),
+        kind: Kind::Dialled(|config| &mut config.advertise_http_addr),
     },
     Setting {
         name: "advertise_cluster_addr",
@@ -78,7 +78,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "Most nodes are reachable at their listen address and do not need this setting.",
         empty_default: "`cluster_addr`",
         is_basic: false,
-        kind: Kind::Dialled(|config| &mut config.base.advertise_cluster_addr),
+        kind: Kind::Dialled(|config| &mut config.advertise_cluster_addr),
     },
     Setting {
         name: "founding_wait",
@@ -90,6 +90,6 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default is long enough because nodes try to connect to a missing member at least once per second.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.base.founding_wait, SECOND..=HOUR),
+        kind: Kind::DurationOrOff(|config| &mut config.founding_wait, SECOND..=HOUR),
     },
 ];

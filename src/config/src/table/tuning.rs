@@ -14,7 +14,7 @@ pub const SETTINGS: &[Setting] = &[
               another app's hour.",
         empty_default: "",
         is_basic: true,
-        kind: Kind::DurationOrOff(|config| &mut config.base.max_future, Duration::ZERO..=CENTURIES),
+        kind: Kind::DurationOrOff(|config| &mut config.max_future, Duration::ZERO..=CENTURIES),
     },
     Setting {
         name: "event_age_max",
@@ -24,7 +24,7 @@ pub const SETTINGS: &[Setting] = &[
               in which they happened.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.base.event_age_max, HOUR..=CENTURIES),
+        kind: Kind::DurationOrOff(|config| &mut config.event_age_max, HOUR..=CENTURIES),
     },
     Setting {
         name: "lateness",
@@ -33,7 +33,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "Most events arrive within minutes, and few users wait longer than an hour for final results.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Duration(|config| &mut config.base.lateness, Duration::ZERO..=MONTH),
+        kind: Kind::Duration(|config| &mut config.lateness, Duration::ZERO..=MONTH),
     },
     Setting {
         name: "partitions",
@@ -46,7 +46,7 @@ pub const SETTINGS: &[Setting] = &[
               than there would be leaders.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Integer(|config| &mut config.base.partitions, 1..=1024),
+        kind: Kind::Integer(|config| &mut config.partitions, 1..=1024),
     },
     Setting {
         name: "replication_factor",
@@ -56,7 +56,7 @@ pub const SETTINGS: &[Setting] = &[
               the odd number below it and tolerates no more failures.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Integer(|config| &mut config.base.replication_factor, 1..=7),
+        kind: Kind::Integer(|config| &mut config.replication_factor, 1..=7),
     },
     Setting {
         name: "relative_accuracy",
@@ -66,7 +66,7 @@ pub const SETTINGS: &[Setting] = &[
               accuracy covers 1 ns to three years without merging buckets, which a finer sketch could not.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Ratio(|config| &mut config.base.relative_accuracy, 0.01..=0.1),
+        kind: Kind::Ratio(|config| &mut config.relative_accuracy, 0.01..=0.1),
     },
     Setting {
         name: "memory_max",
@@ -78,7 +78,7 @@ pub const SETTINGS: &[Setting] = &[
               at every checkpoint.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.base.memory_max, 256 * MIB..=128 * GIB),
+        kind: Kind::Bytes(|config| &mut config.memory_max, 256 * MIB..=128 * GIB),
     },
     Setting {
         name: "body_bytes_max",
@@ -88,7 +88,7 @@ pub const SETTINGS: &[Setting] = &[
               minimum fits two lines of the maximum length.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.base.body_bytes_max, 2 * MIB..=GIB),
+        kind: Kind::Bytes(|config| &mut config.body_bytes_max, 2 * MIB..=GIB),
     },
     Setting {
         name: "inflight_bytes_max",
@@ -98,7 +98,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default is enough for many large requests at the same time.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.base.inflight_bytes_max, 2 * MIB..=64 * GIB),
+        kind: Kind::Bytes(|config| &mut config.inflight_bytes_max, 2 * MIB..=64 * GIB),
     },
     Setting {
         name: "request_deadline",
@@ -106,7 +106,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default is longer than a leader election and shorter than the timeouts of most clients.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Duration(|config| &mut config.base.request_deadline, SECOND..=Duration::from_secs(300)),
+        kind: Kind::Duration(|config| &mut config.request_deadline, SECOND..=Duration::from_secs(300)),
     },
     Setting {
         name: "checkpoint_interval",
@@ -116,7 +116,7 @@ pub const SETTINGS: &[Setting] = &[
               interval writes much less, because each checkpoint has every active series.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Duration(|config| &mut config.base.checkpoint_interval, Duration::from_millis(50)..=MINUTE),
+        kind: Kind::Duration(|config| &mut config.checkpoint_interval, Duration::from_millis(50)..=MINUTE),
     },
     Setting {
         name: "write_out_interval",
@@ -126,7 +126,7 @@ pub const SETTINGS: &[Setting] = &[
               minute of the log.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Duration(|config| &mut config.base.write_out_interval, Duration::from_millis(100)..=HOUR),
+        kind: Kind::Duration(|config| &mut config.write_out_interval, Duration::from_millis(100)..=HOUR),
     },
     Setting {
         name: "segment_bytes",
@@ -135,7 +135,7 @@ pub const SETTINGS: &[Setting] = &[
               quickly. The minimum is four times the size of the largest log entry.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.base.segment_bytes, SEGMENT_BYTES_MIN..=GIB),
+        kind: Kind::Bytes(|config| &mut config.segment_bytes, SEGMENT_BYTES_MIN..=GIB),
     },
     Setting {
         name: "log_bytes_max",
@@ -145,7 +145,7 @@ pub const SETTINGS: &[Setting] = &[
               with any disk.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.base.log_bytes_max, 4 * SEGMENT_BYTES_MIN..=1024 * GIB),
+        kind: Kind::Bytes(|config| &mut config.log_bytes_max, 4 * SEGMENT_BYTES_MIN..=1024 * GIB),
     },
     Setting {
         name: "wait_for_all",
@@ -156,7 +156,7 @@ pub const SETTINGS: &[Setting] = &[
               would block the cluster for this long.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.base.wait_for_all, SECOND..=CENTURIES),
+        kind: Kind::DurationOrOff(|config| &mut config.wait_for_all, SECOND..=CENTURIES),
     },
     Setting {
         name: "replace_after",
@@ -167,7 +167,7 @@ pub const SETTINGS: &[Setting] = &[
               is unlikely. A node that returns receives replicas again.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.base.replace_after, Duration::from_secs(5)..=CENTURIES),
+        kind: Kind::DurationOrOff(|config| &mut config.replace_after, Duration::from_secs(5)..=CENTURIES),
     },
     Setting {
         name: "heartbeat_interval",
@@ -176,7 +176,7 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(
-            |config| &mut config.base.heartbeat_interval,
+            |config| &mut config.heartbeat_interval,
             Duration::from_millis(10)..=Duration::from_secs(10),
         ),
     },
@@ -191,7 +191,7 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(
-            |config| &mut config.base.election_timeout_min,
+            |config| &mut config.election_timeout_min,
             Duration::from_millis(50)..=Duration::from_secs(2),
         ),
     },
@@ -204,7 +204,7 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(
-            |config| &mut config.base.election_timeout_max,
+            |config| &mut config.election_timeout_max,
             Duration::from_millis(100)..=Duration::from_secs(3),
         ),
     },
@@ -215,7 +215,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default holds about 20,000 rollups and as many complete responses.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.base.cache_bytes, 0..=64 * GIB),
+        kind: Kind::Bytes(|config| &mut config.cache_bytes, 0..=64 * GIB),
     },
     Setting {
         name: "threads",
@@ -225,7 +225,7 @@ pub const SETTINGS: &[Setting] = &[
               the cores among their nodes.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Integer(|config| &mut config.base.threads, 0..=1024),
+        kind: Kind::Integer(|config| &mut config.threads, 0..=1024),
     },
     Setting {
         name: "log_filter",
@@ -236,7 +236,7 @@ pub const SETTINGS: &[Setting] = &[
               warnings from libraries.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Text(|config| &mut config.base.log_filter),
+        kind: Kind::Text(|config| &mut config.log_filter),
     },
     Setting {
         name: "log_format",

@@ -3,7 +3,7 @@
 use cluster::environment::lock;
 use cluster::tls::Pem;
 use futures::future::LocalBoxFuture;
-use hourmark_config::{Config, NodeConfig};
+use hourmark_config::Config;
 use hourmark_model::format::ProducerCapacity;
 use hourmark_store::{Engine, PRODUCER_CAPACITY};
 use simulation::NodeStart;
@@ -18,7 +18,7 @@ const _: () =
 pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
     let files = start.certificates;
     let file = |name: &str| if lock(&files).is_some() { name.to_owned() } else { String::new() };
-    let mut config = NodeConfig::from(Config {
+    let mut config = Config {
         cluster_ca: file("ca"),
         cluster_cert: file("certificate"),
         cluster_key: file("key"),
@@ -41,7 +41,7 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
         // Simulated clocks jump, and a node must not refuse events because of that.
         max_future: None,
         ..Config::default()
-    });
+    };
     config.feature_level = start.feature_level.unwrap_or(config.feature_level);
     config.zone = start.zone;
     config.kafka.address = start.kafka_address;
@@ -59,16 +59,9 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
     });
     let capacity = start.producer_capacity.map_or(PRODUCER_CAPACITY, ProducerCapacity);
     Box::pin(async move {
-        let ended = hourmark_node::run_with_capacity(
-            config,
-            capacity,
-            start.environment,
-            Engine::Journal,
-            read_file,
-            start.shutdown,
-            |_| {},
-        )
-        .await;
+        let ended =
+            hourmark_node::run(config, capacity, start.environment, Engine::Journal, read_file, start.shutdown, |_| {})
+                .await;
         ended.map_err(|error| error.to_string())
     })
 }

@@ -10,7 +10,7 @@ use hourmark_backup::cluster::{ClusterError, Source};
 use hourmark_backup::manifest::Manifest;
 use hourmark_backup::protocol::{Http, Remote};
 use hourmark_backup::target::{Listed, Target};
-use hourmark_node::MissingPartitions;
+use hourmark_node::AcceptedLoss;
 use hourmark_store::Engine;
 use simulation::{Post, Procedure, RunProcedure};
 use std::collections::BTreeMap;
@@ -74,7 +74,7 @@ async fn run(
         Procedure::BackUp => Arc::new(remote),
         Procedure::BackUpDisks(disks) => {
             let nodes = disks.into_iter().map(|disk| (disk, Engine::Journal)).collect();
-            hourmark_node::open_stopped_nodes(nodes, MissingPartitions::Reject).await?
+            hourmark_node::open_stopped_nodes(nodes, AcceptedLoss::Nothing).await?
         }
         Procedure::Prune => {
             hourmark_backup::prune(
