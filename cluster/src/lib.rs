@@ -56,8 +56,6 @@ pub mod transport;
 pub use access::Access;
 pub use cluster::Cluster;
 pub use cluster_base::*;
-// The released name.
-pub use cluster_base::NodeState as Standing;
 pub use config::{Build, Config};
 #[doc(hidden)]
 pub use control::replication::{FactorChange, Replication, Zone};

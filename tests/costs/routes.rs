@@ -7,16 +7,17 @@ use bytes::Bytes;
 use cluster::environment::{Environment, TaskRunner, Tasks};
 use cluster::{Committed, LogPosition, NodeId, Offset, PartitionId, Payload, StateMachine as _, Term};
 use futures::future::BoxFuture;
-use hourmark::aggregate::{Watermark, WindowTable};
-use hourmark::domain::{
-    Acceptance, Details, Event, EventTime, Hour, Minute, Outcome, ResponseTime, SketchConfig, Weight,
-};
-use hourmark::format::{AppFilter, BatchBuilder, Checkpoint, EventsEntry, Part, RouteFilter, SeriesSelection, Spans};
-use hourmark::metrics::Metrics;
-use hourmark::rollup::{Engine, PartitionState, Policy, Store};
 use hourmark_aggregate::checkpoint_entry::{self, Format};
+use hourmark_aggregate::{Watermark, WindowTable};
+use hourmark_metrics::Metrics;
 use hourmark_model::compat::FEATURE_LEVEL;
 use hourmark_model::domain::Annotation;
+use hourmark_model::domain::{
+    Acceptance, Details, Event, EventTime, Hour, Minute, Outcome, ResponseTime, SketchConfig, Weight,
+};
+use hourmark_model::format::{BatchBuilder, Checkpoint, EventsEntry, Part};
+use hourmark_scan::{AppFilter, RouteFilter, SeriesSelection, Spans};
+use hourmark_store::{Engine, PartitionState, Policy, Store};
 use std::hint::black_box;
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! The stages that read OTLP exports into batches. An event is a span here, and each request has a query and an HTTP call.
 
 use crate::{EVENTS, START_MS};
-use hourmark::format::BatchBuilder;
+use hourmark_model::format::BatchBuilder;
 use hourmark_model::format::codec::{put_bytes, put_varint};
 use hourmark_otlp::{Encoding, Rules, read_traces};
 use hourmark_readers::Sink;

@@ -10,12 +10,15 @@ mod spans;
 
 use bytes::Bytes;
 use cluster::PartitionId;
-use hourmark::aggregate::{Watermark, WindowTable};
-use hourmark::domain::{Acceptance, AppId, EventTime, Hour, ResponseTime, SLOTS, SketchConfig, TimeLimits, slot_of};
-use hourmark::format::{Batch, BatchBuilder, Checkpoint, Entry, EventsEntry, Part, StoredRollup, Tally};
-use hourmark::ingest::{Format, Request};
-use hourmark::rollup::RecentRow;
+use hourmark_aggregate::{Watermark, WindowTable};
+use hourmark_ingest::Request;
 use hourmark_model::domain::redact;
+use hourmark_model::domain::{
+    Acceptance, AppId, EventTime, Hour, ResponseTime, SLOTS, SketchConfig, TimeLimits, slot_of,
+};
+use hourmark_model::format::{Batch, BatchBuilder, Checkpoint, Entry, EventsEntry, Part, StoredRollup, Tally};
+use hourmark_readers::Format;
+use hourmark_store::RecentRow;
 use std::hint::black_box;
 use std::time::Duration;
 

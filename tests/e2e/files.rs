@@ -18,7 +18,7 @@ fn hours(node: &Node) -> Vec<String> {
     let apps = node.get("/v1/apps").unwrap().body["apps"].as_array().unwrap().clone();
     let of_app = |app: &Value| {
         let app = app["app_id"].as_str().unwrap();
-        let page = node.get(&format!("/v1/hours?app_id={}", hourmark::client::encode(app))).unwrap().body;
+        let page = node.get(&format!("/v1/hours?app_id={}", hourmark_client::encode(app))).unwrap().body;
         let text = |hour: &Value| {
             format!(
                 "{app} {} {} {}",

@@ -8,10 +8,11 @@
 //! ```
 
 use cluster::PartitionId;
-use hourmark::domain::{EventTime, SLOTS, TimeLimits};
-use hourmark::format::BatchBuilder;
-use hourmark::ingest::ndjson::exact_record;
-use hourmark::ingest::{Format, Reason, Request};
+use hourmark_ingest::Request;
+use hourmark_model::domain::{EventTime, SLOTS, TimeLimits};
+use hourmark_model::format::BatchBuilder;
+use hourmark_readers::ndjson::exact_record;
+use hourmark_readers::{Format, Reason};
 
 const LINES_DEFAULT: u64 = 300_000;
 const BODY_LINES: u64 = 500;

@@ -1,7 +1,7 @@
 //! The row store does not trust the page cache when it opens.
 
-use hourmark::rollup::rows::RowStore as _;
-use hourmark::rollup::sled_rows::SledRows;
+use hourmark_store::rows::RowStore as _;
+use hourmark_store::rows::sled::SledRows;
 use std::fs;
 use std::path::{Path, PathBuf};
 

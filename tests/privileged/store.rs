@@ -2,8 +2,8 @@
 
 use crate::small_disk::{fill, on_small_disk};
 use cluster::environment::is_exhausted;
-use hourmark::rollup::rows::{RowBatch, RowStore as _, flush_since};
-use hourmark::rollup::sled_rows::SledRows;
+use hourmark_store::rows::sled::SledRows;
+use hourmark_store::rows::{RowBatch, RowStore as _, flush_since};
 use std::fs;
 
 const CACHE_BYTES: u64 = 32 << 20;

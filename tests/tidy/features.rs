@@ -87,9 +87,8 @@ fn only_compat_modules_name_a_level() {
         (word.starts_with("LEVEL_") || word.ends_with("_LEVEL"))
             && !["FEATURE_LEVEL", "FIRST_LEVEL", "LEVEL_NAMES"].contains(&word)
     };
-    let exports = ["src/lib.rs", "cluster/base/src/lib.rs"];
     for (file, text) in sources() {
-        if !file.contains("/compat") && !exports.contains(&file.as_str()) {
+        if !file.contains("/compat") {
             let mut words = code(&text).flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'));
             assert_eq!(words.find(|word| is_level(word)), None, "{file} must name a `Feature` instead");
         }

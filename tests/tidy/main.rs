@@ -80,8 +80,8 @@ fn no_crate_has_a_unit_test_that_would_not_run() {
         let manifests = root.join(&file).ancestors().map(|folder| folder.join("Cargo.toml")).collect::<Vec<_>>();
         let manifest = manifests.iter().find(|path| path.is_file()).unwrap();
         let manifest: toml::Table = std::fs::read_to_string(manifest).unwrap().parse().unwrap();
-        let is_off = manifest["lib"].get("test").and_then(toml::Value::as_bool) == Some(false);
-        assert!(!is_off || file == "src/main.rs", "{file} has tests: remove `test = false` from its manifest");
+        let is_off = manifest.get("lib").and_then(|lib| lib.get("test")?.as_bool()) == Some(false);
+        assert!(!is_off, "{file} has tests: remove `test = false` from its manifest");
     }
 }
 

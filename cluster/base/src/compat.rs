@@ -1,8 +1,5 @@
 //! The features of the replicated log that older nodes lack. The application's features share their levels.
 
-/// The feature level of keys, certificates of nodes, join tokens and the audit.
-pub const PROTECTION_LEVEL: u16 = ClusterFeature::Protection.level();
-
 /// Something that a node may write only once all members of its cluster understand it. Not part of the stable interface.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

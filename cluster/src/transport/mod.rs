@@ -44,8 +44,6 @@ pub use message::{
 };
 pub use reply::Reply;
 pub use stats::TransportStats;
-// The released name.
-pub use unknown_peer::call_as_unknown_peer as call_stranger;
 pub use unknown_peer::{call_as_unknown_peer, try_certificates};
 
 use cluster_base::NodeId;

@@ -92,12 +92,6 @@ impl Rejections {
         }
     }
 
-    /// The released name of [`Rejections::warn_if_implausible`].
-    #[inline]
-    pub fn doubt(&mut self, app: &str, value: ResponseTime) {
-        self.warn_if_implausible(app, value);
-    }
-
     #[cold]
     fn warn_of_days(&mut self, app: &str, value: ResponseTime) {
         self.warn("a response time is a day or longer", || {

@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
 use axum::{Json, Router};
 use cluster::environment::{Tasks, ThreadPool};
-use hourmark::format::Batch;
+use hourmark_model::format::Batch;
 use serde_json::json;
 use std::sync::Arc;
 

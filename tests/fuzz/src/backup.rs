@@ -2,10 +2,10 @@
 //! difference.
 
 use super::seal;
-use hourmark::format::{Record, RestoreAction, RestoreId, RestoreStep, RollupsRecord};
 use hourmark_backup::Sha256;
 use hourmark_backup::chunk::ChunkReference;
 use hourmark_backup::manifest::Manifest;
+use hourmark_model::format::{Record, RestoreAction, RestoreId, RestoreStep, RollupsRecord};
 
 pub fn check(bytes: &[u8]) {
     check_manifest(bytes);

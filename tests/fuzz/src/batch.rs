@@ -1,9 +1,10 @@
 //! A columnar batch from a client is refused, or accepted as a whole; then the result can be decoded.
 
 use super::{LIMITS, seal, seal_as};
-use hourmark::format::Batch;
-use hourmark::ingest::readers::without_details;
-use hourmark::ingest::{Format, Request};
+use hourmark_ingest::Request;
+use hourmark_model::format::Batch;
+use hourmark_readers::Format;
+use hourmark_readers::without_details;
 
 pub fn check(bytes: &[u8]) {
     check_body(bytes);

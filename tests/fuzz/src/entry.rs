@@ -3,7 +3,7 @@
 
 use super::{seal, seal_as};
 use bytes::Bytes;
-use hourmark::format::{Checkpoint, CheckpointReader, Entry, Token};
+use hourmark_model::format::{Checkpoint, CheckpointReader, Entry, Token};
 use hourmark_model::segment;
 
 pub fn check(bytes: &[u8]) {

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Accepted, Environment, Listener, Network, Stream};
 use cluster::transport::{
-    Directory, Gate, Handler, Identity, Limits, Peer, Reply, Request, Response, Transport, call_stranger,
+    Directory, Gate, Handler, Identity, Limits, Peer, Reply, Request, Response, Transport, call_as_unknown_peer,
 };
 use cluster::{ClusterId, GroupId, NodeId};
 use futures::FutureExt;
@@ -151,7 +151,7 @@ pub fn check(input: &[u8]) {
             body: Vec::new(),
         };
         let deadline = Instant::now() + Duration::from_secs(5);
-        let answer = call_stranger(&environment, &Gate::default(), "pipe:1", asked.clone(), deadline).await;
+        let answer = call_as_unknown_peer(&environment, &Gate::default(), "pipe:1", asked.clone(), deadline).await;
         assert_eq!(answer.expect("the node still answers").1.header, asked.header);
         assert_eq!(environment.tasks.failed().now_or_never(), None);
         transport.shutdown();

@@ -2,12 +2,12 @@
 
 use super::LIMITS;
 use bytes::Bytes;
-use hourmark::format::BatchBuilder;
-use hourmark::ingest::readers::{Expired, Options, Sink};
 use hourmark_kafka::codec::*;
 use hourmark_kafka::records::{Record, RecordBatch};
 use hourmark_kafka::testing::{BatchSpec, permit};
 use hourmark_kafka::values::{Mapper, Values};
+use hourmark_model::format::BatchBuilder;
+use hourmark_readers::{Expired, Options, Sink};
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 

@@ -21,9 +21,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Clock, Entropy, Environment, Listener, Network, Stream, TaskRunner, Tasks, WallClock};
 use futures::future::BoxFuture;
-use hourmark::domain::{EventTime, SketchConfig, TimeLimits};
-use hourmark::format::BatchBuilder;
-use hourmark::ingest::readers::{Expired, Layout, Sink};
+use hourmark_model::domain::{EventTime, SketchConfig, TimeLimits};
+use hourmark_model::format::BatchBuilder;
+use hourmark_readers::{Expired, Layout, Sink};
 use simulation::environment::SimulatedDisk;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -44,9 +44,9 @@ pub fn seal(content: &[u8]) -> Bytes {
 
 /// Like [`seal`] for any version of a layout.
 pub fn seal_as(version: u8, content: &[u8]) -> Bytes {
-    let mut bytes = hourmark::format::codec::begin(version);
+    let mut bytes = hourmark_model::format::codec::begin(version);
     bytes.extend_from_slice(content);
-    hourmark::format::codec::seal(bytes)
+    hourmark_model::format::codec::seal(bytes)
 }
 
 /// Takes a piece of the input, after two bytes with its length. Returns nothing at the end of the input.

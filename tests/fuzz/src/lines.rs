@@ -4,9 +4,10 @@
 //! The executor must also agree with the reference reader.
 
 use super::{LIMITS, compare_readers};
-use hourmark::format::Batch;
-use hourmark::ingest::readers::Layout;
-use hourmark::ingest::{Format, Reason, Request};
+use hourmark_ingest::Request;
+use hourmark_model::format::Batch;
+use hourmark_readers::Layout;
+use hourmark_readers::{Format, Reason};
 
 pub fn check(body: &[u8]) {
     compare_readers(&Layout::default(), body);

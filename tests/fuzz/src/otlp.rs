@@ -2,10 +2,10 @@
 
 use super::LIMITS;
 use bytes::Bytes;
-use hourmark::domain::AppId;
-use hourmark::format::{Batch, BatchBuilder};
-use hourmark::ingest::readers::{Expired, Sink};
+use hourmark_model::domain::AppId;
+use hourmark_model::format::{Batch, BatchBuilder};
 use hourmark_otlp::{Encoding, Rules, grpc, histograms, read_traces};
+use hourmark_readers::{Expired, Sink};
 
 pub fn check(body: &[u8]) {
     if let Ok(message) = grpc::unframe(&Bytes::copy_from_slice(body)) {

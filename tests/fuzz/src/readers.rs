@@ -4,9 +4,9 @@
 //! The length of the input chooses the options and a wrapper, so that the corpus is of plain files.
 
 use super::compare_readers;
-use hourmark::domain::EventTime;
-use hourmark::format::Batch;
-use hourmark::ingest::readers::{Mapping, Options, Plan, without_details};
+use hourmark_model::domain::EventTime;
+use hourmark_model::format::Batch;
+use hourmark_readers::{Mapping, Options, Plan, without_details};
 use std::io::{self, Read};
 
 const LOG_FORMATS: [&str; 2] = [

@@ -2,8 +2,8 @@
 //! difference.
 
 use super::{SKETCH, piece, seal};
-use hourmark::domain::{Quantile, Rollup};
-use hourmark::format::StoredRollup;
+use hourmark_model::domain::{Quantile, Rollup};
+use hourmark_model::format::StoredRollup;
 
 pub fn check(bytes: &[u8]) {
     let mut rest = bytes;

@@ -4,7 +4,8 @@ use super::piece;
 use cluster::SecretHash;
 use cluster::environment::{SystemClock, WallClock};
 use cluster::tls::{Algorithm, Authority, Pem, Purpose, Tls};
-use hourmark::access::{Scope, check_name, presented_secret};
+use hourmark_auth::{Scope, check_name};
+use hourmark_server::access::presented_secret;
 use std::sync::LazyLock;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! Pages and chunks of segments are rejected, or decoded to consistent rollups that keep their checksum when they are merged and divided.
 
 use super::{SKETCH, piece, seal};
-use hourmark::domain::{Hour, Quantile, Rollup};
-use hourmark::format::StoredRollup;
+use hourmark_model::domain::{Hour, Quantile, Rollup};
+use hourmark_model::format::StoredRollup;
 use hourmark_model::segment::{
     ALL_WINDOWS, Bucket, CellSum, Checksum, Checksummer, Chunk, Decoder, Entries, Merger, PageReader, SeriesKey,
 };

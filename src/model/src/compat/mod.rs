@@ -1,6 +1,5 @@
-//! What lets this release run beside older ones: its features, and the released names of their levels.
+//! What lets this release run beside older ones: the features that they lack.
 
 mod features;
-pub(crate) mod released;
 
 pub use features::{FEATURE_LEVEL, Feature, FeatureLevel};

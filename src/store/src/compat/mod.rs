@@ -3,7 +3,7 @@
 pub mod convert;
 pub mod decoded;
 
-use crate::{Error, Exporter, PartitionState, Reader, SeriesLayout, Store};
+use crate::{Error, Exporter, PartitionState, Reader, SeriesLayout};
 use hourmark_scan::{ScanSelection, StoredScan, StoredSeries};
 
 impl Reader {
@@ -19,25 +19,5 @@ impl PartitionState {
     /// cluster. Fails with [`Error::Busy`] during a restore. Blocks.
     pub fn export(&self, partitions: u16) -> Result<Exporter, Error> {
         self.export_as(partitions, SeriesLayout::Rollups)
-    }
-
-    /// The released name of [`PartitionState::flush`].
-    #[doc(hidden)]
-    pub async fn write_out(&self) -> Result<(), Error> {
-        self.flush().await
-    }
-}
-
-impl Store {
-    /// The released name of [`Store::flush`].
-    #[doc(hidden)]
-    pub async fn write_out(&self) -> Result<usize, Error> {
-        self.flush().await
-    }
-
-    /// The released name of [`Store::request_flush`].
-    #[doc(hidden)]
-    pub fn request_write_out(&self) {
-        self.request_flush();
     }
 }
