@@ -125,19 +125,17 @@ impl Cluster {
         if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
     }
 
-    /// Returns the revision and this node's copy of the product's records. At first 0 and empty. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the revision and this node's copy of the product's records. At first 0 and empty.
     pub fn records(&self) -> (u64, Arc<BTreeMap<String, Bytes>>) {
         let records = &self.node.state().records;
         (records.revision, records.values.0.clone())
     }
 
     /// Changes the records atomically, and returns their new revision; `None` if another change came first. In both cases,
-    /// [`Cluster::records`] is newer than `base` on return. Not part of the stable interface.
+    /// [`Cluster::records`] is newer than `base` on return.
     ///
     /// `base`: a revision that this node has returned. A change without a value deletes the record. [`AppendError::TooLarge`] if the
     /// changes exceed one entry, or all records would exceed 32 MiB. The caller must check that the feature level is at least 10.
-    #[doc(hidden)]
     pub async fn change_records(
         &self,
         base: u64,
@@ -156,8 +154,7 @@ impl Cluster {
     }
 
     /// Returns whether this node leads the metadata group, and has applied the entries of all earlier leaders. During a network
-    /// split, this can be true on two nodes. Not part of the stable interface.
-    #[doc(hidden)]
+    /// split, this can be true on two nodes.
     pub fn leads_metadata(&self) -> bool {
         self.node.leaderships.of(GroupId::METADATA).is_some()
     }
@@ -251,8 +248,7 @@ impl Cluster {
     }
 
     /// Like [`Cluster::append`], for entries that all nodes append at the same moment. The leader waits briefly for the other nodes'
-    /// entries, so that all entries share a round. Not part of the stable interface.
-    #[doc(hidden)]
+    /// entries, so that all entries share a round.
     pub async fn append_paced(
         &self,
         partition: PartitionId,
@@ -263,8 +259,7 @@ impl Cluster {
     }
 
     /// Like [`Cluster::append`], for a rare entry that may free space. A leader with a full disk accepts the entry as long as the log's
-    /// files have room. Not part of the stable interface.
-    #[doc(hidden)]
+    /// files have room.
     pub async fn append_maintenance(
         &self,
         partition: PartitionId,
@@ -292,8 +287,7 @@ impl Cluster {
     }
 
     /// Like [`Cluster::call`], at any node and without retries. The node's host gets the request for partition 0, of which it may have no
-    /// replica. Returns `None` without a response. Not part of the stable interface.
-    #[doc(hidden)]
+    /// replica. Returns `None` without a response.
     pub async fn call_node(&self, node: NodeId, request: Bytes, deadline: Instant) -> Option<Bytes> {
         self.node.call_node(node, request, deadline).await
     }
@@ -358,8 +352,7 @@ impl Cluster {
         self.node.state().cluster.as_ref().map_or(0, |cluster| cluster.replication_factor)
     }
 
-    /// Replaces the replication factor `from`. The feature level and the new factor must be valid (asserted). Not part of the stable interface.
-    #[doc(hidden)]
+    /// Replaces the replication factor `from`. The feature level and the new factor must be valid (asserted).
     pub async fn change_replication_factor(
         &self,
         from: u8,
@@ -371,8 +364,7 @@ impl Cluster {
         replication::change_factor(&self.node, from, to, deadline).await
     }
 
-    /// Returns the zones, and how far the replicas have followed the placement. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the zones, and how far the replicas have followed the placement.
     pub fn replication(&self) -> Replication {
         replication::describe(&self.node)
     }
@@ -407,15 +399,13 @@ impl Cluster {
         state.members().into_iter().map(|id| state.placed_on(id).len()).fold(1, usize::max)
     }
 
-    /// Returns whether no entry of a partition has been purged from this node's log. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether no entry of a partition has been purged from this node's log.
     pub fn has_whole_log(&self, partition: PartitionId) -> bool {
         self.node.context.log.group(partition.into()).state().purged.is_none()
     }
 
     /// Transfers a replica's leadership, and then closes and reopens the replica in the background. If [`Host::open`] then returns an empty
-    /// state, that state is rebuilt from the log or from another node. Not part of the stable interface.
-    #[doc(hidden)]
+    /// state, that state is rebuilt from the log or from another node.
     pub async fn reopen_replica(&self, partition: PartitionId) {
         let Some(replica) = self.replica(partition) else { return };
         self.start_hand_over(&replica).await;
@@ -435,8 +425,7 @@ impl Cluster {
         self.node.context.log.accepts_appends()
     }
 
-    /// Returns what clients may append before the product has measured the disk again. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns what clients may append before the product has measured the disk again.
     pub fn allowance(&self) -> &Allowance {
         self.node.context.log.allowance()
     }

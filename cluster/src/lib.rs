@@ -37,7 +37,6 @@ mod config;
 mod control;
 mod envelope;
 mod error;
-#[doc(hidden)]
 pub mod listener;
 pub mod log;
 mod membership;
@@ -57,7 +56,6 @@ pub use access::Access;
 pub use cluster::Cluster;
 pub use cluster_base::*;
 pub use config::{Build, Config};
-#[doc(hidden)]
 pub use control::replication::{FactorChange, Replication, Zone};
 pub use error::Error;
 pub use membership::alone::INIT_FILE;

@@ -1,7 +1,6 @@
 //! The features of the replicated log that older nodes lack. The application's features share their levels.
 
-/// Something that a node may write only once all members of its cluster understand it. Not part of the stable interface.
-#[doc(hidden)]
+/// Something that a node may write only once all members of its cluster understand it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClusterFeature {
     /// Keys, certificates of nodes, join tokens and the audit.

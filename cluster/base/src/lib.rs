@@ -13,15 +13,12 @@ mod compat;
 pub mod environment;
 pub mod history;
 mod ids;
-#[doc(hidden)]
 pub mod label;
 mod limits;
 mod node_state;
-#[doc(hidden)]
 pub mod planted;
 mod secret;
 mod state_machine;
-#[doc(hidden)]
 pub mod tls_client;
 
 pub use address::{host_of, ip_of, is_loopback};
@@ -37,5 +34,4 @@ pub use state_machine::{
 };
 
 /// Whether cargo's dev profile has built this program. Such a build is several times slower than an optimized one.
-#[doc(hidden)]
 pub const IS_DEVELOPMENT_BUILD: bool = cfg!(development_build);

@@ -7,6 +7,5 @@ pub const PAYLOAD_BYTES_MAX: usize = 13 * 1024 * 1024;
 /// at which an ingest node closes an entry. So imports count as bulk appends even if their node does not mark them.
 pub const LIVE_BYTES_MAX: usize = 128 << 10;
 
-/// The most replicas of a partition. Not part of the stable interface.
-#[doc(hidden)]
+/// The most replicas of a partition.
 pub const REPLICATION_FACTOR_MAX: u8 = 7;

@@ -187,8 +187,7 @@ pub trait Host: Send + Sync + 'static {
     /// Reports what the node's startup is waiting for, in words that continue "the node is starting: ".
     fn starting(&self, _what: &str) {}
 
-    /// Returns the zone of this node, if it has one. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the zone of this node, if it has one.
     fn zone(&self) -> Option<&str> {
         None
     }

@@ -1,4 +1,4 @@
-//! TLS to servers outside the cluster, such as Kafka brokers and webhooks. Not part of the stable interface.
+//! TLS to servers outside the cluster, such as Kafka brokers and webhooks.
 
 use crate::environment::Stream;
 use rustls::pki_types::pem::PemObject as _;

@@ -62,14 +62,12 @@ impl Cluster {
         }
     }
 
-    /// Returns whether this node decides the time without any other clock. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether this node decides the time without any other clock.
     pub fn has_only_clock(&self) -> bool {
         clock::is_single(&self.node)
     }
 
-    /// Returns the partitions that are placed on this node but are not open, each with the reason. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the partitions that are placed on this node but are not open, each with the reason.
     pub fn closed_replicas(&self) -> BTreeMap<PartitionId, String> {
         let reason = |partition| match self.node.obstacle(partition) {
             Some(obstacle) => format!("partition {partition} is not open on this node: {obstacle}"),

@@ -10,7 +10,7 @@ use cluster_base::environment::lock;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
-/// The allowance of one log. Cheap to clone. Not part of the stable interface.
+/// The allowance of one log. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Allowance {
     counts: Arc<Mutex<Counts>>,

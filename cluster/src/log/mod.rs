@@ -46,7 +46,6 @@ mod state;
 mod writer;
 
 pub(crate) use allowance::Allowed;
-#[doc(hidden)]
 pub use allowance::{Allowance, Unmeasured};
 pub use config::LogConfig;
 pub use error::Error;

@@ -90,14 +90,12 @@ impl StoppedNode {
         &self.metadata
     }
 
-    /// Returns the product's records, which may contain credentials. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the product's records, which may contain credentials.
     pub fn records(&self) -> &BTreeMap<String, Bytes> {
         &self.records
     }
 
-    /// Returns the last entry in the log of a partition, even if the node has lost its state. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the last entry in the log of a partition, even if the node has lost its state.
     pub fn last_logged(&self, partition: PartitionId) -> Option<LogPosition> {
         self.log.group(partition.into()).state().last
     }

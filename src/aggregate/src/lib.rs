@@ -114,8 +114,7 @@ impl Aggregation {
         self.open_pages(partition, after, selection.into(), deadline).await
     }
 
-    /// Like [`Aggregation::open_series`], with labels. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Aggregation::open_series`], with labels.
     pub async fn open_pages(
         &self,
         partition: PartitionId,
@@ -126,8 +125,7 @@ impl Aggregation {
         self.read(partition, after, |reply| Wanted::Series(Box::new(selection), reply), deadline).await
     }
 
-    /// Like [`Aggregation::open_series`], for exemplars. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Aggregation::open_series`], for exemplars.
     pub async fn open_exemplars(
         &self,
         partition: PartitionId,

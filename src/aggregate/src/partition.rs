@@ -70,26 +70,22 @@ pub trait Partition: Send + Sync + 'static {
         Hour(0)
     }
 
-    /// Returns limits whose first hour alone keeps this replica's minutes within `limits`. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns limits whose first hour alone keeps this replica's minutes within `limits`.
     fn minutes_within(&self, limits: MinuteLimits) -> MinuteLimits {
         limits
     }
 
-    /// Returns the newest hour whose exemplars exceed their disk budget. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the newest hour whose exemplars exceed their disk budget.
     fn expired_exemplars(&self) -> Option<Hour> {
         None
     }
 
-    /// Returns whether all nodes store routes and minutes in segments. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether all nodes store routes and minutes in segments.
     fn has_segments(&self) -> bool {
         false
     }
 
-    /// Returns the cluster's feature level. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the cluster's feature level.
     fn feature_level(&self) -> u16 {
         0
     }
@@ -99,8 +95,7 @@ pub trait Partition: Send + Sync + 'static {
         Ok(Vec::new())
     }
 
-    /// Like [`Partition::stored_routes`] for labels, each with its hours. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Partition::stored_routes`] for labels, each with its hours.
     fn stored_labels(&self, _app: &AppId, _day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
         Ok(BTreeMap::new())
     }

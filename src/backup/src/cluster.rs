@@ -21,8 +21,7 @@ pub trait Source: Send + Sync {
     /// before the call.
     async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError>;
 
-    /// Like [`Source::open`], but the routes and minutes may come as the chunks of segments. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Source::open`], but the routes and minutes may come as the chunks of segments.
     async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
         self.open(partition).await
     }
@@ -43,8 +42,7 @@ pub trait Source: Send + Sync {
     /// Returns the metadata. To be called after the exports were read, so that it has every source of which they have events.
     async fn metadata(&self) -> Result<Metadata, ClusterError>;
 
-    /// Like [`Source::metadata`], and also returns the incidents for the manifest. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Source::metadata`], and also returns the incidents for the manifest.
     async fn metadata_and_incidents(&self) -> Result<(Metadata, Bytes), ClusterError> {
         Ok((self.metadata().await?, Bytes::new()))
     }

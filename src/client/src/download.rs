@@ -28,8 +28,7 @@ impl Download {
         self.header(name).ok_or_else(|| self.missing(name))
     }
 
-    /// Like [`Download::required_header`] for plain text. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Download::required_header`] for plain text.
     pub fn required_text(&self, name: &str) -> Result<String, Error> {
         let text = self.response.headers().get(name).and_then(|value| value.to_str().ok());
         text.map(str::to_owned).ok_or_else(|| self.missing(name))

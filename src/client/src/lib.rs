@@ -265,8 +265,7 @@ impl Client {
     }
 
     /// Like [`Client::download`], for one of many responses that any node begins within seconds. The client stays with one server until
-    /// that fails or is silent. Not part of the stable interface.
-    #[doc(hidden)]
+    /// that fails or is silent.
     pub async fn download_page(&self, path: &str, timeout: Duration) -> Result<Download, Error> {
         let give_up = Instant::now() + timeout;
         let build = |http: &reqwest::Client, base: &str| http.get(format!("{base}{path}"));

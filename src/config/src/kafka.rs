@@ -6,7 +6,6 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 /// The settings whose names contain `kafka_`. An empty text means that the setting is not given.
-#[non_exhaustive]
 #[derive(Debug, Clone, PartialEq)]
 pub struct KafkaConfig {
     /// `host:port` to listen on.
@@ -33,8 +32,7 @@ pub struct KafkaConfig {
     pub status_field: String,
     /// Further statuses that are failures.
     pub error_status: String,
-    /// The fields that become labels. Not part of the stable interface.
-    #[doc(hidden)]
+    /// The fields that become labels.
     pub labels: Vec<LabelField>,
 }
 
@@ -59,8 +57,7 @@ impl Default for KafkaConfig {
 }
 
 impl KafkaConfig {
-    /// Returns the given settings that must be equal on all nodes with a Kafka port. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the given settings that must be equal on all nodes with a Kafka port.
     pub fn mapping(&self) -> BTreeMap<String, String> {
         let mut topics = self.topics.clone();
         topics.sort();

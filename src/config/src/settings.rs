@@ -104,15 +104,13 @@ pub struct Config {
     pub log_filter: String,
     /// How log messages are written.
     pub log_format: LogFormat,
-    /// The zone of the node; empty for none. Not part of the stable interface.
-    #[doc(hidden)]
+    /// The zone of the node; empty for none.
     pub zone: String,
     /// The settings for OpenTelemetry exporters.
     pub otlp: OtlpConfig,
     /// The settings for Kafka producers.
     pub kafka: KafkaConfig,
-    /// The feature level that the node reports. The simulator lowers it to test upgrades. Not part of the stable interface.
-    #[doc(hidden)]
+    /// The feature level that the node reports. The simulator lowers it to test upgrades.
     pub feature_level: u16,
 }
 
@@ -127,8 +125,7 @@ pub struct OtlpConfig {
     pub weights: bool,
     /// Further HTTP statuses that are failures; empty for none.
     pub error_status: String,
-    /// The attributes that become labels. Not part of the stable interface.
-    #[doc(hidden)]
+    /// The attributes that become labels.
     pub labels: Vec<LabelField>,
 }
 

@@ -95,10 +95,9 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Returns the limit of an OTLP export, before and after decompression. Not part of the stable interface.
+    /// Returns the limit of an OTLP export, before and after decompression.
     ///
     /// A Collector sends 8,192 spans at a time, whatever their size, and drops them if they are rejected. By default, each may have 8 KiB.
-    #[doc(hidden)]
     pub fn export_bytes_max(&self) -> usize {
         let half_of_budget = usize::try_from(self.in_flight_bytes_max / 2).unwrap_or(usize::MAX);
         self.body_bytes_max.saturating_mul(4).min(half_of_budget).max(self.body_bytes_max)

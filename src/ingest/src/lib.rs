@@ -31,6 +31,5 @@ pub use buffers::POOLED_BYTES_MIN;
 pub use intake::{BodyHash, Error, Intake, Receipt, Settings, Source, Submission};
 pub use lane::Lane;
 pub use log::{AppendError, BodyHomes, EventLog};
-#[doc(hidden)]
 pub use pace::until_paced_reading;
 pub use request::{BatchTooLarge, PartitionEvents, Request};

@@ -132,20 +132,17 @@ impl GaugeCollector {
         *lock(&self.minutes) = minutes;
     }
 
-    /// Replaces the size and the start of the retained events, by partition. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Replaces the size and the start of the retained events, by partition.
     pub fn show_events(&self, events: BTreeMap<u16, MinuteGauges>) {
         *lock(&self.events) = events;
     }
 
-    /// Replaces the number of damaged files. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Replaces the number of damaged files.
     pub fn show_damaged_files(&self, count: u64) {
         *lock(&self.damaged_files) = count;
     }
 
-    /// Replaces for how long requests are recognised by their body. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Replaces for how long requests are recognised by their body.
     pub fn show_body_horizon(&self, seconds: Option<u64>) {
         *lock(&self.body_horizon_seconds) = seconds;
     }

@@ -55,16 +55,13 @@ pub struct Metrics {
     pub ingest: IngestMetrics,
     /// What OpenTelemetry exporters send besides requests.
     pub otlp: OtlpMetrics,
-    /// Exports of spans that got an error. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Exports of spans that got an error.
     pub rejected_exports: RejectedExports,
-    /// Writes that keep being rejected. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Writes that keep being rejected.
     pub rejected_writes: RejectedWrites,
     /// The port for Kafka producers.
     pub kafka: KafkaMetrics,
-    /// How Kafka records are read. Not part of the stable interface.
-    #[doc(hidden)]
+    /// How Kafka records are read.
     pub kafka_records: RecordMetrics,
     /// Aggregating events into rollups.
     pub aggregate: AggregateMetrics,
@@ -82,8 +79,7 @@ pub struct Metrics {
     pub query: QueryMetrics,
     /// Bytes that queries and their unread responses have reserved.
     pub query_memory_bytes: Level,
-    /// The evaluator and the outbox. Not part of the stable interface.
-    #[doc(hidden)]
+    /// The evaluator and the outbox.
     pub incidents: IncidentMetrics,
     /// Keys and certificates.
     pub access: AccessMetrics,

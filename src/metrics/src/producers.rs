@@ -5,7 +5,6 @@ use prometheus_client::registry::Registry;
 
 /// The fullest table of this node, and its limits.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct ProducerMetrics {
     /// Producers that were seen within the last day.
     pub producers: Level,

@@ -74,8 +74,7 @@ impl Layout {
     }
 
     /// Reads the object `labels` and these fields of mapped JSON lines as labels, whether or not the first lines had them.
-    /// There must be at most [`LABEL_FIELDS_MAX`](crate::LABEL_FIELDS_MAX) fields. Not part of the stable interface.
-    #[doc(hidden)]
+    /// There must be at most [`LABEL_FIELDS_MAX`](crate::LABEL_FIELDS_MAX) fields.
     pub fn with_labels(mut self, fields: &[LabelField]) -> Layout {
         if let Some(Shape::Objects(objects)) = self.mapped_mut().map(|mapped| &mut mapped.shape) {
             objects.use_labels(fields);
@@ -83,38 +82,32 @@ impl Layout {
         self
     }
 
-    /// Names the routes in its batches by these templates. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Names the routes in its batches by these templates.
     pub fn with_templates(self, templates: RouteTemplates) -> Layout {
         Layout { templates, ..self }
     }
 
-    /// Says what the routes of the native format are. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Says what the routes of the native format are.
     pub fn with_route_kind(self, route_kind: RouteKind) -> Layout {
         Layout { route_kind, ..self }
     }
 
-    /// Says whether its batches will be retained, and so need all trace IDs. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Says whether its batches will be retained, and so need all trace IDs.
     pub fn with_retention(self, is_retained: bool) -> Layout {
         Layout { is_retained, ..self }
     }
 
-    /// Returns whether a node would read the lines as this layout does. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether a node would read the lines as this layout does.
     pub fn is_default(&self) -> bool {
         self.is_usual() && !self.has_weights() && self.templates.is_empty() && self.route_kind == RouteKind::Raw
     }
 
-    /// Returns whether the format has no records of some failed requests. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether the format has no records of some failed requests.
     pub fn omits_failures(&self) -> bool {
         self.mapped().is_some_and(|mapped| mapped.omits_failures)
     }
 
-    /// Returns the fields that look like labels. `head`: the first lines. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the fields that look like labels. `head`: the first lines.
     pub fn likely_labels(&self, head: &[u8]) -> Vec<LabelField> {
         const LINES_MAX: usize = 100;
         if let Some(mapped) = self.mapped() {
@@ -156,14 +149,12 @@ impl Layout {
         self.table().is_some_and(|table| table.is_optional(column))
     }
 
-    /// Whether this column of a table is read only for the trace ID or the error message. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Whether this column of a table is read only for the trace ID or the error message.
     pub fn only_annotates(&self, column: usize) -> bool {
         self.table().is_some_and(|table| table.only_annotates(column))
     }
 
-    /// Whether its lines were made from spans, and have their annotations between two tabs. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Whether its lines were made from spans, and have their annotations between two tabs.
     pub fn has_tabbed_annotations(&self) -> bool {
         matches!(self.mapped(), Some(Mapped { shape: Shape::Objects(objects), .. }) if objects.are_spans)
     }
@@ -180,14 +171,12 @@ impl Layout {
         &self.templates
     }
 
-    /// Returns whether both layouts leave out the same kinds of lines as repetitions. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether both layouts leave out the same kinds of lines as repetitions.
     pub fn has_same_repetitions(&self, other: &Layout) -> bool {
         self.census().map(|census| &census.repeating) == other.census().map(|census| &census.repeating)
     }
 
-    /// Returns whether the lines are those of a log in plain text. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether the lines are those of a log in plain text.
     pub fn is_text_log(&self) -> bool {
         self.log().is_some()
     }
@@ -216,8 +205,7 @@ impl Layout {
         Some(self.reader.as_ref()?.kinds.as_ref()?.census(self.mapped()?))
     }
 
-    /// Returns whether the app is the first segment of a log's paths, which any visitor can choose. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether the app is the first segment of a log's paths, which any visitor can choose.
     pub fn has_section_as_app(&self) -> bool {
         self.mapped().is_some_and(|mapped| mapped.rules.has_section_as_app && mapped.rules.fixed_app.is_none())
     }
@@ -269,15 +257,13 @@ impl Layout {
         line.iter().map(|byte| if has_breaks && *byte == BREAK { b'\n' } else { *byte }).collect()
     }
 
-    /// Returns whether a line can depend on earlier ones, so that [`Layout::join`] is needed. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether a line can depend on earlier ones, so that [`Layout::join`] is needed.
     pub fn has_joins(&self) -> bool {
         self.joins().are_needed()
     }
 
     /// Completes each line with information from earlier lines. The caller must pass all lines of an input, in order. The result has the
-    /// same number of lines. Not part of the stable interface.
-    #[doc(hidden)]
+    /// same number of lines.
     pub fn join<'t>(&self, lines: &'t [u8], unfinished: &mut Unfinished) -> Cow<'t, [u8]> {
         self.joins().apply(lines, unfinished)
     }
@@ -294,15 +280,13 @@ impl Layout {
         self.read_counting_hits(text, sink);
     }
 
-    /// Like [`Layout::read`], and returns how many lines did not need the reference reader. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Layout::read`], and returns how many lines did not need the reference reader.
     pub fn read_counting_hits(&self, text: &[u8], sink: &mut Sink<'_>) -> u64 {
         let pool = if self.is_usual() { Pool::native() } else { &self.pool };
         pool.read(self.syntax(), text, sink)
     }
 
-    /// Like [`Layout::read`] with the reference reader alone. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Layout::read`] with the reference reader alone.
     pub fn read_by_reference(&self, text: &[u8], sink: &mut Sink<'_>) {
         reference::read(self.syntax(), text, sink, &mut |sink, record| record.push_to(sink));
     }
@@ -325,8 +309,7 @@ impl Layout {
     }
 
     /// Like [`Layout::encode_counting`] for one of many parts of an input, and passes the events to `inspect` before it encodes them. The
-    /// sets of labels are [kept](BatchBuilder::set_keeps_label_sets) for the next parts. Not part of the stable interface.
-    #[doc(hidden)]
+    /// sets of labels are [kept](BatchBuilder::set_keeps_label_sets) for the next parts.
     pub fn encode_inspecting(
         &self,
         text: &[u8],
@@ -355,8 +338,7 @@ impl Layout {
         })
     }
 
-    /// Like [`Layout::encode_counting`], with this builder. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Layout::encode_counting`], with this builder.
     pub fn encode_with(&self, builder: &mut BatchBuilder, text: &[u8]) -> (Encoded, LeftOutSummary) {
         self.encode_into(text, Sink::unlimited(builder), &mut |_| {})
     }
@@ -401,8 +383,7 @@ impl Layout {
         self.for_each_with_kind(text, &mut |line, event, _| each(line, event))
     }
 
-    /// Like [`Layout::for_each_event`], and also passes the name of the route, which may be empty. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Layout::for_each_event`], and also passes the name of the route, which may be empty.
     pub fn for_each_named(
         &self,
         text: &[u8],

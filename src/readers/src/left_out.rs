@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 /// Why a valid record is not counted as a request.
-#[non_exhaustive]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LeftOut {
     /// Its duration is the lifetime of a connection.
@@ -117,8 +116,7 @@ impl LeftOut {
     }
 }
 
-/// How many records of each kind were left out of an input, with the first example of each. Not part of the stable interface.
-#[doc(hidden)]
+/// How many records of each kind were left out of an input, with the first example of each.
 #[derive(Debug, Clone, Default)]
 pub struct LeftOutSummary {
     pub(crate) counts: BTreeMap<LeftOut, u64>,

@@ -14,7 +14,6 @@ use std::str::FromStr;
 pub const LABEL_FIELDS_MAX: usize = LabelName::STANDARD.len() + LABEL_NAMES_MAX;
 
 /// The options of a reader. What is not given is taken from the input if there is evidence for it, and is an error otherwise.
-#[non_exhaustive]
 #[derive(Debug, Clone, Default)]
 pub struct Options {
     /// The fields of the app, the time and the response time, and how they are written.
@@ -39,11 +38,9 @@ pub struct Options {
     pub filter: Option<FieldFilter>,
     /// Further statuses that are failures.
     pub error_statuses: ErrorStatuses,
-    /// The fields that are read as labels. Not part of the stable interface.
-    #[doc(hidden)]
+    /// The fields that are read as labels.
     pub labels: Vec<LabelField>,
-    /// Supplies the year for timestamps that lack it, unless `start` is set. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Supplies the year for timestamps that lack it, unless `start` is set.
     pub clock: Option<Clock>,
     /// The names of the optional fields that have no public member, by the number of their [`NamedField`].
     pub(crate) newer_fields: [Option<String>; NamedField::ALL.len()],

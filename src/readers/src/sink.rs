@@ -113,8 +113,7 @@ impl<'s> Sink<'s> {
         Sink::new(builder, TimeLimits::NONE, Expired::default(), &|_| 0)
     }
 
-    /// Names routes by these templates. The sink must not have events yet. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Names routes by these templates. The sink must not have events yet.
     pub fn use_templates(&mut self, templates: RouteTemplates) {
         self.builder.routes().templates = templates;
     }
@@ -124,8 +123,7 @@ impl<'s> Sink<'s> {
         self.builder.set_overflow(overflow);
     }
 
-    /// Says what the routes of the following events are. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Says what the routes of the following events are.
     #[inline]
     pub fn set_route_kind(&mut self, kind: RouteKind) {
         self.route_kind = kind;
@@ -139,40 +137,34 @@ impl<'s> Sink<'s> {
         self.builder.drop_details();
     }
 
-    /// Keeps only these parts of annotations. The sink must not have events yet. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Keeps only these parts of annotations. The sink must not have events yet.
     pub fn restrict_annotations(&mut self, policy: AnnotationPolicy) {
         if self.keeps_details {
             self.annotations = policy;
         }
     }
 
-    /// Drops the labels of all events. The sink must not have events yet. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Drops the labels of all events. The sink must not have events yet.
     pub fn drop_labels(&mut self) {
         self.keeps_labels = false;
     }
 
-    /// Keeps only this much of each call. The sink must not have events yet. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Keeps only this much of each call. The sink must not have events yet.
     pub fn restrict_calls(&mut self, detail: CallDetail) {
         self.call_detail = detail;
     }
 
-    /// Names apps `ENVIRONMENT/APP`, even if the labels are dropped. The sink must not have events yet. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Names apps `ENVIRONMENT/APP`, even if the labels are dropped. The sink must not have events yet.
     pub fn split_environments(&mut self) {
         self.splits_environments = true;
     }
 
-    /// Returns whether an accepted or rejected event was named by its environment. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether an accepted or rejected event was named by its environment.
     pub fn has_renamed_apps(&self) -> bool {
         self.has_renamed_apps
     }
 
-    /// Returns the table that assigns numbers to sets of labels for [`Sink::push_full`]. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the table that assigns numbers to sets of labels for [`Sink::push_full`].
     #[inline]
     pub fn label_sets(&mut self) -> &mut LabelSets {
         self.builder.label_sets()
@@ -190,8 +182,7 @@ impl<'s> Sink<'s> {
     }
 
     /// Like [`Sink::push`] for an event with all its parts. Returns the number of its route, 0 if it has none, or `None` if the record was
-    /// rejected. Not part of the stable interface.
-    #[doc(hidden)]
+    /// rejected.
     #[inline(always)]
     pub fn push_full(&mut self, record: u64, full: &FullEvent<'_>) -> Option<u32> {
         let FullEvent { event, labels, annotation, link } = *full;
@@ -243,22 +234,18 @@ impl<'s> Sink<'s> {
         }
     }
 
-    /// Keeps the outgoing calls of the apps that `admits` accepts. `is_known` accepts the apps that have had requests before. Not part of
-    /// the stable interface.
-    #[doc(hidden)]
+    /// Keeps the outgoing calls of the apps that `admits` accepts. `is_known` accepts the apps that have had requests before.
     pub fn keep_calls(&mut self, admits: &'s dyn Fn(&str) -> bool, is_known: &'s dyn Fn(&str) -> bool) {
         self.admits_caller = Some(admits);
         self.is_known = is_known;
     }
 
-    /// Returns whether an app has had requests before, if calls are kept. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether an app has had requests before, if calls are kept.
     pub fn knows_app(&self, app: &str) -> bool {
         (self.is_known)(app)
     }
 
-    /// Returns whether it keeps any calls. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether it keeps any calls.
     pub fn keeps_calls(&self) -> bool {
         self.admits_caller.is_some()
     }
@@ -266,8 +253,7 @@ impl<'s> Sink<'s> {
     /// Accepts an outgoing call. The call's route is the final name of its target, and its method is the name of its operation, or empty.
     /// Of the labels, only the environment matters. The route of `request` is the number that [`Sink::push_full`] has returned for that
     /// request. All requests must be pushed before any call, because a request's app name could otherwise be accepted as the name of a
-    /// known companion. Not part of the stable interface.
-    #[doc(hidden)]
+    /// known companion.
     pub fn push_call(
         &mut self,
         call: &Event<'_>,
@@ -315,8 +301,7 @@ impl<'s> Sink<'s> {
         }
     }
 
-    /// Returns the number that [`Sink::push_full`] would return for a request with this route. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the number that [`Sink::push_full`] would return for a request with this route.
     pub fn route_number(&mut self, kind: RouteKind, method: &str, route: &str) -> u32 {
         if self.keeps_details { self.builder.routes().number(kind, method, route) } else { 0 }
     }
@@ -341,8 +326,7 @@ impl<'s> Sink<'s> {
         self.rejections.add(record, reason, app);
     }
 
-    /// Adds a warning, unless there is one of its kind. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Adds a warning, unless there is one of its kind.
     pub fn warn(&mut self, kind: &str, advice: &str) {
         self.rejections.warn(kind, || advice.to_owned());
     }
@@ -379,8 +363,7 @@ impl<'s> Sink<'s> {
         }
     }
 
-    /// Like [`Sink::push_batch`] for a decoded batch. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Sink::push_batch`] for a decoded batch.
     pub fn push_decoded(&mut self, mut batch: Batch<'_>) {
         if batch.has_calls_or_links() {
             return self.reject(1, Reason::InvalidBatch, "");

@@ -75,8 +75,7 @@ impl Kind {
         Kind::number_of(text).map(Kind::from_number)
     }
 
-    /// Returns the number in OTLP of the kind with this name or number. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the number in OTLP of the kind with this name or number.
     pub fn number_of(text: &str) -> Option<u64> {
         let name = text.trim_start_matches("SPAN_KIND_").trim_start_matches("SpanKind.");
         let number = name.parse().ok().filter(|number| *number < KIND_NAMES.len());
@@ -84,8 +83,7 @@ impl Kind {
         Some(number as u64)
     }
 
-    /// Returns whether the kind with this number in OTLP is unspecified, internal or server. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether the kind with this number in OTLP is unspecified, internal or server.
     pub fn is_own_work(number: u64) -> bool {
         number <= 2
     }

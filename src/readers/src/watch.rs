@@ -26,8 +26,7 @@ const SUSPICIOUS_RATIOS: Range<u64> = 250..4_000_000;
 const UNREAD_WEIGHTS: &str = "some lines have the field weight, but each line counts as one request. If the input is from \
     `hourmark events`, pass --replay. For other sampled events, pass --weight-field weight.";
 
-/// Watches one input. Not part of the stable interface.
-#[doc(hidden)]
+/// Watches one input.
 pub struct Watch {
     layout: Layout,
     /// The fields of labels that no line has had yet, each with the text to look for.

@@ -116,8 +116,7 @@ impl AppFilter {
         AppFilter { text: app.to_string(), is_prefix: false, part: String::new() }
     }
 
-    /// Returns the filter for the companions of its apps, which have their outgoing calls. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the filter for the companions of its apps, which have their outgoing calls.
     pub fn calls(mut self) -> AppFilter {
         // This released type cannot get another field, so `part` says which kind of app is selected.
         if !is_companion(&self.part) {

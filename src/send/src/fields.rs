@@ -141,8 +141,7 @@ impl Fields {
         }
     }
 
-    /// Adds a value of `--label`. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Adds a value of `--label`.
     pub fn add_label(&mut self, label: LabelField) {
         self.label_fields.push(label);
     }

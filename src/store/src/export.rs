@@ -36,7 +36,6 @@ const SUMMATION_STEPS: usize = 32;
 
 /// How an export writes routes and minutes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum SeriesLayout {
     /// As rollups, which is all that programs below feature level 8 can read.
     Rollups,
@@ -78,8 +77,7 @@ struct SeriesPeriod {
 
 impl PartitionState {
     /// Captures the state as of `consumed`. `partitions` is the number of partitions in the cluster. Fails with [`Error::Busy`] during a
-    /// restore. Blocks. Not part of the stable interface.
-    #[doc(hidden)]
+    /// restore. Blocks.
     pub fn export_as(&self, partitions: u16, layout: SeriesLayout) -> Result<Exporter, Error> {
         let losses = self.shared.rows.losses();
         // Check before capturing, so that a restore that has finished by now is complete in the capture.

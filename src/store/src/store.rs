@@ -285,9 +285,7 @@ impl Store {
         self.begin_timed_scrub().await.0
     }
 
-    /// Like [`Store::begin_scrub`], but also returns how long the copy took, excluding the wait for other upkeep. Not part of the
-    /// stable interface.
-    #[doc(hidden)]
+    /// Like [`Store::begin_scrub`], but also returns how long the copy took, excluding the wait for other upkeep.
     pub async fn begin_timed_scrub(&self) -> (io::Result<bool>, Duration) {
         let _turn = self.shared.upkeep.lock().await;
         let begun = Instant::now();
@@ -301,14 +299,12 @@ impl Store {
         (is_copied.await, begun.elapsed())
     }
 
-    /// Returns how many of the cluster's erasures have been scrubbed from this node's log. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns how many of the cluster's erasures have been scrubbed from this node's log.
     pub async fn scrubbed_erasures(&self) -> io::Result<u64> {
         self.with_rows(|shared| remains::scrubbed_erasures(&*shared.rows)).await
     }
 
-    /// Sets what [`Store::scrubbed_erasures`] returns; durable on return. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Sets what [`Store::scrubbed_erasures`] returns; durable on return.
     pub async fn set_scrubbed_erasures(&self, count: u64) -> io::Result<()> {
         self.with_rows(move |shared| remains::set_scrubbed_erasures(&*shared.rows, count)).await
     }
@@ -449,8 +445,7 @@ impl Store {
     }
 
     /// Reads all stored data of a partition, and compares it with its checksums and its digest. Damaged rows stop the node, but damaged
-    /// segment files do not. Not part of the stable interface.
-    #[doc(hidden)]
+    /// segment files do not.
     pub async fn check(&self, id: PartitionId) -> Result<(), Error> {
         let _turn = self.shared.upkeep.lock().await;
         let state = self.find(id).ok_or(Error::Closed)?;

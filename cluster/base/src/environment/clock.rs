@@ -97,7 +97,6 @@ enum Witness {
 
 /// What a node knows about the true time. All times are in ms since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TimeRange {
     /// This time has certainly been reached. It is [`WallClock::expiry_ms`].
     pub reached_ms: u64,

@@ -26,8 +26,7 @@ pub trait Network: Send + Sync + 'static {
     /// Connects to `address` (`host:port`). The caller sets the deadline.
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>>;
 
-    /// Looks up `host:port`. Returns `None` if the network has no DNS, as in the simulator. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Looks up `host:port`. Returns `None` if the network has no DNS, as in the simulator.
     async fn resolve(&self, _address: &str) -> io::Result<Option<Vec<SocketAddr>>> {
         Ok(None)
     }

@@ -112,15 +112,12 @@ impl WindowTable {
         self.window = window;
     }
 
-    /// Sets the first hour whose events are recorded in their minutes from now on; `None` turns that off. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Sets the first hour whose events are recorded in their minutes from now on; `None` turns that off.
     pub fn set_minutes_from(&mut self, first: Option<Hour>) {
         self.minutes_from = first;
     }
 
-    /// Sets the cluster's feature level, which decides the series of the events that are aggregated from now on. Not part of the stable
-    /// interface.
-    #[doc(hidden)]
+    /// Sets the cluster's feature level, which decides the series of the events that are aggregated from now on.
     pub fn set_feature_level(&mut self, level: u16) {
         self.shares_regions = level.supports(Feature::RegionsOfInstances);
     }

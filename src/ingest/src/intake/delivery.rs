@@ -105,8 +105,7 @@ struct Identified {
 }
 
 impl Checked<'_> {
-    /// Returns whether the request will wait for a tick. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether the request will wait for a tick.
     pub fn is_paced(&self) -> bool {
         self.delivery.is_paced.load(Ordering::Relaxed)
     }

@@ -21,15 +21,12 @@ pub trait Source: Send + Sync + 'static {
     /// Gives `sink` each record, and `hash` the bytes that identify the request. An error rejects the whole request.
     fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error>;
 
-    /// Whether it is small, and a later response would not slow its sender down. It is called after [`Source::read`]. Not part of the
-    /// stable interface.
-    #[doc(hidden)]
+    /// Whether it is small, and a later response would not slow its sender down. It is called after [`Source::read`].
     fn may_wait(&self) -> bool {
         false
     }
 
-    /// Returns what kinds of events it can have. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns what kinds of events it can have.
     fn content(&self) -> Content {
         Content::Requests
     }
@@ -39,8 +36,7 @@ pub trait Source: Send + Sync + 'static {
         Overflow::Exceed
     }
 
-    /// Whether the same events with other labels have the same hash. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Whether the same events with other labels have the same hash.
     fn hash_omits_labels(&self) -> bool {
         false
     }

@@ -49,21 +49,18 @@ impl AppId {
         }
     }
 
-    /// Like [`AppId::new`], but also accepts the name of a companion. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`AppId::new`], but also accepts the name of a companion.
     pub fn stored(text: &str) -> Result<AppId, AppIdError> {
         AppId::check(owner_of(text))?;
         Ok(AppId(text.into()))
     }
 
-    /// Returns the app that has its outgoing calls. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the app that has its outgoing calls.
     pub fn companion(&self) -> AppId {
         AppId(format!("{}{COMPANION_SUFFIX}", owner_of(&self.0)).into())
     }
 
-    /// Returns the app whose companion it is, or else itself. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the app whose companion it is, or else itself.
     pub fn owner(&self) -> AppId {
         self.0.strip_suffix(COMPANION_SUFFIX).map_or_else(|| self.clone(), |name| AppId(name.into()))
     }

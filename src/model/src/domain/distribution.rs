@@ -56,8 +56,7 @@ impl Rollup {
         }
     }
 
-    /// Like [`Rollup::below`], but as if values from histograms had been measured. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Rollup::below`], but as if values from histograms had been measured.
     pub fn stored_below(&self, limit: ResponseTime, config: &SketchConfig) -> Below {
         let exactly = |count| Below { count, low: count, high: count };
         match self.values() {

@@ -33,8 +33,7 @@ impl Selection {
         self.next_hours(app, hour).is_some_and(|hours| hours.start == hour)
     }
 
-    /// Returns whether any app may have a selected hour among these. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether any app may have a selected hour among these.
     pub fn may_overlap(&self, hours: &Range<Hour>) -> bool {
         match self {
             Selection::Named(apps) => apps.keys().any(|app| self.overlaps(app.as_str(), hours)),

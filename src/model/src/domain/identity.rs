@@ -1,6 +1,6 @@
 //! Which producer sent a request under which number, so that retries are recognised, and what became of each part of it.
 //!
-//! These are the released forms. Hourmark's own code uses [`WriteId`](crate::format::WriteId) and its typed fields instead.
+//! These are the stored forms. Hourmark's own code uses [`WriteId`](crate::format::WriteId) and its typed fields instead.
 
 use super::{SLOTS, TimeLimits};
 use serde::{Deserialize, Serialize};

@@ -71,11 +71,9 @@ impl LabelName {
     pub const REGION: &'static str = "region";
     /// Production or staging, for example.
     pub const ENVIRONMENT: &'static str = "environment";
-    /// What a call asks of its target, such as `SELECT orders`. Not part of the stable interface.
-    #[doc(hidden)]
+    /// What a call asks of its target, such as `SELECT orders`.
     pub const OPERATION: &'static str = "operation";
-    /// Marks the events that were generated from a histogram. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Marks the events that were generated from a histogram.
     pub const FROM_BUCKETS: &'static str = "from_buckets";
     /// The names that every app can have, however many others it has.
     pub const STANDARD: [&'static str; 4] = [Self::VERSION, Self::INSTANCE, Self::REGION, Self::ENVIRONMENT];
@@ -85,14 +83,12 @@ impl LabelName {
         LabelName(LabelName::VERSION.into())
     }
 
-    /// Returns the name `operation`. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the name `operation`.
     pub fn operation() -> LabelName {
         LabelName(LabelName::OPERATION.into())
     }
 
-    /// Returns the only label that an app or a companion stores for each of its routes. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the only label that an app or a companion stores for each of its routes.
     #[inline]
     pub fn per_route(app: &str) -> &'static str {
         if is_companion(app) { LabelName::OPERATION } else { LabelName::VERSION }

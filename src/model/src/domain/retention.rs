@@ -40,8 +40,7 @@ impl Expiry {
         self.horizon_for(self.retention.shortest()).start()
     }
 
-    /// Returns the first hour that any app keeps. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the first hour that any app keeps.
     pub fn none_kept_before(&self) -> Hour {
         let horizons = self.retention.0.values().map(|kept| self.horizon_for(*kept));
         // The empty name stands for the apps that match no prefix.

@@ -352,14 +352,12 @@ impl Rollup {
         self.extrapolated > 0
     }
 
-    /// Returns the bounds of the histograms that its values may come from; `None` if all were measured. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the bounds of the histograms that its values may come from; `None` if all were measured.
     pub fn buckets(&self) -> Option<BucketBounds> {
         self.buckets
     }
 
-    /// Records that its values may come from histograms, which widens the bounds of its statistics. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Records that its values may come from histograms, which widens the bounds of its statistics.
     pub fn mark_buckets(&mut self, bounds: BucketBounds) {
         self.widen(bounds);
         self.quarters.iter_mut().flat_map(|quarters| &mut **quarters).for_each(|quarter| quarter.mark_buckets(bounds));

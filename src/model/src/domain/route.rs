@@ -36,7 +36,6 @@ pub const UNMATCHED: &str = "(unmatched)";
 
 /// What the text of a request's route is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RouteKind {
     /// A raw path or URL, or text of unknown origin.
     #[default]
@@ -84,11 +83,10 @@ impl Route {
         RouteTemplates::default().write_name(RouteKind::Raw, method, path, name);
     }
 
-    /// Returns the name with its IDs replaced, if it has any. Not part of the stable interface.
+    /// Returns the name with its IDs replaced, if it has any.
     ///
     /// A route that a user has written means this name, unless a route of exactly the written name has events. Templates, and the names
     /// that earlier releases have stored, can have what looks like an ID.
-    #[doc(hidden)]
     pub fn without_ids(&self) -> Option<Route> {
         let mut name = String::new();
         Route::write_name("", self.as_str(), &mut name);

@@ -176,8 +176,7 @@ impl Period {
         Period::Hours(Hour(hour.0 - hour.0 % PERIOD_HOURS))
     }
 
-    /// Returns the hours that it covers. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the hours that it covers.
     pub fn hours(self) -> std::ops::Range<Hour> {
         let (first, count) = if let Period::Minutes(hour) = self { (hour.0, 1) } else { self.windows() };
         Hour(first)..Hour(first.saturating_add(count))

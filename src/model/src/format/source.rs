@@ -126,8 +126,6 @@ pub struct SourceRange {
     pub offsets: Range<u64>,
 }
 
-/// Not part of the stable interface.
-#[doc(hidden)]
 impl SourceMode {
     /// The start of each reason after which the stored offsets refer to other records.
     pub const DIVERGED: &str = "the topic has diverged from what was read";
@@ -172,8 +170,7 @@ impl SourceDefinition {
         topic_positions::pack(&next)
     }
 
-    /// Takes over the offsets of all Hourmark partitions, so that it continues there without them. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Takes over the offsets of all Hourmark partitions, so that it continues there without them.
     pub fn continue_at(&mut self, stored: BTreeMap<PartitionId, TopicOffsets>) {
         let partitions = u16::try_from(stored.len()).unwrap_or(u16::MAX);
         self.start = self.next_offsets(&Vec::from_iter(stored.values().cloned()));

@@ -228,7 +228,7 @@ impl RequestId {
 }
 
 impl RequestKey {
-    /// Reads the producer and the sequence of the released interface; `None` if the producer is a source.
+    /// Reads the producer and the sequence as they are stored; `None` if the producer is a source.
     pub fn of(producer: ProducerId, sequence: Sequence) -> Option<RequestKey> {
         Some(match ProducerKind::of(&producer) {
             ProducerKind::Client => RequestKey::Numbered { producer, sequence: sequence.0 },
@@ -241,7 +241,7 @@ impl RequestKey {
         })
     }
 
-    /// Returns the producer and the sequence of the released interface.
+    /// Returns the producer and the sequence as they are stored.
     pub fn into_released(self) -> (ProducerId, Sequence) {
         match self {
             RequestKey::Numbered { producer, sequence } | RequestKey::Remainder { producer, sequence } => {

@@ -50,8 +50,7 @@ pub trait StoredReads: Send + Sync + 'static {
     }
 
     /// A page of a scan of groups, which may end with the app `last`. With a `shortlist`, it may lack the groups that are ruled out.
-    /// Without one, the apps as a whole may lack events. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Without one, the apps as a whole may lack events.
     async fn groups(
         &self,
         partition: PartitionId,

@@ -5,8 +5,7 @@ use std::fmt;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
-/// Tells the time. It is not a fixed value, because a live input can go on for months. Not part of the stable interface.
-#[doc(hidden)]
+/// Tells the time. It is not a fixed value, because a live input can go on for months.
 #[derive(Clone)]
 pub struct Clock(Arc<dyn Fn() -> EventTime + Send + Sync + RefUnwindSafe>);
 

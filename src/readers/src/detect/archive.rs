@@ -22,8 +22,7 @@ const FIELDS: [&str; 10] = [
 /// The lines whose form is checked.
 const LINES_MAX: usize = 1000;
 
-/// How much an input resembles an archive. Not part of the stable interface.
-#[doc(hidden)]
+/// How much an input resembles an archive.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Archive {
     /// The lines do not have the form of an archive.

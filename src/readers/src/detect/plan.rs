@@ -28,8 +28,7 @@ pub struct Plan {
     pub has_event: bool,
     /// The JSON field that was chosen as the response time by only a part of its name. Later lines may have a better field.
     pub vague: Option<String>,
-    /// Not part of the stable interface.
-    #[doc(hidden)]
+    /// What shows that the input is an archive of retained events.
     pub archive: Archive,
 }
 
@@ -89,8 +88,7 @@ impl Plan {
         }
     }
 
-    /// Like [`Plan::lines`], for a caller that applies [`Layout::join`] itself. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Plan::lines`], for a caller that applies [`Layout::join`] itself.
     pub fn unjoined_lines<'a>(&self, input: impl Read + Send + 'a) -> Box<dyn Read + Send + 'a> {
         let rows = self.layout.rows().map(|stage| Box::new(stage) as Box<dyn Stage>);
         let request_rows = self.layout.request_rows().map(|stage| Box::new(stage) as Box<dyn Stage>);

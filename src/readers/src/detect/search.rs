@@ -21,8 +21,7 @@ const MENTIONS_MAX: usize = 1000;
 
 impl Options {
     /// Returns whether a head in which [`Options::recognise`] has found no event may be the start of a log whose timed requests begin
-    /// later. If so, detection searches up to [`HELD_BYTES_MAX`]. Not part of the stable interface.
-    #[doc(hidden)]
+    /// later. If so, detection searches up to [`HELD_BYTES_MAX`].
     pub fn needs_longer_head(head: &[u8]) -> bool {
         let mut lines = lines(head).map(|(_, line)| line).peekable();
         !head.contains(&0)

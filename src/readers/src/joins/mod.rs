@@ -26,8 +26,7 @@ pub struct Joins<'a> {
     pub has_halves: bool,
 }
 
-/// The lines and requests of an input that have begun, but not ended. `--follow` stores it. Not part of the stable interface.
-#[doc(hidden)]
+/// The lines and requests of an input that have begun, but not ended. `--follow` stores it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Unfinished {
     parts: Parts,

@@ -188,27 +188,23 @@ impl<'a> Attributes<'a> {
         self.has_failed = true;
     }
 
-    /// Returns whether its own status or an attribute other than the HTTP status reports a failure. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether its own status or an attribute other than the HTTP status reports a failure.
     pub fn has_failed(&self) -> bool {
         self.has_failed
     }
 
-    /// Records that the span has a parent, and what [`is_parent_remote`] says about it. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Records that the span has a parent, and what [`is_parent_remote`] says about it.
     pub fn set_parent(&mut self, is_remote: Option<bool>) {
         self.has_parent = true;
         self.is_parent_remote = is_remote;
     }
 
-    /// Returns whether a mesh's sidecar has passed this request on to its app. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether a mesh's sidecar has passed this request on to its app.
     pub fn is_inbound_sidecar(&self) -> bool {
         self.is_inbound_sidecar
     }
 
-    /// Returns the error message of a failed span. `failure` is what its status and its events say. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the error message of a failed span. `failure` is what its status and its events say.
     pub fn error_message<'m>(&self, failure: &'m str, of_descendant: impl FnOnce() -> &'m str) -> Cow<'m, str> {
         if !self.exception.kind.is_empty() || !self.exception.message.is_empty() {
             return self.exception.describe(failure).into();

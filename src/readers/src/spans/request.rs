@@ -26,8 +26,7 @@ impl<'a> Attributes<'a> {
         self.request_and_kind(span_name).0
     }
 
-    /// Like [`Attributes::request`], and returns what the route is. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Attributes::request`], and returns what the route is.
     pub fn request_and_kind(&self, span_name: &'a str) -> (Request<'a>, RouteKind) {
         let mut kind = RouteKind::Template;
         let (mut method, template, status) = self.http();
@@ -63,8 +62,7 @@ impl<'a> Attributes<'a> {
         (Request { method, route, status, has_failed }, kind)
     }
 
-    /// Returns whether the span has served an HTTP request. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether the span has served an HTTP request.
     pub fn is_http(&self) -> bool {
         !(self.method.is_empty() && self.http().0.is_empty() || self.is_message())
     }

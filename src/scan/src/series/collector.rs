@@ -34,8 +34,7 @@ impl<'a> Collector<'a> {
         self.take_hour(app, route, hour, Cow::Borrowed(rollup), minutes_from)
     }
 
-    /// Like [`Collector::add_hour`], but seldom copies a rollup that it owns. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Collector::add_hour`], but seldom copies a rollup that it owns.
     pub fn take_hour(
         &mut self,
         app: &AppId,
@@ -78,8 +77,7 @@ impl<'a> Collector<'a> {
         self.take_minute(app, route, minute, Cow::Borrowed(rollup));
     }
 
-    /// Like [`Collector::add_minute`], but seldom copies a rollup that it owns. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Collector::add_minute`], but seldom copies a rollup that it owns.
     pub fn take_minute(&mut self, app: &AppId, route: Option<&Route>, minute: Minute, rollup: Cow<'_, Rollup>) {
         let hour = Minute::all_of(minute.hour());
         let periods = self.selection.periods.overlapping(&(minute..Minute(minute.0 + 1)));
@@ -97,8 +95,7 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// Returns the series that was added last. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the series that was added last.
     pub fn last(&self) -> Option<&SeriesRollups> {
         self.page.series.last()
     }

@@ -68,12 +68,10 @@ pub trait Source: Send + Sync + 'static {
     /// Digests of this node's replicas, by partition.
     async fn digests(&self) -> Result<Vec<Digest>, String>;
 
-    /// Waits briefly for the check with this number, or for a new one. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Waits briefly for the check with this number, or for a new one.
     async fn check_files(&self, number: Option<u64>) -> Option<FileCheck>;
 
-    /// Returns how many files are known to be damaged. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns how many files are known to be damaged.
     fn damaged_files(&self) -> usize;
 
     /// The quarantined entries of this node's replicas, by partition and offset; at most `entries_max`.
@@ -95,12 +93,10 @@ pub trait Source: Send + Sync + 'static {
     /// Says what a removal that has not finished is waiting for, if any group still needs the node.
     fn pending_removal(&self, node: NodeId) -> Option<String>;
 
-    /// Returns the zones, and how far the replicas are. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the zones, and how far the replicas are.
     fn replication(&self) -> cluster::Replication;
 
-    /// Replaces the replication factor `from`. An error says why nothing could be decided. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Replaces the replication factor `from`. An error says why nothing could be decided.
     async fn change_replication_factor(&self, from: u8, to: u8) -> Result<cluster::FactorChange, String>;
 
     /// Takes an entry out of the quarantine, and returns how many events were replayed; `None` if this node has no such entry.
@@ -113,12 +109,10 @@ pub trait Source: Send + Sync + 'static {
     /// Returns the stored minutes of this node's replicas, by partition.
     fn stored_minutes(&self) -> BTreeMap<u16, MinuteGauges>;
 
-    /// Like [`Source::stored_minutes`] for retained events. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Source::stored_minutes`] for retained events.
     fn retained_events(&self) -> BTreeMap<u16, MinuteGauges>;
 
-    /// Returns for how long all of this node's replicas recognise a body; `None` without replicas. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns for how long all of this node's replicas recognise a body; `None` without replicas.
     fn body_horizon_seconds(&self) -> Option<u64>;
 
     /// Returns when the cluster's last successful backup began, in ms since the epoch; 0 if there was none.

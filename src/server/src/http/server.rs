@@ -81,8 +81,7 @@ impl BoundServer {
         BoundServer { metrics, ..self }
     }
 
-    /// Makes the server report the exports of spans and the writes that it rejects. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Makes the server report the exports of spans and the writes that it rejects.
     pub fn reporting_rejections_to(
         self,
         rejected_exports: RejectedExports,

@@ -42,7 +42,7 @@ pub struct CompareParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     pub after: Option<String>,
-    /// With `true`, the response is a [`VersionPair`], for `hourmark compare`. Not part of the stable interface.
+    /// With `true`, the response is a [`VersionPair`], for `hourmark compare`.
     #[param(ignore)]
     pub rollups: Option<String>,
 }

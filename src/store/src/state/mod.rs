@@ -268,8 +268,7 @@ impl PartitionState {
         self.shared.lock().applied()
     }
 
-    /// Returns for how long a request is recognised by its body, at the recent rate. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns for how long a request is recognised by its body, at the recent rate.
     pub fn body_horizon(&self) -> std::time::Duration {
         let identities = &self.shared.lock().identities_at_applied;
         identities.bodies.horizon(identities.clock.stamp_ms)
@@ -338,11 +337,9 @@ impl PartitionState {
         totals.map(|totals| totals.stored_minutes(|bucket| inner.segments.bytes(bucket))).unwrap_or_default()
     }
 
-    /// Converts `limits` into a first hour that keeps this replica's minutes within them. The result has no limit in bytes. Not part of the
-    /// stable interface.
+    /// Converts `limits` into a first hour that keeps this replica's minutes within them. The result has no limit in bytes.
     ///
     /// Segment sizes differ between replicas. The leader therefore decides by its own sizes, and its checkpoint tells the other replicas.
-    #[doc(hidden)]
     pub fn minutes_within(&self, limits: MinuteLimits) -> MinuteLimits {
         let inner = self.shared.lock();
         let totals = inner.summary.breakdowns.as_ref();

@@ -86,14 +86,12 @@ pub(super) struct Optional<'a> {
 }
 
 impl BatchBuilder {
-    /// Returns a builder that also encodes the annotations that cannot become exemplars. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns a builder that also encodes the annotations that cannot become exemplars.
     pub fn keeping_all_annotations() -> BatchBuilder {
         BatchBuilder { keeps_all_annotations: true, ..BatchBuilder::default() }
     }
 
-    /// Says whether its batches will be retained, so that every annotation has a use. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Says whether its batches will be retained, so that every annotation has a use.
     pub fn set_retained(&mut self, is_retained: bool) {
         self.is_retained = is_retained;
     }
@@ -109,8 +107,7 @@ impl BatchBuilder {
     }
 
     /// Says whether the sets of labels outlive a batch, so that their texts are parsed only once. [`BatchBuilder::labels`] then also has
-    /// the sets of earlier batches. A node must not keep them, because labels can be erased. Not part of the stable interface.
-    #[doc(hidden)]
+    /// the sets of earlier batches. A node must not keep them, because labels can be erased.
     pub fn set_keeps_label_sets(&mut self, keeps_label_sets: bool) {
         self.keeps_label_sets = keeps_label_sets;
     }
@@ -146,14 +143,12 @@ impl BatchBuilder {
         self.describe_last_as(RouteKind::Raw, details);
     }
 
-    /// Returns what names and numbers the routes. The numbers are valid until the builder is emptied. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns what names and numbers the routes. The numbers are valid until the builder is emptied.
     pub fn routes(&mut self) -> &mut Routes {
         &mut self.routes
     }
 
-    /// Like [`BatchBuilder::describe_last`] for any kind of route. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`BatchBuilder::describe_last`] for any kind of route.
     #[inline]
     pub fn describe_last_as(&mut self, kind: RouteKind, details: &Details<'_>) {
         let route = self.routes.number(kind, details.method, details.route);
@@ -161,8 +156,7 @@ impl BatchBuilder {
     }
 
     /// Gives the last event a route whose name is final, or empty. Returns the numbers of its app and its route, for
-    /// [`BatchBuilder::add_numbered`]. Not part of the stable interface.
-    #[doc(hidden)]
+    /// [`BatchBuilder::add_numbered`].
     pub fn name_last(&mut self, route: &str) -> [u32; 2] {
         let app = self.events.last().expect("an event was added").app;
         let route = self.routes.number_of_name(route);
@@ -170,38 +164,32 @@ impl BatchBuilder {
         [app, route]
     }
 
-    /// Adds an event whose app and route have these numbers in this builder. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Adds an event whose app and route have these numbers in this builder.
     #[inline(always)]
     pub fn add_numbered(&mut self, app: u32, time: EventTime, value: ResponseTime, detail: Detail) {
         self.push(app, time, value);
         self.set_last_detail(detail);
     }
 
-    /// Returns what numbers the sets of labels. The numbers are valid until their [numbering](LabelSets::numbering) changes. Not part of
-    /// the stable interface.
-    #[doc(hidden)]
+    /// Returns what numbers the sets of labels. The numbers are valid until their [numbering](LabelSets::numbering) changes.
     #[inline]
     pub fn label_sets(&mut self) -> &mut LabelSets {
         &mut self.label_sets
     }
 
-    /// Sets the labels of the event that was added last. There must be one (asserted). Not part of the stable interface.
-    #[doc(hidden)]
+    /// Sets the labels of the event that was added last. There must be one (asserted).
     #[inline]
     pub fn label_last(&mut self, set: LabelSet) {
         set_last(&mut self.labels, self.events.len(), set);
     }
 
-    /// Sets the annotation of the event that was added last. There must be one (asserted). Not part of the stable interface.
-    #[doc(hidden)]
+    /// Sets the annotation of the event that was added last. There must be one (asserted).
     #[inline]
     pub fn annotate_last(&mut self, annotation: Annotation<'_>) {
         set_last(&mut self.annotation_refs, self.events.len(), self.annotations.add(annotation));
     }
 
-    /// Sets the link of the event that was added last, after its annotation. There must be one (asserted). Not part of the stable interface.
-    #[doc(hidden)]
+    /// Sets the link of the event that was added last, after its annotation. There must be one (asserted).
     #[inline]
     pub fn link_last(&mut self, hash: u64) {
         self.annotation_refs.resize(self.events.len(), AnnotationRef::default());
@@ -230,27 +218,23 @@ impl BatchBuilder {
         self.events.is_empty()
     }
 
-    /// Returns each app with the number of its events. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns each app with the number of its events.
     pub fn apps(&self) -> impl Iterator<Item = (&str, u32)> {
         let names = self.names.iter().map(|name| str::from_utf8(name).expect("only texts are taken in"));
         names.zip(self.counts.iter().copied())
     }
 
-    /// Returns the times of all events. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the times of all events.
     pub fn times(&self) -> impl Iterator<Item = EventTime> {
         self.events.iter().map(|event| event.time)
     }
 
-    /// Returns the details of the events, up to the last one that has any. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the details of the events, up to the last one that has any.
     pub fn details(&self) -> &[Detail] {
         &self.details
     }
 
-    /// Returns what its sets of labels stand for. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns what its sets of labels stand for.
     pub fn labels(&self) -> LabelTable<'_> {
         self.label_sets.table()
     }

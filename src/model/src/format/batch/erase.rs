@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 
 impl Batch<'_> {
     /// Encodes the batch without the selected events, or with `(other)` in place of their erased `series`. Returns `None` if that changes
-    /// nothing, and no bytes if no event is left. Not part of the stable interface.
-    #[doc(hidden)]
+    /// nothing, and no bytes if no event is left.
     pub fn after_erasing(mut self, selection: &Selection, series: Option<&ErasedSeries>) -> Option<Bytes> {
         if self.match_erasure(selection, series) == 0 {
             return None;
@@ -20,8 +19,7 @@ impl Batch<'_> {
         Some(rest.map(|(.., bytes)| bytes).unwrap_or_default())
     }
 
-    /// Returns how many events [`Batch::after_erasing`] would remove or change. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns how many events [`Batch::after_erasing`] would remove or change.
     pub fn count_erased(mut self, selection: &Selection, series: Option<&ErasedSeries>) -> usize {
         self.match_erasure(selection, series)
     }

@@ -153,34 +153,29 @@ impl<'a> Batch<'a> {
         matches!(bytes, [VERSION_WITH_DETAILS | VERSION_WITH_ANNOTATIONS, ..])
     }
 
-    /// Returns whether an encoded batch has trace IDs or error messages. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether an encoded batch has trace IDs or error messages.
     pub fn has_annotations(bytes: &[u8]) -> bool {
         bytes.first() == Some(&VERSION_WITH_ANNOTATIONS)
     }
 
-    /// Returns the trace ID and the message of an event. Events are numbered from 0, app by app. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the trace ID and the message of an event. Events are numbered from 0, app by app.
     #[inline]
     pub fn annotation(&self, event: usize) -> (TraceId<'_>, &str) {
         self.annotation_table.get(self.annotations.get(event).copied().unwrap_or_default())
     }
 
-    /// Returns the hash of an event's [link](crate::domain::Link). Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns the hash of an event's [link](crate::domain::Link).
     #[inline]
     pub fn link(&self, event: usize) -> Option<u64> {
         self.annotation_table.link(*self.annotations.get(event)?)
     }
 
-    /// Returns whether it has outgoing calls or links, which only nodes may write. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether it has outgoing calls or links, which only nodes may write.
     pub fn has_calls_or_links(&self) -> bool {
         self.has_companions || self.annotation_table.has_links
     }
 
-    /// Drops what the policy does not keep, and redacts the remaining messages. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Drops what the policy does not keep, and redacts the remaining messages.
     pub fn restrict_annotations(&mut self, policy: AnnotationPolicy) {
         self.is_changed |= Batch::has_annotations(self.bytes);
         let messages = &mut self.annotation_table.messages;
@@ -196,8 +191,7 @@ impl<'a> Batch<'a> {
         Batch::has_details(bytes) && bytes.get(SCALE_AT).is_some_and(|byte| byte >> 4 & details::WEIGHTS != 0)
     }
 
-    /// Returns whether an encoded batch has the column of labels. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns whether an encoded batch has the column of labels.
     pub fn has_labels(bytes: &[u8]) -> bool {
         Batch::has_details(bytes) && bytes.get(SCALE_AT).is_some_and(|byte| byte >> 4 & labels::LABELS != 0)
     }
@@ -219,21 +213,18 @@ impl<'a> Batch<'a> {
         self.drop_labels();
     }
 
-    /// Forgets only the labels. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Forgets only the labels.
     pub fn drop_labels(&mut self) {
         self.labels.clear();
         self.is_changed = true;
     }
 
-    /// Returns what it was decoded from. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns what it was decoded from.
     pub fn bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// Returns what its sets of labels stand for. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns what its sets of labels stand for.
     pub fn labels(&self) -> &LabelTable<'a> {
         &self.label_table
     }
@@ -248,8 +239,7 @@ impl<'a> Batch<'a> {
         Batch::directory_of_own(bytes).map(|(app_id, _)| app_id)
     }
 
-    /// Returns how many events of such a batch are outgoing calls. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Returns how many events of such a batch are outgoing calls.
     pub fn calls_of_own(bytes: &[u8]) -> u32 {
         Batch::directory_of_own(bytes).filter(|(app_id, _)| is_companion(app_id)).map(|(_, events)| events as u32).sum()
     }
@@ -285,8 +275,7 @@ impl<'a> Batch<'a> {
         self.for_each_app_with_labels(|app_id, events, details, _| fold(app_id, events, details));
     }
 
-    /// Like [`Batch::for_each_app_with_details`], with the labels of each event, or none. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Batch::for_each_app_with_details`], with the labels of each event, or none.
     pub fn for_each_app_with_labels(
         &self,
         mut each: impl FnMut(&'a str, &[(EventTime, ResponseTime)], &[Detail], &[LabelSet]),

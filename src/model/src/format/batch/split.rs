@@ -34,8 +34,7 @@ impl Batch<'_> {
         self.name_and_split(&RouteTemplates::default(), RouteKind::Raw, share_of, is_taken)
     }
 
-    /// Encodes its events without the optional columns; `None` if it has no such columns or no events. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Encodes its events without the optional columns; `None` if it has no such columns or no events.
     pub fn without_details(&self) -> Option<Bytes> {
         if !Batch::has_details(self.bytes) || self.events.is_empty() {
             return None;
@@ -64,8 +63,7 @@ impl Batch<'_> {
         Some(codec::seal(out))
     }
 
-    /// Encodes the batch again with `(other)` in place of erased routes or values; `None` if it has none. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Encodes the batch again with `(other)` in place of erased routes or values; `None` if it has none.
     pub fn without_series(mut self, erased: &ErasedSeries) -> Option<Bytes> {
         let routes = self.routes.iter_mut().filter(|route| erased.has_route(route.as_bytes()));
         let labels = self.label_table.labels.iter_mut();
@@ -83,8 +81,7 @@ impl Batch<'_> {
             .map(|(.., bytes)| bytes)
     }
 
-    /// Like [`Batch::split_by`] with templates, for routes of any kind. Not part of the stable interface.
-    #[doc(hidden)]
+    /// Like [`Batch::split_by`] with templates, for routes of any kind.
     pub fn name_and_split(
         self,
         templates: &RouteTemplates,
