@@ -9,7 +9,6 @@ const DATA_CRATES: &[&str] = &[
     "hourmark-readers",
     "hourmark-scan",
     "hourmark-table",
-    "hourmark-limits",
     "hourmark-auth",
     "hourmark-ingest",
     "hourmark-otlp",

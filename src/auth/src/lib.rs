@@ -5,6 +5,8 @@
 //! apps in the cluster.
 //!
 //! Requests need no key until the cluster has an admin key for all apps.
+//!
+//! [`SharedLimit`] and [`Workers`] keep one key from taking all of a node's memory, requests or CPU time, even if the key has no quota.
 
 pub mod account;
 mod apps;
@@ -12,8 +14,12 @@ pub mod key;
 pub mod keyring;
 pub mod quota;
 pub mod scope;
+mod shared_limit;
+mod workers;
 
 pub use account::{Account, Denied, RequestQuota};
 pub use apps::{AppList, KnownApps};
 pub use key::{KEY_PREFIX, Permission, check_name};
 pub use scope::{Pattern, Scope};
+pub use shared_limit::{Reservation, SharedLimit};
+pub use workers::{Worker, Workers};

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use cluster::environment::Tasks;
 use cluster::{Cluster, Offset, PartitionId, Target};
 use hourmark_aggregate::Aggregation;
+use hourmark_auth::Workers;
 use hourmark_detect::Forgotten;
-use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{

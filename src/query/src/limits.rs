@@ -12,7 +12,7 @@ use super::request::Consistency;
 use super::settings::Settings;
 use bytes::Bytes;
 use cluster_base::environment::{Tasks, lock};
-use hourmark_limits::{Reservation, SharedLimit, Workers};
+use hourmark_auth::{Reservation, SharedLimit, Workers};
 use hourmark_metrics::{Level, Metrics, Overload, Resource};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::environment::{Tasks, ThreadPool};
 use cluster_base::{Offset, PartitionId};
-use hourmark_limits::Workers;
+use hourmark_auth::Workers;
 use hourmark_metrics::{Metrics, Overload, Resource};
 use hourmark_model::compat::Feature;
 use hourmark_model::domain::{

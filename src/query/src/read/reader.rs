@@ -6,7 +6,7 @@ use super::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
 use crate::scan::accumulator::Reduction;
 use crate::state::{HourRow, Version};
 use cluster_base::{Offset, PartitionId};
-use hourmark_limits::Workers;
+use hourmark_auth::Workers;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{

@@ -8,7 +8,7 @@ use super::origins::Origins;
 use super::routes::Routes;
 use axum::http::HeaderValue;
 use cluster::environment::Environment;
-use hourmark_limits::Workers;
+use hourmark_auth::Workers;
 use hourmark_metrics::{RejectedExports, RejectedWrites};
 use std::sync::{Arc, RwLock};
 use tokio::sync::watch;

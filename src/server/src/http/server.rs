@@ -20,7 +20,7 @@ use axum::http::{HeaderValue, Request, header};
 use cluster::environment::{Environment, Listener, write_lock};
 use cluster::listener::{Connection, Dropped, Encryption, Port, Protocol};
 use cluster::tls::Tls;
-use hourmark_limits::Workers;
+use hourmark_auth::Workers;
 use hourmark_metrics::{HttpMetrics, RejectedExports, RejectedWrites, Resource};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;

@@ -25,7 +25,7 @@ use file::{File, FileType};
 use futures::StreamExt as _;
 use futures::future::try_join;
 use futures::stream::{self, TryStreamExt as _};
-use hourmark_limits::{Reservation, SharedLimit};
+use hourmark_auth::{Reservation, SharedLimit};
 use hourmark_metrics::Resource;
 use hourmark_model::domain::{Hour, Label, LabelValue, Minute, Resolution, Route};
 use hourmark_query::Query;
