@@ -4,7 +4,7 @@ use crate::confirm::counted;
 use crate::queries::client::with_query;
 use crate::queries::flags::{Parameters, describe_apps};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use hourmark_api::{Mute, NewReceiver, ObjectiveDefinition, ObjectiveList, ReceiverList, UncoveredApps};
+use hourmark_admin_api::{Mute, NewReceiver, ObjectiveDefinition, ObjectiveList, ReceiverList, UncoveredApps};
 use hourmark_client::{Client, Error};
 use hourmark_console::process::tell;
 use hourmark_detect::NOTICE_APP;

@@ -1,6 +1,8 @@
 //! The response of `GET /v1/cluster`, and whether it describes a complete cluster.
 
-pub use hourmark_api::{ClusterResponse as ClusterView, NodeResponse as NodeView, PartitionResponse as PartitionView};
+pub use hourmark_admin_api::{
+    ClusterResponse as ClusterView, NodeResponse as NodeView, PartitionResponse as PartitionView,
+};
 use hourmark_client::{Client, Error};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use super::cluster_view::NodeNames;
 use cluster::environment::{Entropy as _, SystemEntropy};
-use hourmark_api::EraseResponse;
+use hourmark_admin_api::EraseResponse;
 use hourmark_client::Client;
 use hourmark_console::connection::Timeout;
 use hourmark_console::escape::escaped_lines;

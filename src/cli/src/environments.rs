@@ -2,7 +2,7 @@
 
 use crate::queries::client::with_query;
 use crate::queries::flags::Parameters;
-use hourmark_api::{SourceChange, SourceState, SourceStatus, SourcesResponse};
+use hourmark_admin_api::{SourceChange, SourceState, SourceStatus, SourcesResponse};
 use hourmark_client::{Client, Error, Method};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;

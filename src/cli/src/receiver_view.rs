@@ -1,6 +1,6 @@
 //! Shows why notifications are not delivered, for `hourmark status` and `hourmark notify list`.
 
-use hourmark_api::NotificationHealth;
+use hourmark_admin_api::NotificationHealth;
 
 /// Says that deliveries to a receiver fail.
 pub fn failure(name: &str, since: &str, error: &str) -> String {

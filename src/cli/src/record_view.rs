@@ -1,6 +1,6 @@
 //! Shows which Kafka records were discarded or read with a fallback, and which nodes read them differently.
 
-use hourmark_api::{ProducerRecords, SourceRecords};
+use hourmark_admin_api::{ProducerRecords, SourceRecords};
 use hourmark_client::{Client, Error};
 use hourmark_model::format::RecordCounts;
 use std::collections::{BTreeMap, BTreeSet};

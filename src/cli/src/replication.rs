@@ -2,7 +2,7 @@
 
 use crate::cluster_view::{self, ClusterView, NodeNames};
 use crate::confirm::{Confirmation, new_key, prompt_for};
-use hourmark_api::{NodeState, Replication, ZoneStatus};
+use hourmark_admin_api::{NodeState, Replication, ZoneStatus};
 use hourmark_client::{Client, Error, Method};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::{self, Format, Table, json};

@@ -1,6 +1,6 @@
 //! Shows the state of sources, for `hourmark status` and `hourmark source list`.
 
-use hourmark_api::SourceStatus;
+use hourmark_admin_api::SourceStatus;
 use hourmark_console::output::Table;
 
 /// Returns a row for each source. `node` formats a node number.

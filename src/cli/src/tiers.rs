@@ -1,6 +1,6 @@
 //! Which environments page: the flag `settings --environment`, and their list in `status`.
 
-use hourmark_api::Settings;
+use hourmark_admin_api::Settings;
 use hourmark_client::{Client, Error};
 use hourmark_model::domain::{Environments, Tier};
 use serde::Serialize;

@@ -2,7 +2,7 @@
 
 use crate::cluster_view::{self, ClusterView, NodeNames, NodeView};
 use futures::future::join_all;
-use hourmark_api::{METADATA_UNAVAILABLE, NodeState, NodeWarnings};
+use hourmark_admin_api::{METADATA_UNAVAILABLE, NodeState, NodeWarnings};
 use hourmark_client::Client;
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use std::collections::BTreeSet;

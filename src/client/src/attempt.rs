@@ -5,7 +5,7 @@ use super::error::{Error, ErrorResponse, Rejection};
 use super::servers::without_secret;
 use super::{page, tls};
 use bytes::{Bytes, BytesMut};
-use hourmark_api::{ErrorCause, LACKS_QUARANTINED_HEADER};
+use hourmark_admin_api::{ErrorCause, LACKS_QUARANTINED_HEADER};
 use reqwest::{RequestBuilder, Response, StatusCode, header};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

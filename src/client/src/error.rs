@@ -1,6 +1,6 @@
 //! Why a request has no answer.
 
-use hourmark_api::ErrorCause;
+use hourmark_admin_api::ErrorCause;
 use std::time::Duration;
 
 /// Why a request has no answer.

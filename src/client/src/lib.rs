@@ -16,14 +16,14 @@ mod tls;
 
 pub use download::Download;
 pub use error::{Error, ErrorResponse, RejectedParameter, Rejection};
-pub use hourmark_api::ErrorCause;
+pub use hourmark_admin_api::ErrorCause;
 pub use servers::without_secret;
 pub use tls::{Credentials, Encrypter};
 
 use attempt::{Cause, Reply, attempt, attempt_download};
 use bytes::Bytes;
 use error::in_seconds;
-use hourmark_api::{LACKS_QUARANTINED, SecurityResponse};
+use hourmark_admin_api::{LACKS_QUARANTINED, SecurityResponse};
 use hourmark_model::domain::Event;
 use hourmark_model::format::{Batch, BatchBuilder, Token};
 use reqwest::{RequestBuilder, StatusCode, header};

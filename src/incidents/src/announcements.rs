@@ -8,7 +8,7 @@
 use crate::state::{Receiver, State, Tracked};
 use crate::views::in_seconds;
 use cluster::planted;
-use hourmark_api::{ReceiverKind, Severity};
+use hourmark_admin_api::{ReceiverKind, Severity};
 use hourmark_detect::{Ending, Finding, Incident, IncidentId, Notice, Problem, Reason, Sign};
 use hourmark_model::domain::{AppId, EventTime};
 use hourmark_notify::{Event, Notification, Page};

@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::settings::objective_key;
 use crate::state::{Apps, Receiver, Recipient, State};
-use hourmark_api::{Difference, ReceiverKind};
+use hourmark_admin_api::{Difference, ReceiverKind};
 use hourmark_detect::Objective;
 use hourmark_model::domain::{EventTime, format_duration};
 use hourmark_notify::Destination;

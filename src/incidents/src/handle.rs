@@ -10,7 +10,7 @@ use cluster::environment::{Backoff, Environment, lock};
 use cluster::{AppendError, Cluster};
 use futures::future::join_all;
 use futures::{StreamExt as _, stream};
-use hourmark_api::{Link, ReceiverStatus, ReceiverTest};
+use hourmark_admin_api::{Link, ReceiverStatus, ReceiverTest};
 use hourmark_detect::{Acknowledgement, IncidentId, KeyScope, Known, LatestRound, Objective, ObjectiveTarget};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};

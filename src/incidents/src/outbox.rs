@@ -1,7 +1,7 @@
 //! Each receiver's queue of notifications, and the outcomes of its deliveries. No I/O.
 
 use crate::state::{Failure, Receiver, State};
-use hourmark_api::ReceiverKind;
+use hourmark_admin_api::ReceiverKind;
 use hourmark_detect::{Finding, FindingKind, Incident, IncidentId, Notice};
 use hourmark_model::compat::Feature;
 use hourmark_model::domain::EventTime;

@@ -2,7 +2,7 @@
 
 use crate::state::{Apps, Policy, Receiver, Recipient, State};
 use crate::views::in_seconds;
-use hourmark_api::{ReceiverKind, Severity};
+use hourmark_admin_api::{ReceiverKind, Severity};
 use hourmark_detect::{
     Acknowledgement, Error, Evaluator, Incident, IncidentId, Known, LatestRound, RollupSource, Vetoes,
 };

@@ -6,7 +6,7 @@ use crate::error::Error;
 use crate::row::PlainRow;
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
-use hourmark_api::{ReceiverKind, Severity};
+use hourmark_admin_api::{ReceiverKind, Severity};
 use hourmark_detect::{Finding, Incident, Objective, Problem, Watch};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{EventTime, Hour, Route};

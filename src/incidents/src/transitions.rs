@@ -5,7 +5,7 @@
 use crate::announcements::Growth;
 use crate::state::{State, Tracked};
 use cluster::planted;
-use hourmark_api::ReceiverKind;
+use hourmark_admin_api::ReceiverKind;
 use hourmark_detect::{Change, Closure, Ending, Finding, Incident, IncidentId};
 use hourmark_model::compat::Feature;
 use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};

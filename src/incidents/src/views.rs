@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::state::{Apps, MuteTarget, Receiver, Recipient, State};
-use hourmark_api::{FailingReceiver, Link, LinkList, Mute, NotificationHealth, ReceiverList, ReceiverStatus};
+use hourmark_admin_api::{FailingReceiver, Link, LinkList, Mute, NotificationHealth, ReceiverList, ReceiverStatus};
 use hourmark_detect::{Incident, IncidentId, Known, Objective};
 use hourmark_model::domain::{EventTime, format_duration};
 use hourmark_notify::Destination;

@@ -2,7 +2,7 @@
 
 use crate::state::State;
 use crate::views::in_seconds;
-use hourmark_api::DetectionWarning;
+use hourmark_admin_api::DetectionWarning;
 use hourmark_detect::{Forgotten, Notice, Watch};
 use hourmark_model::domain::{EventTime, Minute};
 

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{DiskUsage, Environment};
 use cluster::{Cluster, NodeId, Offset, PartitionId};
-use hourmark_api::{Digest, FileCheck, QuarantinedEntry, SecurityResponse, SettingsResponse};
+use hourmark_admin_api::{Digest, FileCheck, QuarantinedEntry, SecurityResponse, SettingsResponse};
 use hourmark_metrics::{Gauges, HealthGauges, MemberGauges, MinuteGauges, PartitionGauges, ReplicationGauges};
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;

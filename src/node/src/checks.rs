@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
 use cluster::{Cluster, NodeId, PartitionId, Target};
-use hourmark_api::{FileCheck, ReplicaCheck};
+use hourmark_admin_api::{FileCheck, ReplicaCheck};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec::{self, Reader};

@@ -1,7 +1,7 @@
 //! What of a node is open to the network.
 
 use cluster::Cluster;
-use hourmark_api::SecurityResponse;
+use hourmark_admin_api::SecurityResponse;
 use hourmark_config::Config;
 use hourmark_metrics::AccessMetrics;
 use hourmark_server::access::KeyGate;

@@ -6,7 +6,7 @@ use super::host::ProductHost;
 use cluster::Cluster;
 use cluster::environment::{Environment, Listener, lock};
 use cluster::tls::Tls;
-use hourmark_api::ProducerRecords;
+use hourmark_admin_api::ProducerRecords;
 use hourmark_config::Config;
 use hourmark_ingest::{EventLog, Intake};
 use hourmark_kafka::bad_records::BadRecords;

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use cluster::Cluster;
 use futures::future::join3;
 use futures::{StreamExt as _, stream};
-use hourmark_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
+use hourmark_admin_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_config::OtlpConfig;
 use hourmark_kafka::values::SpanRules;

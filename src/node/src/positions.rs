@@ -7,7 +7,7 @@ use super::peers;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Cluster, GroupId};
-use hourmark_api::{ReplicaPosition, ReplicaPositions};
+use hourmark_admin_api::{ReplicaPosition, ReplicaPositions};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::{NodeRequest, codec};
 use hourmark_server::admin::PositionSource;

@@ -3,7 +3,7 @@
 use super::setting_changes;
 use async_trait::async_trait;
 use cluster::Cluster;
-use hourmark_api::{TemplatesChange, TemplatesResponse};
+use hourmark_admin_api::{TemplatesChange, TemplatesResponse};
 use hourmark_model::compat::Feature;
 use hourmark_model::domain::RouteTemplates;
 use hourmark_server::admin::{TemplateStore, template_endpoints};

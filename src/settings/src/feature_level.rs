@@ -5,7 +5,7 @@
 
 use cluster::Cluster;
 use cluster::label::NodeLabel;
-use hourmark_api::CommandError;
+use hourmark_admin_api::CommandError;
 use hourmark_model::compat::Feature;
 use hourmark_model::format::FEATURE_LEVEL;
 use std::time::Duration;

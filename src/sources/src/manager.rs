@@ -7,7 +7,7 @@ use super::{messages, registry};
 use async_trait::async_trait;
 use cluster::Secret;
 use futures::future::join_all;
-use hourmark_api::{
+use hourmark_admin_api::{
     SaslRequest, SourceChange, SourcePartition, SourcePreview, SourceRecords, SourceRequest, SourceResponse,
     SourceStart, SourceState, SourceStatus,
 };

@@ -1,7 +1,7 @@
 //! `hourmark audit`: shows who has changed the cluster or erased.
 
 use crate::cluster_view::NodeNames;
-use hourmark_api::AuditResponse;
+use hourmark_admin_api::AuditResponse;
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::Outcome;
 use hourmark_console::output;

@@ -2,7 +2,7 @@
 
 use crate::cluster_view::{self, ClusterView, NodeNames, NodeView};
 use futures::future::join_all;
-use hourmark_api::{BadRecordResponse, BadRecordsResponse};
+use hourmark_admin_api::{BadRecordResponse, BadRecordsResponse};
 use hourmark_client::Client;
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::escape::escaped;

@@ -3,7 +3,7 @@
 use crate::finding_view;
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::{Range, Selection};
-use hourmark_api::IncidentList;
+use hourmark_admin_api::IncidentList;
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::escape::escaped_lines;

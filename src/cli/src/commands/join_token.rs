@@ -1,7 +1,7 @@
 //! `hourmark join-token`: makes a token that lets a new node in.
 
 use crate::confirm::new_key;
-use hourmark_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
+use hourmark_admin_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::Outcome;

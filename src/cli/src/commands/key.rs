@@ -5,7 +5,7 @@ use crate::confirm::{new_key, require_yes};
 use cluster::Secret;
 use cluster::environment::SystemEntropy;
 use futures::future::join_all;
-use hourmark_api::{KeyChange, KeyRequest, KeysResponse};
+use hourmark_admin_api::{KeyChange, KeyRequest, KeysResponse};
 use hourmark_auth::{KEY_PREFIX, Permission, check_name};
 use hourmark_client::{Client, Credentials, Error, Method};
 use hourmark_console::connection::{Connection, Timeout};

@@ -1,7 +1,7 @@
 //! `hourmark link`: manages the dashboard's links to other tools.
 
 use crate::confirm::new_key;
-use hourmark_api::{Link, LinkList};
+use hourmark_admin_api::{Link, LinkList};
 use hourmark_client::{Client, Method, encode};
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::Outcome;

@@ -3,7 +3,7 @@
 use crate::cluster_view;
 use crate::cluster_view::{ClusterView, NodeNames, NodeView};
 use crate::confirm;
-use hourmark_api::{NodeChange, NodeState};
+use hourmark_admin_api::{NodeChange, NodeState};
 use hourmark_client::{Client, Error, Method};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};

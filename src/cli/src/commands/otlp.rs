@@ -1,7 +1,7 @@
 //! `hourmark otlp`: manages the cluster's exclusions and sampling rates for spans, and its apps with histograms.
 
 use crate::confirm::{new_key, tell_pending_settings};
-use hourmark_api::{HistogramSwitch, OtlpChange, OtlpResponse, SpanPatterns};
+use hourmark_admin_api::{HistogramSwitch, OtlpChange, OtlpResponse, SpanPatterns};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::{Exit, Failure, Outcome};

@@ -2,7 +2,7 @@
 
 use crate::cluster_view::{self, ClusterView, PartitionView};
 use crate::confirm::{counted, prompt_for};
-use hourmark_api::{QuarantineResponse, ReleasedEntry};
+use hourmark_admin_api::{QuarantineResponse, ReleasedEntry};
 use hourmark_client::{Client, Error, Method};
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::{Exit, Failure, Outcome};

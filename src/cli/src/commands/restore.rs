@@ -3,7 +3,7 @@
 use super::verify::erased_events;
 use crate::backups::{self, Online, Storage, Summary};
 use crate::cluster_view;
-use hourmark_api::parse_retention;
+use hourmark_admin_api::parse_retention;
 use hourmark_backup::cluster::ClusterError;
 use hourmark_backup::manifest::Manifest;
 use hourmark_backup::{Context, Error, Inspection, Loaded, choose, inspect, read_manifest, restore};

@@ -4,7 +4,7 @@ use crate::alert_targets::warn_of_split;
 use crate::confirm::{Confirmation, amount, new_key, prompt_for, require_yes, tell_outcome, tell_pending_settings};
 use crate::{environments, replication, tiers};
 use clap::ArgGroup;
-use hourmark_api::{Settings, SettingsChange, parse_retention};
+use hourmark_admin_api::{Settings, SettingsChange, parse_retention};
 use hourmark_client::Method;
 use hourmark_console::connection::Connection;
 use hourmark_console::failure::{Exit, Failure, Outcome};

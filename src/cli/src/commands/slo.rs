@@ -5,7 +5,7 @@ use crate::confirm::new_key;
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::{Range, describe_apps};
 use crate::queries::notes;
-use hourmark_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
+use hourmark_admin_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::Outcome;

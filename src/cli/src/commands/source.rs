@@ -4,7 +4,7 @@ use crate::cluster_view::NodeNames;
 use crate::confirm::new_key;
 use crate::{record_view, source_view};
 use clap::ValueHint;
-use hourmark_api::{
+use hourmark_admin_api::{
     SaslRequest, SourceChange, SourcePreview, SourceRecords, SourceRequest, SourceStart, SourceStatus, SourcesResponse,
 };
 use hourmark_auth::check_name;

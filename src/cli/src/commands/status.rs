@@ -3,7 +3,7 @@
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use crate::{cluster_view, receiver_view, record_view, replication, retention_view, source_view, tiers, warning_view};
 use futures::future::{join_all, join3};
-use hourmark_api::{
+use hourmark_admin_api::{
     NodeState, NotificationHealth, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses, ZoneStatus,
 };
 use hourmark_client::Client;

@@ -2,7 +2,7 @@
 
 use crate::alert_targets::warn_of_renamed;
 use crate::confirm::{new_key, tell_pending_settings};
-use hourmark_api::{TemplatesChange, TemplatesResponse};
+use hourmark_admin_api::{TemplatesChange, TemplatesResponse};
 use hourmark_client::{Client, Method};
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::{Exit, Failure, Outcome};

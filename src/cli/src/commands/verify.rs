@@ -7,7 +7,7 @@ use crate::backups::{self, Storage, Summary};
 use crate::cluster_view;
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use futures::future::join_all;
-use hourmark_api::{Digest, DigestResponse};
+use hourmark_admin_api::{Digest, DigestResponse};
 use hourmark_client::{Client, Error, ErrorCause};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};

@@ -3,7 +3,7 @@
 use crate::row::{PLAIN, Row, open};
 use crate::state::{Apps, Failure, Policy, Receiver, Recipient};
 use bytes::Bytes;
-use hourmark_api::{ReceiverKind, Severity};
+use hourmark_admin_api::{ReceiverKind, Severity};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::codec;
 use hourmark_notify::Destination;

@@ -3,7 +3,7 @@
 use super::pages::{caller, member};
 use super::{LATER, NOW, Stored, receiver};
 use crate::views::in_seconds;
-use hourmark_api::{ReceiverKind, Severity};
+use hourmark_admin_api::{ReceiverKind, Severity};
 use hourmark_detect::{Acknowledgement, Change, Harm, Incident, KeyScope, Objective, ObjectiveTarget, Reason};
 use hourmark_model::compat::Feature;
 use hourmark_model::domain::{Minute, Route};

@@ -3,7 +3,7 @@
 use super::{NOW, Stored, opened, receiver};
 use crate::Apps;
 use crate::mail::{LAG_MAX, Progress};
-use hourmark_api::ReceiverKind;
+use hourmark_admin_api::ReceiverKind;
 use hourmark_model::compat::Feature;
 use hourmark_model::format::{codec, golden};
 use hourmark_notify::{Destination, Mail};

@@ -14,7 +14,7 @@ use crate::state::Receiver;
 use crate::table::Records;
 use crate::transitions::{CLOSED_MAX, CLOSED_RETENTION_MS};
 use crate::{Apps, Error, Recipient, State, for_backup, for_restore};
-use hourmark_api::ReceiverKind;
+use hourmark_admin_api::ReceiverKind;
 use hourmark_detect::{
     Change, Closure, Criterion, Deploy, Ending, Finding, FindingKind, Forgotten, Group, Incident, Lapse, Notice,
     Numbers, Objective, ObjectiveTarget, Outages, Problem, Reading, Symptom, Watch,

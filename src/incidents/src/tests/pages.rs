@@ -3,7 +3,7 @@
 use super::{LATER, NOW, Stored, all_of, closed, incident, receiver};
 use crate::Apps;
 use crate::outbox::PagerStep;
-use hourmark_api::ReceiverKind;
+use hourmark_admin_api::ReceiverKind;
 use hourmark_detect::{
     Acknowledgement, Change, Incident, IncidentId, Load, Operation, Origin, Place, Problem, Reading, Repetition, Sign,
     Watch, page_summary,

@@ -3,7 +3,7 @@
 use super::pages::{member, open_all};
 use super::{NOW, Stored, incident, receiver};
 use crate::{Apps, Policy};
-use hourmark_api::{ReceiverKind, Severity};
+use hourmark_admin_api::{ReceiverKind, Severity};
 use hourmark_detect::{Acknowledgement, Change, Incident, Problem, Watch};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::{codec, golden};

@@ -2,7 +2,7 @@
 
 use super::{Otlp, STEP_TIMEOUT};
 use crate::setting_changes;
-use hourmark_api::{HistogramSender, HistogramSwitch};
+use hourmark_admin_api::{HistogramSender, HistogramSwitch};
 use hourmark_model::compat::Feature;
 use hourmark_model::domain::{EventTime, HistogramPeriod, Minute};
 use hourmark_query::Conditions as _;

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, WallClock, lock};
 use cluster::{Cluster, NodeId};
-use hourmark_api::{METADATA_UNAVAILABLE, NodeWarning};
+use hourmark_admin_api::{METADATA_UNAVAILABLE, NodeWarning};
 use hourmark_auth::KnownApps;
 use hourmark_auth::key::{self, Keys};
 use hourmark_detect::{Limit, Notice};

@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use cluster::environment::lock;
 use cluster::{AUDIT_RECORDS_MAX, AppendError, AuditRecord, LOST_MAJORITY_ADVICE, SecretHash};
-use hourmark_api::{AuditEntry, AuditResponse};
+use hourmark_admin_api::{AuditEntry, AuditResponse};
 use hourmark_auth::account::Account;
 use serde::Deserialize;
 use std::convert::Infallible;

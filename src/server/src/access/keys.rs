@@ -9,7 +9,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use cluster::{Secret, SecretHash};
-use hourmark_api::{KeyChange, KeyRequest, KeyResponse, KeysResponse};
+use hourmark_admin_api::{KeyChange, KeyRequest, KeyResponse, KeysResponse};
 use hourmark_auth::key;
 use hourmark_auth::key::{KEY_PREFIX, KEYS_MAX, Key, Keys, Permission, check_name};
 use hourmark_auth::quota::Quota;

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use cluster::{Cluster, SecretHash};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use hourmark_api::ErrorCause;
+use hourmark_admin_api::ErrorCause;
 use hourmark_auth::Permission;
 use hourmark_auth::account::InProgress;
 use std::future::ready;

@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use cluster::{AppendError, JoinToken, Secret};
-use hourmark_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
+use hourmark_admin_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use tokio::time::Instant;
 
 /// What a join token begins with.

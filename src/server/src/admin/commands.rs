@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use cluster::NodeId;
-use hourmark_api::CommandError;
+use hourmark_admin_api::CommandError;
 use hourmark_model::domain::{Erased, ErasedDetails, ErasedSeries, ProducerId, Selection};
 use hourmark_model::format::{Command, Token};
 use std::collections::BTreeSet;

@@ -16,7 +16,7 @@ mod sources;
 mod warnings;
 
 pub use commands::{CommandSender, Outcome};
-pub use hourmark_api::CommandError;
+pub use hourmark_admin_api::CommandError;
 pub use replicas::{PositionSource, replica_endpoints};
 pub use routes::corrections::correction_endpoints;
 pub use routes::endpoints;

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
-use hourmark_api::ReplicaPositions;
+use hourmark_admin_api::ReplicaPositions;
 use std::sync::Arc;
 use utoipa::OpenApi;
 

@@ -1,7 +1,7 @@
 //! What the routes of `/v1/settings` need from the rest of the node.
 
 use async_trait::async_trait;
-use hourmark_api::CommandError;
+use hourmark_admin_api::CommandError;
 use hourmark_model::compat::Feature;
 use hourmark_model::domain::{
     Environments, EventRetention, EventSettings, Expiry, LabelSettings, MinuteRetention, Retention, Window,

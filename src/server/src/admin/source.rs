@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{NodeId, PartitionId};
-use hourmark_api::{CommandError, Digest, FileCheck, QuarantinedEntry, SecurityResponse, SettingsResponse};
+use hourmark_admin_api::{CommandError, Digest, FileCheck, QuarantinedEntry, SecurityResponse, SettingsResponse};
 use hourmark_metrics::{Gauges, HealthGauges, MinuteGauges};
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! What the routes for sources need from the rest of the node.
 
 use async_trait::async_trait;
-use hourmark_api::{SourceChange, SourcePreview, SourceRecords, SourceRequest, SourceResponse};
+use hourmark_admin_api::{SourceChange, SourcePreview, SourceRecords, SourceRequest, SourceResponse};
 
 /// Manages the sources, which read Kafka topics. `src/sources` implements it.
 #[async_trait]

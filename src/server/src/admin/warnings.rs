@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::Uri;
 use axum::routing::get;
 use axum::{Json, Router};
-use hourmark_api::{NodeWarning, NodeWarnings};
+use hourmark_admin_api::{NodeWarning, NodeWarnings};
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::OpenApi;

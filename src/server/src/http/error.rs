@@ -5,7 +5,7 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use hourmark_api::ErrorCause;
+use hourmark_admin_api::ErrorCause;
 use hourmark_model::format::RESTORING_MESSAGE;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;

@@ -2,7 +2,7 @@
 
 use super::error::Problem;
 use axum::http::Uri;
-use hourmark_api::ErrorCause;
+use hourmark_admin_api::ErrorCause;
 use percent_encoding::percent_decode_str;
 use serde::de::value::MapDeserializer;
 use serde::de::{self, DeserializeOwned, Deserializer, IntoDeserializer, Visitor};

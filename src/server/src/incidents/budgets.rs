@@ -1,7 +1,7 @@
 //! Computes error budgets: one for each objective and each app that it applies to, with one scan for each objective.
 
 use futures::TryStreamExt as _;
-use hourmark_api::{AppBudget, ErrorBudget};
+use hourmark_admin_api::{AppBudget, ErrorBudget};
 use hourmark_auth::Scope;
 use hourmark_detect::{Objective, count_good};
 use hourmark_model::domain::{AppId, MINUTES, Minute, Rollup, SketchConfig};

@@ -6,7 +6,7 @@ use crate::query::limited::Limited;
 use crate::query::respond::to_problem;
 use axum::Json;
 use axum::extract::State;
-use hourmark_api::UncoveredApps;
+use hourmark_admin_api::UncoveredApps;
 use hourmark_auth::Scope;
 use hourmark_incidents::Incidents;
 use hourmark_query::request::{APPS_MAX, Consistency};

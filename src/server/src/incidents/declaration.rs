@@ -8,7 +8,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
-use hourmark_api::{AlertingRequest, AlertingResponse};
+use hourmark_admin_api::{AlertingRequest, AlertingResponse};
 use hourmark_incidents::{Declaration, Incidents};
 use std::collections::BTreeMap;
 

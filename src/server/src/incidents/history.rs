@@ -7,7 +7,7 @@ use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
-use hourmark_api::IncidentList;
+use hourmark_admin_api::IncidentList;
 use hourmark_detect::{Ending, Incident, IncidentId, IncidentView, KeyScope};
 use hourmark_incidents::{Error, Incidents};
 use hourmark_model::domain::{EventTime, Resolution};

@@ -4,7 +4,7 @@ use crate::access::{Caller, hashed_name};
 use crate::http::Problem;
 use axum::http::StatusCode;
 use axum::http::uri::Authority;
-use hourmark_api::ObjectiveDefinition;
+use hourmark_admin_api::ObjectiveDefinition;
 use hourmark_auth::Pattern;
 use hourmark_incidents::Apps;
 use hourmark_model::domain::AppId;

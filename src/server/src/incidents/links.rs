@@ -7,7 +7,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use hourmark_api::{Link, LinkList};
+use hourmark_admin_api::{Link, LinkList};
 use hourmark_incidents::Incidents;
 use serde::Deserialize;
 

@@ -7,7 +7,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use hourmark_api::{MuteList, NewMute};
+use hourmark_admin_api::{MuteList, NewMute};
 use hourmark_incidents::{Apps, Incidents, MuteTarget};
 use hourmark_model::domain::{EventTime, Route, parse_duration};
 use serde::Deserialize;

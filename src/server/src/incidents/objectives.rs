@@ -12,7 +12,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse as _, Response};
-use hourmark_api::{AppBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
+use hourmark_admin_api::{AppBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
 use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_incidents::{Apps, Incidents};
 use hourmark_model::domain::{AppId, Hour, Label, LabelName, Minute, NS_PER_MS, ResponseTime, Route};

@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
-use hourmark_api::{CreatedReceiver, NewReceiver, NotificationHealth, ReceiverKind, ReceiverList, ReceiverTest};
+use hourmark_admin_api::{CreatedReceiver, NewReceiver, NotificationHealth, ReceiverKind, ReceiverList, ReceiverTest};
 use hourmark_auth::check_name;
 use hourmark_incidents::{Incidents, Policy, Recipient};
 use hourmark_model::domain::parse_duration;

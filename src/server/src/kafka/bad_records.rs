@@ -4,7 +4,7 @@ use crate::http::Endpoints;
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
-use hourmark_api::{BadRecordResponse, BadRecordsResponse};
+use hourmark_admin_api::{BadRecordResponse, BadRecordsResponse};
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_model::domain::EventTime;
 use utoipa::OpenApi;

@@ -4,7 +4,7 @@ use crate::http::Endpoints;
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
-use hourmark_api::ProducerRecords;
+use hourmark_admin_api::ProducerRecords;
 use std::sync::Arc;
 use utoipa::OpenApi;
 

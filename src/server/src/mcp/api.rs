@@ -5,7 +5,7 @@ use crate::http::Routes;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Extensions, Request};
-use hourmark_api::LACKS_QUARANTINED_HEADER;
+use hourmark_admin_api::LACKS_QUARANTINED_HEADER;
 use hourmark_auth::Account;
 use hourmark_model::domain::EventTime;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};

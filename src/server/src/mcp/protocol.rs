@@ -7,7 +7,7 @@ use super::tools;
 use axum::Json;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use hourmark_api::LACKS_QUARANTINED;
+use hourmark_admin_api::LACKS_QUARANTINED;
 use serde_json::{Value, json};
 
 /// Each request of this revision names its version, in its headers and in its body.

@@ -5,7 +5,7 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use hourmark_api::{LACKS_QUARANTINED, LACKS_QUARANTINED_HEADER};
+use hourmark_admin_api::{LACKS_QUARANTINED, LACKS_QUARANTINED_HEADER};
 use hourmark_model::domain::{AppId, OutcomeKind, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::{HourKey, SerializedResponse};

@@ -6,7 +6,7 @@
 use super::{Manager, check_not_diverged, connect_like, has_same_events, has_same_topic, look_up, position_of};
 use crate::messages::{self, LeaderOffsets};
 use futures::future::join_all;
-use hourmark_api::{SourcePreview, SourceRecords, SourceRequest, SourceStart};
+use hourmark_admin_api::{SourcePreview, SourceRecords, SourceRequest, SourceStart};
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Preview, Reader};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::{SourceDefinition, SourceId, SourceMode, source_fields};

@@ -1,6 +1,6 @@
 //! Writes a cluster's state as a file for `hourmark apply`. No response has a secret, so the file names a variable for each.
 
-use hourmark_api::{LinkList, ObjectiveList, ReceiverKind, ReceiverList, ReceiverStatus, TemplatesResponse};
+use hourmark_admin_api::{LinkList, ObjectiveList, ReceiverKind, ReceiverList, ReceiverStatus, TemplatesResponse};
 use hourmark_client::Client;
 use hourmark_console::connection::DEFAULT_TIMEOUT;
 use hourmark_console::escape::needs_escape;

@@ -1,6 +1,6 @@
 //! Reads the file of `hourmark apply`. Errors name a line, but never quote it, because someone may have put a secret there.
 
-use hourmark_api::{AlertingRequest, Link, NewReceiver, ObjectiveDefinition, ReceiverKind, Severity};
+use hourmark_admin_api::{AlertingRequest, Link, NewReceiver, ObjectiveDefinition, ReceiverKind, Severity};
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_model::domain::RouteTemplates;
 use serde::Deserialize;

@@ -7,7 +7,7 @@ use super::template;
 use crate::alert_targets::{Target, warn_of_unmatched};
 use crate::confirm::{counted, new_key, require_yes};
 use file::File;
-use hourmark_api::{AlertingRequest, AlertingResponse, Difference, TemplatesChange, TemplatesResponse};
+use hourmark_admin_api::{AlertingRequest, AlertingResponse, Difference, TemplatesChange, TemplatesResponse};
 use hourmark_client::{Client, ErrorResponse, Method, RejectedParameter};
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::{Failure, Outcome};

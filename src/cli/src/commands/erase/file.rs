@@ -1,6 +1,6 @@
 //! Finds the hours that a file has events in.
 
-use hourmark_api::{AppRange, EraseRequest, RANGES_MAX};
+use hourmark_admin_api::{AppRange, EraseRequest, RANGES_MAX};
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_model::domain::{Hour, app_in_environment};
 use hourmark_model::format::Batch;

@@ -6,7 +6,7 @@ use crate::confirm::{Confirmation, amount, counted, new_key, tell_outcome, tell_
 use crate::environments::{is_split, on_or_off};
 use clap::{Arg, ArgGroup};
 use file::FileHours;
-use hourmark_api::{AppRange, EraseRequest, EraseResponse};
+use hourmark_admin_api::{AppRange, EraseRequest, EraseResponse};
 use hourmark_client::{Client, Error, Method, encode, join_tokens};
 use hourmark_console::connection::Connection;
 use hourmark_console::failure::{Exit, Failure, Outcome};

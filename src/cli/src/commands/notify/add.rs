@@ -4,7 +4,7 @@ use crate::alert_targets::{Target, warn_of_unmatched};
 use crate::confirm::new_key;
 use cluster::Secret;
 use cluster::environment::{Entropy as _, SystemEntropy};
-use hourmark_api::{CreatedReceiver, NewReceiver, ReceiverKind, Severity};
+use hourmark_admin_api::{CreatedReceiver, NewReceiver, ReceiverKind, Severity};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT, secret};
 use hourmark_console::failure::{Exit, Failure, Outcome};

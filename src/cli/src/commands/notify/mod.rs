@@ -6,7 +6,7 @@ mod mute;
 use crate::alert_targets::{self, warn_of_uncovered, warn_of_unmatched};
 use crate::confirm::counted;
 use crate::receiver_view;
-use hourmark_api::{ReceiverList, ReceiverStatus, ReceiverTest};
+use hourmark_admin_api::{ReceiverList, ReceiverStatus, ReceiverTest};
 use hourmark_auth::check_name;
 use hourmark_client::{Client, Method};
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};

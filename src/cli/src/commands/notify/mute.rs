@@ -5,7 +5,7 @@ use crate::confirm::new_key;
 use crate::queries::client::with_query;
 use crate::queries::flags::describe_apps;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
-use hourmark_api::{Mute, MuteList, NewMute};
+use hourmark_admin_api::{Mute, MuteList, NewMute};
 use hourmark_client::{Client, Method};
 use hourmark_console::connection::DEFAULT_TIMEOUT;
 use hourmark_console::failure::Outcome;

@@ -2,7 +2,7 @@
 
 use crate::cluster_view::{ClusterView, NodeView};
 use futures::future::join_all;
-use hourmark_api::{DigestResponse, FileCheck, ReplicaCheck};
+use hourmark_admin_api::{DigestResponse, FileCheck, ReplicaCheck};
 use hourmark_client::{Client, Error};
 use hourmark_console::failure::Failure;
 use hourmark_console::process::tell;

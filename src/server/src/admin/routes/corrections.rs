@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use hourmark_api::{SourceChange, SourcePreview, SourceRecords, SourceRequest};
+use hourmark_admin_api::{SourceChange, SourcePreview, SourceRecords, SourceRequest};
 use std::sync::Arc;
 use utoipa::OpenApi;
 

@@ -12,7 +12,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
-use hourmark_api::{EraseRequest, EraseResponse, RANGES_MAX};
+use hourmark_admin_api::{EraseRequest, EraseResponse, RANGES_MAX};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, ErasedSeries, EventTime, Hour, ProducerId, Route, Selection};
 use hourmark_query::request::time_range::TimeRange;
 use serde::Deserialize;

@@ -26,7 +26,7 @@ use axum::routing::{delete, get, post, put};
 use axum::{Json, Router};
 use cluster::{NodeId, PartitionStatus};
 use futures::future::join_all;
-use hourmark_api::{ClusterResponse, DigestResponse, NodeResponse, PartitionResponse};
+use hourmark_admin_api::{ClusterResponse, DigestResponse, NodeResponse, PartitionResponse};
 use hourmark_metrics::Metrics;
 use serde::{Deserialize, Serialize};
 use state::{Admin, RETRY_AFTER, number, unreadable};
@@ -187,7 +187,7 @@ mod tests {
     use bytes::Bytes;
     use cluster::PartitionId;
     use cluster::{ClusterId, NodeStatus, Offset, Status, Term};
-    use hourmark_api::{Digest, FileCheck, QuarantinedEntry, SettingsResponse};
+    use hourmark_admin_api::{Digest, FileCheck, QuarantinedEntry, SettingsResponse};
     use hourmark_metrics::{Gauges, HealthGauges, MinuteGauges};
     use serde_json::json;
     use std::collections::BTreeMap;
@@ -242,8 +242,8 @@ mod tests {
             Some(8192)
         }
 
-        fn security(&self) -> hourmark_api::SecurityResponse {
-            hourmark_api::SecurityResponse::default()
+        fn security(&self) -> hourmark_admin_api::SecurityResponse {
+            hourmark_admin_api::SecurityResponse::default()
         }
 
         fn ready(&self) -> Result<(), String> {

@@ -10,7 +10,7 @@ use axum::extract::{Path, State};
 use axum::http::{StatusCode, Uri};
 use cluster::label::NodeLabel;
 use cluster::{NodeId, Status};
-use hourmark_api::{NodeChange, NodeState};
+use hourmark_admin_api::{NodeChange, NodeState};
 use serde::Deserialize;
 
 /// Parameters of a removal.

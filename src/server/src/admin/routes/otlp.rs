@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::routing::get;
 use axum::{Json, Router};
-use hourmark_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
+use hourmark_admin_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
 use hourmark_auth::RequestQuota;
 use serde_json::Value;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use axum::extract::{Path, State};
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use cluster::PartitionId;
-use hourmark_api::{QuarantineResponse, ReleasedEntry};
+use hourmark_admin_api::{QuarantineResponse, ReleasedEntry};
 use serde::Deserialize;
 use std::fmt::Display;
 use utoipa::IntoParams;

@@ -8,7 +8,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use cluster::{FactorChange, REPLICATION_FACTOR_MAX};
-use hourmark_api::{Replication, ZoneStatus};
+use hourmark_admin_api::{Replication, ZoneStatus};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use serde::Deserialize;
 

@@ -9,7 +9,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use hourmark_api::{FOREVER, OFF, Settings, SettingsChange, parse_retention};
+use hourmark_admin_api::{FOREVER, OFF, Settings, SettingsChange, parse_retention};
 use hourmark_model::domain::{
     AppId, Environments, EventRetention, EventSettings, LabelValue, MinuteRetention, Retention, Selection,
     format_bytes, format_duration, parse_bytes, parse_duration,

@@ -10,7 +10,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
-use hourmark_api::{SourceChange, SourceRequest, SourceStatuses, SourcesResponse};
+use hourmark_admin_api::{SourceChange, SourceRequest, SourceStatuses, SourcesResponse};
 use hourmark_auth::check_name;
 use serde::Deserialize;
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::routing::get;
 use axum::{Json, Router};
-use hourmark_api::{TemplatesChange, TemplatesResponse};
+use hourmark_admin_api::{TemplatesChange, TemplatesResponse};
 use hourmark_model::domain::RouteTemplates;
 use std::sync::Arc;
 use utoipa::OpenApi;

@@ -2,7 +2,7 @@
 
 use super::ApiRequest;
 use futures::TryStreamExt as _;
-use hourmark_api::LACKS_QUARANTINED;
+use hourmark_admin_api::LACKS_QUARANTINED;
 use hourmark_model::domain::{Hour, Resolution};
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::promql::{Budget, Columns, Minutes, Plan, Reading, Shape, Steps, check_regexes, render};

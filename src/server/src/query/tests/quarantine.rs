@@ -4,7 +4,7 @@ use super::Router as _;
 use crate::http::testing::{ask, send};
 use axum::body::Body;
 use axum::http::Request;
-use hourmark_api::LACKS_QUARANTINED_HEADER;
+use hourmark_admin_api::LACKS_QUARANTINED_HEADER;
 use hourmark_auth::key::Key;
 use hourmark_auth::quota::Quota;
 use hourmark_auth::{Account, Scope};
