@@ -46,6 +46,9 @@ def an_objective_is_stored_as_typed_or_not_at_all(page, url):
         expect(percent).to_be_focused()
         expect(percent).to_have_value(text)
     assert stored(url) == {}
+    # The numbers of each value arrive only while the next one is being typed.
+    held = []
+    page.route("**/v1/top?*", lambda route: held.append(route))
     percent.fill("99.12345")
     limit.fill("1234.5")
     press(page, "Save objective")
@@ -53,6 +56,10 @@ def an_objective_is_stored_as_typed_or_not_at_all(page, url):
     expect(outcome(page)).to_be_in_viewport(ratio=1)
     assert stored(url) == {(None, None): (99.12345, 1234.5)}
     limit.fill("")
+    page.route("**/v1/top?*", lambda route: route.continue_())
+    for route in held:
+        route.continue_()
+    expect(page.locator(".stale")).to_have_count(0)
     press(page, "Save objective")
     expect(outcome(page)).to_have_text("Saved. Whole app: 99.12345% of requests succeed.")
     assert stored(url) == {(None, None): (99.12345, None)}

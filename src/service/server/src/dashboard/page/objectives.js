@@ -7,7 +7,7 @@ import { MINUTE } from "./components/format.js";
 import { errorBudget, goalText, scopeText, storedBudget } from "./components/outcomes.js";
 import { card, dropdown } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
-import { OBJECTIVE_LIMITS, filterOf, go, link, subjectLink } from "./state.js";
+import { OBJECTIVE_LIMITS, currentState, filterOf, go, link, subjectLink } from "./state.js";
 
 /** @param {State} state @returns {Source<ObjectiveList | undefined>} */
 export function objectivesSource({ app }) {
@@ -20,9 +20,23 @@ export function objectivesSource({ app }) {
   };
 }
 
+/** @param {State} state */
+function triedValues({ slo, below }) {
+  return { slo: slo || "99", below: below || "1000" };
+}
+
 /** Returns the parameters that try the form's objective. Only the longest limit can stand for none. @param {State} state */
-export function objectiveOf({ slo, below }) {
-  return { slo: `${slo || 99}%`, below: below === "none" ? OBJECTIVE_LIMITS.below.max : below || 1000 };
+export function objectiveOf(state) {
+  const { slo, below } = triedValues(state);
+  return { slo: `${slo}%`, below: below === "none" ? OBJECTIVE_LIMITS.below.max : below };
+}
+
+/** The form lags behind the state until its numbers arrive. @param {string} name @param {HTMLInputElement} field */
+function tryValue(name, field) {
+  if (!field.reportValidity()) return;
+  // The late render must not count as a new value, which would replace what is typed next.
+  field.defaultValue = field.value && String(field.valueAsNumber);
+  go({ ...triedValues(currentState()), [name]: field.defaultValue || "none" });
 }
 
 /** The form's environment is the view's filter, so that its budget counts the same requests. @param {State} state */
@@ -87,7 +101,7 @@ function objectiveActions(stored) {
 
 /** @param {State} state @param {SummaryResponse | undefined} summary @param {ObjectiveStatus[]} stored @param {string[]} environments */
 function sloCard(state, summary, stored, environments) {
-  const values = { slo: state.slo || "99", below: state.below || "1000" };
+  const values = triedValues(state);
   const field = (/** @type {"slo" | "below"} */ name, /** @type {string} */ label, /** @type {Attributes} */ more) =>
     h("input.control", {
       type: "number",
@@ -96,7 +110,7 @@ function sloCard(state, summary, stored, environments) {
       value: values[name].replace("none", ""),
       ...OBJECTIVE_LIMITS[name],
       ...more,
-      onchange: ({ target }) => target.reportValidity() && go({ ...values, [name]: target.value ? String(target.valueAsNumber) : "none" }),
+      onchange: ({ target }) => tryValue(name, target),
     });
   const isChosen = state.slo || state.below;
   const target = targetOf(state);
