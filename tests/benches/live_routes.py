@@ -72,7 +72,7 @@ def body_maker(series: int, events: int) -> Callable[[], bytes]:
 
 
 def dashboard_paths() -> dict[str, str]:
-    """Returns what `src/server/src/dashboard/page/sources.js` requests for the last hour in a cluster with many apps."""
+    """Returns what `src/service/server/src/dashboard/page/sources.js` requests for the last hour in a cluster with many apps."""
     hour = int(time.time()) // HOUR_SECONDS * HOUR_SECONDS
     last_hour = "q=0.95,0.99&last=60m&tz=UTC"
     app = "app_id=svc-00000"

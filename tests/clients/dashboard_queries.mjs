@@ -31,7 +31,7 @@ class FakeElement {
 }
 
 function readSource(path) {
-  return readFileSync(new URL(`../../src/server/src/dashboard/${path}`, import.meta.url), "utf8");
+  return readFileSync(new URL(`../../src/service/server/src/dashboard/${path}`, import.meta.url), "utf8");
 }
 
 /** Joins the scripts in the server's order, without those that need a browser. */

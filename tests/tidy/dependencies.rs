@@ -2,6 +2,12 @@
 
 use super::{code, sources};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// The folders of `src`. A crate may use only its own folder and those before it.
+const FOLDERS: [&str; 6] = ["base", "input", "pipeline", "alerting", "service", "commands"];
+
+const OUTSIDE_SRC: [&str; 3] = ["hourmark-cluster", "hourmark-cluster-base", "hourmark-simulation"];
 
 /// The crates that only process data.
 const DATA_CRATES: &[&str] = &[
@@ -24,8 +30,8 @@ const STAGES: &[&str] = &["hourmark-ingest", "hourmark-aggregate", "hourmark-sto
 /// A library, and the only part of its crate that may name it.
 const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
     ("openraft::", "cluster/src/raft/"),
-    ("sled::Db", "src/store/src/rows/sled/"),
-    ("sketches_ddsketch::", "src/model/src/domain/sketch.rs"),
+    ("sled::Db", "src/pipeline/store/src/rows/sled/"),
+    ("sketches_ddsketch::", "src/base/model/src/domain/sketch.rs"),
 ];
 
 /// All direct and indirect dependencies of a package, including those of its tests.
@@ -48,15 +54,10 @@ fn dependencies(package: &str) -> BTreeSet<String> {
     found
 }
 
-/// The packages in each row of the architecture page's table of groups.
-fn groups() -> Vec<Vec<String>> {
-    let page = include_str!("../../docs/internals/architecture.md");
-    let table = page.lines().skip_while(|line| !line.starts_with("| Group |")).take_while(|line| line.starts_with('|'));
-    let packages = |row: &str| {
-        let names = row.split('|').nth(2).unwrap().split('`').skip(1).step_by(2);
-        names.map(|name| format!("hourmark-{}", name.replace('/', "-"))).collect()
-    };
-    table.skip(2).map(packages).collect()
+/// The packages in a folder of `src`.
+fn packages_in(folder: &str) -> Vec<String> {
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(folder).read_dir().unwrap();
+    crates.map(|entry| format!("hourmark-{}", entry.unwrap().file_name().display())).collect()
 }
 
 #[test]
@@ -86,13 +87,11 @@ fn the_stages_do_not_depend_on_each_other() {
 }
 
 #[test]
-fn each_crate_is_in_one_group_and_depends_on_no_later_group() {
-    let groups = groups();
-    assert_eq!(groups.len(), 6);
-    let mut listed = groups.concat();
-    listed.sort();
+fn each_crate_is_in_a_folder_and_depends_on_no_later_folder() {
+    let groups = FOLDERS.map(packages_in);
+    let listed: BTreeSet<String> = groups.concat().into_iter().chain(OUTSIDE_SRC.map(str::to_owned)).collect();
     let all = dependencies("hourmark").into_iter().filter(|name| name.starts_with("hourmark-"));
-    assert_eq!(listed, all.collect::<Vec<_>>(), "docs/internals/architecture.md must list each crate once");
+    assert_eq!(listed, all.collect(), "each crate must be in one of {FOLDERS:?}, and be named after its directory");
     for (index, group) in groups.iter().enumerate() {
         for package in group {
             let used = dependencies(package);

@@ -24,8 +24,14 @@ fn lines_with_text(path: &Path) -> Vec<String> {
 #[test]
 fn advice_to_start_over_keeps_the_old_data_directory() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let directories =
-        ["src", "base/src", "../src/node/src", "../src/recovery/src", "../src/settings/src", "../src/sources/src"];
+    let directories = [
+        "src",
+        "base/src",
+        "../src/service/node/src",
+        "../src/service/recovery/src",
+        "../src/service/settings/src",
+        "../src/service/sources/src",
+    ];
     let lines = directories.map(|directory| lines_with_text(&root.join(directory))).concat();
     assert!(lines.iter().any(|line| line.contains(KEEP)), "the messages were not found");
     for line in &lines {

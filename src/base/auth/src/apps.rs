@@ -33,7 +33,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// A recount is due when a node has let in this share of the limit since the last. With the default limit, most nodes never take one.
 const UNCHECKED_SHARE: usize = 16;
 
-/// The apps of the cluster, with all whose events are acked. `src/node` implements it. Errors say why there is no answer now.
+/// The apps of the cluster, with all whose events are acked. `src/service/node` implements it. Errors say why there is no answer now.
 #[async_trait]
 pub trait AppList: Send + Sync + 'static {
     /// The next apps in the order of their names; none at the end.

@@ -462,7 +462,7 @@ mod tests {
         }
         assert!(rows.is_empty(), "add these metrics to SECTIONS: {rows:?}");
 
-        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
+        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/metrics.md");
         let page = std::fs::read_to_string(&path).unwrap();
         let expected = format!("{}{table}", page.split_once(HEADER).unwrap().0);
         if std::env::var_os("UPDATE").is_some() {
@@ -477,7 +477,7 @@ mod tests {
         let text = with_every_series().text(Exposition::Prometheus);
         let is_of_a_name = |letter: char| letter == '_' || letter.is_ascii_alphanumeric();
         let mut found = 0;
-        let manual = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+        let manual = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs");
         let sections = ["start", "guides", "operations", "reference"];
         for page in sections.iter().flat_map(|section| std::fs::read_dir(manual.join(section)).unwrap()) {
             let path = page.unwrap().path();

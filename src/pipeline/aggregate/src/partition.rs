@@ -1,6 +1,6 @@
 //! What aggregation needs of a partition's log and replicated state.
 //!
-//! `src/node` implements it with `cluster_base::Replica` and the stored rollups, the tests with a log in memory.
+//! `src/service/node` implements it with `cluster_base::Replica` and the stored rollups, the tests with a log in memory.
 
 use async_trait::async_trait;
 use bytes::Bytes;

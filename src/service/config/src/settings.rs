@@ -1,7 +1,7 @@
 //! The settings: their fields and their defaults.
 //!
 //! To add a setting: add a field to [`Config`], its default to `Config::default`, and a row to a file in `table`; pass it on in
-//! `src/node/src/lib.rs`. If it has to fit together with others, check that in [`Config::validate`]. `UPDATE=1 cargo test` then
+//! `src/service/node/src/lib.rs`. If it has to fit together with others, check that in [`Config::validate`]. `UPDATE=1 cargo test` then
 //! prints it into `docs/reference/configuration.md` and the help texts.
 
 use crate::kafka::KafkaConfig;

@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn the_quiet_filter_names_modules_that_exist() {
-        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster/src");
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../cluster/src");
         let targets = FILTER_QUIET.split(',').filter_map(|directive| directive.strip_prefix("cluster::"));
         for target in targets.map(|directive| directive.trim_end_matches("=error").replace("::", "/")) {
             let files = [format!("{target}.rs"), format!("{target}/mod.rs")];

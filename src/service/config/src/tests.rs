@@ -236,7 +236,7 @@ fn a_secret_is_accepted_only_from_a_file_that_others_cannot_read() {
 
 #[test]
 fn configuration_page_equals_the_settings() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/configuration.md");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, documentation()).unwrap();
     }

@@ -17,7 +17,7 @@ const INDIRECT_CODES: [(&str, &str); 7] = [
 #[test]
 fn reference_lists_exactly_the_http_error_codes() {
     let mut used = BTreeSet::new();
-    for path in source_files(&in_repository("src/server/src")) {
+    for path in source_files(&in_repository("src/service/server/src")) {
         let text = std::fs::read_to_string(&path).unwrap();
         let source = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
         let markers: Vec<_> = INDIRECT_CODES.iter().filter(|(file, _)| path.ends_with(file)).collect();
@@ -37,7 +37,7 @@ fn reference_lists_exactly_the_http_error_codes() {
 
 #[test]
 fn reference_lists_exactly_the_line_error_codes() {
-    let source = read("src/readers/src/reason.rs");
+    let source = read("src/input/readers/src/reason.rs");
     let used = enclosed(between(&source, "pub fn code(", "\n    }"), '"');
     let page = read("docs/reference/http-api.md");
     let rows = between(&page, "### Line errors", "\n#").lines().filter(|line| line.starts_with('|'));
@@ -81,5 +81,5 @@ fn read(file: &str) -> String {
 }
 
 fn in_repository(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..").join(path)
 }

@@ -6,9 +6,9 @@
 
 mod cases;
 mod generated;
-#[path = "../../../detect/examples/accuracy/memory.rs"]
+#[path = "../../../../base/detect/examples/accuracy/memory.rs"]
 mod memory;
-#[path = "../../../detect/examples/accuracy/random.rs"]
+#[path = "../../../../base/detect/examples/accuracy/random.rs"]
 #[allow(dead_code, reason = "the other example uses all of it")]
 mod random;
 mod recorded;

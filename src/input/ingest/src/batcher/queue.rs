@@ -19,7 +19,7 @@ pub const IN_FLIGHT_MAX: usize = 8;
 pub const IMMEDIATE_MAX: usize = 4;
 /// How long a part waits for others at most: about as long as a few fsyncs.
 pub const AGE_MAX: Duration = Duration::from_millis(20);
-/// The sequences of entries in flight span fewer than this. Replicas remember at least as many, to recognise retries: `src/node` asserts
+/// The sequences of entries in flight span fewer than this. Replicas remember at least as many, to recognise retries: `src/service/node` asserts
 /// it.
 pub const SEQUENCE_SPAN_MAX: u64 = 1024;
 /// Parts in the queue. Further ones wait in the channel, or for a place in it, until their deadlines.

@@ -28,7 +28,7 @@ pub struct Plan {
     pub has_event: bool,
     /// The JSON field that was chosen as the response time by only a part of its name. Later lines may have a better field.
     pub vague: Option<String>,
-    /// What shows that the input is an archive of retained events.
+    /// How much the input resembles an archive.
     pub archive: Archive,
 }
 

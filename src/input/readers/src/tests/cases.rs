@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 pub fn path(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/formats").join(name)
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../tests/formats").join(name)
 }
 
 /// What an input gives, in the words of the table.

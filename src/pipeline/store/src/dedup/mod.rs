@@ -61,7 +61,7 @@ pub const PRODUCER_WEIGHT: u64 = 16;
 pub const IDLE_HOURS: u32 = 25;
 /// How many entry numbers are remembered for each ingest node. Exactly-once counting requires that a node's entries in
 /// flight span no more numbers than this. Otherwise a retry would be reported as expired although it may have counted.
-/// `src/node` checks this at compile time.
+/// `src/service/node` checks this at compile time.
 pub const EDGE_SPAN: u64 = 1024;
 /// How many ingest nodes are remembered. A node counts as a new ingest node each time it starts.
 pub const INGEST_NODES_MAX: usize = 4096;

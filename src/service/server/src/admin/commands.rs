@@ -7,7 +7,7 @@ use hourmark_model::domain::{Erased, ErasedDetails, ErasedSeries, ProducerId, Se
 use hourmark_model::format::{Command, Token};
 use std::collections::BTreeSet;
 
-/// Gives commands to partitions. `src/node` implements it.
+/// Gives commands to partitions. `src/service/node` implements it.
 #[async_trait]
 pub trait CommandSender: Send + Sync + 'static {
     /// Has all partitions that a command concerns carry it out, for some series or for whole apps. With a `key`, each partition does so

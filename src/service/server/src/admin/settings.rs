@@ -8,7 +8,7 @@ use hourmark_model::domain::{
 };
 use std::time::Duration;
 
-/// Reads and changes the cluster's settings. `src/node` implements it.
+/// Reads and changes the cluster's settings. `src/service/node` implements it.
 #[async_trait]
 pub trait SettingsStore: Send + Sync + 'static {
     /// Returns the settings as far as this node knows them.

@@ -41,7 +41,7 @@ pub enum ReleaseError {
     Command(#[from] CommandError),
 }
 
-/// The source of the answers. `src/node` implements it, so that this module needs no other one.
+/// The source of the answers. `src/service/node` implements it, so that this module needs no other one.
 #[async_trait]
 pub trait Source: Send + Sync + 'static {
     /// The cluster, as this node knows it.

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use hourmark_admin_api::{SourceChange, SourcePreview, SourceRecords, SourceRequest, SourceResponse};
 
-/// Manages the sources, which read Kafka topics. `src/sources` implements it.
+/// Manages the sources, which read Kafka topics. `src/service/sources` implements it.
 #[async_trait]
 pub trait SourceManager: Send + Sync + 'static {
     /// Returns all sources, sorted by name.

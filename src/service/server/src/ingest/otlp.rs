@@ -41,7 +41,7 @@ const SNAPPY_NAMES: [&str; 2] = ["snappy", "x-snappy-framed"];
 /// When to retry a request that needs an upgrade of the cluster.
 const RETRY_AFTER_UPGRADE: Duration = Duration::from_secs(5);
 
-/// What receiving OTLP needs from the rest of the node. `src/node` implements it.
+/// What receiving OTLP needs from the rest of the node. `src/service/node` implements it.
 #[async_trait]
 pub trait Host: Send + Sync + 'static {
     /// Returns the current rules of the node and of its cluster. The headers of a request override them.

@@ -1,7 +1,7 @@
 //! The routes for operators.
 //!
 //! To add a route: write a handler with `#[utoipa::path]`, and name it in [`endpoints`] and in the `paths` of `Api`, from which
-//! `/openapi.json` is made. The routes for events are in `src/server/src/ingest`, those for questions in `src/server/src/query`.
+//! `/openapi.json` is made. The routes for events are in `src/service/server/src/ingest`, those for questions in `src/service/server/src/query`.
 
 mod commands;
 pub mod corrections;

@@ -14,7 +14,7 @@ use serde_json::Value;
 use std::sync::Arc;
 use utoipa::OpenApi;
 
-/// What these routes need from the cluster. `src/node` implements it.
+/// What these routes need from the cluster. `src/service/node` implements it.
 #[async_trait]
 pub trait OtlpAdmin: Send + Sync + 'static {
     /// Returns the settings as far as this node knows them.

@@ -13,7 +13,7 @@ use hourmark_model::domain::RouteTemplates;
 use std::sync::Arc;
 use utoipa::OpenApi;
 
-/// Stores the cluster's templates. `src/node` implements it.
+/// Stores the cluster's templates. `src/service/node` implements it.
 #[async_trait]
 pub trait TemplateStore: Send + Sync + 'static {
     /// Returns the templates as far as this node knows them.

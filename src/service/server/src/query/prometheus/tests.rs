@@ -305,8 +305,10 @@ async fn metrics_of_apps_that_the_documentation_names_exist() {
         let words = text.split(|letter: char| letter != '_' && !letter.is_ascii_alphanumeric());
         words.filter(|word| word.starts_with("hourmark_") && *word != DISTRIBUTION).map(String::from).collect()
     };
-    let pages =
-        [include_str!("../../../../../docs/guides/grafana.md"), include_str!("../../../../../docs/guides/alerting.md")];
+    let pages = [
+        include_str!("../../../../../../docs/guides/grafana.md"),
+        include_str!("../../../../../../docs/guides/alerting.md"),
+    ];
     let (scraped, named) = (names(&fake().query().scrape("", 2).await), names(&pages.concat()));
     assert!(!named.is_empty());
     let can_be_queried = |name: &str| Selector::parse(name).unwrap().unknown_metric().is_none();
