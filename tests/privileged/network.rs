@@ -171,6 +171,7 @@ fn without_a_key_every_port_serves_only_its_own_machine_unless_the_node_is_insec
         assert_eq!(produce_from_stranger("10.0.0.1:9092"), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         assert_eq!(from_stranger("http://10.0.0.1:3600", ("GET", "/healthz", "")).0, 200);
         assert_eq!(node.query("/v1/apps/checkout/summary")["count"], 1);
+        assert!(node.run(0, "status -o table").contains("rejects other machines"));
 
         node.signal("TERM");
         node.set("--insecure", "true");

@@ -20,9 +20,8 @@ impl Cluster {
         if let Some(reason) = self.conflict() {
             return Err(reason);
         }
-        if self.node.context.awaits_founders() {
-            let missing = self.missing_founders().map(|missing| format!("; {missing}")).unwrap_or_default();
-            return Err(format!("the cluster is still forming: writes wait until its founders hold replicas{missing}"));
+        if let Some(reason) = self.awaited_founders() {
+            return Err(reason);
         }
         if !self.node.context.log.accepts_appends() {
             return Err(
@@ -49,6 +48,14 @@ impl Cluster {
         Err(format!(
             "partition {id} has no leader, or a majority of its replicas is unreachable; {LOST_MAJORITY_ADVICE}"
         ))
+    }
+
+    /// Returns why this node, which has created its cluster, accepts no writes yet.
+    pub fn awaited_founders(&self) -> Option<String> {
+        self.node.context.awaits_founders().then(|| {
+            let missing = self.missing_founders().map(|missing| format!("; {missing}")).unwrap_or_default();
+            format!("the cluster is still forming: writes wait until its founders hold replicas{missing}")
+        })
     }
 
     /// Checks that this node, as a leader, would admit its own entries.

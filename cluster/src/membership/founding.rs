@@ -28,13 +28,18 @@ pub struct NewNode {
     pub nodes: BTreeSet<String>,
     /// A cluster whose nodes have called this node as if it were a member.
     pub called_by: Option<ClusterId>,
+    /// The number of partitions that the node would create.
+    pub partitions: u16,
+    /// The replication factor that the node would choose.
+    pub replication_factor: u8,
 }
 
 impl NewNode {
     /// Describes the node at `address`, from its configuration.
     pub fn new(config: &Config, address: &str) -> NewNode {
         let nodes = config.join.iter().map(String::as_str).chain([address]).map(str::to_owned).collect();
-        NewNode { address: address.to_owned(), nodes, called_by: None }
+        let Config { partitions, replication_factor, .. } = *config;
+        NewNode { address: address.to_owned(), nodes, called_by: None, partitions, replication_factor }
     }
 
     /// Returns the node that should get its number directly before this node, unless that predecessor creates the cluster.
@@ -70,6 +75,14 @@ impl NewNode {
                 return Err(format!(
                     "{address} is also new, but its list of nodes ({theirs}) differs from this node's ({own}); start \
                      all new nodes with the same --join"
+                ));
+            }
+            // Only the settings of the first node would count, and the number of partitions can never be changed.
+            if (other.partitions, other.replication_factor) != (self.partitions, self.replication_factor) {
+                return Err(format!(
+                    "{address} has {} partitions and the replication factor {}, but this node has {} and {}; start all new \
+                     nodes with the same --partitions and --replication-factor",
+                    other.partitions, other.replication_factor, self.partitions, self.replication_factor
                 ));
             }
         }
@@ -114,6 +127,14 @@ mod tests {
         assert_eq!(creators(&nodes), [""; 0]);
         let chain = [node("a:1", &["c:1"]), node("b:1", &["a:1"]), node("c:1", &["b:1"])];
         assert_eq!(creators(&chain), [""; 0]);
+    }
+
+    #[test]
+    fn nodes_that_disagree_about_partitions_or_copies_create_nothing() {
+        let all = ["a:1", "b:1"];
+        let [first, second] = all.map(|address| node(address, &all));
+        assert_eq!(creators(&[first.clone(), NewNode { partitions: 12, ..second.clone() }]), [""; 0]);
+        assert_eq!(creators(&[NewNode { replication_factor: 1, ..first }, second]), [""; 0]);
     }
 
     #[test]

@@ -269,7 +269,8 @@ async fn enroll(
         }
     };
     if config.join.is_empty() {
-        let reason = "this node has not finished joining a cluster; start it again with --join";
+        let reason = "this node has not finished joining a cluster; start it again with --join, or empty its data \
+                      directory if it is to create a cluster alone";
         return Err(Error::Config(reason.to_owned()));
     }
     let answering = answering();

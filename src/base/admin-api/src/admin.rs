@@ -56,7 +56,8 @@ pub struct SecurityResponse {
     /// Whether the node was started with `--insecure`.
     #[serde(default)]
     pub insecure: bool,
-    /// One warning for each port of the node that is exposed to the network without authentication.
+    /// One warning for each port of the node that is exposed to the network without authentication, or that
+    /// rejects other machines for lack of an admin key.
     pub warnings: Vec<String>,
 }
 

@@ -125,7 +125,9 @@ impl ClusterAppend {
             // A partition's state machine rejects entries for this reason only.
             Err(cluster::AppendError::NotAdmitted) => Err(AppendError::ClockSkew),
             Err(cluster::AppendError::DiskFull) => Err(AppendError::DiskFull),
-            Err(error) => Err(AppendError::Unavailable(error.to_string())),
+            Err(error) => {
+                Err(AppendError::Unavailable(self.cluster.awaited_founders().unwrap_or_else(|| error.to_string())))
+            }
         }
     }
 }

@@ -39,13 +39,7 @@ impl Exposure {
             cluster,
             metrics,
         };
-        exposure.warnings().into_iter().flatten().for_each(|warning| tracing::warn!("{warning}"));
-        if !exposure.is_insecure && !exposure.gate.is_closed() && exposure.open_port().is_some() {
-            tracing::warn!(
-                "other machines are not served until the cluster has an admin key; run `hourmark key create ops --can \
-                 admin` on the machine of a node"
-            );
-        }
+        exposure.response().warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         exposure
     }
 
@@ -76,6 +70,15 @@ impl Exposure {
         [http, nodes]
     }
 
+    /// Says that a port beyond loopback is of no use to other machines yet. Such a port is not exposed.
+    fn missing_key(&self) -> Option<String> {
+        let (address, _) = self.open_port().filter(|_| !self.is_insecure && !self.gate.is_closed())?;
+        Some(format!(
+            "{address} rejects other machines until the cluster has an admin key; run `hourmark key create ops --can \
+             admin` on the machine of a node"
+        ))
+    }
+
     /// Brings the metrics up to date.
     pub fn measure(&self) {
         for (gauge, warning) in self.metrics.exposed.iter().zip(self.warnings()) {
@@ -90,7 +93,7 @@ impl Exposure {
             https: self.has_https,
             nodes_encrypted: self.cluster.access().is_encrypted(),
             insecure: self.is_insecure,
-            warnings: self.warnings().into_iter().flatten().collect(),
+            warnings: self.warnings().into_iter().chain([self.missing_key()]).flatten().collect(),
         }
     }
 }

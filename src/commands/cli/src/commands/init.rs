@@ -35,8 +35,14 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let data_dir = &config.data_dir;
     let directory = Path::new(data_dir);
     if directory.join(IDENTITY_FILE).exists() {
-        tell(format_args!("{data_dir} already belongs to a cluster, or is joining one; nothing was changed"));
+        tell(format_args!(
+            "nothing was changed: {data_dir} belongs to a cluster, or its node has begun to join one. A new cluster \
+             needs an empty directory"
+        ));
         return Ok(());
+    }
+    if !directory.exists() {
+        tell(format_args!("creating {data_dir}; if a node is already waiting, check that it has this --data-dir"));
     }
     environment::create_private_files();
     SystemDisk::new(directory)
