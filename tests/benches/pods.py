@@ -16,11 +16,10 @@ import statistics
 import tempfile
 import time
 
+import otlp
 from support import harness, side_by_side
 from support.protobuf import attributes, field
 from support.side_by_side import Results
-
-import otlp
 
 INTERVAL_SECONDS = 5
 WARM_UP_SECONDS = 20

@@ -33,12 +33,11 @@ from collections.abc import Callable, Iterable, Iterator
 
 import fleet
 import span_pair
+from otlp import EXPORT_SPANS
 from pods import INTERVAL_SECONDS, WARM_UP_SECONDS, allow_many_connections, post, written_bytes
 from span_traffic import REQUEST_SPANS, Sender, Summary, accuracy
 from support import harness, side_by_side
 from support.side_by_side import Expected, Results, count, cpu
-
-from otlp import EXPORT_SPANS
 
 # The number of nodes, and their flags.
 NODES = {"one-node": (1, []), "three-nodes": (3, []), "rare-checkpoints": (3, ["--checkpoint-interval", "15s"])}

@@ -9,10 +9,9 @@ import math
 import random
 import time
 
+from otlp import head
 from pods import INTERVAL_SECONDS
 from support.protobuf import KIND_SERVER, attributes, field, fixed64
-
-from otlp import head
 
 KIND_CLIENT = 3
 STATUS_ERROR = 2

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// The files that pass a variable to `Problem::new`, each with the text that precedes its codes.
-const INDIRECT_CODES: [(&str, &str); 7] = [
+const INDIRECT_CODES: [(&str, &str); 8] = [
     ("access/caller.rs", "later("),
     ("access/gate.rs", "unknown("),
     ("access/keys.rs", "conflict("),
     ("admin/routes/commands.rs", "conflict("),
+    ("admin/routes/quarantine.rs", "conflict("),
     ("ingest/errors.rs", "conflict("),
     ("ingest/errors.rs", "OVERLOADED: &str ="),
     ("ingest/response.rs", "_REJECTED: &str ="),

@@ -314,13 +314,16 @@ mod tests {
         let incidents = json!([{
             "id": "9f2c4e07b1d85a36", "app_id": "=a\u{202e}", "problem": "quieter", "since": "2026-11-22T20:05:00Z",
             "began_earlier": false, "of_route": false, "current": {"count": 9}, "on_all_routes": true, "detail": "few",
-            "until": "2026-11-22T20:30:00Z", "ending": "dismissed",
+            "until": "2026-11-22T20:30:00Z", "ending": "dismissed", "severity": "warning",
         }]);
         let incidents: Vec<IncidentView> = serde_json::from_value(incidents).unwrap();
         let table = text(&incidents, &Clock::new("+01:00".parse().ok()), &Screen::plain(140, false));
         assert_eq!(
             table.lines().skip(1).collect::<Vec<_>>(),
-            [r"9f2c4e07b1d85a36  =a\u{202e}  quieter  2026-11-22 21:05  dismissed 21:30  all routes", "  few"]
+            [
+                r"9f2c4e07b1d85a36  =a\u{202e}  quieter  warning   2026-11-22 21:05  dismissed 21:30  all routes",
+                "  few"
+            ]
         );
         let csv = csv(&incidents);
         assert!(csv.contains(",until,ending\n'=a") && csv.ends_with(",2026-11-22T20:30:00Z,dismissed\n"), "{csv}");

@@ -222,7 +222,8 @@ mod tests {
             ("to=&to=now&x=1", "to", "must not be repeated"),
             ("q=1&q=1&tz=UTC&tz=UTC", "q", "must not be repeated"),
         ] {
-            assert_eq!(read(query).err(), Some(Problem::bad_parameter(name, reason)), "{query}");
+            let cause = (name == "x").then_some(hourmark_admin_api::ErrorCause::UnknownParameter);
+            assert_eq!(read(query).err(), Some(Problem { cause, ..Problem::bad_parameter(name, reason) }), "{query}");
         }
     }
 

@@ -142,13 +142,13 @@ fn place(path: EntryPath) -> Result<(PartitionId, u64), Problem> {
 
 impl From<ReleaseError> for Problem {
     fn from(error: ReleaseError) -> Problem {
-        let code = match error {
-            ReleaseError::Unreadable(_) => "unreadable_entry",
-            ReleaseError::UnknownRetries => "unknown_retries",
-            ReleaseError::Failed => "replay_failed",
-            ReleaseError::Command(error) => return error.into(),
-        };
-        Problem::new(StatusCode::CONFLICT, code, error.to_string())
+        let conflict = |code| Problem::new(StatusCode::CONFLICT, code, error.to_string());
+        match error {
+            ReleaseError::Unreadable(_) => conflict("unreadable_entry"),
+            ReleaseError::UnknownRetries => conflict("unknown_retries"),
+            ReleaseError::Failed => conflict("replay_failed"),
+            ReleaseError::Command(error) => error.into(),
+        }
     }
 }
 
