@@ -61,7 +61,7 @@ def promql(text: str, steps: int = 0, client: str = "read") -> Request:
 
 def upload(kind: str, head: str, line: str, client: str = "read") -> Request:
     body = (head + line * ((BODY_BYTES - len(head)) // len(line))).encode()
-    return Request("/v1/events", gzip.compress(body), {"Content-Type": kind, "Content-Encoding": "gzip"}, client)
+    return Request("/v1/events?deduplicate=false", gzip.compress(body), {"Content-Type": kind, "Content-Encoding": "gzip"}, client)
 
 
 def event(app: str, hour: int) -> str:
@@ -99,7 +99,7 @@ def expensive_requests() -> dict[str, Request]:
         "write, bad CSV rows, hang up": upload("text/csv", wide_csv, "x\n", "hang up"),
         "write, bad NDJSON lines": upload("application/x-ndjson", event("noisy", WIDE_HOUR), "{\n"),
         "write, most events": upload("text/csv", "app_id,timestamp,response_time_ms\n", good_row + "\n"),
-        "write, most rollups": Request("/v1/events", many_rollups, {"Content-Type": "application/x-ndjson"}),
+        "write, most rollups": Request("/v1/events?deduplicate=false", many_rollups, {"Content-Type": "application/x-ndjson"}),
     }
 
 
@@ -161,7 +161,7 @@ def measure(name: str, node: harness.Node, secrets: dict[str, str], requests: li
     loader = multiprocessing.Process(target=load, args=(node.http, secrets["noisy"], requests, connections, stopped, sender))
     loader.start()
     body = "".join(event(f"quiet-{number % 20}", WIDE_HOUR) for number in range(2000)).encode()
-    write = Request("/v1/events", body, {"Content-Type": "application/x-ndjson"})
+    write = Request("/v1/events?deduplicate=false", body, {"Content-Type": "application/x-ndjson"})
     latencies_ms: list[float] = []
     failures: collections.Counter[int | str] = collections.Counter()
     end = time.monotonic() + seconds

@@ -101,9 +101,11 @@ impl Work for Sending<'_> {
         let identity = self.producer.as_ref().map_or(String::new(), |producer| {
             format!("hourmark-producer: {producer}-{connection}\r\nhourmark-sequence: {index}\r\n")
         });
+        // A second run has the same bodies, and would measure only how fast duplicates are recognized.
+        let query = if self.producer.is_none() { "?deduplicate=false" } else { "" };
         write!(
             head,
-            "POST /v1/events HTTP/1.1\r\nhost: {host}\r\ncontent-type: {media_type}\r\n{identity}content-length: {length}\r\n\r\n"
+            "POST /v1/events{query} HTTP/1.1\r\nhost: {host}\r\ncontent-type: {media_type}\r\n{identity}content-length: {length}\r\n\r\n"
         )
         .expect("writing into memory cannot fail");
         body.clone()
