@@ -5,7 +5,7 @@ use bytes::Bytes;
 use cluster::planted::has;
 use cluster::{Committed, Offset, ReaderPosition, Term};
 use hourmark_aggregate::{Partition, ProposeError};
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Selection, Window};
 use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, EntryBody, MinuteLimits};
 use hourmark_model::segment::WindowSet;
 use hourmark_model::segment::{self, Bucket};
@@ -50,6 +50,14 @@ impl Partition for Wrong {
 
     fn entry_bytes_max(&self) -> usize {
         self.0.entry_bytes_max()
+    }
+
+    fn is_crowded(&self, bytes: usize) -> bool {
+        self.0.is_crowded(bytes)
+    }
+
+    fn pending_erasures(&self) -> Vec<(Offset, Selection)> {
+        self.0.pending_erasures()
     }
 
     fn check(&self, checkpoint: &Checkpoint) -> Result<(), String> {
