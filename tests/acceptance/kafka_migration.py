@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/guides/kafka-migration.md with three nodes and a real broker. Needs Java 17, Maven, curl and kcat.
+"""Runs the migration of docs/guides/kafka.md with three nodes and a real broker. Needs Java 17, Maven, curl and kcat.
 
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_migration.py
 
@@ -25,7 +25,7 @@ from support import harness, kafka_cluster
 from support.harness import say
 from support.waiting import wait_until
 
-GUIDE = pathlib.Path(harness.ROOT) / "docs/guides/kafka-migration.md"
+GUIDE = pathlib.Path(harness.ROOT) / "docs/guides/kafka.md"
 TOPIC, PARTITIONS, APP, SOURCE = "requests", 2, "checkout", "shop"
 RECORDS_PER_HOUR = 100
 REPLAYED_FROM = f"{YESTERDAY}T20"
@@ -48,7 +48,8 @@ class Guide:
             "2026-12-26": str(YESTERDAY),
             "2026-12-27": harness.next_day(str(YESTERDAY)),
         } | {f"10.0.0.{node.number}:9092": kafka_address(node) for node in nodes}
-        text = re.sub("|".join(map(re.escape, replacements)), lambda found: replacements[found[0]], GUIDE.read_text())
+        section = GUIDE.read_text().split("\n## Migrate from Kafka, Spark and Cassandra\n")[1].split("\n## ")[0]
+        text = re.sub("|".join(map(re.escape, replacements)), lambda found: replacements[found[0]], section)
         blocks = re.findall(r"```console\n(.*?)```", text.replace("\\\n", ""), re.DOTALL)
         self.scripts = collections.deque("\n".join(re.findall(r"^\$ (.*)", block, re.MULTILINE)) for block in blocks)
         self.producer_settings = re.search(r"```properties\n(.*?)```", text, re.DOTALL)[1].split()
