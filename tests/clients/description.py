@@ -52,7 +52,7 @@ def go_client(work: Path, url: str) -> None:
     module.mkdir()
     for name in "go.mod", "use.go":
         shutil.copy(HERE / "generated" / name, module)
-    blocks = re.findall(r"```sh\n(.*?)```", Path(harness.ROOT, "docs/guides/clients.md").read_text(), re.DOTALL)
+    blocks = re.findall(r"```sh\n(.*?)```", Path(harness.ROOT, "docs/reference/http-api.md").read_text(), re.DOTALL)
     [script] = [block.replace("http://127.0.0.1:3600", url) for block in blocks if "oapi-codegen" in block]
     for command in ["sh", "-euc", script], ["go", "vet", "."], ["go", "run", ".", url]:
         subprocess.run(command, cwd=module, check=True, timeout=SECONDS_MAX)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the middleware of docs/guides/clients.md in the real frameworks, and compares a node's routes with the requests that were sent.
+"""Runs the middleware of docs/reference/http-api.md in the real frameworks, and compares a node's routes with the requests that were sent.
 
     tests/clients/middleware.py TOOLS [--only fastapi,fastapi-stacked,express,go,spring] [--port 27830]
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the FastAPI and Express apps of docs/guides/clients.md while their only node is killed and restarted.
+"""Runs the FastAPI and Express apps of docs/reference/http-api.md while their only node is killed and restarted.
 
     tests/clients/sender_outage.py TOOLS [--outage-seconds 0] [--port 27820]
 
@@ -48,7 +48,7 @@ class App:
 
 
 def from_guide(language: str, replacements: dict[str, str], index: int = 0) -> str:
-    code = re.findall(f"```{language}\n(.*?)```", Path(ROOT, "docs/guides/clients.md").read_text(), re.DOTALL)[index]
+    code = re.findall(f"```{language}\n(.*?)```", Path(ROOT, "docs/reference/http-api.md").read_text(), re.DOTALL)[index]
     for old, new in replacements.items():
         assert old in code, f"the guide's {language} example has no {old}"
         code = code.replace(old, new)
