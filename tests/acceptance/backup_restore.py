@@ -376,7 +376,7 @@ class Runbook(contextlib.ExitStack):
         return started
 
     def replace_third_node(self):
-        """Runs the procedure that "Recover from a lost node" links to."""
+        """Runs the procedure for one lost node, to which the page links."""
         destroy([self.original.nodes.pop()])
         self.original.nodes += self.start(commands_of("nodes.md", "Add a node")[-1], (4,)).nodes
         status, *others = (f"{command} --server http://10.0.0.1:3600" for command in commands_of("nodes.md", "Replace a failed node"))
@@ -434,7 +434,7 @@ def test_routine(directory, base_port):
         send_fixed_events(original)
         expected = responses(original)
         runbook.run("Schedule backups", "../start/backing-up-a-cluster.md")
-        compare(runbook.run("Test a restore", "../start/backing-up-a-cluster.md"), expected)
+        compare(runbook.run("Test a restore"), expected)
         runbook.run("Back up before an upgrade", "../start/backing-up-a-cluster.md")
         grown = runbook.run("Change the number of partitions")
         assert len(grown.result("/v1/cluster")["partitions"]) == 8
