@@ -153,4 +153,15 @@ mod tests {
             state.split = None;
         }
     }
+
+    #[test]
+    fn every_layout_is_read_and_written_again_unchanged() {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, _) = Store::open(&directory.path().join("state")).unwrap();
+        for version in 2..=5 {
+            let bytes = hourmark_model::format::golden::read(&format!("follow-state-v{version}"));
+            store.save(&decode(&bytes).unwrap()).unwrap();
+            assert_eq!(fs::read(store.file.path()).unwrap(), bytes, "{version}");
+        }
+    }
 }
