@@ -81,12 +81,12 @@ fn entry(round: u64, events: Events) -> EventsEntry {
         let route = format!("/api/{}", "x".repeat(1 + (next() % 1000 * (next() % 1000) / 50_000) as usize));
         let spread: u64 = (0..4).map(|_| next() % 1000).sum();
         let outcome = Outcome::new(Some(if next().is_multiple_of(50) { 503 } else { 200 }), None);
-        batch.add_event(&Event {
-            app_id: &app,
-            time: EventTime(START_MS + index * 60),
-            response_time: ResponseTime((1 + spread * spread / 200) * 1000),
-            details: Details { method: "GET", route: &route, outcome, weight: Weight::ONE },
-        });
+        batch.add_event(&Event::new(
+            &app,
+            EventTime(START_MS + index * 60),
+            ResponseTime((1 + spread * spread / 200) * 1000),
+            Details { method: "GET", route: &route, outcome, weight: Weight::ONE },
+        ));
         if events == Events::Traced {
             let pod = next() % 8;
             let instance = format!("{app}-7d9f0c-{pod}");

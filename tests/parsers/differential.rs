@@ -11,7 +11,7 @@ use cluster::PartitionId;
 use hourmark_ingest::Request;
 use hourmark_model::domain::{EventTime, SLOTS, TimeLimits};
 use hourmark_model::format::BatchBuilder;
-use hourmark_readers::ndjson::exact_record;
+use hourmark_readers::ndjson::exact_line;
 use hourmark_readers::{Format, Reason};
 
 const LINES_DEFAULT: u64 = 300_000;
@@ -214,7 +214,7 @@ fn exact(body: &[u8], limits: &TimeLimits) -> (Vec<u8>, Vec<(u64, Reason)>) {
     let (mut builder, mut refused) = (BatchBuilder::default(), Vec::new());
     let body = body.strip_suffix(b"\n").unwrap_or(body);
     for (number, line) in (1..).zip(body.split(|byte| *byte == b'\n')) {
-        match exact_record(line, limits, None) {
+        match exact_line(line, limits, None) {
             Ok(None) => {}
             Ok(Some(record)) => builder.add_event(&record.event(number)),
             Err(reason) => refused.push((number, reason)),

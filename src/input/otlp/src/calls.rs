@@ -115,10 +115,11 @@ impl Calls<'_> {
             let link = nested.take(DEPTH_MAX).last().and_then(|innermost| innermost.link);
             let Measured { time, response_time, outcome, weight } = call.measured;
             let details = Details { route: &call.callee.target, method: &call.callee.operation, outcome, weight };
-            let event = Event { app_id: &call.app, time, response_time, details };
+            let link = link.filter(|_| !call.callee.kind.is_database());
+            let event = Event { labels: call.labels, link, ..Event::new(&call.app, time, response_time, details) };
             let request = call.place.and_then(|place| self.ancestry.attribution(place));
             // The response to an export reports only rejected requests.
-            let _ = sink.push_call(&event, call.labels, link.filter(|_| !call.callee.kind.is_database()), request);
+            let _ = sink.push_call(&event, request);
         }
     }
 

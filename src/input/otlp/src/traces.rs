@@ -11,7 +11,7 @@ use crate::rules::Rules;
 use crate::span::{Detail, Span};
 use hourmark_model::domain::{Annotation, Details, Event, Outcome, OutcomeKind, Weight};
 use hourmark_readers::spans::{Kind, not_work};
-use hourmark_readers::{FullEvent, Reason, Sink};
+use hourmark_readers::{Reason, Sink};
 use std::collections::BTreeSet;
 
 /// Few spans are shorter, so the size of a body says for how many to reserve memory.
@@ -213,13 +213,10 @@ impl Mapper<'_> {
             _ => "".into(),
         };
         write_hex(span.trace_id, self.encoding, &mut self.trace_id);
-        let full = FullEvent {
-            event: &Event { app_id: app, time, response_time, details },
-            labels,
-            annotation: Annotation { trace_id: &self.trace_id, message: &message },
-            link: self.relatives.link(app, span),
-        };
-        Ok(Mapped::Pushed(sink.push_full(record, &full)))
+        let annotation = Annotation { trace_id: &self.trace_id, message: &message };
+        let link = self.relatives.link(app, span);
+        let event = Event { app_id: app, time, response_time, details, labels, annotation, link };
+        Ok(Mapped::Pushed(sink.push(record, &event)))
     }
 }
 

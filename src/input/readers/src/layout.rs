@@ -372,7 +372,8 @@ impl Layout {
         self.for_each_event(text, &mut |line, event| each(line, event.app_id, event.time, event.response_time));
     }
 
-    /// Calls `each` with the line and the event of every request, without building a batch. Routes are as the input has them.
+    /// Calls `each` with the line and the event of every request, without building a batch. Routes are as the input has them,
+    /// and labels and annotations are not read.
     ///
     /// Returns the rejected lines, and how many records of each kind were left out.
     pub fn for_each_event(

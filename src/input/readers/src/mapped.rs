@@ -406,7 +406,7 @@ impl Mapped {
             }
             let outcome = self.error_statuses.apply(optional.status(), optional.evidence.outcome(statuses));
             let details = optional.details_with(outcome, number, time, response_time);
-            let event = Event { app_id, time, response_time, details };
+            let event = Event::new(app_id, time, response_time, details);
             let mut add = |event| each(sink, &Record { event: Ok(event), profile: Some(&profile), ..record });
             match optional.samples {
                 0 | 1 => add(event),

@@ -4,14 +4,14 @@ use crate::charset::text;
 use crate::doubts::Profile;
 use crate::left_out::LeftOut;
 use crate::optional::Optional;
-use crate::sink::{FullEvent, Sink};
+use crate::sink::Sink;
 use hourmark_model::domain::{Annotation, Event};
 
 /// A line that is not rejected.
 pub struct Record<'a> {
     /// The number of the line, from 1.
     pub number: u64,
-    /// The event has a valid app, and the route as it is written.
+    /// The event has a valid app, and the route as it is written. Its labels and its annotation are still text in `optional`.
     pub event: Result<Event<'a>, Skip>,
     pub optional: &'a Optional<'a>,
     /// What decides the warnings about the record, if it can have any.
@@ -48,5 +48,5 @@ pub fn push_event(sink: &mut Sink<'_>, number: u64, event: &Event<'_>, optional:
     let labels = sink.label_set(&optional.labels);
     let raw = &optional.annotation;
     let annotation = Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) };
-    sink.push_full(number, &FullEvent { event, labels, annotation, link: None });
+    sink.push(number, &Event { labels, annotation, ..*event });
 }

@@ -1,6 +1,6 @@
 //! The reference reader, which defines what a line means. It interprets each line from scratch, and only it rejects malformed lines.
 
-use crate::ndjson::{exact_record, warn_of_lookalikes};
+use crate::ndjson::{exact_line, warn_of_lookalikes};
 use crate::reader::{Reader, State};
 use crate::record::{Each, Record};
 use crate::sink::Sink;
@@ -45,7 +45,7 @@ impl<'a> Reference<'a> {
         let content = line.strip_suffix(b"\n").unwrap_or(line);
         match self.syntax {
             Syntax::Mapped(reader) => reader.read_line(number, content, &mut self.state, sink, each),
-            Syntax::Native { weight_field } => match &mut exact_record(content, &sink.limits(), weight_field) {
+            Syntax::Native { weight_field } => match &mut exact_line(content, &sink.limits(), weight_field) {
                 Ok(Some(record)) => {
                     warn_of_lookalikes(record, content, &mut sink.rejections);
                     record.optional.route_kind = sink.route_kind();

@@ -23,26 +23,6 @@ use std::collections::BTreeMap;
 /// The partition, the number of events and the batch of each partition that has events, ascending by partition.
 pub type Batches = Vec<(u16, u32, Bytes)>;
 
-/// An event with the parts that the released [`Event`] has no place for.
-#[derive(Clone, Copy)]
-pub struct FullEvent<'a> {
-    /// The app, the time, the response time and the details.
-    pub event: &'a Event<'a>,
-    /// The number of its labels in [`Sink::label_sets`].
-    pub labels: LabelSet,
-    /// The trace ID and the error message.
-    pub annotation: Annotation<'a>,
-    /// Identifies the call that may have caused the request.
-    pub link: Option<u64>,
-}
-
-impl<'a> From<&'a Event<'a>> for FullEvent<'a> {
-    #[inline]
-    fn from(event: &'a Event<'a>) -> FullEvent<'a> {
-        FullEvent { event, labels: LabelSet::EMPTY, annotation: Annotation::default(), link: None }
-    }
-}
-
 /// Receives the records of one request in ascending order. They are numbered from 1, as the client would count them.
 pub struct Sink<'s> {
     builder: &'s mut BatchBuilder,
@@ -164,7 +144,7 @@ impl<'s> Sink<'s> {
         self.has_renamed_apps
     }
 
-    /// Returns the table that assigns numbers to sets of labels for [`Sink::push_full`].
+    /// Returns the table that assigns numbers to sets of labels for [`Sink::push`].
     #[inline]
     pub fn label_sets(&mut self) -> &mut LabelSets {
         self.builder.label_sets()
@@ -176,21 +156,16 @@ impl<'s> Sink<'s> {
     }
 
     /// Accepts the event of a record, or rejects the record. The event may have any values.
-    #[inline]
-    pub fn push(&mut self, record: u64, event: &Event<'_>) {
-        self.push_full(record, &FullEvent::from(event));
-    }
-
-    /// Like [`Sink::push`] for an event with all its parts. Returns the number of its route, 0 if it has none, or `None` if the record was
-    /// rejected.
+    ///
+    /// Returns the number of its route, 0 if it has none, or `None` if the record was rejected.
     #[inline(always)]
-    pub fn push_full(&mut self, record: u64, full: &FullEvent<'_>) -> Option<u32> {
-        let FullEvent { event, labels, annotation, link } = *full;
+    pub fn push(&mut self, record: u64, event: &Event<'_>) -> Option<u32> {
+        let Event { app_id, time, response_time, details, labels, annotation, link } = *event;
         let index = self.builder.len();
         if labels != LabelSet::EMPTY && self.splits_environments {
-            self.add_in_environment(record, event, labels);
+            self.add_in_environment(record, app_id, time, response_time, &details, labels);
         } else {
-            self.add(record, event);
+            self.add(record, app_id, time, response_time, &details);
         }
         if self.builder.len() == index {
             return None;
@@ -206,8 +181,7 @@ impl<'s> Sink<'s> {
     }
 
     #[inline]
-    fn add(&mut self, record: u64, event: &Event<'_>) {
-        let Event { app_id, time, response_time, details } = *event;
+    fn add(&mut self, record: u64, app_id: &str, time: EventTime, response_time: ResponseTime, details: &Details<'_>) {
         if response_time > ResponseTime::MAX {
             return self.reject(record, Reason::ResponseTimeOutOfRange, app_id);
         }
@@ -221,7 +195,7 @@ impl<'s> Sink<'s> {
             self.builder.add(app_id, time, response_time);
         }
         self.rejections.warn_if_implausible(app_id, response_time);
-        self.describe_last(&details);
+        self.describe_last(details);
     }
 
     /// Annotates the event that was just accepted.
@@ -251,17 +225,11 @@ impl<'s> Sink<'s> {
     }
 
     /// Accepts an outgoing call. The call's route is the final name of its target, and its method is the name of its operation, or empty.
-    /// Of the labels, only the environment matters. The route of `request` is the number that [`Sink::push_full`] has returned for that
+    /// Of the labels, only the environment matters. The route of `request` is the number that [`Sink::push`] has returned for that
     /// request. All requests must be pushed before any call, because a request's app name could otherwise be accepted as the name of a
     /// known companion.
-    pub fn push_call(
-        &mut self,
-        call: &Event<'_>,
-        labels: LabelSet,
-        link: Option<u64>,
-        request: Option<Attribution>,
-    ) -> Result<(), Reason> {
-        let Event { app_id, time, response_time, details } = *call;
+    pub fn push_call(&mut self, call: &Event<'_>, request: Option<Attribution>) -> Result<(), Reason> {
+        let Event { app_id, time, response_time, details, labels, annotation: _, link } = *call;
         if response_time > ResponseTime::MAX {
             return Err(Reason::ResponseTimeOutOfRange);
         }
@@ -301,7 +269,7 @@ impl<'s> Sink<'s> {
         }
     }
 
-    /// Returns the number that [`Sink::push_full`] would return for a request with this route.
+    /// Returns the number that [`Sink::push`] would return for a request with this route.
     pub fn route_number(&mut self, kind: RouteKind, method: &str, route: &str) -> u32 {
         if self.keeps_details { self.builder.routes().number(kind, method, route) } else { 0 }
     }
@@ -426,15 +394,9 @@ impl<'s> Sink<'s> {
         self.route_kind
     }
 
-    /// Like [`Sink::push_full`] with the final name of a route. Returns the numbers of the app and the route of an accepted event.
-    pub(crate) fn push_named(
-        &mut self,
-        record: u64,
-        event: &Event<'_>,
-        route: &str,
-        labels: LabelSet,
-    ) -> Option<[u32; 2]> {
-        self.push_full(record, &FullEvent { labels, ..event.into() })?;
+    /// Like [`Sink::push`] with the final name of a route. Returns the numbers of the app and the route of an accepted event.
+    pub(crate) fn push_named(&mut self, record: u64, event: &Event<'_>, route: &str) -> Option<[u32; 2]> {
+        self.push(record, event)?;
         Some(self.builder.name_last(if self.keeps_details { route } else { "" }))
     }
 
@@ -468,11 +430,19 @@ impl<'s> Sink<'s> {
 
     /// Adds an event under the name that its app has in the environment of these labels.
     #[inline(never)]
-    fn add_in_environment(&mut self, record: u64, event: &Event<'_>, labels: LabelSet) {
+    fn add_in_environment(
+        &mut self,
+        record: u64,
+        app_id: &str,
+        time: EventTime,
+        response_time: ResponseTime,
+        details: &Details<'_>,
+        labels: LabelSet,
+    ) {
         let mut name = std::mem::take(&mut self.app_name);
-        let renamed = app_in_environment(event.app_id, self.builder.label_sets().environment(labels), &mut name);
+        let renamed = app_in_environment(app_id, self.builder.label_sets().environment(labels), &mut name);
         self.has_renamed_apps |= renamed.is_some();
-        self.add(record, &Event { app_id: renamed.unwrap_or(event.app_id), ..*event });
+        self.add(record, renamed.unwrap_or(app_id), time, response_time, details);
         self.app_name = name;
     }
 
@@ -493,8 +463,7 @@ impl<'s> Sink<'s> {
                 let trace_id = if trace_id.is_none() { String::new() } else { trace_id.to_string() };
                 let annotation = Annotation { trace_id: trace_id.as_bytes(), message };
                 record += 1;
-                let event = &Event { app_id, time, response_time, details };
-                self.push_full(record, &FullEvent { event, labels, annotation, link: None });
+                self.push(record, &Event { app_id, time, response_time, details, labels, annotation, link: None });
             }
         });
     }

@@ -4,7 +4,7 @@
 //! elements of an array count one by one, and a single object is line 1.
 
 use super::executor::Pool;
-use super::ndjson::{exact_record, warn_of_lookalikes};
+use super::ndjson::{exact_line, warn_of_lookalikes};
 use super::reference::Syntax;
 use super::sink::Sink;
 use super::syntax::BYTE_ORDER_MARK;
@@ -61,7 +61,7 @@ impl<'r, 's> TextReader<'r, 's> {
     /// Gives the sink the event of a record, or its rejection. `what` is how the message names the record's `text`.
     #[inline]
     fn read_object(&mut self, number: u64, object: &[u8], what: &str, text: &[u8]) {
-        match &exact_record(object, &self.sink.limits(), self.weight_field.as_deref()) {
+        match &exact_line(object, &self.sink.limits(), self.weight_field.as_deref()) {
             Ok(Some(record)) => {
                 warn_of_lookalikes(record, object, &mut self.sink.rejections);
                 push_event(self.sink, number, &record.event(number), &record.optional);

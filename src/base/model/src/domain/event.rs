@@ -1,6 +1,7 @@
 //! One event with all its fields, as readers and protocols hand it to the write path.
 
-use super::{EventTime, Outcome, ResponseTime};
+use super::{Annotation, EventTime, Outcome, ResponseTime};
+use crate::format::LabelSet;
 use std::num::NonZeroU16;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -13,11 +14,26 @@ pub struct Event<'a> {
     pub time: EventTime,
     /// How long it took.
     pub response_time: ResponseTime,
-    /// The optional fields.
+    /// The route, the outcome and the weight.
     pub details: Details<'a>,
+    /// The number of its labels in the [`LabelSets`](crate::format::LabelSets) of the builder that gets the event.
+    pub labels: LabelSet,
+    /// The trace ID and the error message.
+    pub annotation: Annotation<'a>,
+    /// The hash of the [link](super::Link) between a call and the request that it has caused.
+    pub link: Option<u64>,
 }
 
-/// The optional fields of an event. Any value is acceptable, so they never make an event invalid.
+impl<'a> Event<'a> {
+    /// Returns an event without labels, annotation and link.
+    #[inline(always)]
+    pub fn new(app_id: &'a str, time: EventTime, response_time: ResponseTime, details: Details<'a>) -> Event<'a> {
+        let annotation = Annotation::default();
+        Event { app_id, time, response_time, details, labels: LabelSet::EMPTY, annotation, link: None }
+    }
+}
+
+/// The optional fields that say how a request is counted. Any value is acceptable, so they never make an event invalid.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Details<'a> {
     /// The request's method; empty if it is unknown.

@@ -3,7 +3,7 @@
 use super::workload::Event;
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_model::domain::TimeLimits;
-use hourmark_readers::ndjson::Parser;
+use hourmark_readers::ndjson::exact_line;
 use hourmark_send::ByteStream;
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -22,13 +22,10 @@ pub fn read(path: &Path) -> Result<Replay, Failure> {
     let failed = |error| Failure::io(format!("reading {}", path.display()), &error);
     let mut text = Vec::new();
     ByteStream::open(Some(path)).map_err(failed)?.reader.read_to_end(&mut text).map_err(failed)?;
-    let (mut parser, mut numbers) = (Parser::new(TimeLimits::NONE), BTreeMap::new());
+    let mut numbers = BTreeMap::new();
     let mut replay = Replay { apps: Vec::new(), events: Vec::new() };
-    let (mut rest, mut line_number) = (&text[..], 0u64);
-    while !rest.is_empty() {
-        let (line, next) = parser.first_line(rest);
-        (rest, line_number) = (next, line_number + 1);
-        match line {
+    for (line_number, line) in (1u64..).zip(text.split(|byte| *byte == b'\n')) {
+        match exact_line(line, &TimeLimits::NONE, None) {
             Ok(None) => {}
             Ok(Some(event)) => {
                 let app = *numbers.entry(event.app_id.to_string()).or_insert_with(|| {

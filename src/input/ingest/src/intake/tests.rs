@@ -450,7 +450,7 @@ impl Source for Typed {
     fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error> {
         for (record, &(app_id, time, value)) in (1..).zip(&self.0) {
             let details = Details { route: "/cart/7", ..Details::default() };
-            sink.push(record, &Event { app_id, time: EventTime(time), response_time: ResponseTime(value), details });
+            sink.push(record, &Event::new(app_id, EventTime(time), ResponseTime(value), details));
         }
         hash.update(b"the message");
         Ok(())

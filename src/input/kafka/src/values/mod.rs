@@ -134,7 +134,7 @@ impl Values {
                     let Detail { route, outcome, weight } = details.get(place).copied().unwrap_or_default();
                     let route = (route as usize).checked_sub(1).map_or("", |index| batch.routes()[index]);
                     each(
-                        &Event { app_id, time, response_time, details: Details { method: "", route, outcome, weight } },
+                        &Event::new(app_id, time, response_time, Details { method: "", route, outcome, weight }),
                         route,
                     );
                 }

@@ -16,7 +16,7 @@ use hourmark_ingest::intake::catching_panics;
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
 use hourmark_model::domain::{Annotation, Details, Event, EventTime, NS_PER_MS, Outcome};
 use hourmark_model::format::Overflow;
-use hourmark_readers::{Encoding as Compression, FullEvent, Sink};
+use hourmark_readers::{Encoding as Compression, Sink};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -155,13 +155,9 @@ impl Writer<'_, '_> {
             }
             write_hex(exemplar.map_or(&[], |exemplar| &exemplar.trace_id), self.encoding, &mut trace_id);
             let details = Details { method: request.method, route: &route, outcome, weight: value.weight };
-            let full = FullEvent {
-                event: &Event { app_id: &sender.resource.app, time, response_time: value.time, details },
-                labels,
-                annotation: Annotation { trace_id: &trace_id, message: "" },
-                link: None,
-            };
-            has_rejection |= self.sink.push_full(self.points, &full).is_none();
+            let annotation = Annotation { trace_id: &trace_id, message: "" };
+            let event = Event { labels, annotation, ..Event::new(&sender.resource.app, time, value.time, details) };
+            has_rejection |= self.sink.push(self.points, &event).is_none();
         }
         self.rejected += u64::from(has_rejection);
     }

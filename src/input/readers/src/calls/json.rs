@@ -3,7 +3,7 @@
 use super::peer::Peer;
 use crate::json::scalar;
 use crate::json_members::elements;
-use crate::ndjson::exact_record;
+use crate::ndjson::exact_line;
 use crate::sink::Sink;
 use crate::spans::json::fields;
 use serde::de::IgnoredAny;
@@ -29,9 +29,8 @@ pub fn read_json(body: &[u8], sink: &mut Sink<'_>) -> Result<(), String> {
 }
 
 fn read_call(number: u64, text: &str, sink: &mut Sink<'_>) -> Result<(), String> {
-    let read =
-        exact_record(text.as_bytes(), &sink.limits(), None).inspect_err(|reason| sink.reject(number, *reason, ""));
-    let Ok(Some(record)) = read else { return Ok(()) };
+    let read = exact_line(text.as_bytes(), &sink.limits(), None).inspect_err(|reason| sink.reject(number, *reason, ""));
+    let Ok(Some(line)) = read else { return Ok(()) };
     let [target, operation] = fields(text.trim(), ["target", "operation"]);
     if !target.starts_with('"') || target == r#""""# {
         return Err(format!("call {number} needs the string `target`; to send requests, use /v1/events"));
@@ -42,12 +41,12 @@ fn read_call(number: u64, text: &str, sink: &mut Sink<'_>) -> Result<(), String>
     let [mut target_name, mut operation_name] = [String::new(), String::new()];
     peer.write_target(&mut target_name);
     peer.write_operation(&mut operation_name);
-    let labels = sink.label_set(&record.optional.labels);
-    let mut call = record.event(number);
+    let mut call = line.event(number);
+    call.labels = sink.label_set(&line.optional.labels);
     let request = sink.attribution(&call.details);
     call.details.route = &target_name;
     call.details.method = &operation_name;
-    if let Err(reason) = sink.push_call(&call, labels, None, request) {
+    if let Err(reason) = sink.push_call(&call, request) {
         sink.reject(number, reason, call.app_id);
     }
     Ok(())

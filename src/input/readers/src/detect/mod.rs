@@ -174,7 +174,7 @@ impl Options {
 
 /// Whether a line is an object with the three fields of the usual lines, whatever their values are.
 pub fn has_own_names(line: &[u8]) -> bool {
-    match exact_line(line, &TimeLimits::NONE) {
+    match exact_line(line, &TimeLimits::NONE, None) {
         Ok(event) => event.is_some(),
         Err(Reason::MissingField(_)) => false,
         Err(reason) => reason.field().is_some(),

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 impl Head<'_> {
     pub(super) fn native_plan(&self, name: &str) -> Plan {
-        let has_event = self.lines().any(|line| matches!(exact_line(line, &TimeLimits::NONE), Ok(Some(_))));
+        let has_event = self.lines().any(|line| matches!(exact_line(line, &TimeLimits::NONE, None), Ok(Some(_))));
         Plan { steps: self.steps.clone(), name: name.to_owned(), has_event, ..Plan::default() }
     }
 

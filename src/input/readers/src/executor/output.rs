@@ -52,8 +52,8 @@ impl Columns {
             })
         });
         let details = Details { outcome: series.outcome, weight: series.weight, ..Details::default() };
-        let event = Event { app_id: series.app(), time: hit.time, response_time: hit.response_time, details };
-        let numbers = sink.push_named(number, &event, series.route(), labels);
+        let event = Event { labels, ..Event::new(series.app(), hit.time, hit.response_time, details) };
+        let numbers = sink.push_named(number, &event, series.route());
         if let Some(numbers) = numbers.filter(|_| !sink.needs_app(hit.time, labels)) {
             for (index, number) in series.name_indexes.into_iter().zip(numbers) {
                 if entries.names[index as usize].replace(number).is_none() {

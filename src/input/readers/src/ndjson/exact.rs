@@ -3,7 +3,7 @@
 //! Values are taken as their raw text, so that numbers of any length keep all their digits, unknown fields are skipped at
 //! any depth without recursion, and a string that no Unicode text can hold (a lone surrogate) makes only its own field invalid.
 
-use super::event::{Event, Record, check_time};
+use super::line::{Line, check_time};
 use super::lookalikes::Meanings;
 use crate::cells::{decimal, timestamp};
 use crate::json::{DEPTH_MAX, has_escapes};
@@ -16,11 +16,7 @@ use serde::de::IgnoredAny;
 use std::borrow::Cow;
 
 /// Reads one line that is neither blank nor too long.
-pub(super) fn record<'a>(
-    line: &'a [u8],
-    limits: &TimeLimits,
-    weight_field: Option<&str>,
-) -> Result<Record<'a>, Reason> {
+pub(super) fn line<'a>(line: &'a [u8], limits: &TimeLimits, weight_field: Option<&str>) -> Result<Line<'a>, Reason> {
     let text = std::str::from_utf8(line).map_err(|_| Reason::InvalidUtf8)?;
     let fields = fields(text, weight_field)?;
     let app_id = fields.app_id.ok_or(Reason::MissingField(Field::AppId))?;
@@ -29,7 +25,7 @@ pub(super) fn record<'a>(
     let app_id = string(app_id).filter(|app_id| AppId::check(app_id).is_ok()).ok_or(Reason::BadAppId)?;
     let time = check_time(limits, time_ms(timestamp)?)?;
     let response_time = self::response_time(response_time.as_bytes())?;
-    Ok(Record { required: Event { app_id, time, response_time }, optional: fields.optional })
+    Ok(Line { app_id, time, response_time, optional: fields.optional })
 }
 
 /// Returns the app and the text of the time in a rejected line. Each is empty if the line lacks it.

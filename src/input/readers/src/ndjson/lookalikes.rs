@@ -1,6 +1,6 @@
 //! Warns of fields that the native format ignores, although other formats read them as the route or the status.
 
-use super::event::Record;
+use super::line::Line;
 use crate::columns::tools::{ROUTE_NAMES, STATUS_NAMES};
 use crate::json::scalar;
 use crate::json_members::entries;
@@ -60,7 +60,7 @@ impl Meanings {
 
 /// Warns once for each field of an accepted `line` that looks like the route or the status which its event lacks.
 #[inline]
-pub fn warn_of_lookalikes(record: &Record<'_>, line: &[u8], rejections: &mut Rejections) {
+pub fn warn_of_lookalikes(record: &Line<'_>, line: &[u8], rejections: &mut Rejections) {
     let optional = &record.optional;
     if optional.has_lookalike {
         let lacking =

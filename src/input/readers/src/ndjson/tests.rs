@@ -10,12 +10,15 @@ use std::borrow::Cow;
 const GOOD: &str = r#"{"app_id":"a","timestamp":"2024-02-29T12:00:00Z","response_time_ms":12.5}"#;
 const NOON: EventTime = EventTime(1_709_208_000_000);
 
-fn read(line: &[u8]) -> Result<Option<Event<'_>>, Reason> {
-    Parser::new(TimeLimits::NONE).line(line)
+/// The app, the time and the response time of a line.
+type Required<'a> = (Cow<'a, str>, EventTime, ResponseTime);
+
+fn read(line: &[u8]) -> Result<Option<Required<'_>>, Reason> {
+    Ok(exact_line(line, &TimeLimits::NONE, None)?.map(|line| (line.app_id, line.time, line.response_time)))
 }
 
-fn event(app_id: &str) -> Result<Option<Event<'static>>, Reason> {
-    Ok(Some(Event { app_id: Cow::Owned(app_id.to_owned()), time: NOON, response_time: ResponseTime(12_500_000) }))
+fn event(app_id: &str) -> Result<Option<Required<'_>>, Reason> {
+    Ok(Some((app_id.into(), NOON, ResponseTime(12_500_000))))
 }
 
 /// The good line with its fields replaced.
@@ -117,9 +120,7 @@ fn a_line_may_have_one_mebibyte_and_no_more() {
 fn time_limits_are_inclusive() {
     let read = |earliest, latest| {
         let limits = TimeLimits { earliest: EventTime(earliest), latest: EventTime(latest) };
-        let fast = Parser::new(limits).line(GOOD.as_bytes()).map(|_| ());
-        assert_eq!(exact::record(GOOD.as_bytes(), &limits, None).map(|_| ()), fast);
-        fast
+        exact_line(GOOD.as_bytes(), &limits, None).map(|_| ())
     };
     assert_eq!(read(NOON.0, NOON.0), Ok(()));
     assert_eq!(read(NOON.0 + 1, u64::MAX), Err(Reason::TimestampOutOfRange));
@@ -129,13 +130,7 @@ fn time_limits_are_inclusive() {
 #[test]
 fn a_body_is_read_line_by_line() {
     let body = format!("{GOOD}\n\n{GOOD}\r\nx\n  \n\"{}\"\n{GOOD}", "y".repeat(LINE_BYTES_MAX));
-    let mut parser = Parser::new(TimeLimits::NONE);
-    let (mut rest, mut results) = (body.as_bytes(), Vec::new());
-    while !rest.is_empty() {
-        let (line, next) = parser.first_line(rest);
-        results.push(line.map(|event| event.is_some()));
-        rest = next;
-    }
+    let results = Vec::from_iter(body.split('\n').map(|line| read(line.as_bytes()).map(|event| event.is_some())));
     let (event, blank) = (Ok(true), Ok(false));
     let (bad, long) = (Err(Reason::InvalidJson), Err(Reason::LineTooLong));
     assert_eq!(results, [event, blank, event, bad, blank, long, event]);
@@ -264,7 +259,7 @@ proptest! {
     #[test]
     fn both_readers_agree_on_common_lines(line in common_line()) {
         let is_fast = agree(line.as_bytes())?;
-        let is_good = read(line.as_bytes()).is_ok_and(|event| event.is_some_and(|event| event.response_time < AMBIGUOUS_MIN));
+        let is_good = read(line.as_bytes()).is_ok_and(|event| event.is_some_and(|(.., response_time)| response_time < AMBIGUOUS_MIN));
         prop_assert_eq!(is_fast, is_good, "{}", line);
     }
 

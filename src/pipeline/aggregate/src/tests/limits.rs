@@ -13,7 +13,7 @@ fn traced(numbers: Range<u64>) -> Bytes {
     for number in numbers.clone() {
         let app_id = &format!("app-{}", number / 50);
         let details = Details { route: &format!("/{}", "r".repeat(1 + number as usize % 50)), ..Details::default() };
-        batch.add_event(&Event { app_id, time: EventTime(0), response_time: ResponseTime(number), details });
+        batch.add_event(&Event::new(app_id, EventTime(0), ResponseTime(number), details));
         let set = batch.label_sets().number([("instance", format!("pod-{}", number % 7).as_str())]);
         batch.label_last(set);
         let trace_id = format!("{:016x}", (number + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));

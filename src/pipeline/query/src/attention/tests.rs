@@ -63,7 +63,7 @@ fn send(fake: &Fake, app_id: &str, minutes: Range<u32>, traffic: Traffic) {
             for _ in 0..count {
                 let (response_time, outcome) = random.request(median_ms * factor, error_rate);
                 let details = Details { route, outcome, ..Details::default() };
-                fake.record_event(&Event { app_id, time: Minute(minute).start(), response_time, details });
+                fake.record_event(&Event::new(app_id, Minute(minute).start(), response_time, details));
             }
         }
     }

@@ -137,7 +137,7 @@ mod tests {
         ] {
             let details = Details { route, outcome: Outcome::new(Some(status), None), ..Details::default() };
             let time = Hour(HOUR.0 + hour).start();
-            fake.record_event(&Event { app_id, time, response_time: ResponseTime(1), details });
+            fake.record_event(&Event::new(app_id, time, ResponseTime(1), details));
         }
         let found = budgets(&fake.query(), objectives, &objectives.into(), wanted, period).await.unwrap();
         let text = |AppBudget { app_id, budget }: &AppBudget| {

@@ -24,7 +24,7 @@ pub struct BatchBuilder {
     /// How many events each app has.
     counts: Vec<u32>,
     /// In the order in which they were added.
-    events: Vec<Event>,
+    events: Vec<Numbered>,
     /// The details of the events, up to the last one that has any.
     details: Vec<Detail>,
     routes: Routes,
@@ -64,7 +64,7 @@ pub enum Overflow {
 
 /// An event with the number of its app.
 #[derive(Clone, Copy)]
-struct Event {
+struct Numbered {
     app: u32,
     time: EventTime,
     value: ResponseTime,
@@ -135,6 +135,15 @@ impl BatchBuilder {
     pub fn add_event(&mut self, event: &domain::Event<'_>) {
         self.add(event.app_id, event.time, event.response_time);
         self.describe_last(&event.details);
+        if event.labels != LabelSet::EMPTY {
+            self.label_last(event.labels);
+        }
+        if !event.annotation.is_empty() {
+            self.annotate_last(event.annotation);
+        }
+        if let Some(hash) = event.link {
+            self.link_last(hash);
+        }
     }
 
     /// Sets the optional fields of the event that was added last. There must be one (asserted).
@@ -243,7 +252,7 @@ impl BatchBuilder {
     pub fn memory_bytes(&self) -> usize {
         self.names.memory_bytes()
             + self.counts.capacity() * size_of::<u32>()
-            + self.events.capacity() * size_of::<Event>()
+            + self.events.capacity() * size_of::<Numbered>()
             + self.routes.memory_bytes()
             + self.label_sets.memory_bytes()
             + self.annotations.memory_bytes()
@@ -338,7 +347,7 @@ impl BatchBuilder {
             Some(count) => *count += 1,
             None => self.counts.push(1),
         }
-        self.events.push(Event { app, time, value });
+        self.events.push(Numbered { app, time, value });
     }
 
     /// Groups the events by app. A counting sort: one pass, and the events of an app stay in their order.
@@ -358,7 +367,7 @@ impl BatchBuilder {
         if !self.details.is_empty() {
             self.grouped_details.resize(self.events.len(), Detail::default());
         }
-        for (index, Event { app, time, value }) in self.events.iter().enumerate() {
+        for (index, Numbered { app, time, value }) in self.events.iter().enumerate() {
             let place = &mut self.places[*app as usize];
             if let Some(detail) = self.details.get(index) {
                 self.grouped_details[*place as usize] = *detail;

@@ -361,7 +361,7 @@ mod tests {
     fn event<'a>(app_id: &'a str, route: &'a str, status: Option<u64>, weight: u16) -> Event<'a> {
         let weight = Weight(weight.try_into().unwrap());
         let details = Details { method: "GET", route, outcome: Outcome::new(status, None), weight };
-        Event { app_id, time: EventTime(1_795_464_903_123), response_time: ResponseTime(12_750_000), details }
+        Event::new(app_id, EventTime(1_795_464_903_123), ResponseTime(12_750_000), details)
     }
 
     /// The app, route, status and weight of each event.

@@ -149,7 +149,7 @@ mod tests {
 
     fn add(builder: &mut BatchBuilder, app_id: &str, time_ms: u64, route: &str, labels: &[(&str, &str)]) {
         let details = Details { route, outcome: Outcome::new(Some(200), None), ..Details::default() };
-        builder.add_event(&Event { app_id, time: EventTime(time_ms), response_time: ResponseTime(1), details });
+        builder.add_event(&Event::new(app_id, EventTime(time_ms), ResponseTime(1), details));
         let set = builder.label_sets().number(labels.iter().copied());
         builder.label_last(set);
     }

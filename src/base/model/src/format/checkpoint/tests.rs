@@ -78,7 +78,7 @@ fn the_deltas_of_a_batch_with_details_stay_within_their_ratios() {
         };
         let (time, response_time) = (EventTime(1_795_464_903_123), ResponseTime(127_000_000));
         for app in (0x1000..0x1100).map(|name| char::from_u32(name).unwrap().to_string()) {
-            batch.add_event(&Event { app_id: &app, time, response_time, details });
+            batch.add_event(&Event::new(&app, time, response_time, details));
             let (event, mut delta) =
                 (Rollup::weighted(response_time, details.weight, details.outcome, true, &config), Rollup::default());
             delta.merge_in(Some(0), &event, &config);

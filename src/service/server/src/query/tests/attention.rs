@@ -20,7 +20,7 @@ fn fake() -> Fake {
         for _ in 0..count {
             let details = Details { route: "/pay", outcome: Outcome::new(Some(500), None), ..Details::default() };
             let time = Minute(Minute::of(HOUR).0 + 28).start();
-            fake.record_event(&Event { app_id, time, response_time: ResponseTime(2_000_000), details });
+            fake.record_event(&Event::new(app_id, time, ResponseTime(2_000_000), details));
         }
     }
     fake

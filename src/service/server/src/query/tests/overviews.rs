@@ -28,7 +28,7 @@ fn record(fake: &Fake, series: &str, minute: u32, count: usize, ms: u64, status:
     let (app_id, route) = series.split_once(' ').unwrap();
     let details = Details { route, outcome: Outcome::new(Some(status), None), ..Details::default() };
     let time = Minute(Minute::of(FIRST).0 + minute).start();
-    let event = Event { app_id, time, response_time: ResponseTime(ms * NS_PER_MS), details };
+    let event = Event::new(app_id, time, ResponseTime(ms * NS_PER_MS), details);
     (0..count).for_each(|_| fake.record_event(&event));
 }
 

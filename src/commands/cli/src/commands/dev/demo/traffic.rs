@@ -129,18 +129,18 @@ impl Traffic {
         let (status, median_ms) = response(route, self.fault(instance, route, second), random);
         let tail = if random.uniform() < 0.012 { 2.0 + 4.0 * random.uniform() } else { 1.0 };
         let ms = median_ms * slowdown * tail * (0.35 * random.normal()).exp();
-        Event {
-            app_id: service.name,
-            time: EventTime(second * 1000 + (random.uniform() * 1000.0) as u64),
+        Event::new(
+            service.name,
+            EventTime(second * 1000 + (random.uniform() * 1000.0) as u64),
             // Steps of 10 µs keep batches small.
-            response_time: ResponseTime((ms * 100.0) as u64 * 10_000),
-            details: Details {
+            ResponseTime((ms * 100.0) as u64 * 10_000),
+            Details {
                 method: route.method,
                 route: route.path,
                 outcome: Outcome::new((service.name != WORKER).then_some(status.into()), Some(status >= 500)),
                 weight: if second < self.sampled_before { SAMPLING } else { Weight::ONE },
             },
-        }
+        )
     }
 
     fn fault(&self, instance: Instance, route: &Route, second: u64) -> Option<Fault> {

@@ -12,7 +12,7 @@ const TOTAL: &str = "sum(increase(hourmark_requests_total[5m]))";
 fn record(fake: &Fake, app_id: &str, minute: u64, route: &str, status: Option<u64>, ms: u64) {
     let details = Details { route, outcome: Outcome::new(status, None), ..Details::default() };
     let time = EventTime(minute * 60_000);
-    fake.record_event(&Event { app_id, time, response_time: ResponseTime(ms * NS_PER_MS), details });
+    fake.record_event(&Event::new(app_id, time, ResponseTime(ms * NS_PER_MS), details));
 }
 
 /// It is 10:30:20 on the first day. `a` has failures, `b` has none, and `c` has no outcomes.
@@ -76,7 +76,7 @@ fn fake_with_outage() -> Fake {
     record(&fake, "down", 629, "/cart", Some(503), 100);
     let details = Details { outcome: Outcome::new(None, Some(false)), ..Details::default() };
     let time = EventTime(629 * 60_000);
-    fake.record_event(&Event { app_id: "flags", time, response_time: ResponseTime(1), details });
+    fake.record_event(&Event::new("flags", time, ResponseTime(1), details));
     fake
 }
 
@@ -190,7 +190,7 @@ async fn weights_and_too_many_routes_cause_warnings() {
     let fake = fake();
     let details = Details { weight: Weight(4.try_into().unwrap()), ..Details::default() };
     let time = EventTime(628 * 60_000);
-    fake.record_event(&Event { app_id: "sampled", time, response_time: ResponseTime(1), details });
+    fake.record_event(&Event::new("sampled", time, ResponseTime(1), details));
     record(&fake, "wide", 628, Route::OTHER, None, 1);
     for (query, expected) in [
         (TOTAL, "estimates"),
