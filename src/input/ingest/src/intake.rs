@@ -57,10 +57,6 @@ const INLINE_BYTES_MAX: usize = 32 * 1024;
 /// Requests that wait for a tick may use at most 1 / `WAITING_SHARE` of [`Settings::in_flight_requests_max`].
 const WAITING_SHARE: u64 = 8;
 
-/// Why a request with weights is rejected during a rolling upgrade.
-const WEIGHTS_UNSUPPORTED: &str = "it has weights, which require feature level 5, and nothing was stored: run \
-                                   `hourmark status` to find the nodes that need an upgrade";
-
 /// The limits of ingestion.
 #[derive(Debug, Clone)]
 pub struct Settings {

@@ -5,7 +5,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_auth::KnownApps;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{AnnotationPolicy, CLOCK_AHEAD_MAX_MS, Expiry, RouteTemplates};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -27,11 +26,9 @@ pub trait EventLog: Send + Sync + 'static {
     /// Returns the apps that the log has; `None` if it accepts any number of apps.
     fn known_apps(&self) -> Option<&KnownApps>;
 
-    /// Returns whether all nodes support a feature.
-    fn supports(&self, feature: Feature) -> bool;
-
-    /// Returns where such requests are recognised first.
-    fn body_homes(&self) -> BodyHomes;
+    /// Returns whether a request that is identified by its body may have had its first attempt in the home that all such requests
+    /// share in the logs of old clusters.
+    fn needs_handover(&self) -> bool;
 
     /// Records for all nodes that no request uses the shared home any more.
     fn end_handover(&self);
@@ -60,18 +57,6 @@ pub trait EventLog: Send + Sync + 'static {
         entry: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, AppendError>;
-}
-
-/// The homes of the requests that are identified by their body.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum BodyHomes {
-    /// They all have the same one, because some replicas are too old for anything else.
-    #[default]
-    Shared,
-    /// Each has its own, unless its first attempt used the shared one.
-    Upgraded,
-    /// Each has its own, and the shared one has no requests.
-    Own,
 }
 
 // The message of `ClockSkew` names this limit.

@@ -2,14 +2,13 @@
 
 use super::admission::{Admission, Permit};
 use super::lane::Lane;
-use super::log::{AppendError, BodyHomes, EventLog};
+use super::log::{AppendError, EventLog};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, TcpNetwork, ThreadPool, WallClock};
 use hourmark_auth::KnownApps;
 use hourmark_metrics::Level;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{
     AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, Identity, ProducerId, ProducerKind, RouteTemplates,
     SLOTS, TimeLimits,
@@ -65,14 +64,10 @@ pub struct FakeLog {
     partitions: Mutex<BTreeMap<PartitionId, Partition>>,
     /// How long an append takes, in microseconds.
     pub latency_us: AtomicU64,
-    /// Whether some replicas are too old for routes, outcomes and weights.
-    pub is_upgrading: AtomicBool,
-    /// Whether some replicas are too old for labels.
-    pub lacks_labels: AtomicBool,
     /// The setting `split_environments`.
     pub splits_environments: AtomicBool,
-    /// See [`EventLog::body_homes`].
-    pub body_homes: Mutex<BodyHomes>,
+    /// See [`EventLog::needs_handover`].
+    pub needs_handover: AtomicBool,
     /// Bulk appends wait while this is true.
     pub holds_bulk: tokio::sync::watch::Sender<bool>,
 }
@@ -221,22 +216,12 @@ impl EventLog for FakeLog {
         None
     }
 
-    fn supports(&self, feature: Feature) -> bool {
-        match feature {
-            Feature::Breakdowns => !self.is_upgrading.load(Ordering::Relaxed),
-            Feature::Labels | Feature::CallOperations | Feature::CallSites => {
-                !self.lacks_labels.load(Ordering::Relaxed)
-            }
-            _ => true,
-        }
-    }
-
-    fn body_homes(&self) -> BodyHomes {
-        *self.body_homes.lock().expect("no test has panicked with the lock")
+    fn needs_handover(&self) -> bool {
+        self.needs_handover.load(Ordering::Relaxed)
     }
 
     fn end_handover(&self) {
-        *self.body_homes.lock().expect("no test has panicked with the lock") = BodyHomes::Own;
+        self.needs_handover.store(false, Ordering::Relaxed);
     }
 
     fn annotation_policy(&self) -> AnnotationPolicy {

@@ -1,7 +1,6 @@
 //! The optional fields of an event whose place in the input a user can name, and the options that name them.
 
 use crate::optional::OptionalField;
-use hourmark_model::compat::Feature;
 
 /// An optional field that has an option. `options[field]` is the name that the user has given.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,8 +28,6 @@ struct Row {
     optional: OptionalField,
     /// Whether only the records of failures have the field, so that the first records may lack it.
     is_of_failures: bool,
-    /// What all nodes must support before a Kafka source may have the option.
-    feature: Feature,
 }
 
 impl NamedField {
@@ -40,18 +37,17 @@ impl NamedField {
 
     #[rustfmt::skip]
     fn row(self) -> Row {
-        use Feature::{Kafka, SingleEvents, SourceDetection};
         use OptionalField::{Error, ErrorMessage, Method, Route, Status, Success, TraceId};
-        let (flag, parameter, optional, is_of_failures, feature) = match self {
-            Self::Route        => ("route-field",         "route_field",         Route,        false, Kafka),
-            Self::Status       => ("status-field",        "status_field",        Status,       false, Kafka),
-            Self::Method       => ("method-field",        "method_field",        Method,       false, SourceDetection),
-            Self::Error        => ("error-field",         "error_field",         Error,        true,  SourceDetection),
-            Self::Success      => ("success-field",       "success_field",       Success,      false, SourceDetection),
-            Self::TraceId      => ("trace-id-field",      "trace_id_field",      TraceId,      false, SingleEvents),
-            Self::ErrorMessage => ("error-message-field", "error_message_field", ErrorMessage, true,  SingleEvents),
+        let (flag, parameter, optional, is_of_failures) = match self {
+            Self::Route        => ("route-field",         "route_field",         Route,        false),
+            Self::Status       => ("status-field",        "status_field",        Status,       false),
+            Self::Method       => ("method-field",        "method_field",        Method,       false),
+            Self::Error        => ("error-field",         "error_field",         Error,        true),
+            Self::Success      => ("success-field",       "success_field",       Success,      false),
+            Self::TraceId      => ("trace-id-field",      "trace_id_field",      TraceId,      false),
+            Self::ErrorMessage => ("error-message-field", "error_message_field", ErrorMessage, true),
         };
-        Row { flag, parameter, optional, is_of_failures, feature }
+        Row { flag, parameter, optional, is_of_failures }
     }
 
     /// Returns the option's flag, without its leading dashes.
@@ -62,11 +58,6 @@ impl NamedField {
     /// Returns the option's name in a query string, and in the fields of a Kafka source.
     pub fn parameter(self) -> &'static str {
         self.row().parameter
-    }
-
-    /// Returns what all nodes must support before a Kafka source may have the option.
-    pub fn source_feature(self) -> Feature {
-        self.row().feature
     }
 
     pub(crate) fn optional(self) -> OptionalField {

@@ -6,12 +6,11 @@ use bytes::Bytes;
 use cluster::environment::{Environment, Tasks};
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
+use hourmark_ingest::{AppendError, EventLog, Lane};
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use hourmark_model::format::{RESTORING_MESSAGE, RESTORING_RESPONSE};
-use hourmark_settings::ClusterSettings;
-use hourmark_settings::current_settings::{CurrentSettings, Settings};
+use hourmark_settings::{CurrentSettings, Settings};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -41,17 +40,9 @@ impl EventLog for ClusterAppend {
         Some(&self.apps)
     }
 
-    fn supports(&self, feature: Feature) -> bool {
-        self.cluster.feature_level().supports(feature)
-    }
-
-    fn body_homes(&self) -> BodyHomes {
-        match ClusterSettings::founding_level(&self.cluster.settings()) {
-            _ if !self.supports(Feature::OwnBodyHomes) => BodyHomes::Shared,
-            founded if founded.supports(Feature::OwnBodyHomes) => BodyHomes::Own,
-            _ if self.settings.get().is_some_and(|current| current.settings.is_handed_over) => BodyHomes::Own,
-            _ => BodyHomes::Upgraded,
-        }
+    fn needs_handover(&self) -> bool {
+        !ClusterSettings::founding_level(&self.cluster.settings()).supports(Feature::OwnBodyHomes)
+            && !self.settings.get().is_some_and(|current| current.settings.is_handed_over)
     }
 
     fn end_handover(&self) {
@@ -59,7 +50,7 @@ impl EventLog for ClusterAppend {
         self.tasks.spawn("end of the handover", async move {
             let edit = |settings| Ok(Settings { is_handed_over: true, ..settings });
             // After a failure, the next node that starts asks the shared home once more, and tries again.
-            let _ = setting_changes::change(&cluster, &current, Feature::OwnBodyHomes, edit).await;
+            let _ = setting_changes::change(&cluster, &current, edit).await;
         });
     }
 
@@ -68,10 +59,10 @@ impl EventLog for ClusterAppend {
     }
 
     fn annotation_policy(&self) -> AnnotationPolicy {
-        match self.settings.events().filter(|events| events.exemplar_bytes_max > 0) {
-            None => AnnotationPolicy::Nothing,
-            Some(events) if events.error_messages == Some(true) => AnnotationPolicy::All,
-            Some(_) => AnnotationPolicy::TraceIds,
+        match self.settings.events() {
+            events if events.exemplar_bytes_max == 0 => AnnotationPolicy::Nothing,
+            events if events.error_messages == Some(true) => AnnotationPolicy::All,
+            _ => AnnotationPolicy::TraceIds,
         }
     }
 
@@ -80,7 +71,7 @@ impl EventLog for ClusterAppend {
     }
 
     fn stores_calls(&self) -> bool {
-        self.settings.events().is_some_and(|events| events.calls == Some(true))
+        self.settings.events().calls == Some(true)
     }
 
     async fn append(

@@ -10,7 +10,6 @@ use cluster::{Cluster, NodeId, Target};
 use futures::future::join_all;
 use hourmark_kafka::broker::Directory;
 use hourmark_kafka::codec::Broker;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec::{self, Reader};
 use std::collections::BTreeMap;
@@ -49,13 +48,10 @@ impl Brokers {
 
     async fn follow(self: Arc<Self>) {
         loop {
-            // Older nodes do not know the request.
-            if self.deduplicates() {
-                let nodes: Vec<NodeId> = self.cluster.status().nodes.iter().map(|node| node.id).collect();
-                lock(&self.known).retain(|node, _| nodes.contains(node));
-                let requests: Vec<_> = nodes.into_iter().map(|node| self.request_address(node)).collect();
-                join_all(requests).await;
-            }
+            let nodes: Vec<NodeId> = self.cluster.status().nodes.iter().map(|node| node.id).collect();
+            lock(&self.known).retain(|node, _| nodes.contains(node));
+            let requests: Vec<_> = nodes.into_iter().map(|node| self.request_address(node)).collect();
+            join_all(requests).await;
             sleep(INTERVAL).await;
         }
     }
@@ -96,10 +92,6 @@ impl Directory for Brokers {
         let alive = known.iter().filter(|(node, _)| self.is_alive(**node));
         let brokers: Vec<Broker> = alive.map(|(_, broker)| broker.clone()).collect();
         if brokers.is_empty() { vec![self.own()] } else { brokers }
-    }
-
-    fn deduplicates(&self) -> bool {
-        self.cluster.feature_level().supports(Feature::Kafka)
     }
 }
 

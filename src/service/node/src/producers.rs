@@ -3,7 +3,6 @@
 use cluster::Cluster;
 use cluster::environment::Environment;
 use hourmark_metrics::ProducerMetrics;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::ProducerCapacity;
 use hourmark_store::{PRODUCERS_MAX, ProducerUsage, Store, capacity_share, producer_usage};
 use std::time::Duration;
@@ -38,7 +37,6 @@ async fn watch(cluster: Cluster, store: Store, capacity: ProducerCapacity, metri
             let is_led = cluster.leaderships().borrow().contains_key(&partition);
             if is_led
                 && needs(usage, capacity)
-                && cluster.feature_level().supports(Feature::ProducerCapacity)
                 && let Err(error) = cluster.append(partition, capacity.encode(), Instant::now() + TIMEOUT).await
             {
                 tracing::debug!(%partition, %error, "cannot set the capacity for producers at the moment");

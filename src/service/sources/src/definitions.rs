@@ -30,7 +30,7 @@ impl Definitions {
         (revision, definitions)
     }
 
-    /// Applies `edit` to the newest definitions, and stores the result. The feature level must allow sources.
+    /// Applies `edit` to the newest definitions, and stores the result.
     pub async fn change<T: Send>(
         &self,
         edit: impl Fn(&mut SourceDefinitions) -> Result<T, SourceError> + Send + Sync,

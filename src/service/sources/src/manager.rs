@@ -12,7 +12,6 @@ use hourmark_admin_api::{
     SourceStart, SourceState, SourceStatus,
 };
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::source_fields::{self, Credentials, DETECTED, REGISTRY};
 use hourmark_model::format::{
     Brokers, Sasl, SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets, topic_positions,
@@ -104,9 +103,7 @@ impl SourceManager for Manager {
 
 impl Manager {
     async fn known(&self, name: &str) -> Result<SourceDefinition, SourceError> {
-        if !self.definitions.get().1.0.contains_key(name)
-            && self.definitions.cluster.feature_level().supports(Feature::Kafka)
-        {
+        if !self.definitions.get().1.0.contains_key(name) {
             // Another node may just have added it. Even an empty change succeeds only once this node has the newest definitions.
             self.definitions.change(|_| Ok(())).await?;
         }
@@ -122,10 +119,6 @@ impl Manager {
             Ok(source.clone())
         });
         let (revision, source) = paused.await?;
-        if !self.definitions.cluster.feature_level().supports(Feature::Fences) {
-            tracing::warn!(source = name, "records in flight may still count, because some nodes are not upgraded yet");
-            return Ok((revision, source));
-        }
         self.writer.fence(id, revision).await.map_err(|pending| {
             SourceError::Unavailable(format!("source {name} may still write until you repeat the command: {pending}"))
         })?;
@@ -159,17 +152,9 @@ impl Manager {
     ) -> Result<SourceDefinition, SourceError> {
         let (brokers, position) = (brokers_of(&request), position_of(&request));
         let SourceRequest { topic, exclude, .. } = request;
-        let level = self.definitions.cluster.feature_level();
-        if !level.supports(consumer::feature_of(&fields)) {
-            return Err(SourceError::FeatureLevel);
-        }
         let (kafka_cluster, start) = look_up(async {
             let mut topic = Topic::open(&self.definitions.environment, &brokers, &fields, &topic).await?;
-            let start = if !level.supports(Feature::Fences) {
-                topic.offsets(position).await?
-            } else {
-                topic.start_offsets(position).await?
-            };
+            let start = topic.start_offsets(position).await?;
             Ok((topic.cluster_id().map(str::to_owned), start))
         })
         .await?;
@@ -198,16 +183,13 @@ impl Manager {
         let credentials = Credentials::of(&fields);
         let client_certificate = credentials.client_certificate.as_deref().map(certificates_in);
         Credentials { client_certificate, ..credentials }.store_in(&mut fields);
-        let mut warning = Some("layouts are detected only once all nodes are upgraded".to_owned());
-        if self.definitions.cluster.feature_level().supports(Feature::SourceDetection) {
-            let detection = look_up(async {
-                let topic = self.open_requested(request).await?;
-                consumer::detect(&self.writer, topic, &fields, &request.exclude, position_of(request)).await
-            });
-            let detection = detection.await?;
-            detection.store_in(&mut fields);
-            warning = detection.warning;
-        }
+        let detection = look_up(async {
+            let topic = self.open_requested(request).await?;
+            consumer::detect(&self.writer, topic, &fields, &request.exclude, position_of(request)).await
+        });
+        let detection = detection.await?;
+        detection.store_in(&mut fields);
+        let warning = detection.warning;
         match consumer::mapper(&self.writer, &fields, &request.exclude) {
             Ok(_) => Ok((fields, warning)),
             Err(why) => {

@@ -1,4 +1,4 @@
-//! What nodes request from a partition's leader about a source. Needs feature level 6.
+//! What nodes request from a partition's leader about a source.
 //!
 //! A [`Request`] and its response are sealed layouts (version 129, CRC32C) in postcard. The first byte tells them from other requests.
 
@@ -30,7 +30,7 @@ pub enum Request {
     Offsets(SourceId),
     /// For the node's ID and the [`Progress`] of its reader.
     Progress(SourceId),
-    /// For the [`RecordCounts`] of its reader. Nodes before feature level 8 respond with no bytes.
+    /// For the [`RecordCounts`] of its reader.
     Counts(SourceId),
 }
 

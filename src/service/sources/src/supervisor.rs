@@ -9,7 +9,6 @@ use cluster::PartitionId;
 use cluster::environment::lock;
 use hourmark_kafka::consumer::{Reader, Writer};
 use hourmark_metrics::{GaugeCollector, SourceGauges};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::{SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets};
 use hourmark_store::Store;
 use std::collections::BTreeMap;
@@ -97,9 +96,6 @@ impl Supervisor {
                 let reader = &running.entry(source.id).or_insert_with(|| self.spawn(&name, source)).reader;
                 // The source may have been paused and resumed since the last poll.
                 reader.confirm(revision);
-                if self.definitions.cluster.feature_level().supports(Feature::Fences) {
-                    reader.store_origins();
-                }
                 let progress = reader.progress();
                 gauge.is_running = progress.is_running;
                 gauge.lag_records = progress.lag();

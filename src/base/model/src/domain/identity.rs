@@ -37,18 +37,18 @@ impl ProducerId {
         is_good.then(|| ProducerId(text.to_owned()))
     }
 
-    /// The producer of all requests that are identified by their body. Their sequence is a hash. Needs feature level 4.
+    /// The producer of all requests that are identified by their body. Their sequence is a hash.
     pub fn of_bodies() -> ProducerId {
         ProducerId(BODIES.to_owned())
     }
 
-    /// Like [`ProducerId::of_bodies`] for the requests whose home is this slot. Needs feature level 19.
+    /// Like [`ProducerId::of_bodies`] for the requests whose home is this slot.
     pub(crate) fn of_bodies_at(slot: u16) -> ProducerId {
         assert!(slot < SLOTS, "there is no slot {slot}");
         ProducerId(format!("{HOMED_BODIES_PREFIX}{slot:03x}"))
     }
 
-    /// See [`ProducerKind::Handover`]. Needs feature level 19.
+    /// See [`ProducerKind::Handover`].
     pub(crate) fn of_handover() -> ProducerId {
         ProducerId(HANDOVER.to_owned())
     }
@@ -58,7 +58,7 @@ impl ProducerId {
         matches!(ProducerKind::of(self), ProducerKind::Bodies | ProducerKind::HomedBodies)
     }
 
-    /// The producer of a Kafka client's batches for one topic partition. Its sequences are [`KafkaSequence`]s. Needs feature level 6.
+    /// The producer of a Kafka client's batches for one topic partition. Its sequences are [`KafkaSequence`]s.
     pub fn of_kafka(id: i64, epoch: i16, topic_hash: u64, partition: i32) -> ProducerId {
         ProducerId(format!("{KAFKA_PREFIX}{id:x}.{epoch:x}.{topic_hash:x}.{partition:x}"))
     }

@@ -1,10 +1,9 @@
 //! A command in a partition's log, in the envelope that makes a repeated append harmless.
 //!
-//! A sealed layout (version 1, CRC32C) of a [`CommandEntry`] in postcard. It needs [`Feature::Commands`](crate::compat::Feature::Commands).
+//! A sealed layout (version 1, CRC32C) of a [`CommandEntry`] in postcard.
 //!
-//! Version 2 adds a [`Route`], and needs [`Feature::RouteErasures`](crate::compat::Feature::RouteErasures). The command then applies only
-//! to that route: an erasure moves its events to [`Route::OTHER`]. Version 3 adds other [`ErasedSeries`] instead, and needs
-//! [`Feature::Labels`](crate::compat::Feature::Labels).
+//! Version 2 adds a [`Route`]. The command then applies only to that route: an erasure moves its events to [`Route::OTHER`]. Version 3
+//! adds other [`ErasedSeries`] instead.
 
 use super::codec::{self, Error};
 use crate::domain::{ErasedSeries, Expiry, Identity, Route, Selection};

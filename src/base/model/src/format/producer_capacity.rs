@@ -1,4 +1,4 @@
-//! The log entry that lets a partition shorten the windows of its producers. It needs feature level 21.
+//! The log entry that lets a partition shorten the windows of its producers.
 //!
 //! Older releases reject requests when the table of producers is full. All replicas must change that rule at the same offset, so the
 //! change is in the log: the byte 6, followed by a sealed layout (version 1, CRC32C) of a [`ProducerCapacity`] in postcard.

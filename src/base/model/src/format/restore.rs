@@ -1,4 +1,4 @@
-//! The log entries that restore a backup into a partition. They need [`Feature::Backups`](crate::compat::Feature::Backups).
+//! The log entries that restore a backup into a partition.
 //!
 //! An entry is the kind 4, followed by a sealed layout (version 1, CRC32C) of a [`RestoreStep`] in postcard. It needs no envelope, because
 //! each step is a compare-and-set on the partition's [`RestorePhase`].

@@ -1,5 +1,4 @@
-//! Sources, which read Kafka topics: their definitions, and the ranges of offsets that they commit. Both need
-//! [`Feature::Kafka`](crate::compat::Feature::Kafka).
+//! Sources, which read Kafka topics: their definitions, and the ranges of offsets that they commit.
 //!
 //! The definitions are a sealed layout (version 2, CRC32C) of [`SourceDefinitions`] in postcard. Version 1 lacks the field `counted`, and
 //! is written unless a restore has filled it.

@@ -1,5 +1,4 @@
-//! The keys in a source's `fields` that name no field. Unless noted, they need
-//! [`Feature::SourceDetection`](crate::compat::Feature::SourceDetection).
+//! The keys in a source's `fields` that name no field.
 //!
 //! Released programs construct the definition and the request of a source, so neither type can get another member. Only this module knows
 //! the keys of the [`Credentials`].
@@ -15,9 +14,9 @@ pub const LAYOUT_EXAMPLE: &str = "layout_example";
 /// The URL of the schema registry.
 pub const REGISTRY: &str = "schema_registry";
 
-/// This and the name of a label are the key of the label's field. Such keys need [`Feature::Labels`](crate::compat::Feature::Labels).
+/// This and the name of a label are the key of the label's field.
 pub const LABEL_PREFIX: &str = "label.";
-/// A source has this key while it names apps by their environment. It needs [`Feature::Labels`](crate::compat::Feature::Labels).
+/// A source has this key while it names apps by their environment.
 pub const SPLIT_ENVIRONMENTS: &str = "split_environments";
 
 /// The keys that the cluster sets by detection.

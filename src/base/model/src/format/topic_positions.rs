@@ -2,8 +2,7 @@
 //!
 //! Kafka reuses offsets after an unclean leader election, and when a topic is recreated, so each offset has a [`RecordOrigin`]. The
 //! released [`TopicOffsets`] has no place for it, and therefore has the origin of partition `p` under the key `-1 - p`. This module
-//! alone packs and unpacks that form, which is stored, sent and backed up. Origins need
-//! [`Feature::Fences`](crate::compat::Feature::Fences).
+//! alone packs and unpacks that form, which is stored, sent and backed up.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;

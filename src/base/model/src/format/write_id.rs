@@ -39,8 +39,7 @@ pub enum WriteId {
         /// The origin of the last record.
         origin: RecordOrigin,
     },
-    /// Rejects the ranges that are still in flight when their source is paused or removed. Needs
-    /// [`Feature::Fences`](crate::compat::Feature::Fences).
+    /// Rejects the ranges that are still in flight when their source is paused or removed.
     ///
     /// A partition rejects each later range with a lower revision. Resuming makes a higher revision, so no fence is ever lifted.
     SourceFence {

@@ -10,8 +10,6 @@ use super::translate::{Declared, Sent};
 use super::{Error, INLINE_BYTES_MAX, Intake};
 use crate::admission::Permit;
 use crate::body;
-use crate::log::{AppendError, BodyHomes};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{ProducerId, Sequence, slot_of};
 use hourmark_model::format::RequestKey;
 use hourmark_readers::{Encoding, Format};
@@ -61,10 +59,8 @@ impl Intake {
     ) -> Result<(Sent, Permit, Identity), Error> {
         let (options, identity): (_, fn(RequestKey) -> Identity) = match deduplication {
             Deduplication::ByBody(options) => (options, Identity::Certain),
-            Deduplication::ByDistinctiveBody(options) if self.shared.log.supports(Feature::BodyIdentities) => {
-                (options, Identity::Tentative)
-            }
-            Deduplication::Off | Deduplication::ByDistinctiveBody(_) => return Ok((sent, permit, Identity::None)),
+            Deduplication::ByDistinctiveBody(options) => (options, Identity::Tentative),
+            Deduplication::Off => return Ok((sent, permit, Identity::None)),
             Deduplication::Numbered(producer, sequence) => {
                 return Ok((sent, permit, Identity::of(Some((producer, sequence)))?));
             }
@@ -86,9 +82,6 @@ impl Intake {
         mut permit: Permit,
         first_app: impl FnOnce(&[u8]) -> Option<String> + Send + 'static,
     ) -> Result<(Sent, Permit, RequestKey), Error> {
-        if !self.shared.log.supports(Feature::BodyIdentities) {
-            return Err(AppendError::Unavailable("some nodes are too old to deduplicate by body".to_owned()).into());
-        }
         let seed = xxh3_64_with_seed(options.as_bytes(), type_number(sent.declared));
         let is_quick = sent.encoding == Encoding::Identity && sent.bytes.len() <= INLINE_BYTES_MAX;
         let identify = move |permit: &mut Permit| {
@@ -103,11 +96,7 @@ impl Intake {
     }
 
     fn key_of_body(&self, hash: u64, first_app: Option<&str>) -> RequestKey {
-        let shared = RequestKey::SharedBody { hash };
-        if self.shared.log.body_homes() == BodyHomes::Shared {
-            return shared;
-        }
-        let home = first_app.map_or_else(|| shared.home(), slot_of);
+        let home = first_app.map_or_else(|| RequestKey::SharedBody { hash }.home(), slot_of);
         if cluster_base::planted::has("home-by-partition") {
             return RequestKey::HomedBody { home: self.shared.log.slots()[usize::from(home)].0, hash };
         }

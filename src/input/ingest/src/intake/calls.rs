@@ -24,7 +24,7 @@ pub const TOO_MANY_CALLERS: &str = "some calls are not stored: this node has had
 pub const CALLS_DROPPED: &str =
     "the calls in this request are not stored, because it is too large: send fewer spans at a time";
 
-const CALLS_OFF: &str = "this cluster does not store calls: upgrade all nodes, and run `hourmark settings --calls on`";
+const CALLS_OFF: &str = "this cluster does not store calls: run `hourmark settings --calls on`";
 
 /// The hashes of the callers without requests that this node has admitted on one day.
 #[derive(Default)]

@@ -28,7 +28,7 @@ use crate::admission::Permit;
 use crate::authorization;
 use crate::batcher::Outcome;
 use crate::lane::Lane;
-use crate::log::{AppendError, BodyHomes};
+use crate::log::AppendError;
 use crate::request::{PartitionEvents, Request};
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
@@ -268,7 +268,7 @@ impl<'a> Delivery<'a> {
     /// Returns whether a body had its first attempt before the cluster's upgrade. All its attempts must then use the shared home.
     async fn began_in_shared_home(&self, hash: u64, identity: &RequestId) -> Result<bool, Error> {
         let shared = &self.intake.shared;
-        if shared.is_handed_over.load(Ordering::Relaxed) || shared.log.body_homes() == BodyHomes::Own {
+        if shared.is_handed_over.load(Ordering::Relaxed) || !shared.log.needs_handover() {
             return Ok(false);
         }
         let lookup = RequestId { key: RequestKey::Handover { hash }, ..*identity };

@@ -2,12 +2,10 @@
 
 use super::calls::{CALLS_DROPPED, TOO_MANY_CALLERS};
 use super::source::{BodyHash, Content, Hashing, Source};
-use super::{Error, Shared, WEIGHTS_UNSUPPORTED};
+use super::{Error, Shared};
 use crate::admission::Permit;
 use crate::request::{Request, partition_of};
 use cluster_base::PartitionId;
-use hourmark_model::compat::Feature;
-use hourmark_model::domain::CallDetail;
 use hourmark_model::format::{Naming, Parsing};
 use hourmark_readers::{Expired, Sink};
 use std::cell::Cell;
@@ -15,11 +13,11 @@ use std::cell::Cell;
 /// A request, the hash of its body, and how its apps are named.
 type Read = (Request, u64, Naming);
 
-/// What one attempt keeps besides the app, the time and the response time of each request.
-#[derive(Clone, Copy)]
-struct Kept {
-    details: bool,
-    calls: bool,
+/// What one attempt does with outgoing calls.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Calls {
+    Kept,
+    Dropped,
 }
 
 /// What all attempts to read one source share.
@@ -46,24 +44,21 @@ impl Shared {
     ) -> Result<Read, Error> {
         let reading = Reading { shared: self, source, hashing, parsing, slots, permit, lacks_room: Cell::new(false) };
         let content = source.content();
-        let kept = Kept {
-            details: self.log.supports(Feature::Breakdowns),
-            calls: content != Content::Requests && self.log.stores_calls(),
-        };
-        let mut read = reading.attempt(kept);
+        let calls = if content != Content::Requests && self.log.stores_calls() { Calls::Kept } else { Calls::Dropped };
+        let mut read = reading.attempt(calls);
 
         // Calls never cause the requests beside them to be rejected.
         let mut warning = reading.lacks_room.get().then_some(TOO_MANY_CALLERS);
         match content {
             Content::Calls if reading.lacks_room.get() => return Err(Error::Unread(TOO_MANY_CALLERS.to_owned())),
-            Content::RequestsAndCalls if kept.calls && matches!(read, Err(Error::BatchTooLarge(_))) => {
-                read = reading.attempt(Kept { calls: false, ..kept });
+            Content::RequestsAndCalls if calls == Calls::Kept && matches!(read, Err(Error::BatchTooLarge(_))) => {
+                read = reading.attempt(Calls::Dropped);
                 warning = Some(CALLS_DROPPED);
             }
             _ => {}
         }
 
-        let (mut request, hash, naming) = read?.ok_or_else(|| Error::Unsupported(WEIGHTS_UNSUPPORTED.to_owned()))?;
+        let (mut request, hash, naming) = read?;
         request.rejections.warnings.extend(warning.map(str::to_owned));
 
         // Counted here, because the client may hang up or be rejected before it gets a receipt.
@@ -73,8 +68,8 @@ impl Shared {
 }
 
 impl Reading<'_> {
-    /// Reads the whole source. Returns `None` if weights were dropped, which would make the counts wrong.
-    fn attempt(&self, kept: Kept) -> Result<Option<Read>, Error> {
+    /// Reads the whole source.
+    fn attempt(&self, calls: Calls) -> Result<Read, Error> {
         let log = &self.shared.log;
         let expiry = log.expiry();
         let partition_of = partition_of(self.slots);
@@ -85,34 +80,18 @@ impl Reading<'_> {
             let mut sink = Sink::new(builder, self.parsing.limits, Expired::by(expiry.as_deref()), &partition_of);
             sink.use_templates(log.route_templates());
             sink.set_overflow(self.source.overflow());
-            if !kept.details {
-                sink.drop_details();
-            }
-            if kept.calls {
+            if calls == Calls::Kept {
                 sink.keep_calls(&admits_caller, &has_requests);
             }
             sink.restrict_annotations(log.annotation_policy());
-            if !log.supports(Feature::Labels) {
-                sink.drop_labels();
-            }
-            sink.restrict_calls(if log.supports(Feature::CallSites) {
-                CallDetail::Site
-            } else if log.supports(Feature::CallOperations) {
-                CallDetail::Operation
-            } else {
-                CallDetail::Target
-            });
             if self.parsing.naming == Naming::ByEnvironment {
                 sink.split_environments();
             }
 
             let mut hash = BodyHash::new(self.hashing);
             self.source.read(&mut sink, &mut hash)?;
-            if sink.has_dropped_weights() {
-                return Ok(None);
-            }
             let naming = if sink.has_renamed_apps() { Naming::ByEnvironment } else { Naming::AsSent };
-            Ok(Some((Request::finish(sink)?, hash.digest(), naming)))
+            Ok((Request::finish(sink)?, hash.digest(), naming))
         })
     }
 

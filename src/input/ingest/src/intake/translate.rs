@@ -9,8 +9,7 @@ use bytes::Bytes;
 use hourmark_model::domain::{EventTime, RouteKind};
 use hourmark_readers::BYTE_ORDER_MARK;
 use hourmark_readers::{
-    Clock, Encoding, Format, HELD_BYTES_MAX, Mapping, OptionStyle, Options, PARQUET_MAGIC, Plan, compression_of,
-    has_own_names, recognise,
+    Clock, Encoding, Format, HELD_BYTES_MAX, OptionStyle, Options, PARQUET_MAGIC, Plan, compression_of, has_own_names,
 };
 use memchr::memmem::Finder;
 use std::sync::{Arc, LazyLock};
@@ -83,7 +82,7 @@ pub struct Sent {
     /// Its bytes.
     pub bytes: Bytes,
     /// What the client says about its fields, if anything.
-    pub mapping: Option<Box<Mapping>>,
+    pub mapping: Option<Box<Options>>,
     /// See [`Body::is_strict`].
     pub is_strict: bool,
 }
@@ -122,7 +121,7 @@ impl Intake {
         if weight_field.is_some() && sent.declared == Declared::Format(Format::Batch) {
             return Err(Error::Unread(FIELDS_OF_BATCH.to_owned()));
         }
-        let fixed_app = options.as_ref().and_then(|options| options.mapping.fixed_app.clone());
+        let fixed_app = options.as_ref().and_then(|options| options.fixed_app.clone());
         let (sent, permit, identity) = self.identify(sent, deduplication, fixed_app, permit).await?;
         let (detected, mut permit, translation) = self.detect(sent, options, permit).await?;
         let source: Arc<dyn Source> = match detected {
@@ -140,7 +139,7 @@ impl Intake {
 
     /// Detects the format, off the async threads unless a glance shows that it is native. `permit` must have reserved the body's bytes.
     async fn detect(&self, mut sent: Sent, options: Option<Box<Options>>, permit: Permit) -> Result<Detection, Error> {
-        let options = options.or_else(|| sent.mapping.take().map(|mapping| Box::new(Options::from(*mapping))));
+        let options = options.or_else(|| sent.mapping.take());
         if let Some(format) = sent.usual_format().filter(|_| options.is_none()) {
             return Ok(sent.unchanged(format, permit, None));
         }
@@ -238,7 +237,7 @@ impl Sent {
     }
 
     fn plan(&self, options: Option<&Options>, now: EventTime) -> Result<Plan, Error> {
-        let unmapped = || Options::from(Mapping { voice: OptionStyle::Parameters, ..Mapping::default() });
+        let unmapped = || Options::new(OptionStyle::Parameters);
         let mut options = options.cloned().unwrap_or_else(unmapped);
         options.clock = Some(Clock::new(move || now));
         let text = self.bytes.trim_ascii();
@@ -272,7 +271,7 @@ impl Sent {
         if plan.has_event || self.declared != Declared::Format(Format::Lines) {
             return None;
         }
-        match recognise(&self.bytes, true, &Mapping { voice: OptionStyle::Parameters, ..Mapping::default() }) {
+        match Options::new(OptionStyle::Parameters).recognise(&self.bytes, true) {
             Ok(other) => other.describe().filter(|_| other.has_event).map(|what| {
                 format!(
                     "the body was parsed as the native format because of its Content-Type. Without that header, it \

@@ -103,7 +103,4 @@ pub trait Directory: Send + Sync + 'static {
 
     /// Returns the live nodes that accept producers. There is at least one.
     fn brokers(&self) -> Vec<Broker>;
-
-    /// Returns whether all replicas can deduplicate the batches of idempotent producers.
-    fn deduplicates(&self) -> bool;
 }

@@ -168,9 +168,6 @@ impl Target<'_> {
         if batch.is_transactional() || batch.is_control() {
             return Err(Failure::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, NO_TRANSACTIONS));
         }
-        if producer.is_some() && !self.context.directory.deduplicates() {
-            return Err(Failure::new(RETRY, "idempotent producers require feature level 6: upgrade all nodes"));
-        }
         let (values, mut permit) = self.convert(batch).await?;
         let values = Arc::new(values);
         permit.allowance().count_rejected_lines(values.unreadable().values().map(|skipped| skipped.count).sum());

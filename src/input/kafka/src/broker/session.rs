@@ -141,9 +141,6 @@ impl Session {
             ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         } else if self.denial().is_some() {
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED
-        } else if !self.context.directory.deduplicates() {
-            self.warn("idempotent producers require feature level 6: upgrade all nodes");
-            ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
         } else {
             let producer_id = (self.context.environment.entropy.next_u64() >> 1).cast_signed();
             return InitProducerIdResponse { error: ErrorCode::NONE, producer_id };

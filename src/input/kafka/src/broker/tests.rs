@@ -50,10 +50,6 @@ impl Directory for ThreeNodes {
     fn brokers(&self) -> Vec<Broker> {
         (1..=3).map(|id| Broker { id, ..self.own() }).collect()
     }
-
-    fn deduplicates(&self) -> bool {
-        true
-    }
 }
 
 struct Node {

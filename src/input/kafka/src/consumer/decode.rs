@@ -61,8 +61,6 @@ pub struct Decoder {
     pub limits: TimeLimits,
     pub expiry: Option<Arc<Expiry>>,
     pub templates: RouteTemplates,
-    /// False while some replicas cannot store labels.
-    pub keeps_labels: bool,
     pub annotations: AnnotationPolicy,
     /// Whether the cluster keeps events whole.
     pub is_retained: bool,
@@ -201,9 +199,6 @@ impl Decoder {
         let mut sink = Sink::new(&mut self.builder, limits, Expired::by(self.expiry.as_deref()), &partition_of);
         sink.use_templates(self.templates.clone());
         sink.restrict_annotations(self.annotations);
-        if !self.keeps_labels {
-            sink.drop_labels();
-        }
         if self.mapper.splits_environments {
             sink.split_environments();
         }

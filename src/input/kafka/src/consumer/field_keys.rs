@@ -1,9 +1,7 @@
-//! The keys that the field mapping of a source may have, and the feature that each of them needs.
+//! The keys that the field mapping of a source may have.
 
-use hourmark_model::compat::Feature;
 use hourmark_model::format::source_fields::{self, DETECTED, LABEL_PREFIX, SPLIT_ENVIRONMENTS};
 use hourmark_readers::NamedField;
-use std::collections::BTreeMap;
 
 /// A key of a source's fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,53 +53,5 @@ impl FieldKey<'_> {
                 None => FieldKey::Named(NamedField::ALL.into_iter().find(|field| field.parameter() == key)?),
             },
         })
-    }
-
-    fn feature(self) -> Feature {
-        match self {
-            FieldKey::App
-            | FieldKey::FixedApp
-            | FieldKey::Time
-            | FieldKey::Value
-            | FieldKey::Unit
-            | FieldKey::Timezone
-            | FieldKey::DateOrder
-            | FieldKey::Decimal
-            | FieldKey::Weight
-            | FieldKey::ErrorStatus
-            | FieldKey::Where => Feature::Kafka,
-            FieldKey::Since => Feature::Fences,
-            FieldKey::Label(_) | FieldKey::SplitEnvironments => Feature::Labels,
-            FieldKey::LogFormat | FieldKey::Connection | FieldKey::Detected => Feature::SourceDetection,
-            FieldKey::Named(field) => field.source_feature(),
-        }
-    }
-}
-
-/// Returns the newest feature that a node needs to run a source with these fields. Unknown keys are left to [`super::check_fields`].
-pub fn feature_of(fields: &BTreeMap<String, String>) -> Feature {
-    fields.keys().filter_map(|key| FieldKey::parse(key)).map(FieldKey::feature).fold(Feature::Kafka, Feature::newer)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_key_keeps_its_level() {
-        for (level, keys) in [
-            (
-                6,
-                "app fixed_app time value unit timezone date_order decimal route_field status_field weight_field error_status where",
-            ),
-            (8, "since"),
-            (9, "label.zone split_environments"),
-            (19, "trace_id_field error_message_field"),
-            (21, "method_field error_field success_field log_format schema_registry kafka_cert layout"),
-        ] {
-            for key in keys.split(' ') {
-                assert_eq!(FieldKey::parse(key).map(|key| key.feature().level()), Some(level), "{key}");
-            }
-        }
     }
 }

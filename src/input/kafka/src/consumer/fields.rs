@@ -87,17 +87,17 @@ pub fn settings(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[S
             FieldKey::App if fields.contains_key("fixed_app") => {
                 return Err("app cannot be combined with fixed_app".to_owned());
             }
-            FieldKey::App => options.mapping.app = Some(value.clone()),
+            FieldKey::App => options.app = Some(value.clone()),
             FieldKey::FixedApp => {
                 AppId::check(value).map_err(|error| format!("invalid {name}: {error}"))?;
-                options.mapping.fixed_app = Some(value.clone());
+                options.fixed_app = Some(value.clone());
             }
-            FieldKey::Time => options.mapping.time = Some(value.clone()),
-            FieldKey::Value => options.mapping.value = Some(value.clone()),
-            FieldKey::Unit => options.mapping.unit = Some(parse(name, value)?),
-            FieldKey::Timezone => options.mapping.timezone = Some(parse(name, value)?),
-            FieldKey::DateOrder => options.mapping.date_order = Some(parse(name, value)?),
-            FieldKey::Decimal => options.mapping.decimal = Some(parse(name, value)?),
+            FieldKey::Time => options.time = Some(value.clone()),
+            FieldKey::Value => options.value = Some(value.clone()),
+            FieldKey::Unit => options.unit = Some(parse(name, value)?),
+            FieldKey::Timezone => options.timezone = Some(parse(name, value)?),
+            FieldKey::DateOrder => options.date_order = Some(parse(name, value)?),
+            FieldKey::Decimal => options.decimal = Some(parse(name, value)?),
             FieldKey::Named(field) => options[field] = Some(value.clone()),
             FieldKey::LogFormat => options.log_format = Some(value.clone()),
             FieldKey::ErrorStatus => options.error_statuses = parse(name, value)?,
@@ -145,7 +145,7 @@ fn span_rules(of_node: SpanRules, options: Options, splits_environments: bool) -
 
 /// Returns how spans get their app. The app's field is an attribute of the resource, or a template with such attributes in braces.
 pub fn app_template(options: &Options) -> Result<AppTemplate, String> {
-    match (&options.mapping.app, &options.mapping.fixed_app) {
+    match (&options.app, &options.fixed_app) {
         (Some(attribute), _) if !attribute.contains('{') => parse("app", &format!("{{{attribute}}}")),
         (Some(template), _) | (None, Some(template)) => parse("app", template),
         (None, None) => Ok(AppTemplate::default()),

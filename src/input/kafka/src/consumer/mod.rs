@@ -29,7 +29,6 @@ mod writer;
 
 pub use detect::{Detection, detect};
 pub use divergence::{keep_offsets, rewind};
-pub use field_keys::feature_of;
 pub use fields::{check_fields, mapper};
 pub use preview::{Preview, preview};
 pub use reader::{PartitionProgress, Progress, Reader, StoredOffsets};

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -84,7 +84,6 @@ pub struct Reader {
     definition: SourceDefinition,
     /// The stamp of its ranges.
     revision: AtomicU64,
-    stores_origins: AtomicBool,
     counts: Mutex<RecordCounts>,
     /// It outlasts a failure, so that its schemas still work while the registry is down.
     mapper: OnceLock<Result<Arc<Mapper>, String>>,
@@ -178,7 +177,6 @@ impl Reader {
             name: name.to_owned(),
             definition,
             revision: AtomicU64::new(0),
-            stores_origins: AtomicBool::new(false),
             counts: Mutex::default(),
             mapper: OnceLock::new(),
             writer,
@@ -195,11 +193,6 @@ impl Reader {
     /// Notes that the source is active in this revision of the definitions, so that its ranges pass older [fences](WriteId::SourceFence).
     pub fn confirm(&self, revision: u64) {
         self.revision.store(revision, Ordering::Relaxed);
-    }
-
-    /// Notes that all replicas can store the [`RecordOrigin`] of an offset.
-    pub fn store_origins(&self) {
-        self.stores_origins.store(true, Ordering::Relaxed);
     }
 
     /// Counts the records that it has committed.
@@ -447,7 +440,7 @@ impl Reader {
             topic_partition: chunk.topic_partition,
             offsets,
             revision: self.revision.load(Ordering::Relaxed),
-            origin: if self.stores_origins.load(Ordering::Relaxed) { origin } else { RecordOrigin::default() },
+            origin,
         };
         let identity = Some(range.into());
         match chunk.batches.iter().find(|(id, ..)| *id == partition.0) {

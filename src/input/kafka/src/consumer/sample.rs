@@ -64,7 +64,6 @@ pub async fn decode(
     let error = loop {
         let rest = chunks.last().map_or(wanted.start, |chunk| chunk.end)..wanted.end;
         let mut decoder = writer.decoder(mapper.clone(), Vec::new(), writer.intake.settings().body_bytes_max);
-        decoder.keeps_labels = true;
         decoder.calls = None;
         let fetched = fetched.clone();
         let permit = writer.intake.admit().map_err(|error| error.to_string())?;

@@ -80,9 +80,7 @@ impl World {
     }
 
     fn reader(&self) -> Reader {
-        let reader = Reader::new("test", self.definition.clone(), self.writer.clone(), self.log.clone());
-        reader.store_origins();
-        reader
+        Reader::new("test", self.definition.clone(), self.writer.clone(), self.log.clone())
     }
 
     async fn open(&self) -> Result<Topic, String> {
@@ -367,18 +365,11 @@ async fn slow_storage_and_expiring_logins_cause_no_error() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_source_writes_labels_only_if_all_replicas_store_them() {
+async fn a_source_writes_native_labels_and_those_of_its_fields() {
     let value =
         r#"{"app_id":"a","timestamp":"2026-11-22T09:00:00Z","response_time_ms":7,"k8s":{"pod":"p"},"labels":{"v":2}}"#;
-    for (field, stores_labels, expected) in [
-        (None, false, ""),
-        (None, true, "v:2"),
-        (Some("app"), true, "v:2"),
-        (Some("label.instance"), true, "instance:p v:2"),
-        (Some("label.instance"), false, ""),
-    ] {
+    for (field, expected) in [(None, "v:2"), (Some("app"), "v:2"), (Some("label.instance"), "instance:p v:2")] {
         let mut world = World::new(1);
-        lock(&world.log.0).stores_labels = stores_labels;
         world.definition.fields.extend(field.map(|name| (name.to_owned(), "k8s.pod".to_owned())));
         world.partition(0, |partition| partition.append(0, -1, None, &[value]));
         world.catch_up().await;

@@ -12,7 +12,6 @@ use futures::future::join_all;
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_ingest::{AppendError, EventLog, Intake, Lane};
 use hourmark_metrics::RecordMetrics;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits, is_companion};
 use hourmark_model::format::{
     Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part, RESTORING_MESSAGE, SourceId,
@@ -126,7 +125,6 @@ impl Writer {
             limits,
             expiry: self.log.expiry(),
             templates: self.log.route_templates(),
-            keeps_labels: self.log.supports(Feature::Labels),
             annotations: self.log.annotation_policy(),
             is_retained: self.log.retains_events(),
             calls: self.log.stores_calls().then(|| self.intake.clone()),

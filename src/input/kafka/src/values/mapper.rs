@@ -86,11 +86,10 @@ impl Mapper {
         let mut options = options.clone();
         // In the example below, a label's field could be detected as something else, such as the status.
         let labels = std::mem::take(&mut options.labels);
-        let mapping = &mut options.mapping;
         let named = |name: &mut Option<String>, field: Field| name.get_or_insert_with(|| field.name().into()).clone();
-        let app = mapping.fixed_app.is_none().then(|| named(&mut mapping.app, Field::AppId));
-        let time = named(&mut mapping.time, Field::Timestamp);
-        let value = named(&mut mapping.value, Field::ResponseTime);
+        let app = options.fixed_app.is_none().then(|| named(&mut options.app, Field::AppId));
+        let time = named(&mut options.time, Field::Timestamp);
+        let value = named(&mut options.value, Field::ResponseTime);
 
         // The readers make a layout from an input. Real records would make it depend on which of them come first.
         let (date, clock) = time.split_once('+').map_or((time.as_str(), None), |(date, clock)| (date, Some(clock)));
@@ -101,12 +100,12 @@ impl Mapper {
             (Some(date), if clock.is_some() { "2026-01-01" } else { "2026-01-01T00:00:00Z" }),
             (clock, "00:00:00Z"),
             (Some(value.as_str()), "1"),
-            (options.route.as_deref(), "route"),
-            (options.method.as_deref(), "GET"),
-            (options.error.as_deref(), ""),
-            (options.success.as_deref(), "true"),
+            (options[NamedField::Route].as_deref(), "route"),
+            (options[NamedField::Method].as_deref(), "GET"),
+            (options[NamedField::Error].as_deref(), ""),
+            (options[NamedField::Success].as_deref(), "true"),
             // An HTTP status here would be taken as evidence that 0 means no response.
-            (options.status.as_deref(), "0"),
+            (options[NamedField::Status].as_deref(), "0"),
         ];
         let example: Map<String, Value> =
             fields.into_iter().filter_map(|(name, text)| Some((name?.to_owned(), Value::from(text)))).collect();
@@ -115,7 +114,8 @@ impl Mapper {
             // The start of the message describes the example, which the user has never seen.
             error.message.split_once(", but ").map_or(error.message.as_str(), |(_, why)| why).to_owned()
         })?;
-        let [app, route, status] = [&app, &options.route, &options.status].map(|name| name.as_deref().map(Name::new));
+        let [app, route, status] = [&app, &options[NamedField::Route], &options[NamedField::Status]]
+            .map(|name| name.as_deref().map(Name::new));
         let layout = plan.layout.with_labels(&labels);
         Ok(Mapper { layout, app, time: Some(Name::new(date)), route, status, labels, ..Mapper::default() })
     }
@@ -132,13 +132,12 @@ impl Mapper {
         let is_unseen = |path: &str| !example.contains(path.rsplit('.').next().unwrap_or_default());
         let counted = |path: &str| outer(path).or_else(|| is_unseen(path).then(|| Name::new(path)));
         let named = |name: &Option<String>, field: Field| outer(name.as_deref().unwrap_or(field.name()));
-        let mapping = &options.mapping;
         Ok(Mapper {
-            layout: if named(&mapping.value, Field::ResponseTime).is_some() { layout.with_labels(&[]) } else { layout },
-            app: named(&mapping.app, Field::AppId).filter(|_| mapping.fixed_app.is_none()),
-            time: named(&mapping.time, Field::Timestamp),
-            route: options.route.as_deref().and_then(counted),
-            status: options.status.as_deref().and_then(counted),
+            layout: if named(&options.value, Field::ResponseTime).is_some() { layout.with_labels(&[]) } else { layout },
+            app: named(&options.app, Field::AppId).filter(|_| options.fixed_app.is_none()),
+            time: named(&options.time, Field::Timestamp),
+            route: options[NamedField::Route].as_deref().and_then(counted),
+            status: options[NamedField::Status].as_deref().and_then(counted),
             labels: options.labels.clone(),
             ..Mapper::verbatim()
         })

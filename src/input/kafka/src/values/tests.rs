@@ -55,12 +55,12 @@ fn the_key_and_the_timestamp_stand_in_only_for_missing_fields() {
 #[test]
 fn fields_are_read_by_their_configured_paths() {
     let mut options = Options::default();
-    options.mapping.app = Some("service.name".to_owned());
-    options.mapping.value = Some("took".to_owned());
+    options.app = Some("service.name".to_owned());
+    options.value = Some("took".to_owned());
     let error = Mapper::new(&options).err().unwrap();
     assert!(error.starts_with("the unit of took is unknown"), "{error}");
 
-    options.mapping.unit = Some(Unit::Seconds);
+    options.unit = Some(Unit::Seconds);
     let mapper = Mapper::new(&options).unwrap();
     assert_eq!(read(&mapper, Some("key"), r#"{"service":{"name":"own"},"took":2}"#), event("own", RECORD_MS, 2000));
     assert_eq!(read(&mapper, Some("key"), r#"{"service":{},"took":0.5}"#), event("key", RECORD_MS, 500));
@@ -104,8 +104,8 @@ fn a_line_leads_back_to_its_record() {
 #[test]
 fn fallbacks_and_missing_named_fields_are_counted() {
     let mut options = Options::default();
-    options.route = Some("http.path".to_owned());
-    options.status = Some("code".to_owned());
+    options[NamedField::Route] = Some("http.path".to_owned());
+    options[NamedField::Status] = Some("code".to_owned());
     let mapper = Arc::new(Mapper::new(&options).unwrap());
     for (value, expected) in [
         (r#"{"app_id":"a","timestamp":1,"http":{"path":"/"},"code":200}"#, [0, 0, 0, 0]),

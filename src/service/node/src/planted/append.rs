@@ -7,8 +7,7 @@ use cluster::PartitionId;
 use cluster::environment::Tasks;
 use cluster::planted::has;
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
-use hourmark_model::compat::Feature;
+use hourmark_ingest::{AppendError, EventLog, Lane};
 use hourmark_model::domain::{AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, RouteTemplates};
 use hourmark_model::format::Entry;
 use std::sync::Arc;
@@ -69,12 +68,8 @@ impl EventLog for Faulty {
         self.append.known_apps()
     }
 
-    fn supports(&self, feature: Feature) -> bool {
-        self.append.supports(feature)
-    }
-
-    fn body_homes(&self) -> BodyHomes {
-        self.append.body_homes()
+    fn needs_handover(&self) -> bool {
+        self.append.needs_handover()
     }
 
     fn end_handover(&self) {

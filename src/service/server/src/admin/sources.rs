@@ -76,11 +76,6 @@ pub enum SourceError {
     /// The cluster has this many sources, which is the limit.
     #[error("the cluster has reached its limit of {0} sources: remove unused sources")]
     TooMany(usize),
-    /// Some nodes would not understand it.
-    #[error(
-        "sources require feature level 6, their corrections level 8, and their labels level 9: run `hourmark status` to find the nodes that need an upgrade"
-    )]
-    FeatureLevel,
     /// The brokers cannot be reached, reject the login, or do not have the topic.
     #[error("{0}")]
     Kafka(String),

@@ -8,7 +8,6 @@ use crate::messages::{self, LeaderOffsets};
 use futures::future::join_all;
 use hourmark_admin_api::{SourcePreview, SourceRecords, SourceRequest, SourceStart};
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Preview, Reader};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::{SourceDefinition, SourceId, SourceMode, source_fields};
 use hourmark_server::admin::SourceError;
 use std::fmt::Display;
@@ -35,7 +34,7 @@ impl Manager {
     }
 
     pub(super) async fn resume_with_fields(&self, name: &str, request: SourceRequest) -> Result<(), SourceError> {
-        let known = self.correctable(name).await?;
+        let known = self.known(name).await?;
         check_not_diverged(name, &known)?;
         // The new layout applies to the next records, so it comes from the newest ones.
         let request = SourceRequest { from: SourceStart::Latest, ..request };
@@ -73,7 +72,7 @@ impl Manager {
 
     /// Pauses a source. Returns its topic, the revision, and a definition that starts at the stored offsets.
     async fn take_over_offsets(&self, name: &str) -> Result<(consumer::Topic, u64, SourceDefinition), SourceError> {
-        let known = self.correctable(name).await?;
+        let known = self.known(name).await?;
         let topic = look_up(self.open(&known)).await?;
         let (revision, mut source) = self.pause(name, known.id).await?;
         let cluster = &self.definitions.cluster;
@@ -101,15 +100,7 @@ impl Manager {
         let stored = Arc::new(LeaderOffsets(self.definitions.cluster.clone()));
         let reader = Reader::new(name, source.clone(), self.writer.clone(), stored);
         reader.confirm(paused);
-        reader.store_origins();
         look_up(reader.level()).await.map_err(|error| unfinished(name, error))
-    }
-
-    async fn correctable(&self, name: &str) -> Result<SourceDefinition, SourceError> {
-        if !self.definitions.cluster.feature_level().supports(Feature::Fences) {
-            return Err(SourceError::FeatureLevel);
-        }
-        self.known(name).await
     }
 
     /// Until a replay has caught up, only its `since` keeps the earlier hours from counting twice.

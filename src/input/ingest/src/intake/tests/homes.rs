@@ -1,12 +1,24 @@
 //! The homes of requests that are identified by their body.
 
 use super::*;
-use crate::BodyHomes::{self, Own, Shared, Upgraded};
 use crate::intake::body_identity::first_app_id;
+use Homes::{Own, Shared, Upgraded};
+use hourmark_model::format::RequestKey;
 use std::sync::atomic::Ordering;
 
-async fn send_body(site: &Site, homes: BodyHomes, body: &str) -> Result<Receipt, Error> {
-    *site.log.body_homes.lock().unwrap() = homes;
+/// The cluster that an attempt meets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Homes {
+    /// One of an old release, which has given all bodies the same home.
+    Shared,
+    /// Such a cluster after its upgrade.
+    Upgraded,
+    /// One whose shared home has no requests.
+    Own,
+}
+
+async fn send_body(site: &Site, homes: Homes, body: &str) -> Result<Receipt, Error> {
+    site.log.needs_handover.store(homes == Upgraded, Ordering::Relaxed);
     let sent = Sent {
         declared: Declared::Nothing,
         encoding: Encoding::Identity,
@@ -14,6 +26,12 @@ async fn send_body(site: &Site, homes: BodyHomes, body: &str) -> Result<Receipt,
         mapping: None,
         is_strict: false,
     };
+    if homes == Shared {
+        let (sent, permit, key) = site.intake.identify_by_body(sent, "", usize::MAX, permit(), |_| None).await?;
+        let RequestKey::HomedBody { hash, .. } = key else { panic!("{key:?} is not of a body") };
+        let body = Body { format: Format::Lines, encoding: sent.encoding, bytes: sent.bytes, is_strict: false };
+        return site.intake.accept(body, Some((ProducerId::of_bodies(), Sequence(hash))), permit).await;
+    }
     let by_body = Deduplication::ByBody("".into());
     Ok(site.intake.detect_and_submit(RouteKind::Raw, sent, None, None, by_body, permit()).await?.0)
 }
@@ -51,11 +69,11 @@ async fn a_retry_counts_once_across_the_upgrade_and_a_change_of_names_wherever_i
 
 #[tokio::test(start_paused = true)]
 async fn the_end_of_the_handover_is_recorded_only_if_the_shared_home_has_no_requests() {
-    for (first, expected) in [(Shared, Upgraded), (Own, Own)] {
+    for (first, is_needed) in [(Shared, true), (Own, false)] {
         let site = Site::new();
         send_body(&site, first, &lines(1)).await.unwrap();
         send_body(&site, Upgraded, &lines(2)).await.unwrap();
-        assert_eq!(*site.log.body_homes.lock().unwrap(), expected);
+        assert_eq!(site.log.needs_handover(), is_needed);
     }
 }
 

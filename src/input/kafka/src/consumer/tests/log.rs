@@ -6,8 +6,7 @@ use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
-use hourmark_model::compat::Feature;
+use hourmark_ingest::{AppendError, EventLog, Lane};
 use hourmark_model::domain::{AnnotationPolicy, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS};
 use hourmark_model::format::{
     Batch, EventsEntry, Part, SourceId, TopicOffsets, TopicPosition, WriteId, topic_positions,
@@ -25,7 +24,6 @@ pub struct State {
     pub counted: Vec<u64>,
     /// If not 0, every so many appends fail: in turn before and after they were applied.
     pub failure_interval: u64,
-    pub stores_labels: bool,
     pub splits_environments: bool,
     /// The number of counted events whose app has an environment in its name.
     pub renamed: usize,
@@ -81,12 +79,8 @@ impl EventLog for Log {
         None
     }
 
-    fn supports(&self, feature: Feature) -> bool {
-        feature == Feature::Labels && lock(&self.0).stores_labels
-    }
-
-    fn body_homes(&self) -> BodyHomes {
-        BodyHomes::Shared
+    fn needs_handover(&self) -> bool {
+        false
     }
 
     fn end_handover(&self) {}

@@ -67,7 +67,7 @@ async fn preview_source(
         (status = 200, description = "The source runs with the new mapping", body = SourceChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`no_such_source`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`source_exists`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`source_exists`", body = Problem, content_type = "application/problem+json"),
         (status = 422, description = "`kafka_failed`: the topic cannot be read", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the source may be paused; repeat the request", body = Problem, content_type = "application/problem+json")
     )
@@ -94,7 +94,6 @@ async fn change_fields(
         (status = 200, description = "The source continues at the first records that it has not read", body = SourceChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`no_such_source`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
         (status = 422, description = "`kafka_failed`: the topic cannot be read", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the source may be paused; repeat the request", body = Problem, content_type = "application/problem+json")
     )
@@ -113,7 +112,6 @@ async fn accept_loss(State(manager): Manager, audit: Audit, path: Name) -> Resul
         (status = 200, description = "The source continues at its stored offsets", body = SourceChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`no_such_source`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
         (status = 422, description = "`kafka_failed`: the topic cannot be read", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the source may be paused; repeat the request", body = Problem, content_type = "application/problem+json")
     )

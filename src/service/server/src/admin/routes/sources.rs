@@ -80,7 +80,7 @@ struct Addition {
     responses(
         (status = 200, description = "The source was added or updated", body = SourceChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`source_exists`, `too_many_sources`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`source_exists`, `too_many_sources`", body = Problem, content_type = "application/problem+json"),
         (status = 422, description = "`kafka_failed`: the topic cannot be read", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the source may or may not have been added", body = Problem, content_type = "application/problem+json")
     )
@@ -256,7 +256,6 @@ impl From<SourceError> for Problem {
             SourceError::NotFound(_) => Problem::new(StatusCode::NOT_FOUND, "no_such_source", detail),
             SourceError::Exists(_) => Problem::new(StatusCode::CONFLICT, "source_exists", detail),
             SourceError::TooMany(_) => Problem::new(StatusCode::CONFLICT, "too_many_sources", detail),
-            SourceError::FeatureLevel => Problem::new(StatusCode::CONFLICT, "feature_level", detail),
             SourceError::Kafka(_) => Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "kafka_failed", detail),
         }
     }

@@ -15,7 +15,6 @@ use hourmark_readers::RoutePattern;
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
 use std::io::Write;
-use std::sync::atomic::Ordering;
 
 const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
 const JSON: (&str, &str) = ("content-type", "application/json; charset=utf-8");
@@ -268,9 +267,9 @@ async fn a_request_that_can_never_succeed_is_not_retryable() {
 async fn a_failed_attempt_is_retryable_and_its_retry_counts_once() {
     let (log, node) = start();
     let sampled = || request("ot=th:c");
-    log.is_upgrading.store(true, Ordering::Relaxed);
+    (0..PARTITIONS).for_each(|number| log.partition(number, |partition| partition.faults.push_back(Fault::DiskFull)));
     assert_eq!(node.export(sampled()).await.status, 503);
-    log.is_upgrading.store(false, Ordering::Relaxed);
+    (0..PARTITIONS).for_each(|number| log.partition(number, |partition| partition.faults.clear()));
 
     // The log stores the entry, but its response is lost.
     (0..PARTITIONS).for_each(|number| log.partition(number, |partition| partition.faults.push_back(Fault::Garbled)));

@@ -1,8 +1,7 @@
-//! Routes, outcomes, weights and labels in each kind of body, also during a rolling upgrade.
+//! Routes, outcomes, weights and labels in each kind of body.
 
 use super::*;
 use hourmark_readers::{Layout, without_details, without_labels};
-use std::sync::atomic::Ordering;
 
 const LINE: &str =
     r#"{"app_id":"a","timestamp":1795346103,"response_time_ms":1,"method":"GET","route":"/cart/7","status":503,"n":4}"#;
@@ -37,38 +36,19 @@ async fn every_format_has_routes_and_outcomes_and_weights_on_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn during_an_upgrade_details_are_dropped_and_weights_are_rejected() {
-    let site = Site::new();
-    site.log.is_upgrading.store(true, Ordering::Relaxed);
-    for (path, media_type, body) in requests(Some("n")) {
-        let seen = site.post_to(&path, &[("Content-Type", media_type), (PRODUCER, "p"), (SEQUENCE, "1")], body).await;
-        assert_eq!(seen.refusal(), (415, "unsupported_media_type".to_owned()));
-        assert!(seen.json()["detail"].as_str().unwrap().contains("feature level 5"), "{seen:?}");
-    }
-    assert_eq!(site.log.appends(), 0);
-    for (path, media_type, body) in requests(None) {
-        assert_eq!(counts(&site.post_to(&path, &[("Content-Type", media_type)], body).await), (200, [1, 0, 0]));
-    }
-    assert!(site.log.details().is_empty());
-}
-
-#[tokio::test(start_paused = true)]
-async fn every_format_has_labels_once_all_nodes_can_store_them() {
+async fn every_format_has_labels() {
     let line = LINE.replace('}', r#","labels":{"code":503,"version":4}}"#);
-    for (lacks_labels, count) in [(false, 4), (true, 0)] {
-        let site = Site::new();
-        site.log.lacks_labels.store(lacks_labels, Ordering::Relaxed);
-        for (path, media_type, body) in [
-            ("/v1/events", LABELED_BATCH, batch(&line, None)),
-            ("/v1/events", LINES, line.clone().into()),
-            ("/v1/events", "application/json", format!("[{line}]").into()),
-            ("/v1/events?label=version=n&label=code:status", "text/csv", TABLE.into()),
-        ] {
-            assert_eq!(counts(&site.post_to(path, &[("Content-Type", media_type)], body).await), (200, [1, 0, 0]));
-        }
-        assert_eq!(site.log.labels(), [vec!["code:503"; count], vec!["version:4"; count]].concat());
-        assert_eq!(site.log.details(), vec![("GET /cart/{id}".to_owned(), Some(503), 1); 4]);
+    let site = Site::new();
+    for (path, media_type, body) in [
+        ("/v1/events", LABELED_BATCH, batch(&line, None)),
+        ("/v1/events", LINES, line.clone().into()),
+        ("/v1/events", "application/json", format!("[{line}]").into()),
+        ("/v1/events?label=version=n&label=code:status", "text/csv", TABLE.into()),
+    ] {
+        assert_eq!(counts(&site.post_to(path, &[("Content-Type", media_type)], body).await), (200, [1, 0, 0]));
     }
+    assert_eq!(site.log.labels(), [["code:503"; 4], ["version:4"; 4]].concat());
+    assert_eq!(site.log.details(), vec![("GET /cart/{id}".to_owned(), Some(503), 1); 4]);
 }
 
 #[tokio::test(start_paused = true)]
