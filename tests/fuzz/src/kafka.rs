@@ -15,7 +15,7 @@ const BYTES_MAX: usize = 1 << 20;
 
 static MAPPERS: LazyLock<[Arc<Mapper>; 2]> = LazyLock::new(|| {
     let mut options = Options::default();
-    options.mapping.app = Some("service.name".to_owned());
+    options.app = Some("service.name".to_owned());
     [Arc::default(), Arc::new(Mapper::new(&options).expect("a valid mapping"))]
 });
 

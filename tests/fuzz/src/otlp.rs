@@ -38,7 +38,7 @@ fn count_spans(body: &[u8], encoding: Encoding, rules: &Rules) -> Option<u64> {
     let mut builder = BatchBuilder::default();
     let partition_of = |app: &str| (app.len() % 3) as u16;
     let mut sink = Sink::new(&mut builder, LIMITS, Expired::default(), &partition_of);
-    let ignored = read_traces(body, encoding, rules, &mut sink).ok();
+    let ignored = read_traces(body, encoding, rules, &mut sink).ok().map(|remarks| remarks.ignored);
     let (batches, rejections) = sink.finish();
     let mut spans = rejections.count;
     for (_, events, batch) in &batches {

@@ -6,7 +6,7 @@
 use super::compare_readers;
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::Batch;
-use hourmark_readers::{Mapping, Options, Plan, without_details};
+use hourmark_readers::{NamedField, Options, Plan, without_details};
 use std::io::{self, Read};
 
 const LOG_FORMATS: [&str; 2] = [
@@ -87,11 +87,11 @@ fn check_with(input: &[u8], options: &Options) {
     assert_eq!(lines, lines_of(&plan, input, 1 + input.len() / 5));
     let Some(lines) = lines else { return };
     compare_readers(&plan.layout, &lines);
-    let (whole, left_out) = plan.layout.encode_counting(&lines);
+    let whole = plan.layout.encode(&lines);
     // `--dry-run` and `report` must see what `send` sends.
     let mut visited = 0;
     let (rejections, skipped) = plan.layout.for_each_event(&lines, &mut |_, _| visited += 1);
-    assert_eq!((visited, rejections.count, skipped), (whole.events, whole.rejections.count, left_out));
+    assert_eq!((visited, rejections.count, skipped), (whole.events, whole.rejections.count, whole.left_out.counts));
     if whole.events > 0 {
         assert_eq!(Batch::decode(&whole.batch).expect("what was made here can be read here").events(), whole.events);
     }
@@ -107,26 +107,20 @@ fn check_with(input: &[u8], options: &Options) {
 }
 
 fn options(choice: usize) -> Options {
-    let mut options = Options::from(mapping(choice));
+    let number = |number: &str| (choice % 5 == 4).then(|| number.to_owned());
+    let mut options = Options::default();
+    options.timezone = (choice % 2 == 1).then(|| "+01:00".parse().expect("an offset"));
+    options.unit = (choice % 3 == 2).then(|| "us".parse().expect("a unit"));
+    options.time = number("1");
+    options.value = number("2");
+    options.fixed_app = number("3");
     match choice % 13 {
         0 => options.start = Some(EventTime(1_795_378_503_000)),
-        1 => (options.route, options.status) = (Some("3".to_owned()), Some("4".to_owned())),
+        1 => (options[NamedField::Route], options[NamedField::Status]) = (Some("3".to_owned()), Some("4".to_owned())),
         2 => options.exclude = ["/*a*", "GET */{id}"].iter().map(|text| text.parse().expect("a pattern")).collect(),
         _ => {}
     }
     options
-}
-
-fn mapping(choice: usize) -> Mapping {
-    let number = |number: &str| (choice % 5 == 4).then(|| number.to_owned());
-    Mapping {
-        timezone: (choice % 2 == 1).then(|| "+01:00".parse().expect("an offset")),
-        unit: (choice % 3 == 2).then(|| "us".parse().expect("a unit")),
-        time: number("1"),
-        value: number("2"),
-        fixed_app: number("3"),
-        ..Mapping::default()
-    }
 }
 
 /// `None` if the input is refused midway.

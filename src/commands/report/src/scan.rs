@@ -241,10 +241,10 @@ impl Worker<'_> {
 
     /// Only a batch has labels, so this encodes one. Offsets count from the earliest event, whatever its labels are.
     fn parse_with_labels(&mut self, lines: &[u8], range: &Range<EventTime>, mut parsed: Parsed) -> io::Result<Parsed> {
-        let (encoded, left_out) = self.layout.encode_with(&mut BatchBuilder::keeping_all_annotations(), lines);
+        let encoded = self.layout.encode_with(&mut BatchBuilder::keeping_all_annotations(), lines);
         parsed.remarks.events = encoded.events;
         parsed.remarks.rejections = encoded.rejections;
-        parsed.remarks.left_out = left_out;
+        parsed.remarks.left_out = encoded.left_out;
         if encoded.events == 0 {
             return Ok(parsed);
         }

@@ -81,8 +81,9 @@ impl Beginning {
     pub fn of_lines(lines: &[u8], inode: u64, layout: &Layout, fields: &Fields) -> Option<Beginning> {
         // Records that the flags leave out take part, because a later run may have other flags.
         let record = |line| {
-            let (encoded, left_out) = layout.encode_counting(line);
-            let is_unwanted = left_out.keys().any(|kind| matches!(kind, LeftOut::Excluded | LeftOut::Filtered));
+            let encoded = layout.encode(line);
+            let is_unwanted =
+                encoded.left_out.counts.keys().any(|kind| matches!(kind, LeftOut::Excluded | LeftOut::Filtered));
             (encoded.events > 0 || is_unwanted).then_some((<[u8]>::trim_ascii(line), encoded.events > 0))
         };
         let records = lines.split_inclusive(|byte| *byte == b'\n').filter_map(record);

@@ -113,7 +113,7 @@ impl<R: Read> Chunker<R> {
     }
 
     /// Also cuts before these lines, which are ascending.
-    pub fn cutting_before(self, lines: &[u64]) -> Chunker<R> {
+    pub(crate) fn cutting_before(self, lines: &[u64]) -> Chunker<R> {
         Chunker { planned: lines.iter().copied().collect(), is_cut_by_time: !lines.is_empty(), ..self }
     }
 
@@ -128,7 +128,7 @@ impl<R: Read> Chunker<R> {
     }
 
     /// Whether any cut so far depended on timing instead of the content.
-    pub fn is_cut_by_time(&self) -> bool {
+    pub(crate) fn is_cut_by_time(&self) -> bool {
         self.is_cut_by_time
     }
 

@@ -30,7 +30,7 @@ pub struct Encoded {
 /// Encodes and counts lines of up to [`LINES_BYTES_MAX`] bytes, a large body, or a single line.
 pub fn encode(lines: Bytes, layout: Layout, overflow: Overflow) -> (Encoded, Contents) {
     let mut contents = Contents::default();
-    let (readers::Encoded { batch, events, rejections }, left_out) =
+    let readers::Encoded { batch, events, rejections, left_out } =
         layout.encode_inspecting(&lines, overflow, &mut |events| contents = Contents::of(events));
     let rejected_lines = list_rejected(&lines, &layout, &rejections);
     let encoded = Encoded { batch, lines, layout, events, rejected_lines, warnings: rejections.warnings };

@@ -7,8 +7,8 @@ use hourmark_console::process::quoted;
 use hourmark_model::domain::{AppId, EventTime, Hour, RouteKind};
 use hourmark_model::zone::Zone;
 use hourmark_readers::{
-    Archive, Clock, DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, Mapping, NamedField,
-    OptionStyle, Options, Plan, RoutePattern, Unit,
+    Archive, Clock, DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, NamedField, OptionStyle,
+    Options, Plan, RoutePattern, Unit,
 };
 use std::path::PathBuf;
 
@@ -112,10 +112,15 @@ fn start(text: &str) -> Result<EventTime, &'static str> {
 impl Fields {
     /// Converts the flags to reader options. Error messages of the readers then name flags, not HTTP parameters.
     pub fn options(&self) -> Options {
-        let Fields { app_field: app, fixed_app, time, value, unit, timezone, date_order, decimal, .. } = self.clone();
-        let voice = OptionStyle::Flags;
-        let mut options =
-            Options::from(Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice });
+        let mut options = Options::new(OptionStyle::Flags);
+        options.app.clone_from(&self.app_field);
+        options.fixed_app.clone_from(&self.fixed_app);
+        options.time.clone_from(&self.time);
+        options.value.clone_from(&self.value);
+        options.unit = self.unit;
+        options.timezone.clone_from(&self.timezone);
+        options.date_order = self.date_order;
+        options.decimal = self.decimal;
         options.log_format.clone_from(&self.log_format);
         options.start = self.start;
         options.clock = Some(Clock::new(|| EventTime(SystemClock.since_epoch().as_millis() as u64)));
@@ -182,7 +187,7 @@ impl Fields {
     }
 
     /// Returns these flags, completed with the date and number formats that were detected in the input.
-    pub fn with_learned(&self, layout: &Layout) -> Fields {
+    pub(crate) fn with_learned(&self, layout: &Layout) -> Fields {
         let (date_order, decimal) = layout.spelling();
         Fields { date_order: self.date_order.or(date_order), decimal: self.decimal.or(decimal), ..self.clone() }
     }

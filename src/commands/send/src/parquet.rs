@@ -249,7 +249,7 @@ fn quoted(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use hourmark_readers::Mapping;
+    use hourmark_readers::Options;
 
     /// A schema element for a required 32-bit column, in Thrift's compact protocol.
     const COLUMN: &[u8] = b"\x15\x02\x25\x00\x18\x01c\x00";
@@ -301,7 +301,7 @@ mod tests {
             let names: Vec<String> = (3..columns).map(|column| format!("c{column}")).collect();
             let cells = ",".repeat(names.len());
             let table = format!("app,time,latency_ms,{}\na,2026-03-01T10:00:00Z,1{cells}\n", names.join(","));
-            hourmark_readers::recognise_parquet_rows(table.as_bytes(), true, &Mapping::default()).is_ok()
+            Options::default().recognise_parquet_rows(table.as_bytes(), true).is_ok()
         };
         assert!(is_recognized(COLUMNS_MAX));
         assert!(!is_recognized(COLUMNS_MAX + 1));

@@ -151,13 +151,14 @@ impl Preview {
     }
 
     fn read_line(&mut self, number: u64, line: &[u8], layout: &Layout) {
-        let (Encoded { batch, rejections, .. }, left_out) = layout.encode_counting(line);
+        let Encoded { batch, rejections, left_out, .. } = layout.encode(line);
         layout.for_each_named(line, |event, route| self.events.push(Row::of(number, event, route, labels_of(&batch))));
         for &(place, reason) in &rejections.listed {
             self.reject(number, reason, rejections.message(place, reason));
         }
-        if !left_out.is_empty() {
-            self.left_out.extend(left_out.keys().map(|kind| LeftOutLine { line: number, message: kind.describe(1) }));
+        if !left_out.counts.is_empty() {
+            self.left_out
+                .extend(left_out.counts.keys().map(|kind| LeftOutLine { line: number, message: kind.describe(1) }));
             self.left_out.truncate(SHOWN_MAX);
             // The only warning says the same.
             return;

@@ -41,7 +41,7 @@ impl ByteStream {
     }
 
     /// Like [`ByteStream::open`]. With `stop` it is read as a live [`Pipe`].
-    pub fn open_until(path: Option<&Path>, stop: Option<Stop>) -> io::Result<ByteStream> {
+    pub(crate) fn open_until(path: Option<&Path>, stop: Option<Stop>) -> io::Result<ByteStream> {
         let (file, length) = match path {
             Some(path) if path != Path::new("-") => {
                 let file = File::open(path)?;

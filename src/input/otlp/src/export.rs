@@ -8,13 +8,12 @@ use crate::namespaces::Namespaces;
 use crate::protocol::{Encoding, Signal};
 use crate::response::{PartialSuccess, dropped_calls};
 use crate::rules::Rules;
-use crate::traces::{Remarks, read_with_remarks};
+use crate::traces::{Remarks, read_traces};
 use crate::{json, protobuf};
 use bytes::Bytes;
 use hourmark_ingest::intake::{Content, Declared, Sent, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
-use hourmark_model::domain::{ProducerId, Sequence};
-use hourmark_model::format::Overflow;
+use hourmark_model::format::{Overflow, RequestKey};
 use hourmark_readers::{Encoding as Compression, Sink};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -50,7 +49,7 @@ pub async fn export(
     let (message, permit, identity) =
         identify(intake, Signal::Traces, &rules, (encoding, compression), message, permit).await?;
     let traces = Arc::new(Traces { message, encoding, rules, remarks: Mutex::default() });
-    let submission = Submission { source: traces.clone(), producer: Some(identity), is_strict: false };
+    let submission = Submission { source: traces.clone(), key: Some(identity), is_strict: false };
     let scope = permit.allowance().scope().cloned();
     let checked = intake.check(submission, permit).await?;
     let is_paced = checked.is_paced();
@@ -82,7 +81,7 @@ pub async fn identify(
     (encoding, compression): (Encoding, Compression),
     message: Bytes,
     permit: Permit,
-) -> Result<(Bytes, Permit, (ProducerId, Sequence)), Error> {
+) -> Result<(Bytes, Permit, RequestKey), Error> {
     // These texts are part of stored hashes, so they must not change.
     let (name, list) = match signal {
         Signal::Traces => ("traces", "resourceSpans"),
@@ -103,7 +102,7 @@ pub async fn identify(
     let bytes_max = intake.settings().export_bytes_max();
     let (sent, permit, identity) = intake.identify_by_body(sent, &options, bytes_max, permit, first_app).await?;
     intake.metrics().bytes.inc_by(sent.bytes.len() as u64);
-    Ok((sent.bytes, permit, identity.into_released()))
+    Ok((sent.bytes, permit, identity))
 }
 
 /// Logs the 1st, 2nd, 4th, 8th such request and so on, because many senders never show the response.
@@ -149,7 +148,7 @@ impl Source for Traces {
     /// The sequence number covers the whole message already, so nothing is hashed here.
     fn read(&self, sink: &mut Sink<'_>, _: &mut BodyHash) -> Result<(), Error> {
         let remarks = catching_panics(|| {
-            read_with_remarks(&self.message, self.encoding, &self.rules, sink)
+            read_traces(&self.message, self.encoding, &self.rules, sink)
                 .map_err(|error| Error::Unread(error.to_string()))
         })?;
         *self.remarks() = remarks;

@@ -37,4 +37,4 @@ pub use namespaces::Namespaces;
 pub use protocol::{Encoding, Malformed, Signal};
 pub use response::{Code, PartialSuccess, Status};
 pub use rules::{AppTemplate, Rules};
-pub use traces::{read_exports, read_traces};
+pub use traces::{Remarks, read_exports, read_traces};

@@ -149,7 +149,7 @@ fn decode(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Decoded, Mal
     let mut builder = BatchBuilder::default();
     let mut sink = Sink::unlimited(&mut builder);
     sink.keep_calls(&|app| app.ends_with("caller"), &|app| app.starts_with("known"));
-    let ignored = read_traces(body, encoding, rules, &mut sink)?;
+    let ignored = read_traces(body, encoding, rules, &mut sink)?.ignored;
     let (batches, rejections) = sink.finish();
     Ok(Decoded { batches, rejections, ignored })
 }

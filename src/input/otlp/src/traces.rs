@@ -25,23 +25,25 @@ const RESERVED_SPANS_MAX: usize = 8192;
 pub struct Remarks {
     /// The number of all spans.
     pub spans: u64,
-    /// The number of valid spans that did not become requests.
+    /// The number of valid spans that did not become requests. They are not requests, are replaced or repeated by another span of the
+    /// body, are not units of work, are excluded, or are counted from histograms.
     pub ignored: u64,
     /// The resources that have events and a namespace.
-    pub services: BTreeSet<Service>,
+    pub(crate) services: BTreeSet<Service>,
     /// The stored names of the apps that have spans, but no events.
-    pub apps_without_requests: BTreeSet<String>,
+    pub(crate) apps_without_requests: BTreeSet<String>,
 }
 
 /// Gives `sink` an event or a rejection for each span that is a request. Spans are numbered from 1, in the order of the body.
 ///
-/// Returns how many spans were ignored: those that are not requests, are replaced or repeated by another span of this body, are
-/// not units of work, are excluded, or are counted from histograms. After an error, `sink` is unchanged.
+/// After an error, `sink` is unchanged.
 ///
 /// Cost: two passes over the body, about 40 bytes for each request, and up to 60 for each span if calls are kept. Nested requests and
 /// failures can each take another pass.
-pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Sink<'_>) -> Result<u64, Malformed> {
-    read_with_remarks(body, encoding, rules, sink).map(|remarks| remarks.ignored)
+pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Sink<'_>) -> Result<Remarks, Malformed> {
+    let (remarks, calls, apps_with_requests) = read_requests(body, encoding, rules, |span| span, sink)?;
+    calls.push_to(sink, &apps_with_requests);
+    Ok(remarks)
 }
 
 /// Like [`read_traces`] for several bodies, each with one record number for all its spans. A malformed body is rejected as a whole.
@@ -57,17 +59,6 @@ pub fn read_exports<'b>(bodies: impl Iterator<Item = (u64, &'b [u8], Encoding)>,
     for (calls, apps_with_requests) in all_calls {
         calls.push_to(sink, &apps_with_requests);
     }
-}
-
-pub fn read_with_remarks(
-    body: &[u8],
-    encoding: Encoding,
-    rules: &Rules,
-    sink: &mut Sink<'_>,
-) -> Result<Remarks, Malformed> {
-    let (remarks, calls, apps_with_requests) = read_requests(body, encoding, rules, |span| span, sink)?;
-    calls.push_to(sink, &apps_with_requests);
-    Ok(remarks)
 }
 
 /// Pushes the requests, and also returns the calls and the apps that have requests. `record_of` maps the number of a span to its record.
@@ -178,7 +169,8 @@ impl Mapper<'_> {
         {
             return Ok(Mapped::Ignored);
         }
-        let (request, route_kind) = span.attributes.request_and_kind(span.name);
+        let request = span.attributes.request(span.name);
+        let route_kind = request.route_kind;
         let route = match request.route {
             [route, "", ""] => route,
             parts => {

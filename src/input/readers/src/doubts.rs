@@ -4,7 +4,7 @@ use crate::Rejections;
 use crate::cells::record::{Cells, KIND, KindField, shown};
 use crate::charset::text;
 use crate::columns::Choice;
-use crate::mapping::OptionStyle;
+use crate::option_values::OptionStyle;
 use crate::optional::Optional;
 use crate::options::Options;
 use crate::outcome::{HTTP_STATUSES, NO_RESPONSE, Status, Statuses};
@@ -53,7 +53,7 @@ impl Doubts {
     pub fn new(choice: &Choice, options: &Options) -> Doubts {
         let may_be_mixed = choice.statuses.is_none() && options.filter.is_none();
         Doubts {
-            option_style: options.mapping.voice,
+            option_style: options.voice,
             is_load_test: choice.is_load_test,
             request_field: choice
                 .status_name

@@ -42,8 +42,8 @@ pub fn detect(options: &Options, text: &[u8]) -> Result<Plan, String> {
 /// with exactly the same result.
 pub fn reduce(options: &Options, sample: &[u8], layout: &Layout) -> Result<String, String> {
     let result = |layout: &Layout| {
-        let (encoded, left_out) = layout.encode_counting(sample);
-        (encoded.batch, encoded.rejections.count, left_out)
+        let encoded = layout.encode(sample);
+        (encoded.batch, encoded.rejections.count, encoded.left_out.counts)
     };
     let fingerprint = layout.fingerprint();
     let expected = result(layout);

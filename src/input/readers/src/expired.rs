@@ -18,7 +18,7 @@ impl<'a> Expired<'a> {
 
     /// Whether a time is too old for at least one app.
     #[inline]
-    pub fn may_contain(&self, time: EventTime) -> bool {
+    pub(crate) fn may_contain(&self, time: EventTime) -> bool {
         time < self.all_kept_from
     }
 

@@ -119,11 +119,11 @@ mod tests {
             (&[malformed, first], 1),
         ] {
             let text = text(labels);
-            let (kept, _) =
+            let kept =
                 layout.encode_inspecting(text.as_bytes(), hourmark_model::format::Overflow::Merge, &mut |events| {
                     assert_eq!(events.labels().set_count(), sets, "{labels:?}");
                 });
-            let (fresh, _) = layout.encode_with(&mut BatchBuilder::default(), text.as_bytes());
+            let fresh = layout.encode_with(&mut BatchBuilder::default(), text.as_bytes());
             assert_eq!(kept.rejections.warnings.len(), usize::from(labels.contains(&malformed)));
             assert_eq!((kept.batch, kept.rejections), (fresh.batch, fresh.rejections));
         }

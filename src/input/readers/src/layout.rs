@@ -13,13 +13,13 @@ use crate::joins::{Joins, Unfinished};
 use crate::kinds::Census;
 use crate::left_out::{LeftOut, LeftOutSummary};
 use crate::mapped::{Mapped, Shape, lines};
-use crate::mapping::{DateOrder, DecimalMark};
+use crate::option_values::{DateOrder, DecimalMark};
 use crate::options::LabelField;
 use crate::reader::Reader;
 use crate::reference::{self, Syntax};
 use crate::sink::Sink;
 use bytes::Bytes;
-use hourmark_model::domain::{Event, EventTime, ResponseTime, RouteKind, RouteTemplates};
+use hourmark_model::domain::{Event, RouteKind, RouteTemplates};
 use hourmark_model::format::{BatchBuilder, Overflow};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -48,6 +48,8 @@ pub struct Encoded {
     pub events: u64,
     /// The rejected lines, numbered from 1.
     pub rejections: Rejections,
+    /// The valid records that did not become events.
+    pub left_out: LeftOutSummary,
 }
 
 impl Layout {
@@ -299,23 +301,17 @@ impl Layout {
 
     /// Reads lines into a batch.
     pub fn encode(&self, text: &[u8]) -> Encoded {
-        self.encode_counting(text).0
+        self.encode_with_sink(text, &mut |_| {})
     }
 
-    /// Like [`Layout::encode`], and returns how many records of each kind were left out.
-    pub fn encode_counting(&self, text: &[u8]) -> (Encoded, BTreeMap<LeftOut, u64>) {
-        let (encoded, left_out) = self.encode_with_sink(text, &mut |_| {});
-        (encoded, left_out.counts)
-    }
-
-    /// Like [`Layout::encode_counting`] for one of many parts of an input, and passes the events to `inspect` before it encodes them. The
+    /// Like [`Layout::encode`] for one of many parts of an input, and passes the events to `inspect` before it encodes them. The
     /// sets of labels are [kept](BatchBuilder::set_keeps_label_sets) for the next parts.
     pub fn encode_inspecting(
         &self,
         text: &[u8],
         overflow: Overflow,
         inspect: &mut dyn FnMut(&BatchBuilder),
-    ) -> (Encoded, LeftOutSummary) {
+    ) -> Encoded {
         self.pool.with_builder(|builder| {
             builder.set_retained(self.is_retained);
             builder.set_keeps_label_sets(true);
@@ -325,12 +321,8 @@ impl Layout {
         })
     }
 
-    /// Like [`Layout::encode_counting`], and passes the sink to `inspect` before it encodes the events.
-    pub(crate) fn encode_with_sink(
-        &self,
-        text: &[u8],
-        inspect: &mut dyn FnMut(&Sink<'_>),
-    ) -> (Encoded, LeftOutSummary) {
+    /// Like [`Layout::encode`], and passes the sink to `inspect` before it encodes the events.
+    pub(crate) fn encode_with_sink(&self, text: &[u8], inspect: &mut dyn FnMut(&Sink<'_>)) -> Encoded {
         self.pool.with_builder(|builder| {
             builder.set_retained(self.is_retained);
             builder.set_keeps_label_sets(false);
@@ -338,8 +330,8 @@ impl Layout {
         })
     }
 
-    /// Like [`Layout::encode_counting`], with this builder.
-    pub fn encode_with(&self, builder: &mut BatchBuilder, text: &[u8]) -> (Encoded, LeftOutSummary) {
+    /// Like [`Layout::encode`], with this builder.
+    pub fn encode_with(&self, builder: &mut BatchBuilder, text: &[u8]) -> Encoded {
         self.encode_into(text, Sink::unlimited(builder), &mut |_| {})
     }
 
@@ -348,15 +340,10 @@ impl Layout {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
         sink.drop_details();
-        self.encode_into(text, sink, &mut |_| {}).0
+        self.encode_into(text, sink, &mut |_| {})
     }
 
-    fn encode_into(
-        &self,
-        text: &[u8],
-        mut sink: Sink<'_>,
-        inspect: &mut dyn FnMut(&Sink<'_>),
-    ) -> (Encoded, LeftOutSummary) {
+    fn encode_into(&self, text: &[u8], mut sink: Sink<'_>, inspect: &mut dyn FnMut(&Sink<'_>)) -> Encoded {
         sink.use_templates(self.templates.clone());
         sink.set_route_kind(self.route_kind);
         self.read(text, &mut sink);
@@ -364,12 +351,7 @@ impl Layout {
         let left_out = std::mem::take(&mut sink.left_out);
         let (mut batches, rejections) = sink.finish();
         let (_, events, batch) = batches.pop().unwrap_or_default();
-        (Encoded { batch, events: events.into(), rejections }, left_out)
-    }
-
-    /// Calls `each` with the line, the app, the time and the response time of every event.
-    pub fn for_each(&self, text: &[u8], each: &mut dyn FnMut(u64, &str, EventTime, ResponseTime)) {
-        self.for_each_event(text, &mut |line, event| each(line, event.app_id, event.time, event.response_time));
+        Encoded { batch, events: events.into(), rejections, left_out }
     }
 
     /// Calls `each` with the line and the event of every request, without building a batch. Routes are as the input has them,
@@ -419,10 +401,10 @@ impl Layout {
     /// app's events are in the order of their lines.
     pub fn places(&self, text: &[u8]) -> Vec<u64> {
         let (mut numbers, mut groups) = (BTreeMap::<String, usize>::new(), Vec::<Vec<u64>>::new());
-        self.for_each(text, &mut |line, app, _, _| match numbers.get(app) {
+        self.for_each_event(text, &mut |line, event| match numbers.get(event.app_id) {
             Some(group) => groups[*group].push(line),
             None => {
-                numbers.insert(app.to_owned(), groups.len());
+                numbers.insert(event.app_id.to_owned(), groups.len());
                 groups.push(vec![line]);
             }
         });

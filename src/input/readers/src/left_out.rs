@@ -119,7 +119,8 @@ impl LeftOut {
 /// How many records of each kind were left out of an input, with the first example of each.
 #[derive(Debug, Clone, Default)]
 pub struct LeftOutSummary {
-    pub(crate) counts: BTreeMap<LeftOut, u64>,
+    /// How many records of each kind were left out.
+    pub counts: BTreeMap<LeftOut, u64>,
     pub(crate) examples: BTreeMap<LeftOut, String>,
 }
 

@@ -6,7 +6,7 @@
 //!
 //! | step | module | result |
 //! |---|---|---|
-//! | [`recognise`] inspects the first [`HEAD_BYTES`] | `detect` | a [`Plan`]: stages and a [`Layout`] |
+//! | [`Options::recognise`] inspects the first [`HEAD_BYTES`] | `detect` | a [`Plan`]: stages and a [`Layout`] |
 //! | stages rewrite the stream (UTF-16, line ends, JSON arrays, XML) | `stages`, `formats` | one record per line |
 //! | lines that belong together are joined | `joins` | one request per line |
 //! | the layout unwraps and splits each line (table, JSON object, log) | `layout`, `reader`, `kinds`, `mapped`, `formats` | cells |
@@ -40,10 +40,10 @@ mod labels;
 mod layout;
 mod left_out;
 mod mapped;
-mod mapping;
 mod media;
 mod named_field;
 pub mod ndjson;
+mod option_values;
 mod optional;
 mod options;
 mod outcome;
@@ -69,18 +69,16 @@ mod watch;
 pub use cells::clock::Clock;
 pub use detect::archive::Archive;
 pub use detect::unsupported::{PARQUET_MAGIC, compression_of};
-pub use detect::{
-    DetectError, HEAD_BYTES, Plan, Records, has_own_names, recognise, recognise_lines, recognise_parquet_rows,
-};
+pub use detect::{DetectError, HEAD_BYTES, Plan, Records, has_own_names};
 pub use executor::Series;
 pub use expired::Expired;
 pub use formats::rows::ColumnsChange;
 pub use joins::Unfinished;
 pub use layout::{Encoded, Layout};
 pub use left_out::{LeftOut, LeftOutSummary};
-pub use mapping::{DateOrder, DecimalMark, Mapping, OptionStyle, Unit};
 pub use media::{Encoding, Format, look_up};
 pub use named_field::NamedField;
+pub use option_values::{DateOrder, DecimalMark, OptionStyle, Unit};
 pub use options::{FieldFilter, LABEL_FIELDS_MAX, LabelField, Options, RoutePattern};
 pub use outcome::ErrorStatuses;
 pub use reason::{Field, Reason};

@@ -181,7 +181,7 @@ impl Mapped {
             rules: Rules::new(choice, options),
             request_fields: [choice.route_name.clone(), choice.status_name.clone()],
             may_lack_duration: is_log && !choice.is_value_end,
-            may_lack_app: is_log && options.mapping.app.is_none() && choice.names[APP] != Field::AppId.name(),
+            may_lack_app: is_log && options.app.is_none() && choice.names[APP] != Field::AppId.name(),
             omits_failures: choice.omits_failures,
             has_request_rows: choice.has_request_rows,
             likely_labels: choice.likely_labels.clone(),
@@ -196,7 +196,7 @@ impl Mapped {
         if choice.needs_fractions
             && let Some(sample) = whole_number(&records)
         {
-            return Err(unknown_unit(&choice.names[VALUE], &text(sample), options.mapping.voice));
+            return Err(unknown_unit(&choice.names[VALUE], &text(sample), options.voice));
         }
         let table = mapped.table().map(|table| (table.is_w3c, table.separator));
         mapped.rules.times.may_be_rounded = table.is_some();
@@ -221,7 +221,7 @@ impl Mapped {
             optionals.iter().filter_map(Optional::status).any(|status| HTTP_STATUSES.contains(&status));
         mapped.statuses = choice.statuses.unwrap_or(if has_http_status { Statuses::Http } else { Statuses::Unknown });
         mapped.notes.extend(choice.caveat.map(|caveat| format!("; {caveat}")));
-        mapped.app_names = match options.mapping.app {
+        mapped.app_names = match options.app {
             _ if choice.names[APP] == Field::AppId.name() => AppNames::Verbatim,
             _ if choice.is_app_section => AppNames::Section,
             Some(_) => AppNames::WithoutQuery,
@@ -237,14 +237,14 @@ impl Mapped {
             mapped.doubts.needs_routes = true;
         }
         let has_group = |optional: &Optional<'_>| optional.route().contains(gatling::GROUP_SEPARATOR);
-        if choice.tool == Some(gatling::NAME) && options.mapping.app.is_none() && optionals.iter().any(has_group) {
-            let option = options.mapping.voice.option("app", "path");
+        if choice.tool == Some(gatling::NAME) && options.app.is_none() && optionals.iter().any(has_group) {
+            let option = options.voice.option("app", "path");
             mapped.notes.push_str(&format!("; each group of a request is a route, or an app with {option}"));
         }
         if let Some(name) = &choice.unread_weight
             && !matches!(mapped.shape, Shape::Log(_))
         {
-            let option = options.mapping.voice.option("weight-field", name);
+            let option = options.voice.option("weight-field", name);
             mapped.notes.push_str(&format!("; each record is one request, unless you pass {option}"));
         }
         Ok(mapped)

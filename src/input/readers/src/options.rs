@@ -1,11 +1,12 @@
-//! All that a user says about an input: the [`Mapping`], the format of a log, the records to leave out, and further failures.
+//! All that a user says about an input: its fields, how they are written, the records to leave out, and further failures.
 
 use crate::cells::clock::Clock;
 use crate::cells::record::CELLS;
-use crate::mapping::Mapping;
 use crate::named_field::NamedField;
+use crate::option_values::{DateOrder, DecimalMark, OptionStyle, Unit};
 use crate::outcome::{ErrorStatuses, is_missing};
 use hourmark_model::domain::{EventTime, LABEL_NAMES_MAX, LabelName, ROUTE_BYTES_MAX, Route};
+use hourmark_model::zone::Zone;
 use std::fmt;
 use std::ops::{Index, IndexMut};
 use std::str::FromStr;
@@ -16,22 +17,28 @@ pub const LABEL_FIELDS_MAX: usize = LabelName::STANDARD.len() + LABEL_NAMES_MAX;
 /// The options of a reader. What is not given is taken from the input if there is evidence for it, and is an error otherwise.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// The fields of the app, the time and the response time, and how they are written.
-    pub mapping: Mapping,
+    /// The field that has the app.
+    pub app: Option<String>,
+    /// The app of all events; a valid app id.
+    pub fixed_app: Option<String>,
+    /// The field that has the time, or two of them joined by `+`: date and time of day.
+    pub time: Option<String>,
+    /// The field that has the response time.
+    pub value: Option<String>,
+    /// The unit of response times that have no unit of their own.
+    pub unit: Option<Unit>,
+    /// The zone of times that have no zone of their own.
+    pub timezone: Option<Zone>,
+    /// How to read 01/02/2026.
+    pub date_order: Option<DateOrder>,
+    /// How to read 1,234 and 1.234.
+    pub decimal: Option<DecimalMark>,
+    /// How messages name these options.
+    pub voice: OptionStyle,
     /// The format string of the nginx or Apache server that has written the log.
     pub log_format: Option<String>,
     /// The start time of an input that has offsets instead of timestamps. It also supplies the year for timestamps that lack it.
     pub start: Option<EventTime>,
-    /// The field that has the route.
-    pub route: Option<String>,
-    /// The field that has the status.
-    pub status: Option<String>,
-    /// The field that has the method.
-    pub method: Option<String>,
-    /// The field that is true, or has a message, if a request has failed.
-    pub error: Option<String>,
-    /// The field that is false if a request has failed.
-    pub success: Option<String>,
     /// The routes whose requests are left out.
     pub exclude: Vec<RoutePattern>,
     /// The condition that a record must meet to be read.
@@ -42,8 +49,8 @@ pub struct Options {
     pub labels: Vec<LabelField>,
     /// Supplies the year for timestamps that lack it, unless `start` is set.
     pub clock: Option<Clock>,
-    /// The names of the optional fields that have no public member, by the number of their [`NamedField`].
-    pub(crate) newer_fields: [Option<String>; NamedField::ALL.len()],
+    /// The names of the optional fields, which `options[field]` reads and sets.
+    pub(crate) named: [Option<String>; NamedField::ALL.len()],
     pub(crate) context: Context,
 }
 
@@ -63,9 +70,14 @@ pub(crate) struct Context {
 }
 
 impl Options {
+    /// Returns no options, for a user who writes them in this style.
+    pub fn new(voice: OptionStyle) -> Options {
+        Options { voice, ..Options::default() }
+    }
+
     /// Whether no option is given.
     pub fn is_empty(&self) -> bool {
-        self.mapping.is_empty()
+        !self.describes_required_fields()
             && self.log_format.is_none()
             && self.named_fields().next().is_none()
             && self.start.is_none()
@@ -75,13 +87,22 @@ impl Options {
             && self.error_statuses.is_empty()
     }
 
+    /// Returns whether an option says where the app, the time or the response time is, or how it is written.
+    pub(crate) fn describes_required_fields(&self) -> bool {
+        [&self.app, &self.fixed_app, &self.time, &self.value].iter().any(|name| name.is_some())
+            || self.unit.is_some()
+            || self.timezone.is_some()
+            || self.date_order.is_some()
+            || self.decimal.is_some()
+    }
+
     /// Returns the options for the object at a path. A field may be named with or without that path.
     pub(crate) fn within(&self, path: &str) -> Options {
         let prefix = format!("{path}.");
         let shorten =
             |name: &mut String| *name = name.strip_prefix(&prefix).unwrap_or(name).replace(&format!("+{prefix}"), "+");
         let mut options = self.clone();
-        let Mapping { app, time, value, .. } = &mut options.mapping;
+        let Options { app, time, value, .. } = &mut options;
         [app, time, value].into_iter().flatten().for_each(shorten);
         NamedField::ALL.into_iter().for_each(|field| options[field].iter_mut().for_each(shorten));
         options.filter.iter_mut().for_each(|filter| shorten(&mut filter.field));
@@ -100,33 +121,13 @@ impl Index<NamedField> for Options {
     type Output = Option<String>;
 
     fn index(&self, field: NamedField) -> &Option<String> {
-        match field {
-            NamedField::Route => &self.route,
-            NamedField::Status => &self.status,
-            NamedField::Method => &self.method,
-            NamedField::Error => &self.error,
-            NamedField::Success => &self.success,
-            newer => &self.newer_fields[newer as usize],
-        }
+        &self.named[field as usize]
     }
 }
 
 impl IndexMut<NamedField> for Options {
     fn index_mut(&mut self, field: NamedField) -> &mut Option<String> {
-        match field {
-            NamedField::Route => &mut self.route,
-            NamedField::Status => &mut self.status,
-            NamedField::Method => &mut self.method,
-            NamedField::Error => &mut self.error,
-            NamedField::Success => &mut self.success,
-            newer => &mut self.newer_fields[newer as usize],
-        }
-    }
-}
-
-impl From<Mapping> for Options {
-    fn from(mapping: Mapping) -> Options {
-        Options { mapping, ..Options::default() }
+        &mut self.named[field as usize]
     }
 }
 

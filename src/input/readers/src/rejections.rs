@@ -1,7 +1,7 @@
 //! Collects the rejected lines of one request, with their messages, and warnings about the accepted lines.
 
 use crate::cells::decimal::AMBIGUOUS_MIN;
-use crate::mapping::OptionStyle;
+use crate::option_values::OptionStyle;
 use crate::reason::Reason;
 use crate::syntax;
 use hourmark_model::domain::{AppId, ResponseTime};
@@ -86,7 +86,7 @@ impl Rejections {
 
     /// Warns if the response time of an event is more likely in another unit.
     #[inline]
-    pub fn warn_if_implausible(&mut self, app: &str, value: ResponseTime) {
+    pub(crate) fn warn_if_implausible(&mut self, app: &str, value: ResponseTime) {
         if value >= AMBIGUOUS_MIN {
             self.warn_of_days(app, value);
         }

@@ -8,7 +8,7 @@ use crate::cells::time::TimeError;
 use crate::cells::time::{LastDay, Times};
 use crate::charset::text;
 use crate::columns::Choice;
-use crate::mapping::{DecimalMark, NeededOption, OptionStyle, Unit};
+use crate::option_values::{DecimalMark, NeededOption, OptionStyle, Unit};
 use crate::options::Options;
 use crate::{Field, Reason};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppIdError, EventTime, NS_PER_MS, ResponseTime};
@@ -60,24 +60,23 @@ pub struct Rules {
 
 impl Rules {
     pub fn new(choice: &Choice, options: &Options) -> Rules {
-        let mapping = &options.mapping;
         Rules {
             names: choice.names.clone(),
-            fixed_app: mapping.fixed_app.clone(),
+            fixed_app: options.fixed_app.clone(),
             has_section_as_app: choice.has_section_as_app,
             kinds: if let Some(KindField::Metric(metrics)) = choice.kind { metrics } else { &[] },
             is_value_end: choice.is_value_end,
             times: Times {
-                zone: mapping.timezone.clone(),
-                order: mapping.date_order,
+                zone: options.timezone.clone(),
+                order: options.date_order,
                 may_be_rounded: false,
                 start: options.start,
                 clock: options.clock.clone(),
             },
-            marks: mapping.decimal.map_or(Marks::PointAssumed, Marks::Known),
+            marks: options.decimal.map_or(Marks::PointAssumed, Marks::Known),
             unit: choice.unit,
             offsets: options.start.zip(choice.offset_unit),
-            option_style: mapping.voice,
+            option_style: options.voice,
         }
     }
 

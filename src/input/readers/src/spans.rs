@@ -66,7 +66,7 @@ impl Kind {
     }
 
     /// Returns the kind with this name in any format, or with this text of a number.
-    pub fn from_name(name: &str) -> Kind {
+    pub(crate) fn from_name(name: &str) -> Kind {
         Kind::parse(name).unwrap_or(Kind::Other)
     }
 

@@ -40,24 +40,10 @@ fn given<'a>(options: &'a str, name: &str) -> Option<&'a str> {
     options.split(' ').find_map(|option| option.strip_prefix(name)?.strip_prefix('='))
 }
 
-/// Like [`mapping`], with `start` in ms since 1970, `route`, `status`, `errors`, `where` and `exclude`.
+/// `options`: such as `unit=s app=name`. `start` is in ms since 1970.
 fn all_options(options: &str) -> Options {
-    Options {
-        start: given(options, "start").map(|ms| EventTime(ms.parse().unwrap())),
-        route: given(options, "route").map(str::to_owned),
-        exclude: given(options, "exclude").map(|pattern| pattern.parse().unwrap()).into_iter().collect(),
-        labels: given(options, "label").map(|label| label.parse().unwrap()).into_iter().collect(),
-        status: given(options, "status").map(str::to_owned),
-        filter: given(options, "where").map(|text| text.parse().unwrap()),
-        error_statuses: given(options, "errors").map(|text| text.parse().unwrap()).unwrap_or_default(),
-        ..Options::from(mapping(options))
-    }
-}
-
-/// `options`: such as `unit=s app=name`.
-fn mapping(options: &str) -> Mapping {
     let given = |name: &str| given(options, name);
-    Mapping {
+    let mut options = Options {
         app: given("app").map(str::to_owned),
         fixed_app: given("fixed").map(str::to_owned),
         time: given("time").map(str::to_owned),
@@ -67,12 +53,21 @@ fn mapping(options: &str) -> Mapping {
         date_order: given("order").map(|text| text.parse().unwrap()),
         decimal: given("decimal").map(|text| text.parse().unwrap()),
         voice: OptionStyle::Flags,
-    }
+        start: given("start").map(|ms| EventTime(ms.parse().unwrap())),
+        exclude: given("exclude").map(|pattern| pattern.parse().unwrap()).into_iter().collect(),
+        labels: given("label").map(|label| label.parse().unwrap()).into_iter().collect(),
+        filter: given("where").map(|text| text.parse().unwrap()),
+        error_statuses: given("errors").map(|text| text.parse().unwrap()).unwrap_or_default(),
+        ..Options::default()
+    };
+    options[NamedField::Route] = given("route").map(str::to_owned);
+    options[NamedField::Status] = given("status").map(str::to_owned);
+    options
 }
 
 fn read(input: impl AsRef<[u8]>, options: &str) -> Outcome {
     let input = input.as_ref();
-    let plan = recognise(input, true, &mapping(options)).unwrap_or_else(|unread| panic!("{unread}"));
+    let plan = all_options(options).recognise(input, true).unwrap_or_else(|unread| panic!("{unread}"));
     let [lines, dribbled] = [usize::MAX, 1 + input.len() / 300].map(|step| {
         let mut lines = Vec::new();
         plan.lines(Dribble(input, step)).read_to_end(&mut lines).unwrap();
@@ -80,7 +75,9 @@ fn read(input: impl AsRef<[u8]>, options: &str) -> Outcome {
     });
     assert!(lines == dribbled, "the lines depend on how the bytes arrive");
     let mut events = Vec::new();
-    plan.layout.for_each(&lines, &mut |_, app, time, value| events.push(format!("{app} {time} {}", value.as_ms())));
+    plan.layout.for_each_event(&lines, &mut |_, event| {
+        events.push(format!("{} {} {}", event.app_id, event.time, event.response_time.as_ms()))
+    });
     let Encoded { events: count, rejections, .. } = plan.layout.encode(&lines);
     assert_eq!(count, events.len() as u64);
     let rejected = rejections
@@ -104,7 +101,7 @@ fn events(input: impl AsRef<[u8]>, options: &str) -> Vec<String> {
 
 #[track_caller]
 fn assert_unread(input: impl AsRef<[u8]>, options: &str, parts: &[&str]) {
-    let Err(unread) = recognise(input.as_ref(), true, &mapping(options)) else {
+    let Err(unread) = all_options(options).recognise(input.as_ref(), true) else {
         panic!("it is read: {:?}", read(input, options))
     };
     assert!(parts.iter().all(|part| unread.message.contains(part)), "{parts:?} in: {unread}");

@@ -1,6 +1,6 @@
 //! The settings for Kafka producers.
 
-use hourmark_readers::{LabelField, OptionStyle, Options};
+use hourmark_readers::{LabelField, NamedField, OptionStyle, Options};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -82,17 +82,16 @@ impl KafkaConfig {
     pub fn options(&self) -> Result<Options, String> {
         let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         let mut options = Options::default();
-        options.route = given(&self.route_field);
-        options.status = given(&self.status_field);
+        options[NamedField::Route] = given(&self.route_field);
+        options[NamedField::Status] = given(&self.status_field);
         options.error_statuses = parse("kafka_error_status", &self.error_status)?.unwrap_or_default();
         options.labels.clone_from(&self.labels);
-        let mapping = &mut options.mapping;
-        mapping.voice = OptionStyle::Flags;
-        mapping.app = given(&self.app);
-        mapping.time = given(&self.time);
-        mapping.value = given(&self.value);
-        mapping.unit = parse("kafka_unit", &self.unit)?;
-        mapping.timezone = parse("kafka_timezone", &self.timezone)?;
+        options.voice = OptionStyle::Flags;
+        options.app = given(&self.app);
+        options.time = given(&self.time);
+        options.value = given(&self.value);
+        options.unit = parse("kafka_unit", &self.unit)?;
+        options.timezone = parse("kafka_timezone", &self.timezone)?;
         Ok(options)
     }
 }

@@ -82,7 +82,7 @@ impl Forms<'_> {
         }
         if let Some(what) = what.filter(|what| self.said.as_ref() != Some(what)) {
             tell(format_args!("reading {} as {what}", self.arguments.files[0].display()));
-            if options.mapping.app.is_none() && plan.layout.has_section_as_app() && !self.has_warned_of_apps {
+            if options.app.is_none() && plan.layout.has_section_as_app() && !self.has_warned_of_apps {
                 self.has_warned_of_apps = true;
                 tell(APP_FROM_PATH_WARNING);
             }

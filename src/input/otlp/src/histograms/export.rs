@@ -45,7 +45,7 @@ pub async fn export(
         let (message, permit, identity) =
             identify(intake, Signal::Metrics, &rules, (encoding, Compression::Identity), message, permit).await?;
         let source = Arc::new(Histograms { message, encoding, rules, division, rejected: AtomicU64::new(0) });
-        let submission = Submission { source: source.clone(), producer: Some(identity), is_strict: false };
+        let submission = Submission { source: source.clone(), key: Some(identity), is_strict: false };
         let rejections = intake.submit(submission, permit).await?.rejections;
         rejected += source.rejected.load(Ordering::Relaxed);
         if explanation.is_empty() {
@@ -131,7 +131,8 @@ impl Writer<'_, '_> {
         let rules = self.rules;
         self.points += 1;
         let attributes = attributes_of(point);
-        let (request, route_kind) = attributes.request_and_kind("");
+        let request = attributes.request("");
+        let route_kind = request.route_kind;
         let route = request.route.concat();
         if rules.excludes(&request, (route_kind, &route), &attributes, &mut String::new()) {
             return;

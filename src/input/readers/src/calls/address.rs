@@ -57,7 +57,7 @@ impl<'a> Address<'a> {
 
     /// Appends a space and the host of a server that keeps its address, such as a database. A loopback address is left out, because it does
     /// not distinguish servers.
-    pub fn push_server_to(self, name: &mut String) {
+    pub(crate) fn push_server_to(self, name: &mut String) {
         match self.ip() {
             Some(ip) if !ip.is_loopback() => write!(name, " {ip}").expect("a string accepts any text"),
             None if self.is_named() => {

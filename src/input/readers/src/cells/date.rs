@@ -1,6 +1,6 @@
 //! Parses a date and a time of day, in the spellings of programs and spreadsheets.
 
-use crate::mapping::DateOrder;
+use crate::option_values::DateOrder;
 use hourmark_model::domain::{days_from_civil, days_in_month};
 
 pub const MONTHS: [&str; 12] = [

@@ -3,7 +3,7 @@
 
 use super::decimal::{POWERS, digits, nanoseconds};
 use crate::Reason;
-use crate::mapping::{DecimalMark, Unit};
+use crate::option_values::{DecimalMark, Unit};
 use hourmark_model::domain::ResponseTime;
 
 /// What is known about the decimal mark of an input. This matters only for ambiguous numbers, such as 1,234 and 1.234.

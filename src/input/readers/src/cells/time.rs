@@ -5,7 +5,7 @@ use super::date::{self, Date, DateTimeParts};
 use super::number::{self, Marks, Plain};
 use super::timestamp::epoch_ms;
 use crate::Reason;
-use crate::mapping::DateOrder;
+use crate::option_values::DateOrder;
 use hourmark_model::domain::{EventTime, fraction_ms, parse_rfc3339};
 use hourmark_model::zone::{Zone, offset_seconds};
 use jiff::Timestamp;

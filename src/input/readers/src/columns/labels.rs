@@ -22,7 +22,7 @@ impl Fields<'_> {
     /// Returns the column of each selected label. The error lists the available fields.
     pub(super) fn labels(&self, selected: &[LabelField]) -> Result<Vec<(LabelName, usize)>, String> {
         if selected.len() > LABEL_FIELDS_MAX {
-            let option = self.mapping.voice.option("label", "NAME=FIELD");
+            let option = self.options.voice.option("label", "NAME=FIELD");
             return Err(format!("{option} can be given at most {LABEL_FIELDS_MAX} times"));
         }
         let column_of = |label: &LabelField| match self.find(&label.field) {

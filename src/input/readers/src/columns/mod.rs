@@ -7,7 +7,7 @@ pub mod tools;
 use crate::cells::number::{Marks, has_unit, response_time};
 use crate::cells::record::{APP, CELLS, CLOCK, FILTER, KIND, KindField, TIME, UTC_SUFFIX, VALUE, shown};
 use crate::cells::time::looks_like_time;
-use crate::mapping::{Mapping, OptionStyle, Unit};
+use crate::option_values::{OptionStyle, Unit};
 use crate::optional::OptionalField;
 use crate::options::{LabelField, Options};
 use crate::outcome::Statuses;
@@ -138,17 +138,16 @@ fn has_subseconds(time: &str) -> bool {
 
 /// Chooses the fields. The error says what is missing, and how to give it.
 pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) -> Result<Choice, String> {
-    let mapping = &options.mapping;
-    let fields = Fields { columns, keys: columns.iter().map(|column| Key::of(&column.name)).collect(), mapping };
+    let fields = Fields { columns, keys: columns.iter().map(|column| Key::of(&column.name)).collect(), options };
     let of_tool = |name: &str| columns.iter().position(|column| column.name == name && !name.is_empty());
 
     // Choose the required fields. The user's names win over the tool's, and the tool's names win over guesses. The named fields come first,
     // so that no guess takes their columns.
     let mut chosen = [None; CELLS];
-    chosen[VALUE] = fields.named(&mapping.value, "value")?;
+    chosen[VALUE] = fields.named(&options.value, "value")?;
     let outer = &options.context.outer;
-    chosen[APP] = fields.named(&mapping.app.clone().filter(|_| outer[APP].is_none()), "app")?;
-    (chosen[TIME], chosen[CLOCK]) = match (&mapping.time, tool.and_then(|tool| of_tool(tool.time))) {
+    chosen[APP] = fields.named(&options.app.clone().filter(|_| outer[APP].is_none()), "app")?;
+    (chosen[TIME], chosen[CLOCK]) = match (&options.time, tool.and_then(|tool| of_tool(tool.time))) {
         _ if outer[TIME].is_some() => (None, None),
         (Some(name), _) => fields.named_time(name)?,
         (None, Some(time)) => (Some(time), None),
@@ -157,7 +156,7 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     chosen[VALUE] = chosen[VALUE].or(tool.and_then(|tool| of_tool(tool.value))).or_else(|| fields.value(&chosen));
     let vague = fields.vague_value(&chosen).filter(|_| chosen[VALUE].is_none());
     chosen[VALUE] = chosen[VALUE].or(vague);
-    if mapping.fixed_app.is_none() && outer[APP].is_none() {
+    if options.fixed_app.is_none() && outer[APP].is_none() {
         let of_tool = tool.and_then(|tool| tool.app.iter().find_map(|name| of_tool(name)));
         chosen[APP] = chosen[APP].or(of_tool).or_else(|| fields.app(&chosen));
     }
@@ -165,16 +164,16 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
 
     // Find the unit of the response time. None is needed if the field is an end time, or if its values have their own units.
     let unit_of_tool = tool.filter(|tool| tool.value == columns[value].name).and_then(|tool| tool.unit);
-    let unit = mapping.unit.or(unit_of_tool).or(fields.keys[value].unit);
+    let unit = options.unit.or(unit_of_tool).or(fields.keys[value].unit);
     let is_value_end = tool.is_some_and(|tool| {
         tool.numbers == Numbers::EndTimes && [chosen[TIME], chosen[VALUE]] == [tool.time, tool.value].map(of_tool)
     });
     if unit.is_none() && !is_value_end && !has_unit(&columns[value].sample) {
-        return Err(unknown_unit(&fit_name(&columns[value].name), &columns[value].sample, mapping.voice));
+        return Err(unknown_unit(&fit_name(&columns[value].name), &columns[value].sample, options.voice));
     }
 
     // Record these fields, and what is known about the tool.
-    let is_unit_of_tool = mapping.unit.is_none() && unit_of_tool.is_some();
+    let is_unit_of_tool = options.unit.is_none() && unit_of_tool.is_some();
     let mut choice = Choice {
         tool: tool.map(|tool| tool.name),
         columns: chosen,
@@ -198,7 +197,7 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     fields.choose_optional(&mut choice, tool, options)?;
     let route = choice.optional.iter().find(|(field, _)| *field == OptionalField::Request);
     if let Some((_, route)) =
-        route.filter(|_| mapping.app.is_none() && chosen[APP].is_some_and(|app| fields.is_client(app)))
+        route.filter(|_| options.app.is_none() && chosen[APP].is_some_and(|app| fields.is_client(app)))
     {
         (choice.columns[APP], choice.is_app_section) = (Some(*route), true);
     }
@@ -227,7 +226,7 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
 /// Returns the fields of native lines that look like labels.
 pub fn likely_labels(columns: &[Column]) -> Vec<LabelField> {
     let keys = columns.iter().map(|column| Key::of(&column.name)).collect();
-    Fields { columns, keys, mapping: &Mapping::default() }.likely_labels(&Choice::default())
+    Fields { columns, keys, options: &Options::default() }.likely_labels(&Choice::default())
 }
 
 /// Returns the message for a field with an unknown unit. The message shows what `sample` would mean in each unit.
@@ -338,7 +337,7 @@ fn stem(name: &str) -> (String, Option<Unit>) {
 struct Fields<'a> {
     columns: &'a [Column],
     keys: Vec<Key>,
-    mapping: &'a Mapping,
+    options: &'a Options,
 }
 
 type Chosen = [Option<usize>; CELLS];
@@ -363,7 +362,7 @@ impl Fields<'_> {
     }
 
     fn unknown(&self, name: &str, option: &str) -> String {
-        let (option_style, name) = (self.mapping.voice, fit_name(name));
+        let (option_style, name) = (self.options.voice, fit_name(name));
         let fixed =
             format!(". To use this name as the app of all events, pass {}", option_style.option("fixed-app", &name));
         let fixed = if option == "app" { &fixed } else { "" };
@@ -453,7 +452,7 @@ impl Fields<'_> {
     fn offset_unit(&self, time: usize, tool: Option<&Tool<'_>>, options: &Options) -> Result<Option<Unit>, String> {
         let Column { name, sample, .. } = &self.columns[time];
         let of_tool = tool.filter(|tool| tool.time == name.as_str()).and_then(|tool| tool.offset_unit);
-        let (name, start) = (fit_name(name), self.mapping.voice.option("start", "2026-11-22T20:15:03Z"));
+        let (name, start) = (fit_name(name), self.options.voice.option("start", "2026-11-22T20:15:03Z"));
         match (options.start, of_tool.or(self.keys[time].unit)) {
             (None, _) if of_tool.is_some() => Err(format!(
                 "{name} counts from the start of the run, which the input does not have; pass that time, as in {start}"
@@ -532,10 +531,10 @@ impl Fields<'_> {
                 self.listed()
             ));
         }
-        let option_style = self.mapping.voice;
+        let option_style = self.options.voice;
         let app = format!("{} or {}", option_style.option("app", "FIELD"), option_style.option("fixed-app", "NAME"));
         let needs = [
-            (lacks(APP) && self.mapping.fixed_app.is_none(), "the app", app),
+            (lacks(APP) && self.options.fixed_app.is_none(), "the app", app),
             (lacks(TIME), "the timestamp", option_style.option("time", "FIELD")),
             (lacks(VALUE), "the response time", option_style.option("value", "FIELD")),
         ];
@@ -549,7 +548,7 @@ impl Fields<'_> {
             ));
         };
         let is_repeated = |column: &&Column| self.columns.iter().filter(|other| other.name == column.name).count() > 1;
-        let guessed = [(APP, &self.mapping.app), (TIME, &self.mapping.time), (VALUE, &self.mapping.value)];
+        let guessed = [(APP, &self.options.app), (TIME, &self.options.time), (VALUE, &self.options.value)];
         let by_name =
             guessed.into_iter().filter(|(_, given)| given.as_ref().is_none_or(|name| name.parse::<usize>().is_err()));
         match by_name.filter_map(|(place, _)| Some(&self.columns[chosen[place]?])).find(is_repeated) {

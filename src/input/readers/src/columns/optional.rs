@@ -55,7 +55,7 @@ impl Fields<'_> {
         options: &Options,
     ) -> Result<(), String> {
         let chosen = choice.columns;
-        let is_app_given = self.mapping.app.is_some() || self.mapping.fixed_app.is_some();
+        let is_app_given = self.options.app.is_some() || self.options.fixed_app.is_some();
         let of_tool = tool.map_or(&[][..], |tool| tool.optional).iter().copied();
         let of_tool = of_tool.filter(|(field, _)| *field != OtherApp || !is_app_given);
 

@@ -1,7 +1,7 @@
 //! The field names of known programs, and the field names that other programs commonly use.
 
 use crate::cells::record::KindField;
-use crate::mapping::Unit;
+use crate::option_values::Unit;
 use crate::optional::OptionalField::{
     self, Cluster, ContentType, Error, Exception, Failures, GrpcStatus, Handler, Message, Method, OtherApp, OtherTimer,
     Request, ResponseFlags, Route, Samples, Status, Success, Thread, Upgrade, Weight,

@@ -2,7 +2,7 @@
 
 use super::plan::FailedTrial;
 use super::{DetectError, Head};
-use crate::mapping::{DateOrder, DecimalMark, NeededOption, Unit};
+use crate::option_values::{DateOrder, DecimalMark, NeededOption, Unit};
 use crate::options::Options;
 use hourmark_model::zone::Zone;
 
@@ -57,13 +57,12 @@ fn failed_trial(error: &DetectError) -> Option<&FailedTrial> {
 /// Sets an option to an arbitrary value. Whether the input can be read hardly depends on the value.
 fn with_option(options: &Options, option: NeededOption) -> Options {
     let mut options = options.clone();
-    let mapping = &mut options.mapping;
     match option {
-        NeededOption::FixedApp => (mapping.app, mapping.fixed_app) = (None, Some("NAME".to_owned())),
-        NeededOption::Unit => mapping.unit = Some(Unit::Microseconds),
-        NeededOption::Timezone => mapping.timezone = Some(Zone::utc()),
-        NeededOption::DateOrder => mapping.date_order = Some(DateOrder::DayFirst),
-        NeededOption::Decimal => mapping.decimal = Some(DecimalMark::Point),
+        NeededOption::FixedApp => (options.app, options.fixed_app) = (None, Some("NAME".to_owned())),
+        NeededOption::Unit => options.unit = Some(Unit::Microseconds),
+        NeededOption::Timezone => options.timezone = Some(Zone::utc()),
+        NeededOption::DateOrder => options.date_order = Some(DateOrder::DayFirst),
+        NeededOption::Decimal => options.decimal = Some(DecimalMark::Point),
     }
     options
 }
@@ -77,7 +76,7 @@ fn usage(options: &Options, option: NeededOption) -> String {
         NeededOption::DateOrder => ("date-order", "dmy|mdy"),
         NeededOption::Decimal => ("decimal", "point|comma"),
     };
-    options.mapping.voice.option(flag, values)
+    options.voice.option(flag, values)
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use crate::formats::objects::{self, Objects};
 use crate::json_members::entries;
 use crate::labels::LABELS_FIELD;
 use crate::mapped::{Shape, lines};
+use crate::named_field::NamedField;
 use crate::ndjson::LINE_BYTES_MAX;
 use crate::optional::OptionalField;
 use crate::outcome::Statuses;
@@ -95,8 +96,8 @@ impl<'a> Head<'a> {
     ///
     /// A log shipper's request may have megabytes of other log lines before its first event.
     fn at_named_fields(&self) -> Option<Head<'a>> {
-        let mapping = &self.options.mapping;
-        let named = [&mapping.app, &mapping.time, &mapping.value].into_iter().flatten();
+        let options = self.options;
+        let named = [&options.app, &options.time, &options.value].into_iter().flatten();
         // Of `DATE+TIME`, the date is enough.
         let fields: Vec<[&str; 2]> =
             named.map(|name| [name.trim(), name.split(['+', ' ']).next().unwrap_or_default()]).collect();
@@ -136,7 +137,9 @@ impl<'a> Head<'a> {
             match choose(&columns, tool, self.options) {
                 Ok(mut choice) => {
                     // An option such as `exclude` must not change what native lines mean.
-                    if tool.is_none() && self.options.status.is_none() && self.lines().next().is_some_and(has_own_names)
+                    if tool.is_none()
+                        && self.options[NamedField::Status].is_none()
+                        && self.lines().next().is_some_and(has_own_names)
                     {
                         choice = choice.defined_as(Statuses::Native);
                     }
@@ -162,7 +165,7 @@ impl<'a> Head<'a> {
     /// of that name.
     fn has_native_fields(&self, columns: &[Column]) -> bool {
         let has = |name: &str| columns.iter().any(|column| column.name == name);
-        (has("app_id") || self.options.mapping.fixed_app.is_some()) && has("timestamp") && has("response_time_ms")
+        (has("app_id") || self.options.fixed_app.is_some()) && has("timestamp") && has("response_time_ms")
     }
 
     /// Whether lines with the native names can be passed on as they are.

@@ -14,7 +14,6 @@ mod wrapped;
 pub use plan::{Plan, Records};
 
 use super::mapped::{Shape, lines};
-use super::mapping::Mapping;
 use super::options::Options;
 use crate::Reason;
 use crate::columns::{AmbiguousColumns, tool_of};
@@ -107,26 +106,10 @@ impl Provenance {
     }
 }
 
-/// Recognises an input by its first [`HEAD_BYTES`], after decompression. `is_whole` says that `head` is the whole input.
-///
-/// Further bytes of `head` are searched only if the first lines have no request, or lack the JSON fields that the mapping names.
-pub fn recognise(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
-    Options::from(mapping.clone()).recognise(head, is_whole)
-}
-
-/// Like [`recognise`] for the rows of a Parquet file that the caller has printed as CSV. The plan and the messages name Parquet.
-pub fn recognise_parquet_rows(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
-    Options::from(mapping.clone()).recognise_parquet_rows(head, is_whole)
-}
-
-/// Like [`recognise`] for an input that is declared to be NDJSON: each line is judged alone, and has the usual names unless the mapping
-/// gives others or a known program has written it.
-pub fn recognise_lines(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
-    Options::from(mapping.clone()).recognise_lines(head, is_whole)
-}
-
 impl Options {
-    /// Like [`recognise`], with all options.
+    /// Recognises an input by its first [`HEAD_BYTES`], after decompression. `is_whole` says that `head` is the whole input.
+    ///
+    /// Further bytes of `head` are searched only if the first lines have no request, or lack the JSON fields that the options name.
     pub fn recognise(&self, head: &[u8], is_whole: bool) -> Result<Plan, DetectError> {
         let first = Head::new(head, is_whole, self);
         let archive = Archive::of(first.whole_lines());
@@ -134,7 +117,7 @@ impl Options {
         Ok(Plan { archive, ..plan })
     }
 
-    /// Like [`recognise_parquet_rows`], with all options.
+    /// Like [`Options::recognise`] for the rows of a Parquet file, printed as CSV. The plan and the messages name Parquet.
     pub fn recognise_parquet_rows(&self, head: &[u8], is_whole: bool) -> Result<Plan, DetectError> {
         let head = Head { provenance: Provenance::ParquetRows, ..Head::new(head, is_whole, self) };
         let mut plan = head.recognise()?;
@@ -145,7 +128,8 @@ impl Options {
         Ok(plan)
     }
 
-    /// Like [`recognise_lines`], with all options.
+    /// Like [`Options::recognise`] for an input that is declared to be NDJSON. Each line is judged alone, and has the native names unless
+    /// the options give others or a known program has written it.
     pub fn recognise_lines(&self, head: &[u8], is_whole: bool) -> Result<Plan, DetectError> {
         if self.log_format.is_some() {
             return self.recognise(head, is_whole);

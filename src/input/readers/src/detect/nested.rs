@@ -9,7 +9,7 @@ use crate::cells::record::{APP, TIME, VALUE, shown};
 use crate::columns::{Choice, Column, Role, choose, role_of, tool_of};
 use crate::formats::objects;
 use crate::formats::wrappers::Nested;
-use crate::mapping::Unit;
+use crate::option_values::Unit;
 use crate::optional::OptionalField::{self, Error, Exception, GrpcStatus, OtherError, Request, Route, Status, Success};
 use crate::options::Options;
 use std::borrow::Cow;
@@ -47,7 +47,7 @@ impl Head<'_> {
         let has_messages = whole.as_ref().is_some_and(|whole| whole.choice.has_messages);
         let mut wrapper = outer.cloned().unwrap_or_default();
         wrapper.nested = Some(Nested::new(&record.path, has_messages));
-        if self.options.mapping.app.is_none() && self.options.mapping.fixed_app.is_none() {
+        if self.options.app.is_none() && self.options.fixed_app.is_none() {
             let app = whole.as_ref().and_then(|whole| record.app_in(whole));
             wrapper.cells[APP] = wrapper.cells[APP].take().or(app.map(str::to_owned));
         }
@@ -98,7 +98,7 @@ impl Head<'_> {
     fn ambiguity(&self, one: &Reading, other: &Reading) -> DetectError {
         let option = |reading: &Reading| {
             let value = reading.name_of(reading.choice.columns[VALUE]).unwrap_or_default();
-            self.options.mapping.voice.option("value", &format!("{}.{value}", reading.path))
+            self.options.voice.option("value", &format!("{}.{value}", reading.path))
         };
         DetectError::new(&format!(
             "JSON in which two objects could be the request, {} and {}; pass {} or {}",
@@ -118,9 +118,8 @@ impl Reading {
 
         // The wrapper may have the app, the time, the labels and the filter's field, and the user may still give the unit.
         let mut options = Options { labels: Vec::new(), filter: None, ..given.within(path) };
-        let mapping = &mut options.mapping;
-        (mapping.app, mapping.fixed_app, mapping.time) = (None, None, None);
-        mapping.unit.get_or_insert(Unit::Milliseconds);
+        (options.app, options.fixed_app, options.time) = (None, None, None);
+        options.unit.get_or_insert(Unit::Milliseconds);
         let lent: [&[usize]; 4] = [&[], &[APP], &[TIME], &[APP, TIME]];
         let choice = lent.into_iter().find_map(|places| {
             options.context.outer = std::array::from_fn(|place| places.contains(&place).then(String::new));

@@ -42,7 +42,7 @@ impl Head<'_> {
             None => None,
         };
         // Programs print a banner before their lines of JSON.
-        if (!self.options.mapping.is_empty() || self.lines().any(|line| line.starts_with(b"{\"")))
+        if (self.options.describes_required_fields() || self.lines().any(|line| line.starts_with(b"{\"")))
             && let Ok(plan) = self.objects("")
             && plan.has_event
         {
@@ -64,7 +64,7 @@ impl Head<'_> {
             } else {
                 "text in an unknown format"
             };
-            let option = self.options.mapping.voice.option("log-format", "FORMAT");
+            let option = self.options.voice.option("log-format", "FORMAT");
             DetectError::new(&format!("{what}, starting with {first}; send JSON, CSV with a header, or an access log. For another log, pass {option}"))
         }))
     }

@@ -5,7 +5,7 @@ use crate::formats::documents::Document;
 use crate::formats::{gatling, jmeter_xml};
 use crate::joins::Joining;
 use crate::layout::Layout;
-use crate::mapping::NeededOption;
+use crate::option_values::NeededOption;
 use crate::stages::encoding::{CarriageReturns, Utf16};
 use crate::stages::indented::IndentedObjects;
 use crate::stages::json_values::JsonValues;

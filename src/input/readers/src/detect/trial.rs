@@ -14,7 +14,6 @@ use crate::ndjson::exact_line;
 use crate::reader::Reader;
 use crate::reason::Reason;
 use hourmark_model::domain::TimeLimits;
-use std::collections::BTreeMap;
 
 impl Head<'_> {
     pub(super) fn native_plan(&self, name: &str) -> Plan {
@@ -30,7 +29,7 @@ impl Head<'_> {
                 Shape::Log(log) => log.has_distinct_lines(),
                 Shape::Table(_) | Shape::Gatling(_) => false,
             };
-        let is_fixed = self.options.context.is_strict && self.options.mapping.value.is_some();
+        let is_fixed = self.options.context.is_strict && self.options.value.is_some();
         let kinds =
             (is_log && !is_fixed).then(|| Kinds::new(self.options, self.all_kinds.unwrap_or(self.whole_lines())));
         let main = Mapped::new(shape, choice, self.options, self.whole_lines())
@@ -63,24 +62,22 @@ impl Head<'_> {
         // Most inputs show an event in their first lines.
         let start = memchr::memchr_iter(b'\n', &records).nth(SAMPLED).map(|end| &records[..end]);
         // A record that is deliberately left out confirms the format as well as an event does, unless it is only a message or a repetition.
-        let has_event = |(encoded, left_out): &(Encoded, BTreeMap<LeftOut, u64>)| {
+        let has_event = |encoded: &Encoded| {
             encoded.events > 0
-                || left_out.keys().any(|kind| {
+                || encoded.left_out.counts.keys().any(|kind| {
                     !matches!(
                         kind,
                         LeftOut::Message | LeftOut::SameRequest | LeftOut::Repeated | LeftOut::RepeatedFailure
                     )
                 })
         };
-        plan.has_event = start.is_some_and(|start| has_event(&plan.layout.encode_counting(start)));
+        plan.has_event = start.is_some_and(|start| has_event(&plan.layout.encode(start)));
         if plan.has_event {
             return Ok(plan);
         }
         let mut needs = None;
-        let (encoded, left_out) = plan.layout.encode_with_sink(&records, &mut |sink| needs = sink.needed_option);
-        let counted = (encoded, left_out.counts);
-        plan.has_event = has_event(&counted);
-        let (encoded, _) = counted;
+        let encoded = plan.layout.encode_with_sink(&records, &mut |sink| needs = sink.needed_option);
+        plan.has_event = has_event(&encoded);
         // For the message, prefer a line that matches the layout. Its error says more about what is missing than that of an unrelated line.
         let first = encoded
             .rejections

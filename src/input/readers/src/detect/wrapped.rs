@@ -140,7 +140,7 @@ impl Head<'_> {
         // With the app `first`, the container's name at the start of the line is the app, so the wrapper must not be removed.
         self.wrapped.is_none()
             && matches!(self.provenance, Provenance::Input)
-            && self.options.mapping.app.as_deref() != Some("first")
+            && self.options.app.as_deref() != Some("first")
     }
 
     fn unwrapped(&self, wrapper: &Wrapper) -> Vec<u8> {
@@ -167,17 +167,17 @@ impl Head<'_> {
     /// Returns variants of a wrapper that supply fields to the lines within it. The first supplies only the fields that the user has named.
     /// The others add the wrapper's time, its app, or both.
     fn lenders(&self, wrapper: &Wrapper, fields: &BTreeSet<String>) -> Vec<Wrapper> {
-        let (options, mapping) = (self.options, &self.options.mapping);
+        let options = self.options;
         let mut named = wrapper.clone();
         let filter = options.filter.as_ref().map(|filter| filter.field.clone());
-        for (place, name) in [(APP, &mapping.app), (TIME, &mapping.time), (FILTER, &filter)] {
+        for (place, name) in [(APP, &options.app), (TIME, &options.time), (FILTER, &filter)] {
             named.cells[place] = name.clone().filter(|name| fields.contains(name)).or(named.cells[place].take());
         }
         named.filter = options.filter.clone().filter(|_| named.cells[FILTER].is_some());
         named.labels.extend(options.labels.iter().filter(|label| fields.contains(&label.field)).cloned());
         let mut lenders = vec![named];
-        let has_app = mapping.app.is_some() || mapping.fixed_app.is_some();
-        for (place, names, is_given) in [(TIME, TIME_FIELDS, mapping.time.is_some()), (APP, APP_FIELDS, has_app)] {
+        let has_app = options.app.is_some() || options.fixed_app.is_some();
+        for (place, names, is_given) in [(TIME, TIME_FIELDS, options.time.is_some()), (APP, APP_FIELDS, has_app)] {
             // Azure appends the time zone to a name, as in `TimeGenerated [UTC]`.
             let is_named = |field: &str, name: &str| {
                 field.split(" [").next().is_some_and(|start| start.eq_ignore_ascii_case(name))

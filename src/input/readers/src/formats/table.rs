@@ -10,8 +10,8 @@ use crate::cells::time::looks_like_time;
 use crate::charset::text;
 use crate::columns::tools::{IIS, Numbers, Tool, W3C_LOG};
 use crate::columns::{AmbiguousColumns, COLUMNS_MAX, Choice, Column, choose, is_usual_name, tool_of};
-use crate::mapping::{Mapping, Unit};
 use crate::ndjson::LINE_BYTES_MAX;
+use crate::option_values::Unit;
 use crate::optional::{Optional, OptionalField};
 use crate::options::Options;
 use crate::rules::{Detail, RowError, time_of};
@@ -142,7 +142,7 @@ impl Table {
     pub fn with_header(lines: &[&[u8]], header: usize) -> Vec<Table> {
         let tables = SEPARATORS
             .into_iter()
-            .filter_map(|separator| Some(candidate(lines, header, separator, &Mapping::default())?.table));
+            .filter_map(|separator| Some(candidate(lines, header, separator, &Options::default())?.table));
         let with_all_columns = |mut table: Table| {
             table.roles = vec![Role { is_label: true, ..Role::default() }; table.width];
             table.index_header();
@@ -340,17 +340,16 @@ struct Candidate {
 
 /// Detects a table. Returns `None` if the lines are not a table, and an error with the format's name if the columns cannot be chosen.
 pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Choice), AmbiguousColumns>> {
-    let mapping = &options.mapping;
     let mut best: Option<((usize, usize), &'static str, String)> = None;
     let places = (0..lines.len().min(HEADER_LINES_MAX)).flat_map(|line| SEPARATORS.map(|separator| (line, separator)));
     for Candidate { mut table, columns, rows } in
-        places.filter_map(|(line, separator)| candidate(lines, line, separator, mapping))
+        places.filter_map(|(line, separator)| candidate(lines, line, separator, options))
     {
         let is_data = columns.iter().any(|column| looks_like_time(&column.name));
         let why = match choose(&columns, writer_of(&columns, lines).as_ref(), options) {
             _ if is_data => {
                 let [app, time, value] = [("app", "1"), ("time", "2"), ("value", "3")]
-                    .map(|(flag, number)| mapping.voice.option(flag, number));
+                    .map(|(flag, number)| options.voice.option(flag, number));
                 format!("it has no header; select the columns by number, for example {app} {time} {value}")
             }
             Ok(choice) => {
@@ -460,7 +459,7 @@ fn cells_of(line: &[u8], separator: u8) -> Vec<String> {
     if count.is_ok_and(|count| count <= COLUMNS_MAX) { cells } else { Vec::new() }
 }
 
-fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -> Option<Candidate> {
+fn candidate(lines: &[&[u8]], number: usize, separator: u8, options: &Options) -> Option<Candidate> {
     let (line, mut top) = (lines[number], number + 1);
     let w3c = line.strip_prefix(W3C_HEADER).map(<[u8]>::trim_ascii);
     let (mut names, separator) = match w3c {
@@ -472,7 +471,7 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
     };
     if number == 0
         && names.iter().any(|name| looks_like_time(name))
-        && let Some(numbered) = without_header(&names, mapping)
+        && let Some(numbered) = without_header(&names, options)
     {
         (names, top) = (numbered, 0);
     }
@@ -512,7 +511,7 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
 
 /// Returns names for the columns of a table without a header, whose first row is `row`. Returns `None` unless the user selects columns by
 /// number, or the table is JMeter's.
-fn without_header(row: &[String], mapping: &Mapping) -> Option<Vec<String>> {
+fn without_header(row: &[String], options: &Options) -> Option<Vec<String>> {
     let is_number = |text: &str| text.parse::<u64>().is_ok();
     let is_jmeter = row.len() >= JMETER_COLUMNS_MIN
         && is_number(&row[1])
@@ -523,5 +522,5 @@ fn without_header(row: &[String], mapping: &Mapping) -> Option<Vec<String>> {
         _ => &JMETER_COLUMNS[..JMETER_COLUMNS_MIN],
     };
     let name = |column: usize| known.get(column).map_or(format!("column {}", column + 1), |name| (*name).to_owned());
-    (is_jmeter || mapping.value.as_deref().is_some_and(is_number)).then(|| (0..row.len()).map(name).collect())
+    (is_jmeter || options.value.as_deref().is_some_and(is_number)).then(|| (0..row.len()).map(name).collect())
 }

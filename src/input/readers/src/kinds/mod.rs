@@ -71,7 +71,7 @@ impl Kinds {
     /// Returns whether a line in the main layout's syntax may have its fields under other names. That is ruled out if the user has named
     /// the field of the response time.
     pub fn allows_renaming(&self, main: &Mapped) -> bool {
-        main.shape.family() != Family::Words && self.options.mapping.value.is_none()
+        main.shape.family() != Family::Words && self.options.value.is_none()
     }
 
     pub fn census(&self, main: &Mapped) -> &Census {
@@ -185,11 +185,10 @@ impl Kinds {
     fn options_for(&self, main: &Mapped, outline: &Outline<'_>) -> Options {
         let mut options = Options { log_format: None, ..self.options.clone() };
         let kept = |place: usize| Some(main.rules.names[place].clone()).filter(|name| outline.has(name));
-        let mapping = &mut options.mapping;
-        mapping.app = kept(APP).or(mapping.app.take());
-        (mapping.time, mapping.value) = (kept(TIME), kept(VALUE).filter(|_| outline.family == main.shape.family()));
-        mapping.unit = main.rules.unit.filter(|_| mapping.value.is_some());
-        mapping.date_order = main.rules.times.order;
+        options.app = kept(APP).or(options.app.take());
+        (options.time, options.value) = (kept(TIME), kept(VALUE).filter(|_| outline.family == main.shape.family()));
+        options.unit = main.rules.unit.filter(|_| options.value.is_some());
+        options.date_order = main.rules.times.order;
         for field in NamedField::ALL {
             options[field].take_if(|name| !outline.has(name));
         }

@@ -140,7 +140,7 @@ impl<'a> AttributeSink<'a> for Attributes<'a> {
 impl<'a> Attributes<'a> {
     /// Returns false for a key that the setters ignore, so that a reader need not decode its value.
     #[inline]
-    pub fn may_read(key: &[u8]) -> bool {
+    pub(crate) fn may_read(key: &[u8]) -> bool {
         Key::of(key).is_some()
     }
 
@@ -152,7 +152,7 @@ impl<'a> Attributes<'a> {
     }
 
     /// Reads an attribute that is an integer.
-    pub fn set_number(&mut self, key: &str, value: u64) {
+    pub(crate) fn set_number(&mut self, key: &str, value: u64) {
         if let Some(key) = Key::of(key.as_bytes()) {
             self.number(key, value);
         }

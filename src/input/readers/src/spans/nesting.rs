@@ -135,7 +135,7 @@ impl Nesting {
     }
 
     /// Returns whether no mark can concern the span.
-    pub fn is_independent(self) -> bool {
+    pub(crate) fn is_independent(self) -> bool {
         self.role == Role::NotWork || (self.parent.is_none() && self.kind == Kind::Server && self.role == Role::Work)
     }
 }

@@ -18,16 +18,13 @@ pub struct Request<'a> {
     pub status: Option<u64>,
     /// Whether the request failed.
     pub has_failed: bool,
+    /// What the route is.
+    pub route_kind: RouteKind,
 }
 
 impl<'a> Attributes<'a> {
     /// Returns the request of the span with this name. The name is the last choice for the route, because it may contain IDs.
     pub fn request(&self, span_name: &'a str) -> Request<'a> {
-        self.request_and_kind(span_name).0
-    }
-
-    /// Like [`Attributes::request`], and returns what the route is.
-    pub fn request_and_kind(&self, span_name: &'a str) -> (Request<'a>, RouteKind) {
         let mut kind = RouteKind::Template;
         let (mut method, template, status) = self.http();
         // A handler that panics writes no status. With a status, the exception was handled.
@@ -59,7 +56,7 @@ impl<'a> Attributes<'a> {
         let has_failed = self.has_failed
             || has_crashed
             || status.is_some_and(|status| Status::Number(status).has_failed(Statuses::Http) == Some(true));
-        (Request { method, route, status, has_failed }, kind)
+        Request { method, route, status, has_failed, route_kind: kind }
     }
 
     /// Returns whether the span has served an HTTP request.
@@ -200,7 +197,7 @@ mod tests {
                 assert!(Attributes::may_read(key.as_bytes()), "{key}");
                 attributes.set_text(key, value);
             }
-            let Request { method, route, status, has_failed } = attributes.request("name");
+            let Request { method, route, status, has_failed, .. } = attributes.request("name");
             let outcome = if has_failed { "error" } else { "ok" };
             assert_eq!(format!("{method}|{}|{}|{outcome}", route.concat(), status.unwrap_or(0)), expected);
         }

@@ -43,8 +43,8 @@ pub fn results(input: &[u8], options: &str) -> Result<(String, Results), String>
         results.routes.insert(route.to_owned());
         results.hours.insert(event.time.to_string()[..13].to_owned());
     });
-    let (encoded, counted) = plan.layout.encode_counting(&lines);
-    assert_eq!((&encoded.rejections.listed, &counted), (&rejections.listed, &left_out));
+    let encoded = plan.layout.encode(&lines);
+    assert_eq!((&encoded.rejections.listed, &encoded.left_out.counts), (&rejections.listed, &left_out));
     assert!(encoded.rejections.warnings.len() >= left_out.len(), "HTTP clients are told of each kind");
     for (app, [count, failed, sum, max]) in apps {
         results.totals.push(format!(

@@ -6,7 +6,7 @@ use crate::rules::Detail;
 use crate::stages::{Stage, output_start};
 
 fn encoded(input: &str, options: &str) -> Encoded {
-    let plan = recognise(input.as_bytes(), true, &mapping(options)).unwrap();
+    let plan = all_options(options).recognise(input.as_bytes(), true).unwrap();
     plan.layout.encode(&plan.records(input.as_bytes(), true).lines)
 }
 
@@ -18,7 +18,7 @@ fn a_bad_row_does_not_pay_for_the_header() {
     let table = format!("{header}a,1797970503,1{}\n{}", ",".repeat(2000), "x\nx,y\n".repeat(60_000));
     let Encoded { events, rejections, .. } = encoded(&table, "");
     assert_eq!((events, rejections.count), (1, 120_000));
-    let plan = recognise(table.as_bytes(), true, &mapping("")).unwrap();
+    let plan = all_options("").recognise(table.as_bytes(), true).unwrap();
     assert!(plan.records(b"n7,n999\n", true).is_before_header);
     assert!(!plan.records(header.as_bytes(), true).is_before_header);
 }

@@ -71,7 +71,7 @@ fn a_line_gets_the_time_of_syslog_with_a_year() {
             let input = format!("Dec 22 21:15:03 web1 {program}: {line}\n");
             let plan = options.recognise(input.as_bytes(), true).unwrap();
             let mut times = Vec::new();
-            plan.layout.for_each(input.as_bytes(), &mut |_, _, time, _| times.push(time.to_string()));
+            plan.layout.for_each_event(input.as_bytes(), &mut |_, event| times.push(event.time.to_string()));
             assert_eq!(times, ["2026-12-22T20:15:03.000Z"], "{input}");
         }
     }

@@ -53,7 +53,7 @@ proptest! {
         found.sort();
         prop_assert_eq!(found, Vec::from_iter((0..lines.len()).map(|ms| format!("shop 2026-12-22T20:15:03.000Z {ms}"))));
 
-        let plan = recognise(input.as_bytes(), true, &mapping("")).unwrap();
+        let plan = all_options("").recognise(input.as_bytes(), true).unwrap();
         let (mut whole, mut resumed, mut saved) = (Vec::new(), Vec::new(), serde_json::to_vec(&Unfinished::default()).unwrap());
         plan.lines(input.as_bytes()).read_to_end(&mut whole).unwrap();
         for text in records.chunks(lines_at_a_time).map(<[String]>::concat) {

@@ -137,7 +137,7 @@ fn of_a_trace_each_request_counts_once() {
 
 /// `method|route|status|kind` of each event, and the number of records that are left out.
 fn requests(input: &str) -> (Vec<String>, u64) {
-    let plan = recognise(input.as_bytes(), true, &mapping("")).unwrap();
+    let plan = all_options("").recognise(input.as_bytes(), true).unwrap();
     let (mut lines, mut all) = (Vec::new(), Vec::new());
     plan.lines(input.as_bytes()).read_to_end(&mut lines).unwrap();
     let (rejections, left_out) = plan.layout.for_each_event(&lines, &mut |_, event| {
@@ -199,7 +199,7 @@ fn spans_that_wait_for_their_parents_are_written_when_a_pipe_pauses() {
         }
     }
     let input = format!("{{\"resourceSpans\":[{}]}}\n", resource("web", 100, "7"));
-    let plan = recognise(input.as_bytes(), false, &mapping("")).unwrap();
+    let plan = all_options("").recognise(input.as_bytes(), false).unwrap();
     assert!(plan.has_event);
     let mut lines = plan.lines(input.as_bytes().chain(Pause));
     assert!((0..50).any(|_| lines.read(&mut [0; 8]).is_ok_and(|count| count > 0)));
@@ -299,7 +299,7 @@ fn named_fields_are_found_after_any_number_of_other_lines() {
         assert_eq!(outcome.rejected.len(), rejected);
     }
     let body = format!("{long}{request}\n");
-    assert!(recognise_lines(body.as_bytes(), true, &mapping(options)).unwrap().has_event);
+    assert!(all_options(options).recognise_lines(body.as_bytes(), true).unwrap().has_event);
     assert_unread(&body, "value=http.tok unit=ms", &["--value http.tok does not match any field"]);
     assert_unread(&body, "time=at value=http.took", &["the unit of http.took is unknown"]);
     assert_unread(body.replace(":5}", ":-5}"), options, &["Line 1201", "negative"]);

@@ -109,7 +109,7 @@ fn a_format_that_gains_a_word_is_not_read_as_before() {
 }
 
 fn with_format(format: &str, options: &str) -> Options {
-    Options { log_format: Some(format.to_owned()), ..Options::from(mapping(options)) }
+    Options { log_format: Some(format.to_owned()), ..all_options(options) }
 }
 
 /// Each request as `app ms method route status`, with ` failed` if it has. Also the number of rejected lines.
@@ -211,7 +211,7 @@ fn every_log_has_its_route_and_outcome() {
             "/a 57 POST /a/b 502 failed",
         ),
     ] {
-        assert_eq!(requests(&log, &Options::from(mapping("zone=UTC"))), [expected], "{log}");
+        assert_eq!(requests(&log, &all_options("zone=UTC")), [expected], "{log}");
     }
 }
 

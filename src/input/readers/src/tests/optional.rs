@@ -6,7 +6,7 @@ use hourmark_model::format::Batch;
 
 /// `route|status|kind|weight` of each event, with weights from `weight_field`.
 fn details(input: &str, weight_field: Option<&str>) -> Vec<String> {
-    let plan = recognise(input.as_bytes(), true, &mapping("")).unwrap();
+    let plan = all_options("").recognise(input.as_bytes(), true).unwrap();
     let mut lines = Vec::new();
     plan.lines(input.as_bytes()).read_to_end(&mut lines).unwrap();
     let layout = plan.layout.with_weights(weight_field);
@@ -227,8 +227,8 @@ fn excluded_routes_are_left_out_in_all_formats() {
         ("app,time,took_ms,page\na,1797970503,1,/up/7\na,1797970503,1,/\n".to_owned(), "route=page exclude=/up/{id}"),
     ] {
         let layout = all_options(options).recognise(input.as_bytes(), true).unwrap().layout;
-        let (encoded, left_out) = layout.encode_counting(input.as_bytes());
-        assert_eq!((encoded.events, left_out[&LeftOut::Excluded]), (1, 1), "{input}");
+        let encoded = layout.encode(input.as_bytes());
+        assert_eq!((encoded.events, encoded.left_out.counts[&LeftOut::Excluded]), (1, 1), "{input}");
     }
 }
 

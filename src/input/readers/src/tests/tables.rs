@@ -126,7 +126,7 @@ fn tools_are_known_by_their_columns() {
 
 /// The lines of a table up to the first error, and that error.
 fn lines_until_error(text: &str, source: impl Read + Send) -> (String, std::io::Error) {
-    let (plan, mut lines) = (recognise(text.as_bytes(), false, &mapping("")).unwrap(), Vec::new());
+    let (plan, mut lines) = (all_options("").recognise(text.as_bytes(), false).unwrap(), Vec::new());
     let mut reader = plan.lines(text.as_bytes().chain(source));
     let error = (0..100)
         .map(|_| reader.read_to_end(&mut lines).unwrap_err())
@@ -145,7 +145,7 @@ impl Read for Failing {
 #[test]
 fn rows_below_an_open_quote_are_not_held_back_by_a_pause_or_lost_at_a_stop() {
     let whole = [HEADER, &row("a", "1", "\"cut"), &row("a", "2", "")].concat();
-    assert!(recognise(whole.as_bytes(), false, &mapping("")).unwrap().has_event);
+    assert!(all_options("").recognise(whole.as_bytes(), false).unwrap().has_event);
     for kind in [ErrorKind::WouldBlock, ErrorKind::Other] {
         let (lines, error) = lines_until_error(&format!("{whole}a,17979"), Failing(kind));
         assert_eq!((lines, error.kind()), (whole.clone(), kind));
@@ -212,7 +212,7 @@ fn a_gatling_message_without_an_end_is_skipped() {
 fn rows_do_not_depend_on_the_size_of_the_buffer() {
     let notes = ["plain", "\"a,b\"", "5\" disk", "\"two\nlines\"", "plain", "\"open"];
     let rows = notes.map(|note| format!("a,1797970503,1,x\na,1797970503,1,{note}\n").repeat(70)).concat();
-    let plan = recognise(format!("{HEADER}a,1797970503,1,x\n").as_bytes(), true, &mapping("")).unwrap();
+    let plan = all_options("").recognise(format!("{HEADER}a,1797970503,1,x\n").as_bytes(), true).unwrap();
     let header_line = rows.lines().count() as u64 + 2;
     let text = format!("{HEADER}{rows}time,app,latency_ms\n1797970503,a,1\n");
     let expected = plan.records(text.as_bytes(), true).lines;

@@ -72,10 +72,10 @@ pub fn layout(format: &str, head: &[u8]) -> Layout {
     for flag in format.split(" --").skip(1) {
         let (name, value) = flag.split_once(' ').unwrap();
         match name {
-            "app" => options.mapping.app = Some(value.to_owned()),
-            "fixed-app" => options.mapping.fixed_app = Some(value.to_owned()),
-            "unit" => options.mapping.unit = Some(value.parse().unwrap()),
-            "timezone" => options.mapping.timezone = Some(value.parse().unwrap()),
+            "app" => options.app = Some(value.to_owned()),
+            "fixed-app" => options.fixed_app = Some(value.to_owned()),
+            "unit" => options.unit = Some(value.parse().unwrap()),
+            "timezone" => options.timezone = Some(value.parse().unwrap()),
             "log-format" => options.log_format = Some(value.to_owned()),
             "exclude" => options.exclude.push(value.parse().unwrap()),
             "where" => options.filter = Some(value.parse().unwrap()),

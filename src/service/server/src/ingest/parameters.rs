@@ -4,9 +4,7 @@ use crate::http::{Problem, flag, read_parameters};
 use axum::http::Uri;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_readers::NamedField;
-use hourmark_readers::{
-    LABEL_FIELDS_MAX, LabelField, Mapping, OptionStyle, Options, REJECTIONS_LISTED_MAX, RoutePattern,
-};
+use hourmark_readers::{LABEL_FIELDS_MAX, LabelField, OptionStyle, Options, REJECTIONS_LISTED_MAX, RoutePattern};
 use serde::Deserialize;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -142,28 +140,22 @@ impl RawParameters {
             let invalid = || Problem::bad_parameter("start", "must be a time such as 2026-11-22T20:15:00Z");
             options.start = Some(Hour::parse_border(text).ok_or_else(invalid)?);
         }
-        options.mapping = self.mapping()?;
-        Ok(options)
-    }
-
-    fn mapping(self) -> Result<Mapping, Problem> {
         if let Some(app) = &self.fixed_app {
             AppId::check(app).map_err(|error| Problem::bad_parameter("fixed_app", error))?;
             if self.app.is_some() {
                 return Err(Problem::bad_parameter("fixed_app", "cannot be combined with app"));
             }
         }
-        Ok(Mapping {
-            app: field("app", self.app)?,
-            fixed_app: self.fixed_app,
-            time: field("time", self.time)?,
-            value: field("value", self.value)?,
-            unit: parse("unit", self.unit)?,
-            timezone: parse("timezone", self.timezone)?,
-            date_order: parse("date_order", self.date_order)?,
-            decimal: parse("decimal", self.decimal)?,
-            voice: OptionStyle::Parameters,
-        })
+        options.app = field("app", self.app)?;
+        options.fixed_app = self.fixed_app;
+        options.time = field("time", self.time)?;
+        options.value = field("value", self.value)?;
+        options.unit = parse("unit", self.unit)?;
+        options.timezone = parse("timezone", self.timezone)?;
+        options.date_order = parse("date_order", self.date_order)?;
+        options.decimal = parse("decimal", self.decimal)?;
+        options.voice = OptionStyle::Parameters;
+        Ok(options)
     }
 }
 

@@ -41,7 +41,10 @@ impl FileHours {
             let encoded = input.plan.layout.encode(&body.bytes);
             let Ok(batch) = Batch::decode(&encoded.batch) else {
                 // The lines have no events, or too many for a batch.
-                input.plan.layout.for_each(&body.bytes, &mut |_, app, time, _| add(app, None, time.hour()));
+                input
+                    .plan
+                    .layout
+                    .for_each_event(&body.bytes, &mut |_, event| add(event.app_id, None, event.time.hour()));
                 continue;
             };
             batch.for_each_app_with_labels(|app, events, _, sets| {

@@ -10,7 +10,8 @@ mod traces;
 
 use super::objects::{self, Objects};
 use crate::columns::{Choice, Column, choose};
-use crate::mapping::Unit;
+use crate::named_field::NamedField;
+use crate::option_values::Unit;
 use crate::optional::OptionalField;
 use crate::options::{FieldFilter, Options};
 use crate::outcome::Statuses;
@@ -132,18 +133,17 @@ impl Document {
             _ => (&span::OPTIONAL_FIELDS[..], &LEFT_OUT_FIELDS[..]),
         };
         let mut options = options.clone();
-        let mapping = &mut options.mapping;
-        if mapping.fixed_app.is_none() {
-            mapping.app.get_or_insert_with(|| app.to_owned());
+        if options.fixed_app.is_none() {
+            options.app.get_or_insert_with(|| app.to_owned());
         }
-        mapping.time.get_or_insert_with(|| time.to_owned());
-        if mapping.value.get_or_insert_with(|| value.to_owned()).eq_ignore_ascii_case(value) {
-            mapping.unit.get_or_insert(unit);
+        options.time.get_or_insert_with(|| time.to_owned());
+        if options.value.get_or_insert_with(|| value.to_owned()).eq_ignore_ascii_case(value) {
+            options.unit.get_or_insert(unit);
         }
         let mut columns = objects::columns(lines).unwrap_or_default();
         // Without a request in the first lines, any name may be that of an attribute.
         let is_open = !columns.iter().any(|column| column.name == value);
-        let given = [&options.mapping.app, &options.mapping.time, &options.mapping.value]
+        let given = [&options.app, &options.time, &options.value]
             .into_iter()
             .filter_map(Option::as_deref)
             .chain(options.named_fields().map(|(_, name)| name.as_str()))
@@ -162,15 +162,15 @@ impl Document {
         }
         let mut choice = choose(&columns, None, &options)?.defined_as(Statuses::Http);
         let is_given = |field: OptionalField| match field {
-            OptionalField::Request => options.route.is_some(),
-            OptionalField::GrpcStatus => options.status.is_some(),
+            OptionalField::Request => options[NamedField::Route].is_some(),
+            OptionalField::GrpcStatus => options[NamedField::Status].is_some(),
             field => options.named_fields().any(|(named, _)| named.optional() == field),
         };
         choice.optional.retain(|(field, _)| is_given(*field));
         choice.optional.extend(defaults.into_iter().filter(|(field, _)| !is_given(*field)));
         choice.unseen.clear();
         choice.unseen.push((OptionalField::Sampled, span::WEIGHT_FIELD.to_owned()));
-        if options.route.is_none() {
+        if options[NamedField::Route].is_none() {
             choice.unseen.push((OptionalField::Template, span::TEMPLATE_FIELD.to_owned()));
         }
         let mut objects = Objects::new(&columns, &choice);

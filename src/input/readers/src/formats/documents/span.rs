@@ -139,7 +139,8 @@ impl Span<'_> {
             return;
         }
         let attributes = self.read_attributes();
-        let (request, route_kind) = attributes.request_and_kind(&self.name);
+        let request = attributes.request(&self.name);
+        let route_kind = request.route_kind;
         let number = |number: Option<i128>| number.map_or(String::new(), |number| number.to_string());
         let [route, method, status, error, labels, trace_id, message] = OPTIONAL_FIELDS.map(|(_, name)| name);
         let route_name = request.route.concat();

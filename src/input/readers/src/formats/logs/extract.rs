@@ -9,7 +9,7 @@ use crate::cells::number::{Marks, list_sum, response_time};
 use crate::cells::record::{CELLS, Cell, Cells, VALUE, shown};
 use crate::charset::text;
 use crate::formats::target::Target;
-use crate::mapping::Unit;
+use crate::option_values::Unit;
 use crate::optional::{Optional, OptionalField};
 use crate::outcome::{envoy_was_cut_off, haproxy_was_cut_off};
 use crate::rules::{Detail, RowError};

@@ -1,7 +1,7 @@
 //! The fields that a splitter has found in one line, and the parts of them that events are made of.
 
 use crate::cells::number::list_items;
-use crate::mapping::Unit;
+use crate::option_values::Unit;
 use crate::vector::find;
 use memchr::{memchr, memchr3, memmem};
 

@@ -27,7 +27,7 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
         .copied()
         .filter(|line| !split_entry(&mut Fields::new(line)))
         .filter_map(split)
-        .filter(|_| options.mapping.value.is_none());
+        .filter(|_| options.value.is_none());
     let (form, fields) = sentences.max_by_key(|(form, fields)| (!fields.get(TIME).is_empty(), *form))?;
     let request = RequestField::Target(Part::Field(PATH));
     let numbered = [("time", TIME), ("method", METHOD), ("status", STATUS), ("duration", DURATION)]
@@ -35,7 +35,7 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
     let mut candidates = Candidates::default();
     let (name, mut writer) =
         if form == sentence::Form::Report { (REPORTS_NAME, Writer::Lambda) } else { (NAME, Writer::Other) };
-    if fields.get(TIME).is_empty() && options.context.outer[record::TIME].is_none() && options.mapping.time.is_none() {
+    if fields.get(TIME).is_empty() && options.context.outer[record::TIME].is_none() && options.time.is_none() {
         let Some(time) = lines.iter().find_map(|line| start_time(line)).filter(|_| form == sentence::Form::Completed)
         else {
             return Some(Err(unclear(name, NO_DATE)));

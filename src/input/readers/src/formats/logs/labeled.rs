@@ -7,7 +7,7 @@ use super::select::{Candidates, Recognised, SECTION, unclear};
 use crate::Options;
 use crate::charset::text;
 use crate::columns::{COLUMNS_MAX, Column, add_later_fields, choose, tool_of};
-use crate::mapping::Unit;
+use crate::option_values::Unit;
 use std::collections::BTreeMap;
 
 /// The conventional labels of LTSV for the response time, in order of preference.

@@ -8,8 +8,8 @@ use crate::Options;
 use crate::cells::record::{VALUE, shown};
 use crate::charset::text;
 use crate::columns::Choice;
-use crate::mapping::Unit;
 use crate::named_field::NamedField;
+use crate::option_values::Unit;
 use crate::optional::OptionalField;
 
 const NAME: &str = "a log in the given format";
@@ -48,7 +48,7 @@ struct Format {
 
 /// Builds the layout for a format string. At least one of the lines must match it.
 pub fn recognise(pasted: &str, lines: &[&[u8]], options: &Options) -> Result<Recognised, String> {
-    let option = options.mapping.voice.option("log-format", "FORMAT");
+    let option = options.voice.option("log-format", "FORMAT");
     let invalid = |why: &str| format!("the input cannot be read with {option}: {why}");
     if pasted.len() > FORMAT_BYTES_MAX {
         return Err(invalid(&format!("the format is longer than {FORMAT_BYTES_MAX} bytes")));
@@ -123,18 +123,17 @@ fn build(format: &Format, fields: &Fields<'_>, is_apache: bool, options: &Option
     let time = first_of(TIMES).or(format.names.iter().position(|name| is_custom_time(name))).map(name_of);
     let value = VALUES.iter().find_map(|(name, _)| position(name)).map(name_of);
     let options = candidates.complete(&without_dollars(options), [app, time, value]);
-    let mapping = &options.mapping;
-    match mapping.value.as_deref() {
+    match options.value.as_deref() {
         None => {
             return Err(format!(
                 "the format has no response time; add $request_time (nginx) or %D (Apache) to the server's format, or \
                  select a variable with {}",
-                mapping.voice.option("value", "NAME")
+                options.voice.option("value", "NAME")
             ));
         }
-        Some("%D") if mapping.unit.is_none() => {
+        Some("%D") if options.unit.is_none() => {
             let sample = text(position("%D").map(|number| fields.get(number)).unwrap_or_default());
-            let units = readings(&sample, &PERCENT_D, mapping);
+            let units = readings(&sample, &PERCENT_D, options);
             return Err(format!(
                 "the unit of %D depends on the server (example value: {}); pass {units}",
                 shown(&sample)
@@ -160,8 +159,7 @@ fn build(format: &Format, fields: &Fields<'_>, is_apache: bool, options: &Option
 fn without_dollars(options: &Options) -> Options {
     let mut options = options.clone();
     let trim = |name: &mut String| *name = name.trim_start_matches('$').to_owned();
-    let mapping = &mut options.mapping;
-    [&mut mapping.app, &mut mapping.time, &mut mapping.value].into_iter().flatten().for_each(trim);
+    [&mut options.app, &mut options.time, &mut options.value].into_iter().flatten().for_each(trim);
     NamedField::ALL.into_iter().for_each(|field| options[field].iter_mut().for_each(trim));
     options.labels.iter_mut().for_each(|label| trim(&mut label.field));
     options.filter.iter_mut().for_each(|filter| trim(&mut filter.field));

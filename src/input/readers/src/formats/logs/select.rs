@@ -6,7 +6,7 @@ use crate::Options;
 use crate::cells::number::{Marks, response_time};
 use crate::cells::record::{APP, CELLS};
 use crate::columns::{Choice, Column, choose};
-use crate::mapping::{Mapping, Unit};
+use crate::option_values::Unit;
 use crate::optional::OptionalField;
 use crate::outcome::Statuses;
 use hourmark_model::domain::LabelName;
@@ -53,12 +53,11 @@ impl Candidates {
     /// Returns the user's options, with the defaults for the app, the timestamp, the response time and its unit filled in.
     pub fn complete(&self, options: &Options, [app, time, value]: [Option<&str>; 3]) -> Options {
         let mut options = options.clone();
-        let mapping = &mut options.mapping;
-        let app = app.filter(|_| mapping.fixed_app.is_none());
-        for (given, default) in [(&mut mapping.app, app), (&mut mapping.time, time), (&mut mapping.value, value)] {
+        let app = app.filter(|_| options.fixed_app.is_none());
+        for (given, default) in [(&mut options.app, app), (&mut options.time, time), (&mut options.value, value)] {
             *given = given.take().or(default.map(str::to_owned));
         }
-        mapping.unit = mapping.unit.or(mapping.value.as_ref().and_then(|name| self.units[self.find(name)?]));
+        options.unit = options.unit.or(options.value.as_ref().and_then(|name| self.units[self.find(name)?]));
         options
     }
 
@@ -110,9 +109,9 @@ pub fn unclear(name: &str, why: &str) -> String {
 }
 
 /// Shows a sample value in each possible unit, with the option that selects the unit. Each unit comes with the programs that write it.
-pub fn readings(sample: &str, units: &[(Unit, &str)], mapping: &Mapping) -> String {
+pub fn readings(sample: &str, units: &[(Unit, &str)], options: &Options) -> String {
     let reading = |(unit, writers): &(Unit, &str)| {
-        let option = mapping.voice.option("unit", &unit.to_string());
+        let option = options.voice.option("unit", &unit.to_string());
         match response_time(sample.as_bytes(), Some(*unit), Marks::PointAssumed) {
             Ok(time) => format!("{option} if it means {} ms ({writers})", time.as_ms()),
             Err(_) => format!("{option} ({writers})"),

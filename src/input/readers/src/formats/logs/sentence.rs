@@ -4,7 +4,7 @@
 
 use super::fields::Fields;
 use crate::cells::number::{Marks, response_time};
-use crate::mapping::DecimalMark;
+use crate::option_values::DecimalMark;
 use memchr::{memchr, memchr_iter, memmem};
 use std::ops::Range;
 

@@ -11,7 +11,7 @@ use crate::Options;
 use crate::cells::record::{VALUE, shown};
 use crate::cells::time::looks_like_time;
 use crate::charset::text;
-use crate::mapping::{Mapping, Unit};
+use crate::option_values::Unit;
 use crate::optional::OptionalField;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,7 +56,7 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
         (!entries.is_empty()).then_some((words, entries))
     })?;
     let (fields, form) = most_common(&entries)?;
-    if let Some(why) = question(&entries, fields, form, &options.mapping) {
+    if let Some(why) = question(&entries, fields, form, &options) {
         return Some(Err(unclear(if matches!(form.name, APACHE | NGINX) { ANY } else { form.name }, &why)));
     }
     Some(build(words, &entries, fields, form, options).map_err(|why| unclear(form.name, &why)))
@@ -226,31 +226,31 @@ fn sample<'a>(fields: &Fields<'a>, part: &Part) -> &'a [u8] {
 }
 
 /// What the user must specify before the log can be read.
-fn question(entries: &[(Fields<'_>, Form)], fields: &Fields<'_>, form: &Form, mapping: &Mapping) -> Option<String> {
-    let format = format!("the server's format string with {}", mapping.voice.option("log-format", "FORMAT"));
+fn question(entries: &[(Fields<'_>, Form)], fields: &Fields<'_>, form: &Form, options: &Options) -> Option<String> {
+    let format = format!("the server's format string with {}", options.voice.option("log-format", "FORMAT"));
     let add = "add the response time to the log format ($request_time in nginx, %D in Apache)";
     let option = |(_, part): &(String, Part)| {
         let number = if let Part::Field(number) = part { *number } else { 0 };
-        format!("{} for {}", mapping.voice.option("value", &number.to_string()), shown(&text(sample(fields, part))))
+        format!("{} for {}", options.voice.option("value", &number.to_string()), shown(&text(sample(fields, part))))
     };
     match &form.values[..] {
-        _ if mapping.value.is_some() => None,
+        _ if options.value.is_some() => None,
         [] => Some(format!(
             "the log has no response time field; {add}. If it has one, pass {format}, or {} with the field's position \
              after the timestamp (a quoted string counts as one word) or its key",
-            mapping.voice.option("value", "NUMBER")
+            options.voice.option("value", "NUMBER")
         )),
-        [(name, part)] if mapping.unit.is_none() && !is_unit_proven(entries, form, part) => {
+        [(name, part)] if options.unit.is_none() && !is_unit_proven(entries, form, part) => {
             let value = text(sample(fields, part));
             let example = shown(&value);
             Some(if form.name == APACHE {
-                let units = readings(&value, &[PERCENT_D[0], PERCENT_D[1], (Unit::Seconds, "%T")], mapping);
+                let units = readings(&value, &[PERCENT_D[0], PERCENT_D[1], (Unit::Seconds, "%T")], options);
                 format!(
                     "{name} (example value: {example}) could be a response time, a port or a size. Pass {units}, or \
                      {format}. If it is not the response time, {add}"
                 )
             } else {
-                let units = readings(&value, &[(Unit::Seconds, "nginx"), (Unit::Milliseconds, "Express")], mapping);
+                let units = readings(&value, &[(Unit::Seconds, "nginx"), (Unit::Milliseconds, "Express")], options);
                 format!("the unit of {name} is unknown (example value: {example}); pass {units}")
             })
         }
@@ -314,7 +314,7 @@ fn build(
     let cells = candidates.cells(&choice);
     let is_processing_times = form.name == BALANCER && Some(choice.names[VALUE].as_str()) == value;
     let spelling = cells[VALUE].as_ref().and_then(|part| Spelling::of(sample(fields, part)));
-    let is_unit_inferred = options.mapping.unit.is_none() && choice.unit.is_some();
+    let is_unit_inferred = options.unit.is_none() && choice.unit.is_some();
     let value = Value {
         list_unit: choice.unit,
         has_unit_word: cells[VALUE].as_ref().is_some_and(|part| fields.with_unit(part).is_some()),

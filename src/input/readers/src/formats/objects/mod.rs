@@ -185,7 +185,7 @@ pub fn sample<'a>(
     let tool = tool_of(&all);
     // Other messages have fields that no request has, such as `err.name`.
     let of_requests = tool
-        .filter(|tool| tool.has_messages && options.mapping.value.is_none())
+        .filter(|tool| tool.has_messages && options.value.is_none())
         .and_then(|tool| columns(lines.filter(|line| has_fields(line, &[[tool.value; 2]]))));
     Some((of_requests.unwrap_or(all), tool))
 }

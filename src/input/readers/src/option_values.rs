@@ -1,42 +1,7 @@
-//! What a user says about an input: which fields are meant, and how their times and numbers are written.
+//! The values of the options that say how times and numbers are written, and how messages name an option.
 
-use hourmark_model::zone::Zone;
 use std::fmt;
 use std::str::FromStr;
-
-/// The options of a reader. A missing option is detected from the input, or else an error asks for it.
-#[derive(Debug, Clone, Default)]
-pub struct Mapping {
-    /// The field that has the app.
-    pub app: Option<String>,
-    /// The app of all events; a valid app id.
-    pub fixed_app: Option<String>,
-    /// The field that has the time, or two of them joined by `+`: date and time of day.
-    pub time: Option<String>,
-    /// The field that has the response time.
-    pub value: Option<String>,
-    /// The unit of response times that have no unit of their own.
-    pub unit: Option<Unit>,
-    /// The zone of times that have no zone of their own.
-    pub timezone: Option<Zone>,
-    /// How to read 01/02/2026.
-    pub date_order: Option<DateOrder>,
-    /// How to read 1,234 and 1.234.
-    pub decimal: Option<DecimalMark>,
-    /// How messages name these options.
-    pub voice: OptionStyle,
-}
-
-impl Mapping {
-    /// Whether no option is given.
-    pub fn is_empty(&self) -> bool {
-        [&self.app, &self.fixed_app, &self.time, &self.value].iter().all(|name| name.is_none())
-            && self.unit.is_none()
-            && self.timezone.is_none()
-            && self.date_order.is_none()
-            && self.decimal.is_none()
-    }
-}
 
 /// How a message spells options, which depends on who reads it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
