@@ -9,8 +9,8 @@
 
 use cluster::PartitionId;
 use hourmark_ingest::Request;
-use hourmark_model::domain::{EventTime, SLOTS, TimeLimits};
-use hourmark_model::format::BatchBuilder;
+use hourmark_model::domain::{AnnotationPolicy, EventTime, RouteKind, RouteTemplates, SLOTS, TimeLimits};
+use hourmark_model::format::{Batch, BatchBuilder};
 use hourmark_readers::ndjson::exact_line;
 use hourmark_readers::{Format, Reason};
 
@@ -224,6 +224,15 @@ fn exact(body: &[u8], limits: &TimeLimits) -> (Vec<u8>, Vec<(u64, Reason)>) {
     (batch, refused)
 }
 
+fn without_annotations(bytes: &[u8]) -> Vec<u8> {
+    if !Batch::has_annotations(bytes) {
+        return bytes.to_vec();
+    }
+    let mut batch = Batch::decode(bytes).unwrap();
+    batch.restrict_annotations(AnnotationPolicy::Nothing);
+    batch.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, |_, _| true).remove(0).2.into()
+}
+
 fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} is no number")))
 }
@@ -242,8 +251,8 @@ fn quick_ways_agree_with_the_exact_one() {
         let request = Request::read(&body, Format::Lines, limits, &slots).expect("one body is no batch too large");
         let (events, read) =
             request.partitions.first().map_or((0, &[][..]), |events| (events.events, &events.batch[..]));
-        // A public record has no annotation. The tests of the executor compare those.
-        let read = hourmark_readers::without_annotations(read).map_or_else(|| read.to_vec(), Vec::from);
+        // The event of a `Line` has no annotation. The tests of the executor compare those.
+        let read = without_annotations(read);
         let (batch, refused) = exact(&body, &limits);
         assert!(
             read == batch && request.rejections.listed == refused,

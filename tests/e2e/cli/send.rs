@@ -3,14 +3,10 @@
 use super::fake::Fake;
 use super::{file, hourmark};
 use crate::support::reserve_address;
-use axum::body::Bytes;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use axum::routing::post;
 use axum::{Json, Router};
-use cluster::environment::{Tasks, ThreadPool};
-use hourmark_model::format::Batch;
 use serde_json::json;
-use std::sync::Arc;
 
 #[test]
 fn a_forgotten_sequence_gets_no_advice_to_resume() {
@@ -165,39 +161,6 @@ async fn a_refusal_for_good_is_not_repeated() {
     let ran = hourmark(&["send", "--server", &fake.address], events(1).as_bytes()).await;
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("lines 1 to 1 of stdin") && ran.stderr.contains("413"), "{}", ran.stderr);
-}
-
-/// Starts a node that accepts one event in version 1 of the batch, and does not know the media type of version 2.
-fn start_old_node() -> String {
-    let ingest = |headers: HeaderMap, body: Bytes| async move {
-        if headers["content-type"] != "application/vnd.hourmark.batch" {
-            let problem =
-                json!({"status": 415, "code": "unsupported_media_type", "detail": "unsupported Content-Type"});
-            return (StatusCode::UNSUPPORTED_MEDIA_TYPE, Json(problem));
-        }
-        assert!(!Batch::has_details(&body));
-        (StatusCode::OK, Json(json!({"accepted": 1, "duplicate": 0, "rejected": 0, "token": "-"})))
-    };
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.set_nonblocking(true).unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-    let router = Router::new().route("/v1/events", post(ingest));
-    let tasks = Tasks::new(Arc::new(ThreadPool::default()));
-    tasks.spawn("old node", async move { axum::serve(listener, router).await.unwrap() });
-    address
-}
-
-#[tokio::test]
-async fn an_old_node_gets_the_events_without_their_routes_but_never_without_their_weights() {
-    let address = start_old_node();
-    let table = b"app,time,took_ms,route,status,n\na,1795378503,1,/cart,500,10\n";
-    let ran = hourmark(&["send", "--server", &address, "-o", "json"], table).await;
-    assert_eq!((ran.code, ran.counts()), (0, [1, 0, 0]), "{}", ran.stderr);
-    assert!(ran.stderr.contains("too old to store routes"), "{}", ran.stderr);
-    let ran = hourmark(&["send", "--server", &address, "--weight-field", "n"], table).await;
-    assert_eq!(ran.code, 1);
-    assert!(ran.stderr.contains("cannot store weights yet"), "{}", ran.stderr);
 }
 
 const RESULTS: &[u8] = b"app,time,took_ms,method,route,status\n\

@@ -4,7 +4,6 @@ use super::{LIMITS, seal, seal_as};
 use hourmark_ingest::Request;
 use hourmark_model::format::Batch;
 use hourmark_readers::Format;
-use hourmark_readers::without_details;
 
 pub fn check(bytes: &[u8]) {
     check_body(bytes);
@@ -23,7 +22,7 @@ fn check_body(body: &[u8]) {
     }
     if let Ok(batch) = Batch::decode(body) {
         assert_eq!(events + request.rejections.count, batch.times().count() as u64);
-        if let Some(plain) = without_details(body) {
+        if let Some(plain) = batch.without_details() {
             assert!(!Batch::has_details(&plain));
             assert!(Batch::decode(&plain).expect("what was made here can be read here").times().eq(batch.times()));
         }

@@ -6,7 +6,7 @@
 use super::compare_readers;
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::Batch;
-use hourmark_readers::{NamedField, Options, Plan, without_details};
+use hourmark_readers::{NamedField, Options, Plan};
 use std::io::{self, Read};
 
 const LOG_FORMATS: [&str; 2] = [
@@ -96,7 +96,10 @@ fn check_with(input: &[u8], options: &Options) {
         assert_eq!(Batch::decode(&whole.batch).expect("what was made here can be read here").events(), whole.events);
     }
     // The hash of a request must not depend on the optional fields.
-    let plain = without_details(&whole.batch).unwrap_or_else(|| whole.batch.clone());
+    let plain = Batch::decode(&whole.batch)
+        .ok()
+        .and_then(|batch| batch.without_details())
+        .unwrap_or_else(|| whole.batch.clone());
     assert_eq!(plain, plan.layout.encode_without_details(&lines).batch);
     let places = plan.layout.places(&lines);
     assert_eq!(places.len() as u64, whole.events);

@@ -333,8 +333,6 @@ impl Arguments {
             compression,
             timeout,
             progressed_at: Cell::new(Instant::now()),
-            has_warned: Cell::new(false),
-            has_warned_of_labels: Cell::new(false),
             tasks: tasks(),
         }
     }

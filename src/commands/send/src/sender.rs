@@ -7,9 +7,8 @@ use bytes::Bytes;
 use cluster_base::environment::Tasks;
 use hourmark_client::{Client, Error, Events, Receipt, Rejection};
 use hourmark_console::body_format::BodyFormat;
-use hourmark_console::process::tell;
 use hourmark_model::format::{Batch, Overflow};
-use hourmark_readers::{Layout, without_annotations, without_details, without_labels};
+use hourmark_readers::Layout;
 use std::cell::Cell;
 use std::io::{self, Write as _};
 use std::time::Duration;
@@ -36,10 +35,6 @@ pub struct Sender<'a> {
     pub timeout: Duration,
     /// When the last response arrived, or when the first body after an idle period was sent. The timeout counts from here.
     pub progressed_at: Cell<Instant>,
-    /// Whether the user was told that a server is too old for the optional fields.
-    pub has_warned: Cell<bool>,
-    /// The same for labels.
-    pub has_warned_of_labels: Cell<bool>,
     pub tasks: Tasks,
 }
 
@@ -120,47 +115,7 @@ impl Sender<'_> {
     }
 
     /// Like [`Sender::request`], with [`Client::offer`].
-    ///
-    /// A server that is too old for some optional fields gets the batch without them. Nodes deduplicate all forms as the same request.
     pub async fn offer(
-        &self,
-        sequence: u64,
-        body: Bytes,
-        format: BodyFormat,
-    ) -> Result<Result<Receipt, Rejection>, Error> {
-        let mut rejection = match self.offer_as_is(sequence, body.clone(), format).await? {
-            Err(rejection) if format == BodyFormat::Binary && rejection.response.code == "unsupported_media_type" => {
-                rejection
-            }
-            response => return Ok(response),
-        };
-        // No statistic is lost, so this needs no warning.
-        if let Some(unannotated) = without_annotations(&body) {
-            return Box::pin(self.offer(sequence, unannotated, format)).await;
-        }
-        if let Some(unlabeled) = without_labels(&body) {
-            if !self.has_warned_of_labels.replace(true) {
-                let server = &rejection.response.server;
-                tell(format_args!("warning: {server} is too old to store labels, so events are sent without them"));
-            }
-            return Box::pin(self.offer(sequence, unlabeled, format)).await;
-        }
-        if Batch::has_weights(&body) {
-            "the cluster cannot store weights yet: upgrade all of its nodes, or remove --weight-field"
-                .clone_into(&mut rejection.response.detail);
-            return Ok(Err(rejection));
-        }
-        let Some(plain) = without_details(&body) else { return Ok(Err(rejection)) };
-        if !self.has_warned.replace(true) {
-            let server = &rejection.response.server;
-            tell(format_args!(
-                "warning: {server} is too old to store routes and errors, so events are sent without them"
-            ));
-        }
-        self.offer_as_is(sequence, plain, format).await
-    }
-
-    async fn offer_as_is(
         &self,
         sequence: u64,
         body: Bytes,

@@ -335,7 +335,7 @@ impl Layout {
         self.encode_into(text, Sink::unlimited(builder), &mut |_| {})
     }
 
-    /// Like [`Layout::encode`], without routes, outcomes, weights and labels.
+    /// Like [`Layout::encode`], without routes, outcomes, weights and labels. Its batch identifies a request.
     pub fn encode_without_details(&self, text: &[u8]) -> Encoded {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);

@@ -84,7 +84,7 @@ pub use outcome::ErrorStatuses;
 pub use reason::{Field, Reason};
 pub use rejections::{REJECTIONS_LISTED_MAX, Rejections};
 pub use scanner::Scanner;
-pub use sink::{Batches, Sink, without_annotations, without_details, without_labels};
+pub use sink::{Batches, Sink};
 pub use stages::HELD_BYTES_MAX;
 pub use syntax::BYTE_ORDER_MARK;
 pub use text::TextReader;

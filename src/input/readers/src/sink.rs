@@ -13,7 +13,7 @@ use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
 use hourmark_model::domain::{
-    Annotation, AnnotationPolicy, AppId, Attribution, COMPANION_SUFFIX, CallDetail, Details, Event, EventTime,
+    Annotation, AnnotationPolicy, AppId, Attribution, COMPANION_SUFFIX, Details, Event, EventTime,
     LABEL_NAME_BYTES_MAX, LossRisk, Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight,
     app_in_environment,
 };
@@ -30,8 +30,6 @@ pub struct Sink<'s> {
     expired: Expired<'s>,
     partition_of: &'s dyn Fn(&str) -> u16,
     keeps_details: bool,
-    keeps_labels: bool,
-    call_detail: CallDetail,
     annotations: AnnotationPolicy,
     /// Says whose calls are kept; `None` if nobody's are.
     admits_caller: Option<&'s dyn Fn(&str) -> bool>,
@@ -43,7 +41,6 @@ pub struct Sink<'s> {
     /// Scratch memory for the key under which the labels of a call are remembered.
     call_key: Vec<u8>,
     route_kind: RouteKind,
-    has_dropped_weights: bool,
     /// The result of [`Sink::push_batch`].
     split: Batches,
     pub(crate) left_out: LeftOutSummary,
@@ -70,8 +67,6 @@ impl<'s> Sink<'s> {
             expired,
             partition_of,
             keeps_details: true,
-            keeps_labels: true,
-            call_detail: CallDetail::Site,
             annotations: AnnotationPolicy::All,
             admits_caller: None,
             is_known: &|_| false,
@@ -80,7 +75,6 @@ impl<'s> Sink<'s> {
             app_name: String::new(),
             call_key: Vec::new(),
             route_kind: RouteKind::Raw,
-            has_dropped_weights: false,
             split: Vec::new(),
             left_out: LeftOutSummary::default(),
             needed_option: None,
@@ -109,32 +103,19 @@ impl<'s> Sink<'s> {
         self.route_kind = kind;
     }
 
-    /// Drops the routes, outcomes, weights and labels of all events, including those that follow.
+    /// Drops all optional fields, because the hash that identifies a request must not depend on them. The sink must not have events yet,
+    /// and must not get an encoded batch, which has [`Batch::without_details`] for this.
     pub fn drop_details(&mut self) {
         self.keeps_details = false;
-        self.keeps_labels = false;
         self.annotations = AnnotationPolicy::Nothing;
-        self.builder.drop_details();
     }
 
     /// Keeps only these parts of annotations. The sink must not have events yet.
     pub fn restrict_annotations(&mut self, policy: AnnotationPolicy) {
-        if self.keeps_details {
-            self.annotations = policy;
-        }
+        self.annotations = policy;
     }
 
-    /// Drops the labels of all events. The sink must not have events yet.
-    pub fn drop_labels(&mut self) {
-        self.keeps_labels = false;
-    }
-
-    /// Keeps only this much of each call. The sink must not have events yet.
-    pub fn restrict_calls(&mut self, detail: CallDetail) {
-        self.call_detail = detail;
-    }
-
-    /// Names apps `ENVIRONMENT/APP`, even if the labels are dropped. The sink must not have events yet.
+    /// Names apps `ENVIRONMENT/APP`. The sink must not have events yet.
     pub fn split_environments(&mut self) {
         self.splits_environments = true;
     }
@@ -148,11 +129,6 @@ impl<'s> Sink<'s> {
     #[inline]
     pub fn label_sets(&mut self) -> &mut LabelSets {
         self.builder.label_sets()
-    }
-
-    /// Returns whether an event has lost its weight since [`Sink::drop_details`]. The request counts would then be wrong.
-    pub fn has_dropped_weights(&self) -> bool {
-        self.has_dropped_weights
     }
 
     /// Accepts the event of a record, or rejects the record. The event may have any values.
@@ -170,7 +146,7 @@ impl<'s> Sink<'s> {
         if self.builder.len() == index {
             return None;
         }
-        if labels != LabelSet::EMPTY && self.keeps_labels {
+        if labels != LabelSet::EMPTY && self.keeps_details {
             self.builder.label_last(labels);
         }
         if !annotation.is_empty() {
@@ -253,10 +229,7 @@ impl<'s> Sink<'s> {
         }
         self.builder.describe_last(&Details { method: "", route: "", ..details });
         self.builder.name_last(details.route);
-        if self.keeps_labels && self.call_detail >= CallDetail::Operation {
-            let request = request.filter(|_| self.call_detail >= CallDetail::Site);
-            self.label_last_call(request, details.route, details.method);
-        }
+        self.label_last_call(request, details.route, details.method);
         self.link_last(link);
         Ok(())
     }
@@ -271,7 +244,7 @@ impl<'s> Sink<'s> {
 
     /// Returns the number that [`Sink::push`] would return for a request with this route.
     pub fn route_number(&mut self, kind: RouteKind, method: &str, route: &str) -> u32 {
-        if self.keeps_details { self.builder.routes().number(kind, method, route) } else { 0 }
+        self.builder.routes().number(kind, method, route)
     }
 
     /// Returns the attribution of a call that names the method and the route of its request, if it does.
@@ -340,13 +313,6 @@ impl<'s> Sink<'s> {
         batch.set_overflow(self.builder.overflow());
         if self.splits_environments && batch.labels().has_environments() {
             return self.push_each(&batch);
-        }
-        if !self.keeps_details {
-            self.has_dropped_weights = Batch::has_weights(batch.bytes());
-            batch.drop_details();
-        }
-        if !self.keeps_labels {
-            batch.drop_labels();
         }
         let templates = self.builder.routes().templates.clone();
         if batch.times().all(|time| check_time(&self.limits, time.0).is_ok() && !self.expired.may_contain(time)) {
@@ -419,11 +385,10 @@ impl<'s> Sink<'s> {
     ) {
         if !self.keeps_details {
             std::hint::cold_path();
-            self.has_dropped_weights |= detail.weight != Weight::ONE;
             detail = Detail::default();
         }
         self.builder.add_numbered(app, time, value, detail);
-        if labels != LabelSet::EMPTY && self.keeps_labels {
+        if labels != LabelSet::EMPTY && self.keeps_details {
             self.builder.label_last(labels);
         }
     }
@@ -471,10 +436,8 @@ impl<'s> Sink<'s> {
     /// Sets the optional fields of the event that was just accepted.
     #[inline]
     fn describe_last(&mut self, details: &Details<'_>) {
-        let has_weight = details.weight != Weight::ONE;
-        if !self.keeps_details {
-            self.has_dropped_weights |= has_weight;
-        } else if has_weight || !details.route.is_empty() || details.outcome != Outcome::UNKNOWN {
+        let has_any = details.weight != Weight::ONE || !details.route.is_empty() || details.outcome != Outcome::UNKNOWN;
+        if self.keeps_details && has_any {
             self.builder.describe_last_as(self.route_kind, details);
         }
     }
@@ -482,7 +445,7 @@ impl<'s> Sink<'s> {
     /// Returns the number of a record's labels, and warns if some are malformed.
     #[inline(always)]
     pub(crate) fn label_set(&mut self, labels: &RawLabels<'_>) -> LabelSet {
-        if labels.is_empty() || !(self.keeps_labels || self.splits_environments) {
+        if labels.is_empty() || !(self.keeps_details || self.splits_environments) {
             LabelSet::EMPTY
         } else {
             self.number_labels(labels)
@@ -504,7 +467,6 @@ impl<'s> Sink<'s> {
     /// Forgets all events and rejections.
     pub(crate) fn clear(&mut self) {
         self.builder.clear();
-        self.has_dropped_weights = false;
         self.has_renamed_apps = false;
         self.left_out = LeftOutSummary::default();
         self.needed_option = None;
@@ -516,28 +478,4 @@ impl<'s> Sink<'s> {
         check_time(&self.limits, time.0)?;
         if self.expired.contains(app, time) { Err(Reason::Expired) } else { Ok(()) }
     }
-}
-
-/// Encodes the events of a batch again without their optional fields, as versions without these fields would. Returns `None` for a batch
-/// that has no details or is invalid.
-pub fn without_details(batch: &[u8]) -> Option<Bytes> {
-    Batch::decode(batch).ok()?.without_details()
-}
-
-/// Encodes the events of a batch again without their labels. Returns `None` for a batch that has no labels or is invalid.
-pub fn without_labels(batch: &[u8]) -> Option<Bytes> {
-    Batch::has_labels(batch).then(|| encode_again(batch, |batch| batch.drop_labels()))?
-}
-
-/// Like [`without_labels`] for trace IDs and error messages.
-pub fn without_annotations(batch: &[u8]) -> Option<Bytes> {
-    Batch::has_annotations(batch)
-        .then(|| encode_again(batch, |batch| batch.restrict_annotations(AnnotationPolicy::Nothing)))?
-}
-
-fn encode_again(batch: &[u8], change: fn(&mut Batch<'_>)) -> Option<Bytes> {
-    let mut batch = Batch::decode(batch).ok()?;
-    change(&mut batch);
-    let mut batches = batch.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, |_, _| true);
-    batches.pop().map(|(_, _, bytes)| bytes)
 }

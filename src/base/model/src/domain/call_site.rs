@@ -14,17 +14,6 @@ pub const CALL_SITES_MAX: usize = 5000;
 /// The symbol for a unit separator. A value cannot have the control character itself.
 const SEPARATOR: char = '\u{241f}';
 
-/// What a cluster can store of a call. Each variant includes the earlier ones.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CallDetail {
-    /// Its target.
-    Target,
-    /// Its operation.
-    Operation,
-    /// Its [`CallSite`].
-    Site,
-}
-
 /// How likely it was for a call to be exported without its request, as odds that are rounded to a power of four.
 ///
 /// It is coarse, because each class is a series of its own. Calls shortly before the end of their request, which are most, share one class.

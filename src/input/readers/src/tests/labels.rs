@@ -105,23 +105,18 @@ fn environments_name_the_same_apps_on_every_path_even_if_labels_are_dropped() {
         [(&lines, "", false), (&mapped, "environment=labels.environment", false), (&lines, "", true)]
     {
         let layout = selecting(selected).recognise(input.as_bytes(), true).unwrap().layout;
-        for keeps_labels in [true, false] {
-            let mut builder = BatchBuilder::default();
-            let mut sink = Sink::unlimited(&mut builder);
-            sink.split_environments();
-            if !keeps_labels {
-                sink.drop_details();
-            }
-            if is_batch {
-                sink.push_batch(&layout.encode(input.as_bytes()).batch);
-            } else {
-                layout.read(input.as_bytes(), &mut sink);
-            }
-            let (_, _, bytes) = sink.finish().0.remove(0);
-            let mut apps = Vec::new();
-            Batch::decode(&bytes).unwrap().for_each_app(|app, events| apps.push((app, events.len())));
-            assert_eq!(apps, [("a", 1), ("prod/a", 3), ("dev/a", 1)], "{input}");
-            assert_eq!(Batch::has_labels(&bytes), keeps_labels);
+        let mut builder = BatchBuilder::default();
+        let mut sink = Sink::unlimited(&mut builder);
+        sink.split_environments();
+        if is_batch {
+            sink.push_batch(&layout.encode(input.as_bytes()).batch);
+        } else {
+            layout.read(input.as_bytes(), &mut sink);
         }
+        let (_, _, bytes) = sink.finish().0.remove(0);
+        let mut apps = Vec::new();
+        Batch::decode(&bytes).unwrap().for_each_app(|app, events| apps.push((app, events.len())));
+        assert_eq!(apps, [("a", 1), ("prod/a", 3), ("dev/a", 1)], "{input}");
+        assert!(Batch::has_labels(&bytes));
     }
 }

@@ -12,7 +12,7 @@ fn details(input: &str, weight_field: Option<&str>) -> Vec<String> {
     let layout = plan.layout.with_weights(weight_field);
     let encoded = layout.encode(&lines);
     assert_eq!(encoded.rejections.listed, [], "{input}");
-    let plain = without_details(&encoded.batch).unwrap_or(encoded.batch.clone());
+    let plain = Batch::decode(&encoded.batch).unwrap().without_details().unwrap_or(encoded.batch.clone());
     assert_eq!(plain, layout.encode_without_details(&lines).batch);
     let batch = Batch::decode(&encoded.batch).unwrap();
     let mut all = Vec::new();

@@ -25,7 +25,6 @@ pub struct Settings {
     has_retention: bool,
     splits_environments: bool,
     drops_details: bool,
-    drops_labels: bool,
     has_new_builder: bool,
     route_kind: RouteKind,
 }
@@ -34,7 +33,6 @@ pub struct Settings {
 pub struct Output {
     pub rejections: Rejections,
     left_out: BTreeMap<LeftOut, u64>,
-    has_dropped_weights: bool,
     has_renamed_apps: bool,
     batches: Batches,
 }
@@ -47,7 +45,6 @@ impl Settings {
             has_retention: random.chance(15),
             splits_environments: random.chance(30),
             drops_details: random.chance(15),
-            drops_labels: random.chance(15),
             has_new_builder: random.chance(30),
             route_kind: if random.chance(20) { RouteKind::Named } else { RouteKind::Raw },
         }
@@ -72,14 +69,10 @@ impl Settings {
         if self.drops_details {
             sink.drop_details();
         }
-        if self.drops_labels {
-            sink.drop_labels();
-        }
         read(&mut sink);
         let left_out = sink.left_out().clone();
-        let has_dropped_weights = sink.has_dropped_weights();
         let has_renamed_apps = sink.has_renamed_apps();
         let (batches, rejections) = sink.finish();
-        Output { rejections, left_out, has_dropped_weights, has_renamed_apps, batches }
+        Output { rejections, left_out, has_renamed_apps, batches }
     }
 }

@@ -205,18 +205,6 @@ impl BatchBuilder {
         self.annotations.add_link(self.annotation_refs.last_mut().expect("an event was added"), hash);
     }
 
-    /// Forgets the optional fields of the events so far, for a cluster that cannot store them yet.
-    pub fn drop_details(&mut self) {
-        self.details.clear();
-        self.routes.clear();
-        self.labels.clear();
-        if !(self.keeps_label_sets && self.label_sets.can_be_kept()) {
-            self.label_sets.clear();
-        }
-        self.annotation_refs.clear();
-        self.annotations.clear();
-    }
-
     /// How many events it holds.
     pub fn len(&self) -> usize {
         self.events.len()
@@ -331,7 +319,14 @@ impl BatchBuilder {
         self.names.clear();
         self.counts.clear();
         self.events.clear();
-        self.drop_details();
+        self.details.clear();
+        self.routes.clear();
+        self.labels.clear();
+        if !(self.keeps_label_sets && self.label_sets.can_be_kept()) {
+            self.label_sets.clear();
+        }
+        self.annotation_refs.clear();
+        self.annotations.clear();
     }
 
     #[inline(always)]

@@ -206,19 +206,6 @@ impl<'a> Batch<'a> {
         self.overflow = overflow;
     }
 
-    /// Forgets all optional fields, for a cluster that cannot store them yet.
-    pub fn drop_details(&mut self) {
-        self.details.clear();
-        self.annotations.clear();
-        self.drop_labels();
-    }
-
-    /// Forgets only the labels.
-    pub fn drop_labels(&mut self) {
-        self.labels.clear();
-        self.is_changed = true;
-    }
-
     /// Returns what it was decoded from.
     pub fn bytes(&self) -> &'a [u8] {
         self.bytes
@@ -400,8 +387,8 @@ mod tests {
         builder.add_event(&event("a", "", None, 1));
         assert!(!Batch::has_details(&builder.finish()));
         builder.add_event(&event("a", "/cart", Some(200), 1));
-        builder.drop_details();
-        assert!(!Batch::has_details(&builder.finish()));
+        let plain = Batch::decode(&builder.finish()).unwrap().without_details().unwrap();
+        assert!(!Batch::has_details(&plain));
     }
 
     #[test]

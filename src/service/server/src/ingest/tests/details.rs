@@ -1,7 +1,7 @@
 //! Routes, outcomes, weights and labels in each kind of body.
 
 use super::*;
-use hourmark_readers::{Layout, without_details, without_labels};
+use hourmark_readers::Layout;
 
 const LINE: &str =
     r#"{"app_id":"a","timestamp":1795346103,"response_time_ms":1,"method":"GET","route":"/cart/7","status":503,"n":4}"#;
@@ -56,7 +56,6 @@ async fn a_batch_is_the_same_request_with_and_without_its_labels() {
     let site = Site::new();
     let headers = |media_type| [("Content-Type", media_type), (PRODUCER, "p"), (SEQUENCE, "1")];
     let labeled = batch(&LINE.replace('}', r#","labels":{"version":4}}"#), None);
-    assert_eq!(without_labels(&labeled), Some(batch(LINE, None)));
     assert_eq!(counts(&site.post(&headers(BATCH), batch(LINE, None)).await), (200, [1, 0, 0]));
     assert_eq!(counts(&site.post(&headers(LABELED_BATCH), labeled).await), (200, [0, 1, 0]));
 }
@@ -66,7 +65,7 @@ async fn a_batch_is_the_same_request_with_and_without_its_labels() {
 async fn a_request_is_a_duplicate_of_the_batch_that_older_versions_made_of_it() {
     let site = Site::new();
     let headers = |media_type| [("Content-Type", media_type), (PRODUCER, "p"), (SEQUENCE, "1")];
-    let old = without_details(&batch(LINE, None)).unwrap();
+    let old = Layout::default().encode_without_details(LINE.as_bytes()).batch;
     assert_eq!(counts(&site.post(&headers("application/vnd.hourmark.batch"), old).await), (200, [1, 0, 0]));
     assert_eq!(counts(&site.post(&headers(BATCH), batch(LINE, None)).await), (200, [0, 1, 0]));
     assert_eq!(counts(&site.post(&headers("text/csv"), TABLE).await), (200, [0, 1, 0]));
