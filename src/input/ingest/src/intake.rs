@@ -40,9 +40,8 @@ pub use delivery::Checked;
 use delivery::Delivery;
 use hourmark_auth::{Denied, Workers};
 use hourmark_metrics::{IngestMetrics, Overload, Resource};
-use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, ProducerId, RouteKind, Sequence, TimeLimits};
-use hourmark_model::format::Token;
-use hourmark_model::format::{Naming, Parsing};
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, RouteKind, TimeLimits};
+use hourmark_model::format::{Naming, Parsing, RequestKey, Token};
 use hourmark_readers::{Encoding, Rejections};
 use source::{Hashing, Native};
 use std::collections::BTreeMap;
@@ -104,7 +103,7 @@ pub struct Submission {
     /// The events.
     pub source: Arc<dyn Source>,
     /// The identity under which a retry is recognized. Without one, the events of a retry count again.
-    pub producer: Option<(ProducerId, Sequence)>,
+    pub key: Option<RequestKey>,
     /// Whether none of the events may count if one record is rejected.
     pub is_strict: bool,
 }
@@ -245,15 +244,10 @@ impl Intake {
     }
 
     /// Like [`Intake::submit`] for a body in the native format or a binary batch.
-    pub async fn accept(
-        &self,
-        body: Body,
-        producer: Option<(ProducerId, Sequence)>,
-        permit: Permit,
-    ) -> Result<Receipt, Error> {
+    pub async fn accept(&self, body: Body, key: Option<RequestKey>, permit: Permit) -> Result<Receipt, Error> {
         let (Body { format, bytes, is_strict, .. }, permit) = self.decompress(body, permit).await?;
         let source = Arc::new(Native { format, bytes, weight_field: None, route_kind: RouteKind::Raw });
-        self.submit(Submission { source, producer, is_strict }, permit).await
+        self.submit(Submission { source, key, is_strict }, permit).await
     }
 
     /// Accepts a request, and returns when its events are durable. `permit` must have reserved the bytes of the source.
@@ -263,8 +257,8 @@ impl Intake {
 
     /// The first half of [`Intake::submit`], for a protocol that may still withdraw the request. The key's quotas are charged here.
     pub async fn check(&self, submission: Submission, permit: Permit) -> Result<Checked<'_>, Error> {
-        let Submission { source, producer, is_strict } = submission;
-        self.begin(source, Identity::of(producer)?, is_strict, permit).await
+        let Submission { source, key, is_strict } = submission;
+        self.begin(source, key.map_or(Identity::None, Identity::Certain), is_strict, permit).await
     }
 
     /// Reads and checks a request.

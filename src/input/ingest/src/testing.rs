@@ -10,10 +10,9 @@ use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, 
 use hourmark_auth::KnownApps;
 use hourmark_metrics::Level;
 use hourmark_model::domain::{
-    AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, Identity, ProducerId, ProducerKind, RouteTemplates,
-    SLOTS, TimeLimits,
+    AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, ProducerId, RouteTemplates, SLOTS, TimeLimits,
 };
-use hourmark_model::format::{Batch, Entry, EventsEntry};
+use hourmark_model::format::{Batch, Entry, EventsEntry, RequestKey, WriteId};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -173,25 +172,26 @@ impl Partition {
         self.identities.clear();
     }
 
-    fn judge(&mut self, identity: Option<&Identity>, offset: u64) -> DedupResult {
-        let Some(identity) = identity else { return DedupResult::Accepted };
-        let sequence = match identity.producer.is_of_kafka() {
-            true => hourmark_model::domain::KafkaSequence::from(identity.sequence).first.into(),
-            false => identity.sequence.0,
+    fn judge(&mut self, identity: Option<&WriteId>, offset: u64) -> DedupResult {
+        let Some(WriteId::Request(request)) = identity else { return DedupResult::Accepted };
+        let (producer, stored) = request.key.clone().into_stored();
+        let sequence = match request.key {
+            RequestKey::KafkaBatch { sequence, .. } => sequence.first.into(),
+            _ => stored.0,
         };
-        if ProducerKind::of(&identity.producer) == ProducerKind::Handover {
+        if matches!(request.key, RequestKey::Handover { .. }) {
             let first = self.identities.get(&(ProducerId::of_bodies().into(), sequence));
             let unknown = if self.identities.is_empty() { DedupResult::Reused } else { DedupResult::Accepted };
             return first.map_or(unknown, |&(_, limits, offset)| DedupResult::Duplicate { offset, limits });
         }
-        let key = (identity.producer.as_str().to_owned(), sequence);
+        let key = (producer.into(), sequence);
         match self.identities.get(&key) {
             _ if self.is_table_full => DedupResult::TableFull,
-            _ if identity.sequence.0 < self.sequences_from => DedupResult::Expired,
-            Some((hash, ..)) if *hash != identity.body_hash => DedupResult::Reused,
+            _ if stored.0 < self.sequences_from => DedupResult::Expired,
+            Some((hash, ..)) if *hash != request.body_hash => DedupResult::Reused,
             Some((_, limits, offset)) => DedupResult::Duplicate { offset: *offset, limits: *limits },
             None => {
-                self.identities.insert(key, (identity.body_hash, identity.limits, offset));
+                self.identities.insert(key, (request.body_hash, request.parsing.to_stored(), offset));
                 DedupResult::Accepted
             }
         }

@@ -7,15 +7,13 @@ use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::{join, join_all, try_join_all};
 use hourmark_incidents::Incidents;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{Coverage, DedupResults, ErasedDetails, ErasedSeries, ProducerId, SLOTS, Selection};
 use hourmark_model::format::{
     Command, CommandEntry, ENTRY_BYTES_MAX, Envelope, Parsing, RESTORING_MESSAGE, RESTORING_RESPONSE, RequestId,
-    RequestKey, Token, WriteResult, encode_command,
+    RequestKey, Token, WriteId, WriteResult, encode_command,
 };
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
-use hourmark_settings::feature_level;
 use hourmark_store::{Store, space};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -79,7 +77,7 @@ impl Commands {
         let is_expiry = matches!(command.selection(), Selection::Expired(_));
         let deadline = Instant::now() + APPEND_TIMEOUT + OUTCOME_TIMEOUT;
         // Counting whole apps reads no segment.
-        if self.cluster.feature_level().supports(Feature::Rehearsals) && (erases || series.is_some()) {
+        if erases || series.is_some() {
             self.rehearse(partition, Query::Damage(command.clone(), series.cloned())).await?;
         }
         let Some((offset, is_repeat)) = self.append_unless_restored(partition, command, series, identity).await? else {
@@ -203,7 +201,7 @@ impl Commands {
             edge: self.ingest_node,
             edge_sequence: self.sequences[&partition].fetch_add(1, Ordering::Relaxed),
             stamp_ms: self.environment.clock.entry_ms(),
-            identities: vec![identity.map(Into::into)],
+            identities: vec![identity.map(WriteId::Request)],
         };
         let entry = encode_command(&CommandEntry { envelope, command }, series);
         let deadline = Instant::now() + APPEND_TIMEOUT;
@@ -270,12 +268,6 @@ impl CommandSender for Commands {
         series: Option<ErasedSeries>,
         key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError> {
-        let feature = match &series {
-            None => Feature::Commands,
-            Some(series) if series.label_name().is_some() => Feature::Labels,
-            Some(_) => Feature::RouteErasures,
-        };
-        feature_level::check(&self.cluster, feature)?;
         self.give_to_all(command, series.as_ref(), key).await
     }
 
@@ -284,10 +276,7 @@ impl CommandSender for Commands {
         selection: &Selection,
         series: Option<&ErasedSeries>,
         counted: &Token,
-    ) -> Result<Option<ErasedDetails>, CommandError> {
-        if !self.cluster.feature_level().supports(Feature::Rehearsals) {
-            return Ok(None);
-        }
+    ) -> Result<ErasedDetails, CommandError> {
         let parts = self.split(selection).into_iter().map(|(partition, selection)| async move {
             let query = Query::Details(selection, series.cloned(), counted.offset(partition).unwrap_or(Offset(0)));
             let unknown = || CommandError::Unavailable(format!("partition {partition} has not finished counting yet"));
@@ -295,7 +284,7 @@ impl CommandSender for Commands {
         });
         let mut all = ErasedDetails::default();
         try_join_all(parts).await?.into_iter().for_each(|details| all += details);
-        Ok(Some(all))
+        Ok(all)
     }
 
     fn count_incidents(&self, selection: &Selection, series: Option<&ErasedSeries>) -> u64 {

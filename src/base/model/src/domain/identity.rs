@@ -1,6 +1,6 @@
 //! Which producer sent a request under which number, so that retries are recognised, and what became of each part of it.
 //!
-//! These are the stored forms. Hourmark's own code uses [`WriteId`](crate::format::WriteId) and its typed fields instead.
+//! A part of a log entry names its producer and its number in a [`WriteId`](crate::format::WriteId).
 
 use super::{SLOTS, TimeLimits};
 use serde::{Deserialize, Serialize};
@@ -53,9 +53,10 @@ impl ProducerId {
         ProducerId(HANDOVER.to_owned())
     }
 
-    /// Whether its requests are identified by their body.
-    pub fn is_of_bodies(&self) -> bool {
-        matches!(ProducerKind::of(self), ProducerKind::Bodies | ProducerKind::HomedBodies)
+    /// The producer of the remainder of one request. Partitions store the name, so it must never change.
+    pub(crate) fn of_remainder(original: &ProducerId, sequence: Sequence) -> ProducerId {
+        let hash = xxh3_128_with_seed(original.0.as_bytes(), sequence.0);
+        ProducerId(format!("{REMAINDER_PREFIX}{hash:032x}"))
     }
 
     /// The producer of a Kafka client's batches for one topic partition. Its sequences are [`KafkaSequence`]s.
@@ -66,11 +67,6 @@ impl ProducerId {
     /// Whether this is a [`ProducerId::of_kafka`].
     pub fn is_of_kafka(&self) -> bool {
         ProducerKind::of(self) == ProducerKind::Kafka
-    }
-
-    /// Whether this is the producer of a [`SourceRange`](crate::format::SourceRange).
-    pub fn is_of_source(&self) -> bool {
-        ProducerKind::of(self) == ProducerKind::Source
     }
 
     /// Whether replicas have special rules for this ID, so that a client must not choose it. All of these start with spaces.
@@ -110,7 +106,7 @@ pub enum ProducerKind {
     Kafka,
     /// A topic partition that a source reads, or the fence of a source.
     Source,
-    /// The events of one retried request that a restored backup lacks, see [`Identity::of_remainder`].
+    /// The events of one retried request that a restored backup lacks, see [`RequestId::remainder`](crate::format::RequestId::remainder).
     Remainder,
 }
 
@@ -164,39 +160,6 @@ impl From<KafkaSequence> for Sequence {
 impl From<Sequence> for KafkaSequence {
     fn from(sequence: Sequence) -> KafkaSequence {
         KafkaSequence { first: sequence.0 as u32, run: (sequence.0 >> 32) as u32 }
-    }
-}
-
-/// What identifies a request, so that a retry of it is recognised.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Identity {
-    /// Who sent it.
-    pub producer: ProducerId,
-    /// Its number.
-    pub sequence: Sequence,
-    /// XXH3 of the decompressed body. The same number with another body is a mistake of the producer.
-    pub body_hash: u64,
-    /// The limits of event time that its lines were checked against. A retry is checked against those of the first attempt, so
-    /// that both hold the same events. They are not compared. The highest bit of `earliest` is set if the request has
-    /// named apps by their environment.
-    pub limits: TimeLimits,
-}
-
-impl Identity {
-    /// Returns the identity under which a retry sends the events that its [`Coverage`](super::Coverage) lacks.
-    ///
-    /// Each such request has a producer of its own, because the sequences of different kinds of producers have no common order.
-    /// Partitions store the name, so it must never change.
-    pub fn of_remainder(&self) -> Identity {
-        // The run of a Kafka batch differs between attempts.
-        let sequence = match ProducerKind::of(&self.producer) {
-            ProducerKind::Kafka => Sequence(KafkaSequence::from(self.sequence).first.into()),
-            _ => self.sequence,
-        };
-        // The attempts of a body can have different homes, before and after an upgrade.
-        let name = if self.producer.is_of_bodies() { BODIES } else { self.producer.as_str() };
-        let hash = xxh3_128_with_seed(name.as_bytes(), sequence.0);
-        Identity { producer: ProducerId(format!("{REMAINDER_PREFIX}{hash:032x}")), sequence, ..*self }
     }
 }
 
@@ -304,33 +267,6 @@ mod tests {
         ] {
             assert_eq!(ProducerKind::of(&ProducerId::new(text).unwrap()), kind, "{text:?}");
         }
-    }
-
-    #[test]
-    fn bytes_of_an_impossible_producer_are_rejected() {
-        let identity = Identity {
-            producer: ProducerId::new("ab").unwrap(),
-            sequence: Sequence(u64::MAX),
-            body_hash: 7,
-            limits: TimeLimits::NONE,
-        };
-        let mut bytes = postcard::to_allocvec(&identity).unwrap();
-        assert_eq!(postcard::from_bytes::<Identity>(&bytes), Ok(identity));
-        bytes[1] = b'\n';
-        assert!(postcard::from_bytes::<Identity>(&bytes).is_err());
-    }
-
-    #[test]
-    fn all_attempts_of_a_kafka_batch_have_the_same_remainder() {
-        let remainder = |first, run| {
-            let sequence = KafkaSequence { first, run }.into();
-            let producer = ProducerId::of_kafka(1, 0, 2, 3);
-            Identity { producer, sequence, body_hash: 7, limits: TimeLimits::NONE }.of_remainder()
-        };
-        assert_eq!(remainder(50, 0), remainder(50, 20));
-        assert_ne!(remainder(50, 0).producer, remainder(60, 0).producer);
-        assert!(remainder(50, 0).producer.is_reserved());
-        crate::format::golden::check("remainder-identity-v1", &postcard::to_allocvec(&remainder(50, 0)).unwrap());
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub use app_id::{APP_ID_BYTES_MAX, AppId, AppIdError, SLOTS, slot_of};
 pub use below::Below;
 pub use buckets::BucketBounds;
 pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year};
-pub use call_site::{Attribution, CALL_SITE_LABEL, CALL_SITES_MAX, CallDetail, CallSite, LossRisk};
+pub use call_site::{Attribution, CALL_SITE_LABEL, CALL_SITES_MAX, CallSite, LossRisk};
 pub use companion::{COMPANION_SUFFIX, is_companion, owner_of};
 pub use coverage::{COVERAGE_PARTITIONS_MAX, Coverage};
 pub use distribution::{Estimate, table_quantiles};
@@ -53,7 +53,7 @@ pub use exemplar::{Best, Exemplar, ExemplarKind, Rank};
 pub use histogram_period::HistogramPeriod;
 pub(crate) use identity::SOURCE_PREFIX;
 pub use identity::{
-    Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, PRODUCER_ID_BYTES_MAX, ProducerId, ProducerKind,
+    Acceptance, DedupResult, DedupResults, KafkaSequence, PRODUCER_ID_BYTES_MAX, ProducerId, ProducerKind,
     SEQUENCES_KEPT, SEQUENCES_MIN, Sequence,
 };
 pub use label::{

@@ -6,7 +6,8 @@
 //! adds other [`ErasedSeries`] instead.
 
 use super::codec::{self, Error};
-use crate::domain::{ErasedSeries, Expiry, Identity, Route, Selection};
+use super::write_id::WriteId;
+use crate::domain::{ErasedSeries, Expiry, Route, Selection};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -33,8 +34,8 @@ pub struct Envelope {
     pub edge_sequence: u64,
     /// That node's wall clock when it made the entry, ms since the epoch.
     pub stamp_ms: u64,
-    /// Producer and sequence of each part, if it has them.
-    pub identities: Vec<Option<Identity>>,
+    /// The identity of each part, if it has one.
+    pub identities: Vec<Option<WriteId>>,
 }
 
 /// What replicas do to the rollups of all events before it in the log.

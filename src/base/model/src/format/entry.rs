@@ -26,7 +26,8 @@ use super::checkpoint::{Checkpoint, DELTA_RATIO, DETAILED_DELTA_RATIO};
 use super::codec::{self, Error, Reader, put_bytes, put_limits, put_varint, take_limits};
 use super::command::{CommandEntry, Envelope};
 use super::entry_kind::EntryKind;
-use crate::domain::{ErasedSeries, Identity, ProducerId, Sequence};
+use super::write_id::{PackedId, WriteId};
+use crate::domain::{ErasedSeries, ProducerId, Sequence};
 use bytes::Bytes;
 
 const LAYOUT: &str = "events entry";
@@ -120,8 +121,8 @@ pub struct EventsEntry {
 /// The events of one request that go to one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Part {
-    /// Producer and number of the request, if it has them.
-    pub identity: Option<Identity>,
+    /// What makes a retry count once, if the request has it.
+    pub identity: Option<WriteId>,
     /// How many events there are.
     pub events: u32,
     /// Their [batch](super::batch); empty if there are none.
@@ -202,7 +203,7 @@ impl EventsEntry {
             put_varint(&mut header, u128::from(part.events));
             put_varint(&mut header, part.batch.len() as u128);
             header.push(u8::from(part.identity.is_some()));
-            if let Some(identity) = &part.identity {
+            if let Some(identity) = part.identity.clone().map(PackedId::from) {
                 put_bytes(&mut header, identity.producer.as_str().as_bytes());
                 put_varint(&mut header, u128::from(identity.sequence.0));
                 header.extend_from_slice(&identity.body_hash.to_le_bytes());
@@ -274,10 +275,10 @@ impl EventsEntry {
     }
 }
 
-fn decode_identity(header: &mut Reader<'_>) -> Result<Identity, Error> {
+fn decode_identity(header: &mut Reader<'_>) -> Result<WriteId, Error> {
     let producer = ProducerId::new(header.text()?).ok_or(header.invalid("producer"))?;
     let (sequence, body_hash) = (Sequence(header.varint()?), header.u64()?);
-    Ok(Identity { producer, sequence, body_hash, limits: take_limits(header)? })
+    Ok(PackedId { producer, sequence, body_hash, limits: take_limits(header)? }.into())
 }
 
 #[cfg(test)]
@@ -291,11 +292,13 @@ mod tests {
     fn part(producer: Option<&str>, events: u32) -> Part {
         let mut batch = BatchBuilder::default();
         (0..events).for_each(|event| batch.add("app", EventTime(u64::from(event)), ResponseTime(7)));
-        let identity = producer.map(|producer| Identity {
-            producer: ProducerId::new(producer).unwrap(),
-            sequence: Sequence(9),
-            body_hash: 77,
-            limits: TimeLimits { earliest: EventTime(0), latest: EventTime(1_795_465_503_123) },
+        let identity = producer.map(|producer| {
+            WriteId::from(PackedId {
+                producer: ProducerId::new(producer).unwrap(),
+                sequence: Sequence(9),
+                body_hash: 77,
+                limits: TimeLimits { earliest: EventTime(0), latest: EventTime(1_795_465_503_123) },
+            })
         });
         Part { identity, events, batch: if events == 0 { Bytes::new() } else { batch.finish() } }
     }
@@ -368,12 +371,12 @@ mod tests {
             parts in prop::collection::vec((prop::option::of(("[^\\p{Cc}]{1,20}", any::<[u64; 4]>())), 0u32..5), 0..6),
         ) {
             let part = |(identity, events): (Option<(String, [u64; 4])>, u32)| Part {
-                identity: identity.map(|(producer, [sequence, body_hash, earliest, latest])| Identity {
+                identity: identity.map(|(producer, [sequence, body_hash, earliest, latest])| WriteId::from(PackedId {
                     producer: ProducerId::new(&producer).unwrap(),
                     sequence: Sequence(sequence),
                     body_hash,
                     limits: TimeLimits { earliest: EventTime(earliest), latest: EventTime(latest) },
-                }),
+                })),
                 ..part(None, events)
             };
             let entry = EventsEntry { edge, edge_sequence, stamp_ms, parts: parts.into_iter().map(part).collect() };

@@ -58,10 +58,8 @@ pub use restore::{
 };
 pub use retained::{RetainedEntry, RetentionMark};
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
-pub use source::{
-    Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceMode, SourceRange,
-};
+pub use source::{Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceMode};
 pub use source_id::SourceId;
 pub use token::{Token, TokenError};
 pub use topic_positions::{RecordOrigin, TopicOffsets, TopicPosition, TopicPositions};
-pub use write_id::{Naming, Parsing, RequestId, RequestKey, SourceRow, WriteId, WriteResult};
+pub use write_id::{Naming, PackedId, Parsing, RequestId, RequestKey, SourceRow, WriteId, WriteResult};

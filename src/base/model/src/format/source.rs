@@ -1,4 +1,4 @@
-//! Sources, which read Kafka topics: their definitions, and the ranges of offsets that they commit.
+//! Sources, which read Kafka topics: their definitions.
 //!
 //! The definitions are a sealed layout (version 2, CRC32C) of [`SourceDefinitions`] in postcard. Version 1 lacks the field `counted`, and
 //! is written unless a restore has filled it.
@@ -6,15 +6,12 @@
 use super::codec::{self, Error};
 use super::source_fields;
 use super::source_id::SourceId;
-use super::topic_positions::{self, RecordOrigin, TopicOffsets, TopicPositions};
-use super::write_id::WriteId;
-use crate::domain::Identity;
+use super::topic_positions::{self, TopicOffsets, TopicPositions};
 use bytes::Bytes;
 use cluster_base::{PartitionId, Secret};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Range;
 
 const LAYOUT: &str = "source definitions";
 const VERSION: u8 = 1;
@@ -112,17 +109,6 @@ pub enum SaslMechanism {
     /// SCRAM with SHA-512.
     #[serde(rename = "SCRAM-SHA-512")]
     ScramSha512,
-}
-
-/// The offsets of one topic partition that a part of an entry covers.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SourceRange {
-    /// The source.
-    pub source: SourceId,
-    /// The topic partition.
-    pub topic_partition: i32,
-    /// The offsets, including those of records that gave the part no event.
-    pub offsets: Range<u64>,
 }
 
 impl SourceMode {
@@ -239,22 +225,6 @@ impl SaslMechanism {
     }
 }
 
-impl SourceRange {
-    /// Returns the identity of a part that covers this range.
-    pub fn identity(&self) -> Identity {
-        let SourceRange { source, topic_partition, offsets } = self.clone();
-        WriteId::SourceRange { source, topic_partition, offsets, revision: 0, origin: RecordOrigin::default() }.into()
-    }
-
-    /// Returns the offsets in an identity; `None` if it is not that of a range.
-    pub fn offsets_of(identity: &Identity) -> Option<Range<u64>> {
-        match WriteId::from(identity) {
-            WriteId::SourceRange { offsets, .. } => Some(offsets),
-            WriteId::Request(_) | WriteId::SourceFence { .. } | WriteId::Malformed(_) => None,
-        }
-    }
-}
-
 /// [`Secret`] has no serialization of its own, so that no response can contain one by accident.
 mod revealed {
     use cluster_base::Secret;
@@ -272,7 +242,7 @@ mod revealed {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::format::{Entry, EventsEntry, Part, golden};
+    use crate::format::{Entry, EventsEntry, Part, RecordOrigin, WriteId, golden};
 
     pub fn definitions() -> SourceDefinitions {
         let (username, password) = (Secret::new("alice"), Secret::new("hunter2"));
@@ -297,9 +267,8 @@ pub(super) mod tests {
         assert_eq!(SourceDefinitions::decode(&golden::read("source-definitions-v1")), Ok(definitions()));
         assert_eq!(SourceDefinitions::decode(&[]), Ok(SourceDefinitions::default()));
 
-        let identity = SourceRange { source: SourceId(7), topic_partition: 12, offsets: 5..300 }.identity();
-        assert_eq!(SourceRange::offsets_of(&identity), Some(5..300));
-        assert_eq!(SourceId::of_producer(identity.producer.as_str()), Some((SourceId(7), 12)));
+        let (source, origin) = (SourceId(7), RecordOrigin::default());
+        let identity = WriteId::SourceRange { source, topic_partition: 12, offsets: 5..300, revision: 0, origin };
         let parts = vec![Part { identity: Some(identity), events: 0, batch: Bytes::new() }];
         let entry = Entry::Events(EventsEntry { edge: 1, edge_sequence: 2, stamp_ms: 3, parts });
         golden::check("source-range-v1", &entry.encode());

@@ -1,7 +1,7 @@
 //! The identity and the result of a write, with a named field for each meaning.
 //!
-//! The released [`Identity`] and [`DedupResult`] cannot gain fields, so later kinds of writes are packed into the fields that they have.
-//! This module alone packs and unpacks them. Entries, partitions and backups store the packed form, so it must never change:
+//! Log entries and backups store every kind of write in the same five fields, a [`PackedId`], and responses have a [`DedupResult`]. This
+//! module alone packs and unpacks them. The packed forms must never change:
 //!
 //! | write | `producer` | `sequence` | `body_hash` | `limits.earliest` | `limits.latest` |
 //! |---|---|---|---|---|---|
@@ -11,9 +11,8 @@
 
 use super::source_id::SourceId;
 use super::topic_positions::{RecordOrigin, origin_key};
-use crate::domain::{
-    Coverage, DedupResult, EventTime, Identity, KafkaSequence, ProducerId, ProducerKind, Sequence, TimeLimits,
-};
+use crate::domain::{Coverage, DedupResult, EventTime, KafkaSequence, ProducerId, ProducerKind, Sequence, TimeLimits};
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 /// No time limit has this bit, which stands for 292 million years.
@@ -22,7 +21,8 @@ const BY_ENVIRONMENT: u64 = 1 << 63;
 const FENCE_SUFFIX: &str = "fence";
 
 /// What identifies one part of a log entry, so that the part counts at most once.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "PackedId", into = "PackedId")]
 pub enum WriteId {
     /// A request of a client, or a command of an operator.
     Request(RequestId),
@@ -49,7 +49,16 @@ pub enum WriteId {
         revision: u64,
     },
     /// It has the name of a source, but is neither a range nor a fence. No release writes such an identity, and it never counts.
-    Malformed(Identity),
+    Malformed(PackedId),
+}
+
+/// A [`WriteId`] as a log entry stores it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PackedId {
+    pub(super) producer: ProducerId,
+    pub(super) sequence: Sequence,
+    pub(super) body_hash: u64,
+    pub(super) limits: TimeLimits,
 }
 
 /// What identifies a request, and what a retry needs to have the same events.
@@ -87,7 +96,7 @@ pub enum RequestKey {
         /// The number of the original request.
         sequence: u64,
     },
-    /// A request that is identified by its content, and has the home that all such requests shared before feature level 19.
+    /// A request that is identified by its content, and has the home that all such requests shared in old releases.
     SharedBody {
         /// The hash of its body and its options.
         hash: u64,
@@ -164,84 +173,120 @@ pub enum SourceRow {
     Fence,
 }
 
-impl From<&Identity> for WriteId {
-    fn from(identity: &Identity) -> WriteId {
-        let Identity { producer, sequence, body_hash, limits } = identity;
-        if let Some(key) = RequestKey::of(producer.clone(), *sequence) {
-            return WriteId::Request(RequestId { key, body_hash: *body_hash, parsing: Parsing::from_stored(*limits) });
+impl WriteId {
+    /// Returns the producer under whose ID the write is numbered; `None` if it has no such number.
+    pub fn producer(&self) -> Option<&ProducerId> {
+        let WriteId::Request(request) = self else { return None };
+        match &request.key {
+            RequestKey::Numbered { producer, .. }
+            | RequestKey::KafkaBatch { producer, .. }
+            | RequestKey::Remainder { producer, .. } => Some(producer),
+            RequestKey::SharedBody { .. } | RequestKey::HomedBody { .. } | RequestKey::Handover { .. } => None,
         }
+    }
+
+    /// Returns whether two writes with events come from one producer, one topic partition of a source, or bodies with one home.
+    pub fn has_sender_of(&self, other: &WriteId) -> bool {
+        match (self, other) {
+            (WriteId::Request(one), WriteId::Request(another)) => match (&one.key, &another.key) {
+                (RequestKey::SharedBody { .. }, RequestKey::SharedBody { .. }) => true,
+                (RequestKey::HomedBody { home, .. }, RequestKey::HomedBody { home: other, .. }) => home == other,
+                _ => self.producer().is_some() && self.producer() == other.producer(),
+            },
+            (
+                WriteId::SourceRange { source, topic_partition, .. },
+                WriteId::SourceRange { source: other_source, topic_partition: other_partition, .. },
+            ) => source == other_source && topic_partition == other_partition,
+            _ => false,
+        }
+    }
+}
+
+impl From<PackedId> for WriteId {
+    fn from(packed: PackedId) -> WriteId {
+        let PackedId { sequence, body_hash, limits, .. } = packed;
+        let producer = match RequestKey::from_stored(packed.producer, sequence) {
+            Ok(key) => return WriteId::Request(RequestId { key, body_hash, parsing: Parsing::from_stored(limits) }),
+            Err(producer) => producer,
+        };
         let write = SourceRow::parse(producer.as_str()).and_then(|(source, row)| match row {
             SourceRow::Offset(topic_partition) => Some(WriteId::SourceRange {
                 source,
                 topic_partition,
-                offsets: sequence.0..*body_hash,
+                offsets: sequence.0..body_hash,
                 revision: limits.earliest.0,
                 origin: RecordOrigin::from_stored(!limits.latest.0),
             }),
-            SourceRow::Fence => Some(WriteId::SourceFence { source, revision: *body_hash }),
+            SourceRow::Fence => Some(WriteId::SourceFence { source, revision: body_hash }),
             SourceRow::Origin(_) => None,
         });
-        let is_exact = |write: &WriteId| Identity::from(write.clone()) == *identity;
-        write.filter(is_exact).unwrap_or_else(|| WriteId::Malformed(identity.clone()))
+        let packed = PackedId { producer, sequence, body_hash, limits };
+        write.filter(|write| PackedId::from(write.clone()) == packed).unwrap_or(WriteId::Malformed(packed))
     }
 }
 
-impl From<WriteId> for Identity {
-    fn from(write: WriteId) -> Identity {
+impl From<WriteId> for PackedId {
+    fn from(write: WriteId) -> PackedId {
         let producer =
             |source, row: SourceRow| ProducerId::new(&row.name(source)).expect("the name is short and printable");
         match write {
             WriteId::Request(RequestId { key, body_hash, parsing }) => {
-                let (producer, sequence) = key.into_released();
-                Identity { producer, sequence, body_hash, limits: parsing.to_stored() }
+                let (producer, sequence) = key.into_stored();
+                PackedId { producer, sequence, body_hash, limits: parsing.to_stored() }
             }
-            WriteId::SourceRange { source, topic_partition, offsets, revision, origin } => Identity {
+            WriteId::SourceRange { source, topic_partition, offsets, revision, origin } => PackedId {
                 producer: producer(source, SourceRow::Offset(topic_partition)),
                 sequence: Sequence(offsets.start),
                 body_hash: offsets.end,
                 limits: TimeLimits { earliest: EventTime(revision), latest: EventTime(!origin.to_stored()) },
             },
-            WriteId::SourceFence { source, revision } => Identity {
+            WriteId::SourceFence { source, revision } => PackedId {
                 producer: producer(source, SourceRow::Fence),
                 sequence: Sequence(0),
                 body_hash: revision,
                 limits: TimeLimits::NONE,
             },
-            WriteId::Malformed(identity) => identity,
+            WriteId::Malformed(packed) => packed,
         }
     }
 }
 
-impl From<RequestId> for Identity {
-    fn from(request: RequestId) -> Identity {
-        WriteId::Request(request).into()
-    }
-}
-
 impl RequestId {
-    /// Returns the identity under which a retry sends the events that its [`Coverage`] lacks. See [`Identity::of_remainder`].
+    /// Returns the identity under which a retry sends the events that its [`Coverage`] lacks.
+    ///
+    /// Each such request has a producer of its own, because the sequences of different kinds of producers have no common order.
     pub fn remainder(&self) -> RequestId {
-        let Identity { producer, sequence, .. } = Identity::from(self.clone()).of_remainder();
+        let original = match self.key.clone() {
+            // The run of a Kafka batch differs between attempts.
+            RequestKey::KafkaBatch { producer, sequence } => {
+                RequestKey::KafkaBatch { producer, sequence: KafkaSequence { run: 0, ..sequence } }
+            }
+            // The attempts of a body can have different homes, before and after an upgrade.
+            RequestKey::HomedBody { hash, .. } => RequestKey::SharedBody { hash },
+            key => key,
+        };
+        let (producer, sequence) = original.into_stored();
+        let producer = ProducerId::of_remainder(&producer, sequence);
         RequestId { key: RequestKey::Remainder { producer, sequence: sequence.0 }, ..*self }
     }
 }
 
 impl RequestKey {
-    /// Reads the producer and the sequence as they are stored; `None` if the producer is a source.
-    pub fn of(producer: ProducerId, sequence: Sequence) -> Option<RequestKey> {
-        Some(match ProducerKind::of(&producer) {
+    /// Reads the producer and the sequence as they are stored. Gives the producer back if it is a source.
+    pub fn from_stored(producer: ProducerId, sequence: Sequence) -> Result<RequestKey, ProducerId> {
+        Ok(match ProducerKind::of(&producer) {
             ProducerKind::Client => RequestKey::Numbered { producer, sequence: sequence.0 },
             ProducerKind::Kafka => RequestKey::KafkaBatch { producer, sequence: sequence.into() },
             ProducerKind::Remainder => RequestKey::Remainder { producer, sequence: sequence.0 },
             ProducerKind::Bodies => RequestKey::SharedBody { hash: sequence.0 },
             ProducerKind::HomedBodies => RequestKey::HomedBody { home: producer.slot(), hash: sequence.0 },
             ProducerKind::Handover => RequestKey::Handover { hash: sequence.0 },
-            ProducerKind::Source => return None,
+            ProducerKind::Source => return Err(producer),
         })
     }
 
     /// Returns the producer and the sequence as they are stored.
-    pub fn into_released(self) -> (ProducerId, Sequence) {
+    pub fn into_stored(self) -> (ProducerId, Sequence) {
         match self {
             RequestKey::Numbered { producer, sequence } | RequestKey::Remainder { producer, sequence } => {
                 (producer, Sequence(sequence))
@@ -392,36 +437,65 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_released_identity_survives_the_conversion(
+        fn any_packed_identity_survives_the_conversion(
             producer in any_producer(),
             sequence in prop_oneof![Just(0), any::<u64>()],
             body_hash in any::<u64>(),
             limits in any_limits(),
         ) {
-            let identity = Identity { producer, sequence: Sequence(sequence), body_hash, limits };
-            prop_assert_eq!(Identity::from(WriteId::from(&identity)), identity);
+            let identity = PackedId { producer, sequence: Sequence(sequence), body_hash, limits };
+            prop_assert_eq!(PackedId::from(WriteId::from(identity.clone())), identity);
         }
 
         #[test]
         fn any_write_survives_the_conversion(write in any_write()) {
-            prop_assert_eq!(WriteId::from(&Identity::from(write.clone())), write);
+            prop_assert_eq!(WriteId::from(PackedId::from(write.clone())), write);
         }
 
         #[test]
         fn any_result_survives_the_conversion(offset in any::<u64>(), limits in any_limits()) {
             use DedupResult::{Accepted, Duplicate, Expired, Reused, TableFull};
-            for released in [Accepted, Duplicate { offset, limits }, Reused, Expired, TableFull] {
+            for packed in [Accepted, Duplicate { offset, limits }, Reused, Expired, TableFull] {
                 for read in [WriteResult::from, WriteResult::of_handover] {
-                    prop_assert_eq!(DedupResult::from(read(released)), released);
+                    prop_assert_eq!(DedupResult::from(read(packed)), packed);
                 }
             }
         }
     }
 
+    fn request(key: RequestKey) -> RequestId {
+        RequestId { key, body_hash: 7, parsing: Parsing::PLAIN }
+    }
+
+    #[test]
+    fn bytes_of_an_impossible_producer_are_rejected() {
+        let producer = ProducerId::new("ab").unwrap();
+        let write = WriteId::Request(request(RequestKey::Numbered { producer, sequence: u64::MAX }));
+        let mut bytes = postcard::to_allocvec(&write).unwrap();
+        assert_eq!(postcard::from_bytes::<WriteId>(&bytes), Ok(write));
+        bytes[1] = b'\n';
+        assert!(postcard::from_bytes::<WriteId>(&bytes).is_err());
+    }
+
+    #[test]
+    fn all_attempts_of_a_kafka_batch_or_a_body_have_the_same_remainder() {
+        let remainder = |first, run| {
+            let producer = ProducerId::of_kafka(1, 0, 2, 3);
+            let key = RequestKey::KafkaBatch { producer, sequence: KafkaSequence { first, run } };
+            WriteId::Request(request(key).remainder())
+        };
+        assert_eq!(remainder(50, 0), remainder(50, 20));
+        assert!(!remainder(50, 0).has_sender_of(&remainder(60, 0)));
+        assert!(remainder(50, 0).producer().unwrap().is_reserved());
+        crate::format::golden::check("remainder-identity-v1", &postcard::to_allocvec(&remainder(50, 0)).unwrap());
+        let homed = request(RequestKey::HomedBody { home: 3, hash: 5 });
+        assert_eq!(homed.remainder(), request(RequestKey::SharedBody { hash: 5 }).remainder());
+    }
+
     #[test]
     fn the_packed_forms_never_change() {
         let fields = |write: WriteId| {
-            let Identity { producer, sequence, body_hash, limits } = write.into();
+            let PackedId { producer, sequence, body_hash, limits } = write.into();
             (String::from(producer), [sequence.0, body_hash, limits.earliest.0, limits.latest.0])
         };
         let source = SourceId(7);

@@ -5,7 +5,7 @@ use crate::lane::Lane;
 use crate::log::AppendError;
 use bytes::Bytes;
 use hourmark_model::domain::{DedupResult, DedupResults};
-use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Entry, EventsEntry, PARTS_MAX, Part};
+use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Entry, EventsEntry, PARTS_MAX, Part, WriteId};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +68,7 @@ impl Waiter {
 
 impl QueuedPart {
     fn bytes(&self) -> usize {
-        let producer = self.part.identity.as_ref().map_or(0, |identity| identity.producer.as_str().len());
+        let producer = self.part.identity.as_ref().and_then(WriteId::producer).map_or(0, |name| name.as_str().len());
         self.part.batch.len() + producer + PART_HEADER_BYTES
     }
 

@@ -5,8 +5,8 @@ use super::*;
 use crate::testing::{ATTEMPT_MAX, FakeLog, Fault, NOON_MS, environment, permit};
 use bytes::Bytes;
 use hourmark_metrics::{Level, Metrics};
-use hourmark_model::domain::{DedupResult, EventTime, Identity, ProducerId, ResponseTime, Sequence, TimeLimits};
-use hourmark_model::format::{BatchBuilder, ENTRY_BYTES_TARGET, Entry};
+use hourmark_model::domain::{DedupResult, EventTime, ProducerId, ResponseTime, TimeLimits};
+use hourmark_model::format::{BatchBuilder, ENTRY_BYTES_TARGET, Entry, Parsing, RequestId, RequestKey, WriteId};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -61,11 +61,8 @@ fn large_part(events: u32) -> Part {
 }
 
 fn identified(sequence: u64, body_hash: u64) -> Part {
-    let producer = ProducerId::new("p").unwrap();
-    Part {
-        identity: Some(Identity { producer, sequence: Sequence(sequence), body_hash, limits: TimeLimits::NONE }),
-        ..part(sequence)
-    }
+    let key = RequestKey::Numbered { producer: ProducerId::new("p").unwrap(), sequence };
+    Part { identity: Some(WriteId::Request(RequestId { key, body_hash, parsing: Parsing::PLAIN })), ..part(sequence) }
 }
 
 const FIRST: Result<Outcome, AppendError> = Ok(Outcome { result: DedupResult::Accepted, offset: 10 });

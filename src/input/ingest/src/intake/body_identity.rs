@@ -24,7 +24,7 @@ const APP_BYTES_MAX: usize = 4096;
 pub enum Deduplication {
     /// Not at all: each attempt counts.
     Off,
-    /// By the client's own numbers.
+    /// By the client's own numbers. The ID must not be [reserved](ProducerId::is_reserved).
     Numbered(ProducerId, Sequence),
     /// By the body, together with this text, which has all else that tells requests apart.
     ByBody(Box<str>),
@@ -38,14 +38,6 @@ pub(super) enum Identity {
     Certain(RequestKey),
     /// The request has this identity only if its events are distinctive.
     Tentative(RequestKey),
-}
-
-impl Identity {
-    pub(super) fn of(producer: Option<(ProducerId, Sequence)>) -> Result<Identity, Error> {
-        let Some((producer, sequence)) = producer else { return Ok(Identity::None) };
-        let key = RequestKey::of(producer, sequence);
-        key.map(Identity::Certain).ok_or_else(|| Error::Unread("the producer ID is reserved for sources".to_owned()))
-    }
 }
 
 impl Intake {
@@ -62,7 +54,7 @@ impl Intake {
             Deduplication::ByDistinctiveBody(options) => (options, Identity::Tentative),
             Deduplication::Off => return Ok((sent, permit, Identity::None)),
             Deduplication::Numbered(producer, sequence) => {
-                return Ok((sent, permit, Identity::of(Some((producer, sequence)))?));
+                return Ok((sent, permit, Identity::Certain(RequestKey::Numbered { producer, sequence: sequence.0 })));
             }
         };
         let first_app = |body: &[u8]| fixed_app.or_else(|| first_app_id(body));

@@ -34,7 +34,7 @@ use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
 use hourmark_auth::Denied;
 use hourmark_model::domain::{Coverage, Expiry, SLOTS, TimeLimits};
-use hourmark_model::format::{Naming, Parsing, Part, RequestId, RequestKey, WriteResult};
+use hourmark_model::format::{Naming, Parsing, Part, RequestId, RequestKey, WriteId, WriteResult};
 use hourmark_readers::Reason;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -387,7 +387,7 @@ impl<'a> Delivery<'a> {
             Lane::Live if self.is_paced.swap(false, Ordering::Relaxed) => Lane::Paced,
             lane => lane,
         };
-        let part = Part { identity: identity.map(Into::into), events, batch };
+        let part = Part { identity: identity.map(WriteId::Request), events, batch };
         self.intake.batcher(partition, lane).send(part, self.deadline, self.permit.clone())
     }
 }

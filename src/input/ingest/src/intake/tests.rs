@@ -12,7 +12,7 @@ use crate::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment, permit};
 use bytes::Bytes;
 use futures::future::join_all;
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::{Details, Event, ResponseTime, slot_of};
+use hourmark_model::domain::{Details, Event, ProducerId, ResponseTime, slot_of};
 use hourmark_readers::Sink;
 use hourmark_readers::{Format, Reason};
 
@@ -20,6 +20,10 @@ struct Site {
     log: Arc<FakeLog>,
     intake: Intake,
     metrics: IngestMetrics,
+}
+
+fn numbered(producer: &str, sequence: u64) -> RequestKey {
+    RequestKey::Numbered { producer: ProducerId::new(producer).unwrap(), sequence }
 }
 
 impl Site {
@@ -55,8 +59,7 @@ impl Site {
         let mut permit = self.intake.admit()?;
         permit.grow(bytes.len())?;
         let body = Body { format: Format::Lines, encoding: Encoding::Identity, bytes, is_strict: false };
-        let producer = producer.map(|(producer, sequence)| (ProducerId::new(producer).unwrap(), Sequence(sequence)));
-        self.intake.accept(body, producer, permit).await
+        self.intake.accept(body, producer.map(|(producer, sequence)| numbered(producer, sequence)), permit).await
     }
 
     /// The distinct numbers of times that events count. `[1]`: each counts once.
@@ -464,8 +467,7 @@ async fn typed_events_are_checked_and_a_retry_has_the_time_limits_of_the_first_a
     let source = Arc::new(Typed(events));
     let rejected = [(2, Reason::TimestampInFuture), (3, Reason::BadAppId), (4, Reason::ResponseTimeOutOfRange)];
     for (minutes, counts) in [(1, (1, 0)), (5, (0, 1))] {
-        let producer = Some((ProducerId::new("p").unwrap(), Sequence(1)));
-        let submission = Submission { source: source.clone(), producer, is_strict: false };
+        let submission = Submission { source: source.clone(), key: Some(numbered("p", 1)), is_strict: false };
         let receipt = Site::ahead(&log, minutes).intake.submit(submission, permit()).await.unwrap();
         assert_eq!((receipt.accepted, receipt.duplicate), counts);
         assert_eq!(receipt.rejections.listed, rejected);

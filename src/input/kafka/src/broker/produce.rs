@@ -164,7 +164,7 @@ impl Target<'_> {
         let intake = &self.context.intake;
         let deadline = Instant::now() + intake.settings().deadline;
         let Batch { records: batch, mut turn } = batch;
-        let producer = turn.as_ref().map(|turn| turn.identity.clone());
+        let key = turn.as_ref().map(|turn| turn.key.clone());
         if batch.is_transactional() || batch.is_control() {
             return Err(Failure::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, NO_TRANSACTIONS));
         }
@@ -172,7 +172,7 @@ impl Target<'_> {
         let values = Arc::new(values);
         permit.allowance().count_rejected_lines(values.unreadable().values().map(|skipped| skipped.count).sum());
         let checked = loop {
-            let submission = Submission { source: values.clone(), producer: producer.clone(), is_strict: false };
+            let submission = Submission { source: values.clone(), key: key.clone(), is_strict: false };
             match intake.check(submission, permit).await {
                 // Some clients give up after a few errors, so a quota slows them down instead. Nothing was stored yet.
                 Err(Error::Denied(Denied::OverQuota { wait, .. })) if Instant::now() + wait < deadline => {
@@ -201,7 +201,7 @@ impl Target<'_> {
             checked
         };
         let receipt = checked.deliver().await?;
-        if producer.is_none() && rejection.is_none() {
+        if key.is_none() && rejection.is_none() {
             self.context.metrics.batches_not_idempotent.inc();
         }
         self.context.bad_records.report(&self.topic, self.index, &values, &receipt.rejections);

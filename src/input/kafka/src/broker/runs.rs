@@ -1,7 +1,8 @@
 //! Follows the idempotent batches on one connection: tells each its [run](KafkaSequence), and keeps it from overtaking a rejected one.
 
 use crate::records::RecordBatch;
-use hourmark_model::domain::{KafkaSequence, ProducerId, Sequence};
+use hourmark_model::domain::{KafkaSequence, ProducerId};
+use hourmark_model::format::RequestKey;
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 use xxhash_rust::xxh3::xxh3_64;
@@ -23,7 +24,7 @@ struct Newest {
 
 /// The place of an idempotent batch among those of its producer.
 pub(super) struct Turn {
-    pub(super) identity: (ProducerId, Sequence),
+    pub(super) key: RequestKey,
     previous: Option<oneshot::Receiver<()>>,
     cleared: oneshot::Sender<()>,
 }
@@ -45,7 +46,7 @@ impl Runs {
         let next = sequence.after(batch.count.unsigned_abs());
         self.0.insert(key, Newest { epoch: batch.producer_epoch, next, cleared: receiver });
         Some(Turn {
-            identity: (producer, sequence.into()),
+            key: RequestKey::KafkaBatch { producer, sequence },
             previous: previous.map(|previous| previous.cleared),
             cleared,
         })

@@ -11,7 +11,7 @@ use hourmark_auth::{Account, Scope};
 use hourmark_ingest::Settings;
 use hourmark_ingest::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::KafkaSequence;
+use hourmark_model::format::{RequestId, RequestKey, WriteId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, DuplexStream};
@@ -239,7 +239,10 @@ async fn a_run_has_only_consecutive_batches_of_one_connection() {
     let mut runs = Vec::new();
     node.log.partition(0, |partition| {
         let identities = partition.entries.iter().flat_map(|entry| &entry.parts).flat_map(|part| &part.identity);
-        runs.extend(identities.map(|identity| KafkaSequence::from(identity.sequence).run));
+        runs.extend(identities.map(|identity| match identity {
+            WriteId::Request(RequestId { key: RequestKey::KafkaBatch { sequence, .. }, .. }) => sequence.run,
+            _ => panic!("{identity:?} is not of a Kafka batch"),
+        }));
     });
     assert_eq!(runs, [0, 10, 20, 0, 10, 0, 10, 0]);
 }

@@ -442,7 +442,7 @@ impl Reader {
             revision: self.revision.load(Ordering::Relaxed),
             origin,
         };
-        let identity = Some(range.into());
+        let identity = Some(range);
         match chunk.batches.iter().find(|(id, ..)| *id == partition.0) {
             Some((_, events, batch)) => Part { identity, events: *events, batch: batch.clone() },
             None => Part { identity, events: 0, batch: Bytes::new() },

@@ -92,8 +92,7 @@ impl Writer {
 
     /// Appends a fence to every partition. The error names the partitions that have not confirmed it.
     pub async fn fence(&self, source: SourceId, revision: u64) -> Result<(), String> {
-        let part =
-            Part { identity: Some(WriteId::SourceFence { source, revision }.into()), events: 0, batch: Bytes::new() };
+        let part = Part { identity: Some(WriteId::SourceFence { source, revision }), events: 0, batch: Bytes::new() };
         // An entry without a time leaves an empty cluster empty, so that it still accepts a restore.
         let append = |partition| self.append_entry(partition, Lane::Live, 0, vec![part.clone()]);
         let errors = join_all(self.partitions().into_iter().map(append)).await.into_iter().filter_map(Result::err);

@@ -2,7 +2,8 @@
 
 use super::reads::Dial;
 use super::*;
-use hourmark_model::domain::{Identity, ProducerId, Sequence, TimeLimits};
+use hourmark_model::domain::ProducerId;
+use hourmark_model::format::{Parsing, RequestId, RequestKey, WriteId};
 
 const NOW: u32 = 1000;
 
@@ -110,7 +111,8 @@ fn append_as(world: &World, producer: &str, hour: u32, events: u32, after_s: u64
     let mut batch = BatchBuilder::default();
     (0..events).for_each(|_| batch.add("a", Hour(hour).start(), ResponseTime(1)));
     let producer = ProducerId::new(producer).unwrap();
-    let identity = Identity { producer, sequence: Sequence(hour.into()), body_hash: 0, limits: TimeLimits::NONE };
+    let key = RequestKey::Numbered { producer, sequence: hour.into() };
+    let identity = WriteId::Request(RequestId { key, body_hash: 0, parsing: Parsing::PLAIN });
     let parts = vec![Part { identity: Some(identity), events, batch: batch.finish() }];
     let stamp_ms = Hour(NOW).start().0 + after_s * 1000;
     world.script.append(EventsEntry { edge: 1, edge_sequence: 0, stamp_ms, parts }.encode())

@@ -12,8 +12,8 @@
 
 use super::hour_set::HourSet;
 use super::watermark::Watermark;
-use hourmark_model::domain::{AppId, Hour, MS_PER_HOUR, ProducerId};
-use hourmark_model::format::Part;
+use hourmark_model::domain::{AppId, Hour, MS_PER_HOUR};
+use hourmark_model::format::{Part, WriteId};
 use hourmark_scan::FilledHours;
 use std::collections::BTreeMap;
 
@@ -50,7 +50,8 @@ pub struct Imports {
 
 #[derive(Debug)]
 struct Backfill {
-    producer: ProducerId,
+    /// The write that began it.
+    first: WriteId,
     /// The hours before this one were sealed when it began.
     sealed_hours: u64,
     began_ms: u64,
@@ -59,7 +60,8 @@ struct Backfill {
 
 #[derive(Debug, Default)]
 struct Import {
-    producer: Option<ProducerId>,
+    /// The write that began it.
+    first: Option<WriteId>,
     last_ms: u64,
     /// The hours that were looked up. Each is looked up once, before the import itself fills it.
     known: HourSet,
@@ -89,8 +91,8 @@ impl Imports {
             && stamp_ms.saturating_sub(watermark.reached_ms()) > BEHIND_MS
             && let Some(identity) = &part.identity
         {
-            let producer = identity.producer.clone();
-            self.backfill = Some(Backfill { producer, sealed_hours, began_ms: stamp_ms, last_ms: stamp_ms });
+            self.backfill =
+                Some(Backfill { first: identity.clone(), sealed_hours, began_ms: stamp_ms, last_ms: stamp_ms });
         }
         let backfill = self.backfill.as_ref().filter(|backfill| backfill.includes(part));
         Arrival { part, stamp_ms, sealed_hours: backfill.map_or(sealed_hours, |backfill| backfill.sealed_hours) }
@@ -127,16 +129,20 @@ impl Imports {
             return None;
         }
         self.sweep(stamp_ms);
-        let producer = part.identity.as_ref().map(|identity| &identity.producer);
         let app = || AppId::stored(name).expect("a checked batch holds app ids only");
         let has_room = self.apps.len() < APPS_MAX;
         let is_continued = |import: &Import| {
-            part.events >= BULK_EVENTS || (producer.is_some() && import.producer.as_ref() == producer)
+            part.events >= BULK_EVENTS
+                || import
+                    .first
+                    .as_ref()
+                    .zip(part.identity.as_ref())
+                    .is_some_and(|(first, next)| first.has_sender_of(next))
         };
         let is_alone = match self.apps.get(name) {
             Some(import) => !is_continued(import),
             None if has_old && has_room => {
-                self.apps.insert(app(), Import { producer: producer.cloned(), ..Import::default() });
+                self.apps.insert(app(), Import { first: part.identity.clone(), ..Import::default() });
                 false
             }
             None => return None,
@@ -168,7 +174,7 @@ impl Imports {
 
 impl Backfill {
     fn includes(&self, part: &Part) -> bool {
-        part.events >= BULK_EVENTS || part.identity.as_ref().is_some_and(|identity| identity.producer == self.producer)
+        part.events >= BULK_EVENTS || part.identity.as_ref().is_some_and(|identity| identity.has_sender_of(&self.first))
     }
 
     fn is_over(&self, now_ms: u64) -> bool {

@@ -15,8 +15,8 @@
 use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
 use super::sources::raise;
 use super::{IDLE_HOURS, Identities, PRODUCER_WEIGHT, ProducerSlot, REMEMBERED_MAX};
-use hourmark_model::domain::{Coverage, Identity, ProducerId, ProducerKind, SEQUENCES_KEPT};
-use hourmark_model::format::{PARTS_MAX, ProducerCapacity};
+use hourmark_model::domain::{Coverage, ProducerId, ProducerKind, SEQUENCES_KEPT};
+use hourmark_model::format::{PARTS_MAX, ProducerCapacity, WriteId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The full capacity of a table. Older releases reject known producers at this size, so no window is shortened that those releases would
@@ -113,10 +113,12 @@ impl Identities {
     }
 
     /// Returns whether the result for a request of the next entry may depend on its app.
-    pub fn may_need_reserve(&self, identity: &Identity) -> bool {
+    pub fn may_need_reserve(&self, identity: &WriteId) -> bool {
         PRODUCER_WEIGHT * (self.producers.owners().len() + 2 * PARTS_MAX) as u64 >= self.limits.remembered_max
-            && matches!(ProducerKind::of(&identity.producer), ProducerKind::Client | ProducerKind::Kafka)
-            && self.producers.window(identity.producer.as_str().as_bytes()).is_none()
+            && identity.producer().is_some_and(|producer| {
+                matches!(ProducerKind::of(producer), ProducerKind::Client | ProducerKind::Kafka)
+                    && self.producers.window(producer.as_str().as_bytes()).is_none()
+            })
     }
 
     /// Forgets idle producers if needed, and returns whether a new producer is accepted. `app` is the hash of the first app in its request.

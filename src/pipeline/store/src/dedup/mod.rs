@@ -43,7 +43,7 @@ pub use restore::{body_records, requests_records, source_offsets};
 use bodies::Bodies;
 use body_page::Attempt;
 use capacity::ShorteningOrder;
-use hourmark_model::domain::{Acceptance, DedupResult, DedupResults, Identity, SEQUENCES_MIN};
+use hourmark_model::domain::{Acceptance, DedupResult, DedupResults, SEQUENCES_MIN};
 use hourmark_model::format::codec::{Reader, put_varint};
 use hourmark_model::format::{
     Envelope, Error, PARTS_MAX, RequestId, RequestKey, RestorePhase, SourceId, TopicOffsets, WriteId, WriteResult,
@@ -281,7 +281,7 @@ impl Identities {
         }
         // The entry is new: each part is decided by its producer's window.
         let results = envelope.identities.iter().enumerate().map(|(part, identity)| match identity {
-            Some(identity) => self.judge(offset, identity.into(), apps.get(&part).copied().unwrap_or(0)),
+            Some(identity) => self.judge(offset, identity, apps.get(&part).copied().unwrap_or(0)),
             None => DedupResult::Accepted,
         });
         let results = DedupResults { offset, parts: results.collect() };
@@ -301,10 +301,10 @@ impl Identities {
 
     /// Returns the results of a retried entry's first attempt. A duplicate request becomes expired if its own first
     /// attempt has since been forgotten.
-    fn recall(&self, slot: &IngestNodeSlot, identities: &[Option<Identity>]) -> DedupResults {
+    fn recall(&self, slot: &IngestNodeSlot, identities: &[Option<WriteId>]) -> DedupResults {
         let results = slot.outcomes().zip(identities).map(|(outcome, identity)| match outcome {
             Outcome::Accepted => DedupResult::Accepted,
-            Outcome::Duplicate => match identity.as_ref().map(WriteId::from) {
+            Outcome::Duplicate => match identity {
                 Some(WriteId::Request(request)) => self.duplicate(&request.key).unwrap_or(DedupResult::Expired),
                 _ => DedupResult::Expired,
             },
@@ -363,11 +363,11 @@ impl Identities {
     }
 
     /// Decides on a part of the entry at `offset` by the rules for its kind.
-    fn judge(&mut self, offset: u64, write: WriteId, app: u64) -> DedupResult {
-        match write {
-            WriteId::Request(request) => self.judge_request(offset, &request, app),
-            WriteId::SourceRange { source, topic_partition, offsets, revision, origin } => {
-                self.source_rows(source, offset).commit(topic_partition, offsets, revision, origin)
+    fn judge(&mut self, offset: u64, write: &WriteId, app: u64) -> DedupResult {
+        match *write {
+            WriteId::Request(ref request) => self.judge_request(offset, request, app),
+            WriteId::SourceRange { source, topic_partition, ref offsets, revision, origin } => {
+                self.source_rows(source, offset).commit(topic_partition, offsets.clone(), revision, origin)
             }
             WriteId::SourceFence { source, revision } => self.source_rows(source, offset).fence(revision),
             WriteId::Malformed(_) => DedupResult::Expired,

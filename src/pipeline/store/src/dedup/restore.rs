@@ -67,7 +67,7 @@ pub fn body_records(generation: &Generation, hour: u32, own: Coverage) -> Vec<Re
     let mut records = Vec::new();
     for (home, requests) in homes {
         for requests in Vec::from_iter(requests.into_values()).chunks(RECORD_REQUESTS_MAX) {
-            let (producer, _) = RequestKey::HomedBody { home, hash: 0 }.into_released();
+            let (producer, _) = RequestKey::HomedBody { home, hash: 0 }.into_stored();
             records.push(Record::Requests(RequestsRecord {
                 producer,
                 floor: 0,
@@ -278,8 +278,9 @@ impl KafkaWindow {
 mod tests {
     use super::*;
     use crate::dedup::Limits;
-    use hourmark_model::domain::{DedupResult, Identity, MS_PER_HOUR, Sequence, TimeLimits};
+    use hourmark_model::domain::{DedupResult, MS_PER_HOUR, Sequence, TimeLimits};
     use hourmark_model::format::{Baseline, Envelope, RestoreId};
+    use hourmark_model::format::{Parsing, RequestId, WriteId};
 
     const HOUR: u32 = 1000;
 
@@ -317,7 +318,8 @@ mod tests {
 
         fn send(&mut self, producer: &ProducerId, sequence: Sequence) -> DedupResult {
             self.offset += 1;
-            let identity = Identity { producer: producer.clone(), sequence, body_hash: 7, limits: TimeLimits::NONE };
+            let key = RequestKey::from_stored(producer.clone(), sequence).unwrap();
+            let identity = WriteId::Request(RequestId { key, body_hash: 7, parsing: Parsing::PLAIN });
             let stamp_ms = u64::from(HOUR) * MS_PER_HOUR;
             let envelope = Envelope { edge: 1, edge_sequence: self.offset, stamp_ms, identities: vec![Some(identity)] };
             self.identities.decide(self.offset, &envelope, &BTreeMap::new()).results().parts[0]
@@ -338,7 +340,7 @@ mod tests {
         for producer in [
             ProducerId::new("p").unwrap(),
             ProducerId::of_bodies(),
-            RequestKey::HomedBody { home: 5, hash: 0 }.into_released().0,
+            RequestKey::HomedBody { home: 5, hash: 0 }.into_stored().0,
             ProducerId::of_kafka(1, 0, 2, 3),
         ] {
             let mut copies = [Partition::new(), Partition::new(), Partition::new()];

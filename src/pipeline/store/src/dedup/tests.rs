@@ -8,7 +8,7 @@ use super::*;
 use crate::dedup::sequence_windows::{Chunk, SequenceWindow};
 use DedupResult::{Accepted, Expired, Reused, TableFull};
 use hourmark_model::domain::{EventTime, KafkaSequence, MS_PER_HOUR, ProducerId, Sequence, TimeLimits};
-use hourmark_model::format::{RecordOrigin, SourceRange, golden};
+use hourmark_model::format::{Parsing, RecordOrigin, golden};
 
 const HOUR_MS: u64 = MS_PER_HOUR;
 
@@ -30,7 +30,7 @@ impl Log {
         Log { identities: Identities::new(limits), offset: 0, now_ms: 1000 * HOUR_MS, app: 0 }
     }
 
-    fn entry(&mut self, node: u128, sequence: u64, identities: Vec<Option<Identity>>) -> Decision {
+    fn entry(&mut self, node: u128, sequence: u64, identities: Vec<Option<WriteId>>) -> Decision {
         self.offset += 1;
         let header = Envelope { edge: node, edge_sequence: sequence, stamp_ms: self.now_ms, identities };
         self.identities.decide(self.offset, &header, &PartApps::from([(0, self.app)]))
@@ -50,8 +50,9 @@ fn repeat(offset: u64) -> DedupResult {
     DedupResult::Duplicate { offset, limits: LIMITS }
 }
 
-fn identity(producer: &str, sequence: u64, body_hash: u64) -> Identity {
-    Identity { producer: ProducerId::new(producer).unwrap(), sequence: Sequence(sequence), body_hash, limits: LIMITS }
+fn identity(producer: &str, sequence: u64, body_hash: u64) -> WriteId {
+    let key = RequestKey::from_stored(ProducerId::new(producer).unwrap(), Sequence(sequence)).unwrap();
+    WriteId::Request(RequestId { key, body_hash, parsing: Parsing::from_stored(LIMITS) })
 }
 
 #[test]
@@ -298,7 +299,8 @@ fn a_flood_of_bodies_is_accepted_in_bounded_memory() {
 }
 
 fn commit(log: &mut Log, source: u64, topic_partition: i32, offsets: std::ops::Range<u64>) -> DedupResult {
-    let identity = SourceRange { source: SourceId(source), topic_partition, offsets }.identity();
+    let origin = RecordOrigin::default();
+    let identity = WriteId::SourceRange { source: SourceId(source), topic_partition, offsets, revision: 0, origin };
     let sequence = log.offset;
     log.entry(7, sequence, vec![Some(identity)]).results().parts[0]
 }
@@ -320,10 +322,10 @@ fn a_source_range_counts_only_if_it_continues_at_the_stored_offset() {
 #[test]
 fn a_fence_rejects_the_older_ranges_of_its_source_in_all_topic_partitions() {
     let mut log = Log::new();
-    let fence = |revision| Identity::from(WriteId::SourceFence { source: SourceId(1), revision });
+    let fence = |revision| WriteId::SourceFence { source: SourceId(1), revision };
     let range = |source, topic_partition, offsets, revision| {
         let origin = RecordOrigin::default();
-        Identity::from(WriteId::SourceRange { source: SourceId(source), topic_partition, offsets, revision, origin })
+        WriteId::SourceRange { source: SourceId(source), topic_partition, offsets, revision, origin }
     };
     for (identity, expected, what) in [
         (range(1, 0, 0..10, 3), Accepted, "before the pause"),
@@ -432,7 +434,7 @@ fn an_origin_is_stored_and_backed_up_only_with_its_offset() {
     for (offsets, epoch) in [(0..10, 0), (10..20, 2), (15..30, 5)] {
         let origin = RecordOrigin { topic: std::num::NonZeroU32::new(9), epoch: Some(epoch) };
         let range = WriteId::SourceRange { source: SourceId(1), topic_partition: 3, offsets, revision: 0, origin };
-        log.entry(7, log.offset, vec![Some(range.into())]);
+        log.entry(7, log.offset, vec![Some(range)]);
     }
     let offsets = TopicOffsets::from([(3, 20), (-4, 9 << 32 | 3)]);
     assert_eq!(log.identities.source_offsets(SourceId(1)), offsets);

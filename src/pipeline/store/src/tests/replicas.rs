@@ -6,7 +6,7 @@ use crate::dedup::Limits;
 use bytes::Bytes;
 use cluster_base::{Payload, StateMachine};
 use hourmark_model::domain::{DedupResult, MS_PER_HOUR};
-use hourmark_model::format::{CheckpointResult, EventsEntry};
+use hourmark_model::format::{CheckpointResult, EventsEntry, RequestId, RequestKey, WriteId};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,15 +78,20 @@ impl PlainIdentities {
             return None;
         }
         self.ingest_nodes.insert((entry.edge, entry.edge_sequence), offset);
-        let judge = |identity: &hourmark_model::domain::Identity| {
-            let key = (identity.producer.as_str().to_owned(), identity.sequence.0);
+        let judge = |identity: &WriteId| {
+            let WriteId::Request(RequestId { key: RequestKey::Numbered { producer, sequence }, body_hash, parsing }) =
+                identity
+            else {
+                panic!("{identity:?} is not numbered")
+            };
+            let key = (producer.as_str().to_owned(), *sequence);
             match self.producers.get(&key) {
                 None => {
-                    self.producers.insert(key, (identity.body_hash, offset));
+                    self.producers.insert(key, (*body_hash, offset));
                     DedupResult::Accepted
                 }
-                Some((hash, first)) if *hash == identity.body_hash => {
-                    DedupResult::Duplicate { offset: *first, limits: identity.limits }
+                Some((hash, first)) if *hash == *body_hash => {
+                    DedupResult::Duplicate { offset: *first, limits: parsing.limits }
                 }
                 Some(_) => DedupResult::Reused,
             }

@@ -11,11 +11,11 @@ use cluster_base::environment::{Clock, Environment, SystemEntropy, TaskRunner, T
 use cluster_base::{Committed, LogPosition, NodeId, Offset, PartitionId, Payload, SnapshotChunks, StateMachine, Term};
 use futures::future::BoxFuture;
 use hourmark_model::domain::{
-    AppId, DedupResults, EventTime, Hour, Identity, ProducerId, QuarterHour, ResponseTime, Rollup, Sequence,
-    SketchConfig, TimeLimits,
+    AppId, DedupResults, EventTime, Hour, ProducerId, QuarterHour, ResponseTime, Rollup, SketchConfig,
 };
 use hourmark_model::format::{
-    Batch, BatchBuilder, Checkpoint, CheckpointResult, Entry, EventsEntry, Part, Quarantined, ReplayEntry, Tally,
+    Batch, BatchBuilder, Checkpoint, CheckpointResult, Entry, EventsEntry, Parsing, Part, Quarantined, ReplayEntry,
+    RequestId, RequestKey, Tally, WriteId,
 };
 use hourmark_scan::{AppFilter, AppRollups, Periods, ScanSelection};
 use std::collections::{BTreeMap, BTreeSet};
@@ -86,11 +86,10 @@ pub fn events(edge: u128, edge_sequence: u64, stamp_ms: u64, parts: &[PlainPart]
             let time = EventTime(Hour(u32::from(*hour) + 490_000).start().0 + value % 3_600_000);
             batch.add(&format!("app {app}"), time, ResponseTime(*value));
         }
-        let identity = identity.map(|(producer, sequence, body_hash)| Identity {
-            producer: ProducerId::new(&format!("producer {producer}")).unwrap(),
-            sequence: Sequence(sequence),
-            body_hash,
-            limits: TimeLimits::NONE,
+        let identity = identity.map(|(producer, sequence, body_hash)| {
+            let producer = ProducerId::new(&format!("producer {producer}")).unwrap();
+            let key = RequestKey::Numbered { producer, sequence };
+            WriteId::Request(RequestId { key, body_hash, parsing: Parsing::PLAIN })
         });
         let count = u32::try_from(events.len()).unwrap();
         Part { identity, events: count, batch: if count == 0 { Bytes::new() } else { batch.finish() } }

@@ -71,7 +71,7 @@ async fn a_batch_that_is_sent_again_with_other_labels_counts_once() {
             builder.label_last(labels);
             let body =
                 Body { format: Format::Batch, encoding: Encoding::Identity, bytes: builder.finish(), is_strict: false };
-            site.intake.accept(body, Some((ProducerId::new("p").unwrap(), Sequence(1))), permit()).await.unwrap();
+            site.intake.accept(body, Some(numbered("p", 1)), permit()).await.unwrap();
         }
         assert_counted_once(&site, std::iter::once(name.to_owned()));
     }

@@ -3,7 +3,6 @@
 use super::*;
 use crate::intake::body_identity::first_app_id;
 use Homes::{Own, Shared, Upgraded};
-use hourmark_model::format::RequestKey;
 use std::sync::atomic::Ordering;
 
 /// The cluster that an attempt meets.
@@ -30,7 +29,7 @@ async fn send_body(site: &Site, homes: Homes, body: &str) -> Result<Receipt, Err
         let (sent, permit, key) = site.intake.identify_by_body(sent, "", usize::MAX, permit(), |_| None).await?;
         let RequestKey::HomedBody { hash, .. } = key else { panic!("{key:?} is not of a body") };
         let body = Body { format: Format::Lines, encoding: sent.encoding, bytes: sent.bytes, is_strict: false };
-        return site.intake.accept(body, Some((ProducerId::of_bodies(), Sequence(hash))), permit).await;
+        return site.intake.accept(body, Some(RequestKey::SharedBody { hash }), permit).await;
     }
     let by_body = Deduplication::ByBody("".into());
     Ok(site.intake.detect_and_submit(RouteKind::Raw, sent, None, None, by_body, permit()).await?.0)

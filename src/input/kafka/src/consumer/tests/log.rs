@@ -37,8 +37,7 @@ pub struct State {
 
 impl State {
     fn apply(&mut self, partition: PartitionId, part: &Part) -> DedupResult {
-        let WriteId::SourceRange { topic_partition, offsets, origin, .. } = part.identity.as_ref().unwrap().into()
-        else {
+        let WriteId::SourceRange { topic_partition, offsets, origin, .. } = part.identity.clone().unwrap() else {
             panic!("{part:?} is no range");
         };
         let stored = self.offsets.entry(partition).or_default();

@@ -5,11 +5,11 @@ use bodies::{GENERATION_REQUESTS, REQUESTS_MIN};
 
 impl Log {
     pub(super) fn send_homed(&mut self, hash: u64) -> DedupResult {
-        self.send(RequestKey::HomedBody { home: 5, hash: 0 }.into_released().0.as_str(), hash, 0)
+        self.send(RequestKey::HomedBody { home: 5, hash: 0 }.into_stored().0.as_str(), hash, 0)
     }
 
     fn look_up(&mut self, hash: u64) -> DedupResult {
-        self.send(RequestKey::Handover { hash }.into_released().0.as_str(), hash, 0)
+        self.send(RequestKey::Handover { hash }.into_stored().0.as_str(), hash, 0)
     }
 }
 
@@ -33,7 +33,7 @@ fn a_body_is_recognised_for_two_hours_and_after_an_outage_but_not_after_a_day() 
 #[test]
 fn a_body_outlasts_600_000_others_in_bounded_space_and_only_new_pages_are_written() {
     let mut log = Log::new();
-    let producer = RequestKey::HomedBody { home: 5, hash: 0 }.into_released().0;
+    let producer = RequestKey::HomedBody { home: 5, hash: 0 }.into_stored().0;
     let total = (REQUESTS_MIN + GENERATION_REQUESTS + 512) as u64;
     for number in 0..total / 512 {
         log.now_ms += 1000;
