@@ -1,6 +1,6 @@
 //! The requests and responses of the routes for sources, which read Kafka topics.
 
-use hourmark_model::format::{SaslMechanism, source_fields};
+use hourmark_model::format::{SaslMechanism, SourceFields};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -31,8 +31,8 @@ pub struct SourceRequest {
     /// `schema_registry` is a URL, which can have `schema_registry_user`, `schema_registry_password` and `schema_registry_ca`.
     /// `kafka_cert` and `kafka_cert_key` are a client certificate for the brokers. Certificates are PEM. No response has these credentials.
     #[serde(default)]
-    #[schema(example = json!({"app": "service", "unit": "s"}))]
-    pub fields: BTreeMap<String, String>,
+    #[schema(value_type = BTreeMap<String, String>, example = json!({"app": "service", "unit": "s"}))]
+    pub fields: SourceFields,
     /// Patterns for the routes to leave out.
     #[serde(default)]
     pub exclude: Vec<String>,
@@ -165,7 +165,7 @@ impl fmt::Debug for SourceRequest {
         f.debug_struct("SourceRequest")
             .field("brokers", &self.brokers)
             .field("topic", &self.topic)
-            .field("fields", &source_fields::without_credentials(&self.fields))
+            .field("fields", &self.fields)
             .finish_non_exhaustive()
     }
 }

@@ -12,12 +12,12 @@ use hourmark_admin_api::{
     SourceStart, SourceState, SourceStatus,
 };
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
-use hourmark_model::format::source_fields::{self, Credentials, DETECTED, REGISTRY};
+use hourmark_model::format::source_fields::{self, DETECTED, REGISTRY};
 use hourmark_model::format::{
-    Brokers, Sasl, SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets, topic_positions,
+    Brokers, Sasl, SourceDefinition, SourceDefinitions, SourceFields, SourceId, SourceMode, TopicOffsets,
+    topic_positions,
 };
 use hourmark_server::admin::{SourceAction, SourceError, SourceManager, TopicSharing};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -145,15 +145,11 @@ impl Manager {
     }
 
     /// Like [`Manager::define`], with the result of [`Manager::detect`].
-    async fn define_with(
-        &self,
-        request: SourceRequest,
-        fields: BTreeMap<String, String>,
-    ) -> Result<SourceDefinition, SourceError> {
+    async fn define_with(&self, request: SourceRequest, fields: SourceFields) -> Result<SourceDefinition, SourceError> {
         let (brokers, position) = (brokers_of(&request), position_of(&request));
         let SourceRequest { topic, exclude, .. } = request;
         let (kafka_cluster, start) = look_up(async {
-            let mut topic = Topic::open(&self.definitions.environment, &brokers, &fields, &topic).await?;
+            let mut topic = Topic::open(&self.definitions.environment, &brokers, &fields.credentials, &topic).await?;
             let start = topic.start_offsets(position).await?;
             Ok((topic.cluster_id().map(str::to_owned), start))
         })
@@ -173,16 +169,14 @@ impl Manager {
     }
 
     /// Returns the fields of a request with the layout of its topic, and any warning about that layout.
-    async fn detect(&self, request: &SourceRequest) -> Result<(BTreeMap<String, String>, Option<String>), SourceError> {
+    async fn detect(&self, request: &SourceRequest) -> Result<(SourceFields, Option<String>), SourceError> {
         let mut fields = self.with_naming(&request.fields);
-        fields.retain(|key, _| !DETECTED.contains(&key.as_str()));
+        fields.mapping.retain(|key, _| !DETECTED.contains(&key.as_str()));
         let checked =
             consumer::check_fields(&self.writer, &fields, &request.exclude).and_then(|()| registry::check(&fields));
         checked.map_err(SourceError::InvalidFields)?;
         // One file often has both the certificate and its key, which would then reach the backups.
-        let credentials = Credentials::of(&fields);
-        let client_certificate = credentials.client_certificate.as_deref().map(certificates_in);
-        Credentials { client_certificate, ..credentials }.store_in(&mut fields);
+        fields.credentials.client_certificate = fields.credentials.client_certificate.as_deref().map(certificates_in);
         let detection = look_up(async {
             let topic = self.open_requested(request).await?;
             consumer::detect(&self.writer, topic, &fields, &request.exclude, position_of(request)).await
@@ -199,22 +193,25 @@ impl Manager {
     }
 
     async fn open_requested(&self, request: &SourceRequest) -> Result<Topic, String> {
-        Topic::open(&self.definitions.environment, &brokers_of(request), &request.fields, &request.topic).await
+        Topic::open(&self.definitions.environment, &brokers_of(request), &request.fields.credentials, &request.topic)
+            .await
     }
 
     /// Returns a field mapping that names apps as the cluster's setting says now.
-    fn with_naming(&self, fields: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    fn with_naming(&self, fields: &SourceFields) -> SourceFields {
         let mut fields = fields.clone();
-        fields.remove(source_fields::SPLIT_ENVIRONMENTS);
+        fields.mapping.remove(source_fields::SPLIT_ENVIRONMENTS);
         if self.writer.splits_environments() {
-            fields.insert(source_fields::SPLIT_ENVIRONMENTS.to_owned(), true.to_string());
+            fields.mapping.insert(source_fields::SPLIT_ENVIRONMENTS.to_owned(), true.to_string());
         }
         fields
     }
 
     /// Opens the topic of a source, unless its brokers now belong to another cluster.
     async fn open(&self, source: &SourceDefinition) -> Result<Topic, String> {
-        let topic = Topic::open(&self.definitions.environment, &source.brokers, &source.fields, &source.topic).await?;
+        let topic =
+            Topic::open(&self.definitions.environment, &source.brokers, &source.fields.credentials, &source.topic)
+                .await?;
         if topic.cluster_id() != source.kafka_cluster.as_deref() {
             return Err(format!("the brokers belong to another Kafka cluster now; to read it, {HOW_TO_REPLACE}"));
         }
@@ -267,7 +264,7 @@ impl Manager {
             brokers: source.brokers.addresses,
             tls: source.brokers.tls,
             sasl: source.brokers.sasl.map(|sasl| sasl.mechanism),
-            fields: source_fields::without_credentials(&source.fields),
+            fields: source.fields.mapping,
             exclude: source.exclude,
             partitions: partitions.chain(idle).collect(),
         }
@@ -301,7 +298,7 @@ fn brokers_of(request: &SourceRequest) -> Brokers {
     let SourceRequest { brokers: addresses, tls, ca, sasl, .. } = request.clone();
     Brokers {
         addresses,
-        tls: tls || ca.is_some() || Credentials::of(&request.fields).client_certificate.is_some(),
+        tls: tls || ca.is_some() || request.fields.credentials.client_certificate.is_some(),
         ca,
         sasl: sasl.map(login),
     }
@@ -365,15 +362,15 @@ fn add_unless(
 /// Replaces the brokers, the registry and their credentials. Whether there is a registry stays, because that belongs to the mapping.
 fn connect_like(source: &mut SourceDefinition, new: &SourceDefinition) {
     source.brokers = new.brokers.clone();
-    let mut credentials = Credentials::of(&new.fields);
-    match (source.fields.get_mut(REGISTRY), new.fields.get(REGISTRY)) {
-        (Some(url), Some(new_url)) => url.clone_from(new_url),
-        _ => {
-            let Credentials { client_certificate, client_key, .. } = credentials;
-            credentials = Credentials { client_certificate, client_key, ..Credentials::of(&source.fields) };
-        }
+    let SourceFields { mapping, credentials } = &mut source.fields;
+    let new_credentials = new.fields.credentials.clone();
+    if let (Some(url), Some(new_url)) = (mapping.get_mut(REGISTRY), new.fields.mapping.get(REGISTRY)) {
+        url.clone_from(new_url);
+        *credentials = new_credentials;
+    } else {
+        credentials.client_certificate = new_credentials.client_certificate;
+        credentials.client_key = new_credentials.client_key;
     }
-    credentials.store_in(&mut source.fields);
 }
 
 fn has_same_topic(one: &SourceDefinition, other: &SourceDefinition) -> bool {
@@ -383,14 +380,14 @@ fn has_same_topic(one: &SourceDefinition, other: &SourceDefinition) -> bool {
 fn has_same_events(one: &SourceDefinition, other: &SourceDefinition) -> bool {
     has_same_topic(one, other)
         && chosen_fields(one).eq(chosen_fields(other))
-        && one.fields.contains_key(REGISTRY) == other.fields.contains_key(REGISTRY)
+        && one.fields.mapping.contains_key(REGISTRY) == other.fields.mapping.contains_key(REGISTRY)
         && one.exclude == other.exclude
 }
 
 /// Returns the part of a field mapping that the user has chosen.
 fn chosen_fields(source: &SourceDefinition) -> impl Iterator<Item = (&String, &String)> {
     let is_automatic = |key: &str| DETECTED.contains(&key) || key == source_fields::SPLIT_ENVIRONMENTS;
-    source.fields.iter().filter(move |(key, _)| !is_automatic(key) && !source_fields::is_connection_key(key))
+    source.fields.mapping.iter().filter(move |(key, _)| !is_automatic(key) && *key != REGISTRY)
 }
 
 /// A start offset cannot be lowered again, so a mistyped one must not skip records that are not even written yet.
@@ -420,6 +417,7 @@ fn resume(source: &mut SourceDefinition, earliest: &TopicOffsets) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
 
     fn source(id: u64, broker: &str, topic: &str) -> SourceDefinition {
         SourceDefinition {
@@ -456,7 +454,7 @@ mod tests {
             ];
             let fields = DETECTED.map(|key| (key, layout)).into_iter().chain(keys.map(|key| (key, connection)));
             SourceDefinition {
-                fields: fields.map(|(key, value)| (key.into(), value.into())).collect(),
+                fields: fields.map(|(key, value)| (key.into(), value.into())).collect::<BTreeMap<_, _>>().into(),
                 ..source(1, "k:9092", "t")
             }
         };
@@ -475,9 +473,9 @@ mod tests {
         let mut sources = SourceDefinitions::default();
         add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
         let mut split = source(2, "k:9092", "t");
-        split.fields.insert(source_fields::SPLIT_ENVIRONMENTS.to_owned(), "true".to_owned());
+        split.fields.mapping.insert(source_fields::SPLIT_ENVIRONMENTS.to_owned(), "true".to_owned());
         add(&mut sources, "shop", &split).unwrap();
-        assert!(sources.0["shop"].fields.is_empty());
+        assert!(sources.0["shop"].fields.mapping.is_empty());
         assert!(add_unless(has_same_events, &mut sources, "copy", &split).is_err());
     }
 
@@ -505,7 +503,8 @@ mod tests {
         let mut sources = SourceDefinitions::default();
         add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
         let same = source(2, "k:9092", "t");
-        let remapped = SourceDefinition { fields: [("app".to_owned(), "a".to_owned())].into(), ..same.clone() };
+        let remapped =
+            SourceDefinition { fields: BTreeMap::from([("app".to_owned(), "a".to_owned())]).into(), ..same.clone() };
         let moved = SourceDefinition { kafka_cluster: Some("other".to_owned()), ..same.clone() };
         for (name, new) in [("copy", same), ("shop", remapped), ("shop", moved), ("shop", source(2, "k:9092", "u"))] {
             assert!(matches!(add(&mut sources, name, &new), Err(SourceError::Exists(_))), "{new:?}");
@@ -519,7 +518,8 @@ mod tests {
     #[test]
     fn a_second_source_for_a_topic_needs_the_flag_and_no_error_suggests_one() {
         let same = source(2, "other-broker:9092", "t");
-        let remapped = SourceDefinition { fields: [("unit".to_owned(), "ms".to_owned())].into(), ..same.clone() };
+        let remapped =
+            SourceDefinition { fields: BTreeMap::from([("unit".to_owned(), "ms".to_owned())]).into(), ..same.clone() };
         let filtered = SourceDefinition { exclude: vec!["/health*".to_owned()], ..same.clone() };
         for second in [remapped, filtered] {
             let mut sources = SourceDefinitions::default();

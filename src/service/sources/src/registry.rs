@@ -8,12 +8,11 @@ use base64::engine::general_purpose::STANDARD;
 use cluster::environment::Environment;
 use hourmark_kafka::consumer::SchemaRegistry;
 use hourmark_kafka::values::{Schema, SchemaId};
-use hourmark_model::format::source_fields::{Credentials, REGISTRY, Secret};
-use hourmark_notify::address;
-use hourmark_notify::http::{Client, Request};
+use hourmark_model::format::source_fields::{Credentials, REGISTRY, Secret, SourceFields};
+use hourmark_outbound_http::{Client, Request, address};
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Registries store a schema in one Kafka record, which has at most 1 MB by default.
@@ -53,12 +52,12 @@ struct Reference {
 struct Session<'a> {
     client: Client,
     url: &'a str,
-    credentials: Credentials,
+    credentials: &'a Credentials,
 }
 
 /// Checks the URL of a source's registry, if it has one. The error does not repeat the URL.
-pub fn check(fields: &BTreeMap<String, String>) -> Result<(), String> {
-    let Some(text) = fields.get(REGISTRY) else { return Ok(()) };
+pub fn check(fields: &SourceFields) -> Result<(), String> {
+    let Some(text) = fields.mapping.get(REGISTRY) else { return Ok(()) };
     let url = address::parse(text).map_err(|why| format!("invalid {REGISTRY}: {why}"))?;
     // The URL is shown, and is kept in backups.
     if !url.username().is_empty() || url.password().is_some() || url.query().is_some() || url.fragment().is_some() {
@@ -71,10 +70,10 @@ pub fn check(fields: &BTreeMap<String, String>) -> Result<(), String> {
 
 #[async_trait]
 impl SchemaRegistry for HttpRegistry {
-    async fn schema(&self, fields: &BTreeMap<String, String>, topic: &str, id: SchemaId) -> Result<Schema, String> {
-        let credentials = Credentials::of(fields);
-        let client = Client::with_limits(&self.0, credentials.registry_ca.clone(), RESPONSE_BYTES_MAX, TIMEOUT);
-        let session = Session { client, url: fields.get(REGISTRY).map_or("", String::as_str), credentials };
+    async fn schema(&self, fields: &SourceFields, topic: &str, id: SchemaId) -> Result<Schema, String> {
+        let credentials = &fields.credentials;
+        let client = Client::new(&self.0, credentials.registry_ca.clone(), RESPONSE_BYTES_MAX, TIMEOUT);
+        let session = Session { client, url: fields.mapping.get(REGISTRY).map_or("", String::as_str), credentials };
         let registered = session.find(topic, id).await?.ok_or_else(|| {
             format!("the schema registry has no schema {id}; check that --schema-registry is the one of the producers")
         })?;
@@ -218,7 +217,8 @@ mod tests {
             (axum::http::StatusCode::OK, found.to_string())
         };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let fields = [(REGISTRY.to_owned(), format!("http://{}", listener.local_addr().unwrap()))].into();
+        let mapping = [(REGISTRY.to_owned(), format!("http://{}", listener.local_addr().unwrap()))].into();
+        let fields = SourceFields { mapping, ..SourceFields::default() };
         let registry = HttpRegistry(Environment::system(std::env::temp_dir()).unwrap());
         tokio::select! {
             _ = axum::serve(listener, axum::Router::new().fallback(respond)).into_future() => panic!("the stand-in has stopped"),

@@ -16,7 +16,6 @@
 use super::codec::{Error, Reader, put_varint};
 use super::rollup::{self, StoredRollup};
 use super::source::SourceDefinitions;
-use super::source_fields::Credentials;
 use super::source_id::SourceId;
 use super::topic_positions::TopicOffsets;
 use crate::domain::{AppId, Coverage, Hour, MINUTES, ProducerId, Route, TimeLimits};
@@ -267,7 +266,7 @@ impl SourceDefinitions {
             sasl.password = Secret::new("");
         }
         for source in self.0.values_mut() {
-            Credentials::of(&source.fields).without_secrets().store_in(&mut source.fields);
+            source.fields.credentials = std::mem::take(&mut source.fields.credentials).without_secrets();
         }
         self
     }

@@ -59,6 +59,7 @@ pub use restore::{
 pub use retained::{RetainedEntry, RetentionMark};
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
 pub use source::{Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceMode};
+pub use source_fields::SourceFields;
 pub use source_id::SourceId;
 pub use token::{Token, TokenError};
 pub use topic_positions::{RecordOrigin, TopicOffsets, TopicPosition, TopicPositions};

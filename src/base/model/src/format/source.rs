@@ -4,29 +4,27 @@
 //! is written unless a restore has filled it.
 
 use super::codec::{self, Error};
-use super::source_fields;
+use super::source_fields::SourceFields;
 use super::source_id::SourceId;
 use super::topic_positions::{self, TopicOffsets, TopicPositions};
 use bytes::Bytes;
 use cluster_base::{PartitionId, Secret};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fmt;
 
 const LAYOUT: &str = "source definitions";
 const VERSION: u8 = 1;
 const VERSION_WITH_COUNTED: u8 = 2;
 
 /// The fields of a [`SourceDefinition`] in version 1.
-type DefinitionV1 =
-    (SourceId, Brokers, Option<String>, String, BTreeMap<String, String>, Vec<String>, TopicOffsets, SourceMode);
+type DefinitionV1 = (SourceId, Brokers, Option<String>, String, SourceFields, Vec<String>, TopicOffsets, SourceMode);
 
 /// All sources of a cluster, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceDefinitions(pub BTreeMap<String, SourceDefinition>);
 
 /// What a source reads, and whether it should run.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceDefinition {
     /// The ID under which partitions store its offsets.
     pub id: SourceId,
@@ -36,9 +34,9 @@ pub struct SourceDefinition {
     pub kafka_cluster: Option<String>,
     /// The topic.
     pub topic: String,
-    /// The field mapping, by the parameter names of `POST /v1/events`. It selects each record's partition, so it changes only
-    /// while all partitions have the same offsets.
-    pub fields: BTreeMap<String, String>,
+    /// The field mapping and the credentials. The mapping selects each record's partition, so it changes only while all partitions have
+    /// the same offsets.
+    pub fields: SourceFields,
     /// The patterns of the routes that are left out.
     pub exclude: Vec<String>,
     /// Records before these offsets are not read. A topic partition that is not listed starts at 0.
@@ -182,13 +180,6 @@ impl SourceDefinition {
     }
 }
 
-impl fmt::Debug for SourceDefinition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = SourceDefinition { fields: source_fields::without_credentials(&self.fields), ..self.clone() };
-        f.debug_tuple("SourceDefinition").field(&shown.into_v1()).field(&self.counted).finish()
-    }
-}
-
 impl SourceDefinitions {
     /// Writes them, including their credentials.
     pub fn encode(&self) -> Bytes {
@@ -252,7 +243,7 @@ pub(super) mod tests {
             brokers: Brokers { addresses: vec!["kafka:9092".to_owned()], tls: true, ca: Some("pem".to_owned()), sasl },
             kafka_cluster: Some("c".to_owned()),
             topic: "events".to_owned(),
-            fields: [("unit".to_owned(), "s".to_owned())].into(),
+            fields: BTreeMap::from([("unit".to_owned(), "s".to_owned())]).into(),
             exclude: vec!["/ping".to_owned()],
             start: [(0, 5), (1, 300)].into(),
             mode: SourceMode::Stopped("why".to_owned()),
@@ -295,7 +286,7 @@ pub(super) mod tests {
     fn neither_debug_output_nor_a_backup_has_secrets() {
         let mut definitions = definitions();
         let secrets = ["schema_registry_password", "kafka_cert_key"].map(|key| (key.to_owned(), "hunter2".to_owned()));
-        definitions.0.get_mut("shop").unwrap().fields.extend(secrets);
+        definitions.0.get_mut("shop").unwrap().fields = BTreeMap::from(secrets).into();
         assert!(!String::from_utf8_lossy(&definitions.clone().without_passwords().encode()).contains("hunter2"));
         let text = format!("{definitions:?}");
         assert!(!text.contains("alice") && !text.contains("hunter2"), "{text}");

@@ -1,10 +1,11 @@
-//! The keys in a source's `fields` that name no field.
+//! The `fields` of a source: its field mapping, and its credentials.
 //!
-//! Released programs construct the definition and the request of a source, so neither type can get another member. Only this module knows
-//! the keys of the [`Credentials`].
+//! Stored definitions and requests have both in one map. Only the serialization in this module knows the keys of the [`Credentials`].
 
 pub use cluster_base::Secret;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// Describes the layout that was detected. A source without this key is older than detection, and reads only JSON objects.
 pub const LAYOUT: &str = "layout";
@@ -26,10 +27,20 @@ pub const DETECTED: [&str; 2] = [LAYOUT, LAYOUT_EXAMPLE];
 const CREDENTIAL_KEYS: [&str; 5] =
     ["schema_registry_ca", "schema_registry_user", "schema_registry_password", "kafka_cert", "kafka_cert_key"];
 
+/// How a source reads its records, and how it authenticates itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "BTreeMap<String, String>", into = "BTreeMap<String, String>")]
+pub struct SourceFields {
+    /// The field mapping, by the parameter names of `POST /v1/events` and the keys of this module. Responses and logs may show it.
+    pub mapping: BTreeMap<String, String>,
+    /// What they must not show.
+    pub credentials: Credentials,
+}
+
 /// How a source authenticates itself and its registry. Like the brokers, these can change while the source keeps its offsets.
 ///
-/// The type can be neither printed nor serialized, so that no response or log contains it by accident.
-#[derive(Clone, Default)]
+/// Its `Debug` shows no member.
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Credentials {
     /// The CA certificates of the schema registry, in PEM.
     pub registry_ca: Option<String>,
@@ -44,41 +55,80 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Reads the credentials among the fields of a source.
-    pub fn of(fields: &BTreeMap<String, String>) -> Credentials {
-        let [registry_ca, registry_user, registry_password, client_certificate, client_key] =
-            CREDENTIAL_KEYS.map(|key| fields.get(key).cloned());
-        let [registry_password, client_key] = [registry_password, client_key].map(|text| text.map(Secret::new));
-        Credentials { registry_ca, registry_user, registry_password, client_certificate, client_key }
-    }
-
-    /// Replaces the credentials among the fields of a source.
-    pub fn store_in(self, fields: &mut BTreeMap<String, String>) {
-        let Credentials { registry_ca, registry_user, registry_password, client_certificate, client_key } = self;
-        let revealed = |secret: Option<Secret>| secret.map(|secret| secret.reveal().to_owned());
-        let values =
-            [registry_ca, registry_user, revealed(registry_password), client_certificate, revealed(client_key)];
-        for (key, value) in CREDENTIAL_KEYS.into_iter().zip(values) {
-            fields.remove(key);
-            fields.extend(value.map(|value| (key.to_owned(), value)));
-        }
-    }
-
     /// Returns what a backup may have. The fields are listed, so that a new field does not compile until it is sorted here.
     pub fn without_secrets(self) -> Credentials {
         let Credentials { registry_ca, registry_user, registry_password: _, client_certificate, client_key: _ } = self;
         Credentials { registry_ca, registry_user, registry_password: None, client_certificate, client_key: None }
     }
+
+    /// Returns the name that a request has for each credential that is set, and the number of its characters.
+    pub fn lengths(&self) -> impl Iterator<Item = (&'static str, usize)> {
+        self.revealed().map(|(key, value)| (key, value.chars().count()))
+    }
+
+    fn revealed(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let Credentials { registry_ca, registry_user, registry_password, client_certificate, client_key } = self;
+        let values = [
+            registry_ca.as_deref(),
+            registry_user.as_deref(),
+            registry_password.as_ref().map(Secret::reveal),
+            client_certificate.as_deref(),
+            client_key.as_ref().map(Secret::reveal),
+        ];
+        CREDENTIAL_KEYS.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)))
+    }
 }
 
-/// Returns whether a key says how to connect, and so has no effect on the events of a source.
-pub fn is_connection_key(key: &str) -> bool {
-    key == REGISTRY || CREDENTIAL_KEYS.contains(&key)
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Credentials").finish_non_exhaustive()
+    }
 }
 
-/// Returns the entries that responses and logs may show.
-pub fn without_credentials(fields: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let mut shown = fields.clone();
-    Credentials::default().store_in(&mut shown);
-    shown
+impl From<BTreeMap<String, String>> for SourceFields {
+    fn from(mut mapping: BTreeMap<String, String>) -> SourceFields {
+        let [registry_ca, registry_user, registry_password, client_certificate, client_key] =
+            CREDENTIAL_KEYS.map(|key| mapping.remove(key));
+        let [registry_password, client_key] = [registry_password, client_key].map(|text| text.map(Secret::new));
+        let credentials = Credentials { registry_ca, registry_user, registry_password, client_certificate, client_key };
+        SourceFields { mapping, credentials }
+    }
+}
+
+impl From<SourceFields> for BTreeMap<String, String> {
+    fn from(SourceFields { mut mapping, credentials }: SourceFields) -> BTreeMap<String, String> {
+        mapping.extend(credentials.revealed().map(|(key, value)| (key.to_owned(), value.to_owned())));
+        mapping
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_are_serialized_among_the_fields_under_keys_that_never_change() {
+        let map = BTreeMap::from([
+            ("app", "service"),
+            ("kafka_cert", "certificate"),
+            ("kafka_cert_key", "key"),
+            ("schema_registry_ca", "ca"),
+            ("schema_registry_password", "password"),
+            ("schema_registry_user", "user"),
+            ("unit", "s"),
+        ]);
+        let fields = SourceFields {
+            mapping: [("app".into(), "service".into()), ("unit".into(), "s".into())].into(),
+            credentials: Credentials {
+                registry_ca: Some("ca".into()),
+                registry_user: Some("user".into()),
+                registry_password: Some(Secret::new("password")),
+                client_certificate: Some("certificate".into()),
+                client_key: Some(Secret::new("key")),
+            },
+        };
+        let bytes = postcard::to_allocvec(&map).unwrap();
+        assert_eq!(postcard::to_allocvec(&fields).unwrap(), bytes);
+        assert_eq!(postcard::from_bytes(&bytes), Ok(fields));
+    }
 }

@@ -16,7 +16,7 @@ use hourmark_console::output::{self, Format, Output, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::format::SaslMechanism;
-use hourmark_model::format::source_fields::{self, Credentials, Secret};
+use hourmark_model::format::source_fields::{self, Credentials, Secret, SourceFields};
 use hourmark_send::Fields;
 use std::path::{Path, PathBuf};
 
@@ -279,8 +279,8 @@ impl Add {
         Ok(lines.fold(layout + title, |text, line| text + "\n" + &escaped(&line)))
     }
 
-    /// Returns the entries of the mapping that say how to reach the registry, and how to authenticate to the brokers.
-    fn connection_fields(&self) -> Result<Vec<(String, String)>, Failure> {
+    /// Returns the field mapping with the URL of the registry, and the credentials.
+    fn source_fields(&self, mapping: impl Iterator<Item = (String, String)>) -> Result<SourceFields, Failure> {
         let trimmed = |text: String| text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned();
         let text = |flag, file: &Option<PathBuf>| file.as_deref().map(|file| read(flag, file).map(trimmed)).transpose();
         let credentials = Credentials {
@@ -292,9 +292,7 @@ impl Add {
             client_key: text("--kafka-cert-key", &self.kafka_cert_key)?.map(Secret::new),
         };
         let registry = self.schema_registry.clone().map(|url| (source_fields::REGISTRY.to_owned(), trimmed(url)));
-        let mut fields = registry.into_iter().collect();
-        credentials.store_in(&mut fields);
-        Ok(fields.into_iter().collect())
+        Ok(SourceFields { mapping: mapping.chain(registry).collect(), credentials })
     }
 
     fn request(&self) -> Result<SourceRequest, Failure> {
@@ -320,12 +318,8 @@ impl Add {
             tls: self.kafka_tls,
             ca: self.kafka_ca.as_deref().map(|file| read("--kafka-ca", file)).transpose()?,
             sasl,
-            fields: fields
-                .into_iter()
-                .map(|(flag, value)| mapping_entry(flag, &value))
-                .chain(since)
-                .chain(self.connection_fields()?)
-                .collect(),
+            fields: self
+                .source_fields(fields.into_iter().map(|(flag, value)| mapping_entry(flag, &value)).chain(since))?,
             exclude: exclude.into_iter().map(|(_, pattern)| pattern).collect(),
         })
     }

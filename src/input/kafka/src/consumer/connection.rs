@@ -12,7 +12,6 @@ use cluster_base::environment::{Environment, Stream};
 use cluster_base::tls_client::TlsClient;
 use hourmark_model::format::source_fields::{Credentials, Secret};
 use hourmark_model::format::{Brokers, Sasl, SaslMechanism};
-use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, timeout};
@@ -49,7 +48,7 @@ impl Connector {
     pub async fn new(
         environment: &Environment,
         brokers: &Brokers,
-        fields: &BTreeMap<String, String>,
+        credentials: &Credentials,
     ) -> Result<Connector, String> {
         let mut tls = None;
         if brokers.tls {
@@ -57,8 +56,8 @@ impl Connector {
             let loaded = environment.tasks.blocking(move || TlsClient::load(ca.as_deref())).await;
             let missing = "no CA certificate was found for the brokers; pass one in PEM format with --kafka-ca";
             let mut client = loaded.ok_or(missing)?;
-            let Credentials { client_certificate, client_key, .. } = Credentials::of(fields);
-            if let Some(chain) = &client_certificate {
+            let Credentials { client_certificate, client_key, .. } = credentials;
+            if let Some(chain) = client_certificate {
                 let with_certificate = client.with_certificate(chain, client_key.as_ref().map_or("", Secret::reveal));
                 client = with_certificate.map_err(|why| {
                     format!("{why}; run `hourmark source add` with --kafka-cert and --kafka-cert-key")

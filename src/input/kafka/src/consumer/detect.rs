@@ -6,9 +6,9 @@ use super::topic::{Position, Topic};
 use super::writer::Writer;
 use crate::values::Mapper;
 use hourmark_ingest::intake::catching_panics;
+use hourmark_model::format::SourceFields;
 use hourmark_model::format::source_fields::{LAYOUT, LAYOUT_EXAMPLE, REGISTRY};
 use hourmark_readers::{Layout, Options, example};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The records that are fetched of each partition: as many as detection looks at first.
@@ -39,9 +39,9 @@ struct Lines {
 
 impl Detection {
     /// Stores it in the fields of a source.
-    pub fn store_in(&self, fields: &mut BTreeMap<String, String>) {
-        fields.insert(LAYOUT.to_owned(), self.description.clone());
-        fields.extend(self.example.clone().map(|example| (LAYOUT_EXAMPLE.to_owned(), example)));
+    pub fn store_in(&self, fields: &mut SourceFields) {
+        fields.mapping.insert(LAYOUT.to_owned(), self.description.clone());
+        fields.mapping.extend(self.example.clone().map(|example| (LAYOUT_EXAMPLE.to_owned(), example)));
     }
 
     fn without_example(description: &str, warning: Option<String>) -> Detection {
@@ -61,7 +61,7 @@ impl Detection {
 pub async fn detect(
     writer: &Writer,
     mut topic: Topic,
-    fields: &BTreeMap<String, String>,
+    fields: &SourceFields,
     exclude: &[String],
     position: Position,
 ) -> Result<Detection, String> {
@@ -80,7 +80,7 @@ pub async fn detect(
 async fn detect_at(
     writer: &Writer,
     topic: &mut Topic,
-    fields: &BTreeMap<String, String>,
+    fields: &SourceFields,
     exclude: &[String],
     position: Position,
 ) -> Result<Detection, String> {
@@ -88,7 +88,7 @@ async fn detect_at(
     let sample = Sample::fetch(topic, position, RECORDS).await?;
     let written = match lines(writer, &sample, fields, settings.for_all_formats(Mapper::verbatim())).await {
         Ok(lines) => lines,
-        Err(error) if fields.contains_key(REGISTRY) => return Err(error),
+        Err(error) if fields.mapping.contains_key(REGISTRY) => return Err(error),
         Err(error) => return Ok(Detection::failed(&error)),
     };
     if written.text.is_empty() && written.has_spans {
@@ -132,12 +132,7 @@ fn choose(options: &Options, written: &Lines, named: Option<(Layout, Lines)>) ->
 }
 
 /// Fails only if nothing was read.
-async fn lines(
-    writer: &Writer,
-    sample: &Sample,
-    fields: &BTreeMap<String, String>,
-    mapper: Mapper,
-) -> Result<Lines, String> {
+async fn lines(writer: &Writer, sample: &Sample, fields: &SourceFields, mapper: Mapper) -> Result<Lines, String> {
     let mapper = Arc::new(mapper);
     let mut lines = Lines::default();
     let mut error = None;
@@ -168,8 +163,8 @@ async fn lines(
     error.filter(|_| lines.text.is_empty() && !lines.has_spans).map_or(Ok(lines), Err)
 }
 
-fn unused_by_spans(fields: &BTreeMap<String, String>) -> Option<String> {
+fn unused_by_spans(fields: &SourceFields) -> Option<String> {
     let is_unused =
         |name: &&String| name.ends_with("_field") || ["time", "value", "unit", "where"].contains(&name.as_str());
-    fields.keys().find(is_unused).map(|name| format!("--{} does not apply to spans", name.replace('_', "-")))
+    fields.mapping.keys().find(is_unused).map(|name| format!("--{} does not apply to spans", name.replace('_', "-")))
 }

@@ -1,6 +1,6 @@
 //! The keys that the field mapping of a source may have.
 
-use hourmark_model::format::source_fields::{self, DETECTED, LABEL_PREFIX, SPLIT_ENVIRONMENTS};
+use hourmark_model::format::source_fields::{DETECTED, LABEL_PREFIX, REGISTRY, SPLIT_ENVIRONMENTS};
 use hourmark_readers::NamedField;
 
 /// A key of a source's fields.
@@ -23,8 +23,8 @@ pub enum FieldKey<'a> {
     /// The field of the label with this name.
     Label(&'a str),
     SplitEnvironments,
-    /// Says how to connect, and has no effect on the events.
-    Connection,
+    /// The URL of the schema registry.
+    Registry,
     /// The cluster sets it by detection.
     Detected,
 }
@@ -46,7 +46,7 @@ impl FieldKey<'_> {
             "where" => FieldKey::Where,
             "since" => FieldKey::Since,
             SPLIT_ENVIRONMENTS => FieldKey::SplitEnvironments,
-            _ if source_fields::is_connection_key(key) => FieldKey::Connection,
+            REGISTRY => FieldKey::Registry,
             _ if DETECTED.contains(&key) => FieldKey::Detected,
             _ => match key.strip_prefix(LABEL_PREFIX) {
                 Some(label) => FieldKey::Label(label),

@@ -4,10 +4,10 @@ use super::field_keys::FieldKey;
 use super::writer::Writer;
 use crate::values::{Mapper, Schemas, SpanRules};
 use hourmark_model::domain::{AppId, EventTime, Hour};
+use hourmark_model::format::SourceFields;
 use hourmark_model::format::source_fields::{self, LAYOUT, LAYOUT_EXAMPLE, REGISTRY};
 use hourmark_otlp::AppTemplate;
 use hourmark_readers::{Clock, LABEL_FIELDS_MAX, LabelField, Options};
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::panic::AssertUnwindSafe;
 use std::str::FromStr;
@@ -29,21 +29,25 @@ pub struct Settings {
     span_rules: SpanRules,
 }
 
-/// Returns the mapper for `fields`, which have the names of the parameters of `POST /v1/events`, or `label.NAME`.
+/// Returns the mapper for `fields`, whose mapping has the names of the parameters of `POST /v1/events`, or `label.NAME`.
 /// The error is a message for the user.
-pub fn mapper(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<Mapper, String> {
+pub fn mapper(writer: &Writer, fields: &SourceFields, exclude: &[String]) -> Result<Mapper, String> {
     let settings = settings(writer, fields, exclude)?;
-    let mapper = match fields.get(LAYOUT_EXAMPLE) {
+    let mapper = match fields.mapping.get(LAYOUT_EXAMPLE) {
         Some(example) => Mapper::of_example(&settings.options, example).map_err(|why| {
             format!("the stored layout is unusable ({why}); repeat `hourmark source add` with --change-fields")
         })?,
         None => Mapper::new(&settings.options)?,
     };
-    Ok(if fields.contains_key(LAYOUT) { settings.for_all_formats(mapper) } else { settings.for_objects(mapper) })
+    Ok(if fields.mapping.contains_key(LAYOUT) {
+        settings.for_all_formats(mapper)
+    } else {
+        settings.for_objects(mapper)
+    })
 }
 
 /// Checks what can be checked without a record. The error is a message for the user.
-pub fn check_fields(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<(), String> {
+pub fn check_fields(writer: &Writer, fields: &SourceFields, exclude: &[String]) -> Result<(), String> {
     settings(writer, fields, exclude).map(drop)
 }
 
@@ -66,25 +70,26 @@ impl Settings {
     }
 }
 
-pub fn settings(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<Settings, String> {
+pub fn settings(writer: &Writer, fields: &SourceFields, exclude: &[String]) -> Result<Settings, String> {
     let mut options = Options::default();
     let clock = AssertUnwindSafe(writer.environment.clock.clone());
     options.clock = Some(Clock::new(move || EventTime(clock.now_ms())));
     let mut weight_field = None;
     let mut since = None;
-    for (name, value) in fields {
+    for (name, characters) in fields.credentials.lengths() {
+        check_length(name, characters, TEXT_CHARACTERS_MAX)?;
+    }
+    for (name, value) in &fields.mapping {
         let key = match FieldKey::parse(name) {
             Some(key) => key,
             None if name == "label" => return Err(r#"write each label as "label.NAME": "FIELD""#.to_owned()),
             None => return Err(format!("{name:?} is not an option for the values of a topic")),
         };
-        let is_text = matches!(key, FieldKey::Connection | FieldKey::Detected | FieldKey::LogFormat);
+        let is_text = matches!(key, FieldKey::Registry | FieldKey::Detected | FieldKey::LogFormat);
         let characters_max = if is_text { TEXT_CHARACTERS_MAX } else { VALUE_CHARACTERS_MAX };
-        if !(1..=characters_max).contains(&value.chars().count()) {
-            return Err(format!("{name} must have 1 to {characters_max} characters"));
-        }
+        check_length(name, value.chars().count(), characters_max)?;
         match key {
-            FieldKey::App if fields.contains_key("fixed_app") => {
+            FieldKey::App if fields.mapping.contains_key("fixed_app") => {
                 return Err("app cannot be combined with fixed_app".to_owned());
             }
             FieldKey::App => options.app = Some(value.clone()),
@@ -107,7 +112,7 @@ pub fn settings(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[S
             FieldKey::Label(label) => {
                 options.labels.push(LabelField { name: parse("label", label)?, field: value.clone() })
             }
-            FieldKey::SplitEnvironments | FieldKey::Connection | FieldKey::Detected => {}
+            FieldKey::SplitEnvironments | FieldKey::Registry | FieldKey::Detected => {}
         }
     }
     if options.labels.len() > LABEL_FIELDS_MAX {
@@ -119,10 +124,17 @@ pub fn settings(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[S
     for pattern in exclude {
         options.exclude.push(parse("exclude", pattern)?);
     }
-    let splits_environments = fields.contains_key(source_fields::SPLIT_ENVIRONMENTS);
-    let schemas = fields.contains_key(REGISTRY).then(Schemas::default);
+    let splits_environments = fields.mapping.contains_key(source_fields::SPLIT_ENVIRONMENTS);
+    let schemas = fields.mapping.contains_key(REGISTRY).then(Schemas::default);
     let span_rules = span_rules(writer.span_rules.clone(), options.clone(), splits_environments);
     Ok(Settings { options, weight_field, since, splits_environments, schemas, span_rules })
+}
+
+fn check_length(name: &str, characters: usize, characters_max: usize) -> Result<(), String> {
+    if !(1..=characters_max).contains(&characters) {
+        return Err(format!("{name} must have 1 to {characters_max} characters"));
+    }
+    Ok(())
 }
 
 /// Adds a source's options to the rules of `/v1/traces`. The name of an app selects its partition, so only the source decides it.

@@ -7,8 +7,7 @@ use super::writer::Writer;
 use crate::values::Mapper;
 use bytes::Bytes;
 use hourmark_model::domain::{Event, EventTime, OutcomeKind};
-use hourmark_model::format::{Batch, RecordCounts};
-use std::collections::BTreeMap;
+use hourmark_model::format::{Batch, RecordCounts, SourceFields};
 use std::sync::Arc;
 
 const SHOWN_MAX: usize = 5;
@@ -30,7 +29,7 @@ pub struct Preview {
 pub async fn preview(
     writer: &Writer,
     mut topic: Topic,
-    fields: &BTreeMap<String, String>,
+    fields: &SourceFields,
     exclude: &[String],
     position: Position,
 ) -> Result<Preview, String> {

@@ -288,7 +288,7 @@ impl Reader {
     async fn open(&self) -> Result<(Arc<Mapper>, Topic), String> {
         let SourceDefinition { brokers, topic, fields, exclude, .. } = &self.definition;
         let mapper = self.mapper.get_or_init(|| fields::mapper(&self.writer, fields, exclude).map(Arc::new)).clone()?;
-        Ok((mapper, Topic::open(&self.writer.environment, brokers, fields, topic).await?))
+        Ok((mapper, Topic::open(&self.writer.environment, brokers, &fields.credentials, topic).await?))
     }
 
     async fn load_offsets(&self) -> Result<Offsets, String> {

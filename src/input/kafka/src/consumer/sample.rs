@@ -6,8 +6,7 @@ use super::writer::Writer;
 use crate::codec::FetchedPartition;
 use crate::values::Mapper;
 use hourmark_ingest::intake::catching_panics;
-use hourmark_model::format::TopicOffsets;
-use std::collections::BTreeMap;
+use hourmark_model::format::{SourceFields, TopicOffsets};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +54,7 @@ impl Sample {
 pub async fn decode(
     writer: &Writer,
     mapper: &Arc<Mapper>,
-    fields: &BTreeMap<String, String>,
+    fields: &SourceFields,
     topic: &str,
     (fetched, wanted): &(FetchedPartition, Range<u64>),
 ) -> Result<Vec<Chunk>, String> {

@@ -17,11 +17,10 @@ use hourmark_ingest::{Settings, testing};
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::slot_of;
 use hourmark_model::format::{
-    Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceId, SourceMode, TopicOffsets,
+    Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceFields, SourceId, SourceMode, TopicOffsets,
 };
 use log::Log;
 use registry::Registry;
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -66,7 +65,7 @@ impl World {
             brokers: Brokers { addresses, tls: false, ca: None, sasl: None },
             kafka_cluster: None,
             topic: TOPIC.to_owned(),
-            fields: BTreeMap::new(),
+            fields: SourceFields::default(),
             exclude: Vec::new(),
             start: TopicOffsets::new(),
             mode: SourceMode::Active,
@@ -84,7 +83,13 @@ impl World {
     }
 
     async fn open(&self) -> Result<Topic, String> {
-        Topic::open(&self.environment, &self.definition.brokers, &self.definition.fields, &self.definition.topic).await
+        Topic::open(
+            &self.environment,
+            &self.definition.brokers,
+            &self.definition.fields.credentials,
+            &self.definition.topic,
+        )
+        .await
     }
 
     async fn start_at(&mut self, position: Position) {
@@ -370,7 +375,7 @@ async fn a_source_writes_native_labels_and_those_of_its_fields() {
         r#"{"app_id":"a","timestamp":"2026-11-22T09:00:00Z","response_time_ms":7,"k8s":{"pod":"p"},"labels":{"v":2}}"#;
     for (field, expected) in [(None, "v:2"), (Some("app"), "v:2"), (Some("label.instance"), "instance:p v:2")] {
         let mut world = World::new(1);
-        world.definition.fields.extend(field.map(|name| (name.to_owned(), "k8s.pod".to_owned())));
+        world.definition.fields.mapping.extend(field.map(|name| (name.to_owned(), "k8s.pod".to_owned())));
         world.partition(0, |partition| partition.append(0, -1, None, &[value]));
         world.catch_up().await;
         world.assert_counted(7..8);

@@ -7,6 +7,7 @@ use crate::codec::{
 };
 use cluster_base::environment::Environment;
 use futures::future::{FutureExt as _, select_ok, try_join_all};
+use hourmark_model::format::source_fields::Credentials;
 use hourmark_model::format::{Brokers, RecordOrigin, TopicOffsets, TopicPosition, topic_positions};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -57,14 +58,13 @@ pub(super) struct Leader {
 
 impl Topic {
     /// Connects to the first bootstrap broker that responds, and looks the topic up. The error is a message for an operator.
-    /// `fields`: those of the source, which may have a client certificate.
     pub async fn open(
         environment: &Environment,
         brokers: &Brokers,
-        fields: &BTreeMap<String, String>,
+        credentials: &Credentials,
         name: &str,
     ) -> Result<Topic, String> {
-        let connector = Connector::new(environment, brokers, fields).await?;
+        let connector = Connector::new(environment, brokers, credentials).await?;
         let bootstrap = connect_to_any(&connector, &brokers.addresses).await?;
         let client = Client { connector, name: name.to_owned(), id: None, epochs: BTreeMap::new() };
         let mut topic = Topic { client, leaders: Vec::new(), leaderless: Vec::new(), bootstrap, cluster_id: None };

@@ -14,8 +14,8 @@ use hourmark_ingest::{AppendError, EventLog, Intake, Lane};
 use hourmark_metrics::RecordMetrics;
 use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits, is_companion};
 use hourmark_model::format::{
-    Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part, RESTORING_MESSAGE, SourceId,
-    WriteId,
+    Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part, RESTORING_MESSAGE,
+    SourceFields, SourceId, WriteId,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -46,7 +46,7 @@ impl EntryError {
 pub trait SchemaRegistry: Send + Sync + 'static {
     /// Fetches a schema of the values of `topic` from the registry that the fields of a source name. The error is a message without
     /// credentials.
-    async fn schema(&self, fields: &BTreeMap<String, String>, topic: &str, id: SchemaId) -> Result<Schema, String>;
+    async fn schema(&self, fields: &SourceFields, topic: &str, id: SchemaId) -> Result<Schema, String>;
 }
 
 /// The write path of all readers of a node.
@@ -139,7 +139,7 @@ impl Writer {
     pub(super) async fn load_schema(
         &self,
         mapper: &Mapper,
-        fields: &BTreeMap<String, String>,
+        fields: &SourceFields,
         topic: &str,
         id: SchemaId,
     ) -> Result<(), String> {

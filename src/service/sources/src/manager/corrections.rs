@@ -22,7 +22,7 @@ impl Manager {
         });
         let Preview { records, counts, mut warnings } = preview.await?;
         warnings.extend(warning);
-        Ok(SourcePreview { layout: fields.remove(source_fields::LAYOUT), records, counts, warnings })
+        Ok(SourcePreview { layout: fields.mapping.remove(source_fields::LAYOUT), records, counts, warnings })
     }
 
     pub(super) async fn count_records(&self) -> SourceRecords {
@@ -39,7 +39,7 @@ impl Manager {
         // The new layout applies to the next records, so it comes from the newest ones.
         let request = SourceRequest { from: SourceStart::Latest, ..request };
         let (fields, warning) = self.detect(&request).await?;
-        if let Some(why) = warning.filter(|_| known.fields.contains_key(source_fields::LAYOUT_EXAMPLE)) {
+        if let Some(why) = warning.filter(|_| known.fields.mapping.contains_key(source_fields::LAYOUT_EXAMPLE)) {
             return Err(SourceError::InvalidFields(format!("source {name} keeps its layout, because {why}")));
         }
         let new = self.define_with(request, fields).await?;
@@ -110,7 +110,9 @@ impl Manager {
         old: &SourceDefinition,
         new: &SourceDefinition,
     ) -> Result<(), SourceError> {
-        let Some(since) = old.fields.get("since").filter(|since| new.fields.get("since") != Some(*since)) else {
+        let Some(since) =
+            old.fields.mapping.get("since").filter(|since| new.fields.mapping.get("since") != Some(*since))
+        else {
             return Ok(());
         };
         let reader = messages::progress(&self.definitions.cluster, self.definitions.home(old.id), old.id).await;

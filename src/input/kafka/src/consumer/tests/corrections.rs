@@ -130,7 +130,7 @@ async fn after_levelling_another_mapping_counts_each_record_once() {
         }
         world.reader().level().await.unwrap();
         world.assert_counted(0..40);
-        world.definition.fields.insert("fixed_app".into(), "shop".into());
+        world.definition.fields.mapping.insert("fixed_app".into(), "shop".into());
         world.catch_up().await;
         world.assert_counted(0..60);
     }
@@ -140,8 +140,8 @@ async fn after_levelling_another_mapping_counts_each_record_once() {
 async fn earlier_hours_and_compacted_offsets_are_counted_apart_from_bad_records() {
     for time_field in [None, Some(("time".into(), "timestamp".into()))] {
         let mut world = World::new(1);
-        world.definition.fields.insert("since".into(), "2026-11-22T11".into());
-        world.definition.fields.extend(time_field);
+        world.definition.fields.mapping.insert("since".into(), "2026-11-22T11".into());
+        world.definition.fields.mapping.extend(time_field);
         let early = r#"{"app_id":"a","timestamp":"2026-11-22T10:59:59.999Z","response_time_ms":99}"#;
         world.partition(0, |partition| {
             partition.append(0, -1, None, &[early, early, "{"]);
@@ -235,7 +235,7 @@ async fn a_preview_warns_of_a_label_without_values() {
 async fn a_source_splits_environments_only_once_its_definition_says_so() {
     for is_restored in [false, true] {
         let mut world = World::new(1);
-        world.definition.fields.insert("label.environment".into(), "app_id".into());
+        world.definition.fields.mapping.insert("label.environment".into(), "app_id".into());
         world.read_unevenly().await;
         lock(&world.log.0).splits_environments = true;
         world.produce(40..60);
@@ -244,7 +244,11 @@ async fn a_source_splits_environments_only_once_its_definition_says_so() {
         }
         world.reader().level().await.unwrap();
         world.assert_counted(0..40);
-        world.definition.fields.insert(hourmark_model::format::source_fields::SPLIT_ENVIRONMENTS.into(), "true".into());
+        world
+            .definition
+            .fields
+            .mapping
+            .insert(hourmark_model::format::source_fields::SPLIT_ENVIRONMENTS.into(), "true".into());
         lock(&world.log.0).splits_environments = false;
         world.catch_up().await;
         world.assert_counted(0..60);

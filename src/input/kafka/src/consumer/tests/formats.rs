@@ -52,7 +52,7 @@ impl World {
         *lock(&world.registry.0) = serde_json::from_slice(&schemas).unwrap();
         world.partition(0, |partition| partition.append(0, -1, key, values));
         let pairs = fields.split(' ').filter_map(|pair| pair.split_once('='));
-        world.definition.fields = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        world.definition.fields.mapping = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let topic = world.open().await.unwrap();
         let detection = detect(&world.writer, topic, &world.definition.fields, &[], Position::Earliest).await.unwrap();
         detection.store_in(&mut world.definition.fields);
@@ -86,7 +86,7 @@ async fn common_topics_give_their_requests_once_and_store_none_of_their_values()
             "shop POST /orders 1880 Error",
         ];
         assert_eq!(world.requests().await, expected, "{name}");
-        let example = world.definition.fields.get(LAYOUT_EXAMPLE).map_or("", String::as_str);
+        let example = world.definition.fields.mapping.get(LAYOUT_EXAMPLE).map_or("", String::as_str);
         assert!(["shop", "orders", "192", "web"].iter().all(|value| !example.contains(value)), "{example}");
     }
 }
@@ -148,7 +148,7 @@ async fn a_source_from_before_detection_keeps_rejecting_the_new_formats() {
     let mut values = records(&path("topics/150-spans-in-a-topic.base64"));
     values.push(br#"[{"app_id":"a","timestamp":1795348700000,"response_time_ms":5}]"#.to_vec());
     let (mut world, _) = World::with_source(&values, None, "").await;
-    world.definition.fields.clear();
+    world.definition.fields.mapping.clear();
     assert_eq!(world.requests().await, [""; 0]);
 }
 
