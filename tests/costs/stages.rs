@@ -153,9 +153,9 @@ fn merge(rounds: u64) {
     let mut rows: Vec<_> = deltas.iter().map(|(app, hour, _)| empty(key(app, *hour))).collect();
     let checkpoint =
         Checkpoint { base: None, through: 0, watermark_ms: 0, tally: Tally::default(), deltas, quarantined: vec![] };
-    let bytes = Entry::Checkpoint(checkpoint).encode();
+    let bytes = checkpoint.encode();
     for _ in 0..rounds {
-        let Ok(Entry::Checkpoint(checkpoint)) = Entry::decode(black_box(&bytes)) else { panic!("it was just encoded") };
+        let checkpoint = Checkpoint::decode(black_box(&bytes)).expect("it was just encoded");
         for ((row, suffix), (_, _, delta)) in rows.iter_mut().zip(checkpoint.deltas) {
             *row = row.with(suffix, delta, &config);
         }

@@ -92,7 +92,8 @@ impl Script {
 
     fn apply_checkpoint(&self, entry: &Bytes) -> CheckpointResult {
         let Ok(Entry::Checkpoint(checkpoint)) = Entry::decode(entry) else { panic!("not a checkpoint") };
-        let Checkpoint { base, through, watermark_ms, tally, deltas, quarantined, .. } = checkpoint;
+        let Checkpoint { base, through, watermark_ms, tally, deltas, quarantined, .. } =
+            Checkpoint::decode(&checkpoint).unwrap();
         let mut state = self.state.lock().unwrap();
         if base != state.consumed.map(|consumed| consumed.0) {
             return CheckpointResult::Skipped;
@@ -195,10 +196,6 @@ impl Partition for Script {
 
     fn minute_retention(&self) -> Option<MinuteRetention> {
         *lock(&self.minutes)
-    }
-
-    fn has_segments(&self) -> bool {
-        self.minute_retention().is_some()
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> std::io::Result<FilledHours> {
@@ -423,7 +420,7 @@ async fn a_checkpoint_in_the_log_needs_room_for_itself_alone() {
     let world = world_without_intervals(usize::MAX).await;
     let delta = (AppId::new("b").unwrap(), Hour(1), Rollup::of_exact(0, (0..60).map(|i| i << 50).collect()).unwrap());
     let foreign = Checkpoint { base: Some(99), through: 100, deltas: vec![delta], ..Checkpoint::default() };
-    let foreign = Entry::Checkpoint(foreign).encode();
+    let foreign = Entry::Checkpoint(foreign.encode()).encode();
     world.script.entry_bytes_max.store(2 * foreign.len(), Relaxed);
     world.script.append_events("a", &[7]);
     let last = world.script.append(foreign);
@@ -455,7 +452,7 @@ async fn entry_that_cannot_be_decoded_is_quarantined_immediately() {
     let damaged = world.script.append(Bytes::from_static(b"\x01damaged"));
     let delta = |app| (AppId::new(app).unwrap(), Hour(1), Rollup::of_exact(0, vec![1]).unwrap());
     let unordered = Checkpoint { deltas: vec![delta("b"), delta("a")], ..Checkpoint::default() };
-    let unsound = world.script.append(Entry::Checkpoint(unordered).encode());
+    let unsound = world.script.append(Entry::Checkpoint(unordered.encode()).encode());
     let last = world.script.append_events("a", &[100]);
     world.script.consumed_through(last).await;
     assert_eq!(world.script.sum("a"), 100);

@@ -10,7 +10,7 @@ use hourmark_incidents::Incidents;
 use hourmark_model::domain::{Coverage, DedupResults, ErasedDetails, ErasedSeries, ProducerId, SLOTS, Selection};
 use hourmark_model::format::{
     Command, CommandEntry, ENTRY_BYTES_MAX, Envelope, Parsing, RESTORING_MESSAGE, RESTORING_RESPONSE, RequestId,
-    RequestKey, Token, WriteId, WriteResult, encode_command,
+    RequestKey, Token, WriteId, WriteResult,
 };
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
@@ -203,7 +203,7 @@ impl Commands {
             stamp_ms: self.environment.clock.entry_ms(),
             identities: vec![identity.map(WriteId::Request)],
         };
-        let entry = encode_command(&CommandEntry { envelope, command }, series);
+        let entry = CommandEntry { envelope, command }.encode(series);
         let deadline = Instant::now() + APPEND_TIMEOUT;
         let appended = match cluster::planted::has("commands-need-room") {
             true => self.cluster.append(partition, entry, deadline).await,

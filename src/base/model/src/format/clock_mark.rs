@@ -47,7 +47,7 @@ impl ClockMark {
     }
 
     /// Reads its log entry.
-    pub fn decode(entry: &[u8]) -> Result<ClockMark, Error> {
+    pub(super) fn decode(entry: &[u8]) -> Result<ClockMark, Error> {
         let layout = entry.strip_prefix(&[KIND]).ok_or(Error::Invalid(LAYOUT, "kind"))?;
         let is_revocable = layout.first() == Some(&VERSION_REVOCABLE);
         let version = if is_revocable { VERSION_REVOCABLE } else { VERSION_FINAL };

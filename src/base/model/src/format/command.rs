@@ -1,17 +1,19 @@
 //! A command in a partition's log, in the envelope that makes a repeated append harmless.
 //!
-//! A sealed layout (version 1, CRC32C) of a [`CommandEntry`] in postcard.
+//! The byte 3, and a sealed layout (version 1, CRC32C) of a [`CommandEntry`] in postcard.
 //!
 //! Version 2 adds a [`Route`]. The command then applies only to that route: an erasure moves its events to [`Route::OTHER`]. Version 3
 //! adds other [`ErasedSeries`] instead.
 
 use super::codec::{self, Error};
+use super::entry_kind::EntryKind;
 use super::write_id::WriteId;
 use crate::domain::{ErasedSeries, Expiry, Route, Selection};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 const LAYOUT: &str = "command";
+const KIND: u8 = EntryKind::Command as u8;
 const VERSION: u8 = 1;
 const VERSION_WITH_ROUTE: u8 = 2;
 const VERSION_WITH_SERIES: u8 = 3;
@@ -65,15 +67,18 @@ impl Command {
 }
 
 impl CommandEntry {
-    pub(super) fn encode(&self, series: Option<&ErasedSeries>) -> Bytes {
-        match series {
+    /// Writes the log entry of a command that applies to some series, or to whole apps.
+    pub fn encode(&self, series: Option<&ErasedSeries>) -> Bytes {
+        let sealed = match series {
             None => codec::seal_value(VERSION, self),
             Some(ErasedSeries::Route(route)) => codec::seal_value(VERSION_WITH_ROUTE, &(self, route)),
             Some(series) => codec::seal_value(VERSION_WITH_SERIES, &(self, series)),
-        }
+        };
+        [&[KIND], &sealed[..]].concat().into()
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<(CommandEntry, Option<ErasedSeries>), Error> {
+    pub(super) fn decode(entry: &[u8]) -> Result<(CommandEntry, Option<ErasedSeries>), Error> {
+        let bytes = entry.strip_prefix(&[KIND]).ok_or(Error::Invalid(LAYOUT, "kind"))?;
         let (entry, series): (CommandEntry, _) = match bytes.first() {
             Some(&VERSION_WITH_ROUTE) => codec::open(LAYOUT, VERSION_WITH_ROUTE, bytes)?
                 .last_value()
@@ -107,7 +112,7 @@ mod tests {
         ];
         for (name, command) in commands {
             let envelope = Envelope { edge: 7, edge_sequence: 8, stamp_ms: 9, identities: vec![None] };
-            let entry = Entry::Command(CommandEntry { envelope, command });
+            let entry = Entry::Command(CommandEntry { envelope, command }, None);
             golden::check(&format!("command-{name}-v1"), &entry.encode());
             assert_eq!(Entry::stamp_of(&entry.encode()), Some(9));
             assert_eq!(Entry::decode(&entry.encode()), Ok(entry));
@@ -125,11 +130,10 @@ mod tests {
             ("command-all-values-v3", ErasedSeries::AllValues("tenant".parse().unwrap())),
             ("command-instances-v3", ErasedSeries::ExpiredInstances { revision: 4 }),
         ] {
-            let bytes = crate::format::encode_command(&entry, Some(&series));
+            let bytes = entry.encode(Some(&series));
             golden::check(name, &bytes);
-            assert_eq!(CommandEntry::decode(&bytes[1..]).unwrap(), (entry.clone(), Some(series)));
+            assert_eq!(Entry::decode(&bytes), Ok(Entry::Command(entry.clone(), Some(series))));
             assert_eq!(Entry::stamp_of(&bytes), Some(3));
-            assert!(matches!(Entry::decode(&bytes), Err(Error::Version(..))));
         }
     }
 }

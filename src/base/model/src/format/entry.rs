@@ -1,157 +1,77 @@
-//! An entry of a partition's log. [`Entry`] and [`EntryBody`] are released, so they have only the first three kinds.
-//!
-//! | field | size | meaning |
-//! |---|---|---|
-//! | kind | 1 | an [`EntryKind`] |
-//! | body | | an events entry (below), or the layout of another kind |
-//!
-//! An events entry carries parts of many requests. Replicas read only its header when they apply it; the aggregator reads the
-//! batches:
-//!
-//! | field | size | meaning |
-//! |---|---|---|
-//! | header length | 4 | bytes of the header, little endian |
-//! | header | | a sealed layout (version 1, CRC32C): |
-//! | – edge | 16 | the node that made the entry: a random number, new at each start of the node, little endian |
-//! | – edge sequence | varint | the entry's number at that edge; the two together identify a retried append |
-//! | – stamp | varint | wall clock of that node when it made the entry, ms since the epoch |
-//! | – parts | varint | how many follow |
-//! | – part | each | events (varint), bytes of its batch (varint), has an identity (0 or 1), and if so: producer (length, bytes), sequence (varint), body hash (8, little endian), earliest and latest event time its lines were read with (varints, ms since the epoch) |
-//! | batches | | of the parts, one after the other; a part without events has none |
+//! An entry of a partition's log: one byte that is its [`EntryKind`], and then the layout of that kind.
 
-use super::MinuteLimits;
-use super::batch::{BATCH_BYTES_MAX, WEIGHTED_BATCH_BYTES_MAX};
-use super::cell::Breakdowns;
-use super::checkpoint::{Checkpoint, DELTA_RATIO, DETAILED_DELTA_RATIO};
-use super::codec::{self, Error, Reader, put_bytes, put_limits, put_varint, take_limits};
-use super::command::{CommandEntry, Envelope};
+use super::cell::{Breakdowns, MinuteLimits};
+use super::checkpoint::Checkpoint;
+use super::clock_mark::ClockMark;
+use super::codec::Error;
+use super::command::CommandEntry;
 use super::entry_kind::EntryKind;
-use super::write_id::{PackedId, WriteId};
-use crate::domain::{ErasedSeries, ProducerId, Sequence};
+use super::events_entry::EventsEntry;
+use super::producer_capacity::ProducerCapacity;
+use super::replay::ReplayEntry;
+use super::restore::RestoreStep;
+use super::retained::RetentionMark;
+use crate::domain::ErasedSeries;
 use bytes::Bytes;
 
-const LAYOUT: &str = "events entry";
-const VERSION: u8 = 1;
-const KIND_EVENTS: u8 = EntryKind::Events as u8;
 const KIND_CHECKPOINT: u8 = EntryKind::Checkpoint as u8;
-const KIND_COMMAND: u8 = EntryKind::Command as u8;
 
-/// Largest entry in bytes. The deltas of the largest events entry must fit into one checkpoint, and that into the log.
-pub const ENTRY_BYTES_MAX: usize = 13 << 20;
-
-/// Largest events entry in bytes: just below [`ENTRY_BYTES_TARGET`], and then a part of the largest size.
-const EVENTS_BYTES_MAX: usize = ENTRY_BYTES_TARGET + BATCH_BYTES_MAX + 1024;
-
-const _: () = assert!(DELTA_RATIO * EVENTS_BYTES_MAX <= ENTRY_BYTES_MAX);
-const _: () = assert!(DETAILED_DELTA_RATIO * (ENTRY_BYTES_TARGET + WEIGHTED_BATCH_BYTES_MAX + 1024) <= ENTRY_BYTES_MAX);
-const _: () = assert!(ENTRY_BYTES_MAX <= cluster_base::PAYLOAD_BYTES_MAX, "the log takes any entry");
-
-/// An events entry is closed once its batches have this many bytes: enough to spread the cost of an entry over thousands of
-/// events, and few enough that the next one follows within milliseconds.
-pub const ENTRY_BYTES_TARGET: usize = 256 << 10;
-
-/// The most parts that an entry may have.
-pub const PARTS_MAX: usize = 8192;
-
-/// A decoded entry.
+/// A decoded entry. Whoever applies or aggregates entries matches on it, so the compiler finds every place that a new kind concerns.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Entry {
     /// Events of many requests.
     Events(EventsEntry),
-    /// An aggregator's progress.
-    Checkpoint(Checkpoint),
-    /// What an operator or the retention asks for.
-    Command(CommandEntry),
-}
-
-/// An entry whose checkpoint, which may be large, is not read yet.
-#[derive(Debug)]
-pub enum EntryBody {
-    /// See [`Entry::Events`].
-    Events(EventsEntry),
-    /// The bytes of a [`Checkpoint`].
+    /// An aggregator's progress. It may be large, so its bytes are left to a [`CheckpointReader`](super::CheckpointReader).
     Checkpoint(Bytes),
-    /// See [`Entry::Command`].
-    Command(CommandEntry),
-}
-
-impl EntryBody {
-    /// Reads an entry. [`Error::Version`] if it is of a kind or version that a newer build may understand.
-    pub fn decode(bytes: &Bytes) -> Result<EntryBody, Error> {
-        match EntryKind::of(bytes)? {
-            EntryKind::Events => EventsEntry::decode(bytes).map(EntryBody::Events),
-            EntryKind::Checkpoint => Ok(EntryBody::Checkpoint(bytes.slice(1..))),
-            EntryKind::Command => match decode_command(bytes)? {
-                (entry, None) => Ok(EntryBody::Command(entry)),
-                // Without its series, the command would erase whole apps.
-                (_, Some(_)) => Err(Error::Version("command", bytes[1])),
-            },
-            kind @ (EntryKind::RestoreStep
-            | EntryKind::RetentionMark
-            | EntryKind::ProducerCapacity
-            | EntryKind::ClockMark
-            | EntryKind::Replay) => Err(Error::Version("log entry", kind as u8)),
-        }
-    }
-}
-
-/// Reads the entry of a command, and the series that it applies to unless it applies to whole apps.
-pub fn decode_command(entry: &[u8]) -> Result<(CommandEntry, Option<ErasedSeries>), Error> {
-    CommandEntry::decode(entry.strip_prefix(&[KIND_COMMAND]).ok_or(Error::Invalid("command", "kind"))?)
-}
-
-/// Writes the entry of a command that applies to some series, or to whole apps.
-pub fn encode_command(entry: &CommandEntry, series: Option<&ErasedSeries>) -> Bytes {
-    [&[KIND_COMMAND], &entry.encode(series)[..]].concat().into()
-}
-
-/// Events of many requests.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EventsEntry {
-    /// The node that made it: a random number, new at each start of the node.
-    pub edge: u128,
-    /// Its number at that edge.
-    pub edge_sequence: u64,
-    /// That node's wall clock when it made the entry, ms since the epoch.
-    pub stamp_ms: u64,
-    /// One for each request.
-    pub parts: Vec<Part>,
-}
-
-/// The events of one request that go to one partition.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Part {
-    /// What makes a retry count once, if the request has it.
-    pub identity: Option<WriteId>,
-    /// How many events there are.
-    pub events: u32,
-    /// Their [batch](super::batch); empty if there are none.
-    pub batch: Bytes,
+    /// What an operator or the retention asks for, and the series that it applies to unless it applies to whole apps.
+    Command(CommandEntry, Option<ErasedSeries>),
+    /// A step of a restore.
+    RestoreStep(RestoreStep),
+    /// Says whether the events that follow are kept whole.
+    RetentionMark(RetentionMark),
+    /// The capacity of the table of producers.
+    ProducerCapacity(ProducerCapacity),
+    /// Tells the partition what time it is.
+    ClockMark(ClockMark),
+    /// The events of a quarantined entry.
+    Replay(ReplayEntry),
 }
 
 impl Entry {
-    /// Reads an entry. Batches are slices of `bytes`, and are not checked.
+    /// Reads an entry. Batches and checkpoints are slices of `bytes`, and are not checked.
+    ///
+    /// [`Error::Version`] if the entry is of a kind or version that a newer build may understand.
+    #[inline]
     pub fn decode(bytes: &Bytes) -> Result<Entry, Error> {
-        match EntryBody::decode(bytes)? {
-            EntryBody::Events(events) => Ok(Entry::Events(events)),
-            EntryBody::Checkpoint(checkpoint) => Checkpoint::decode(&checkpoint).map(Entry::Checkpoint),
-            EntryBody::Command(command) => Ok(Entry::Command(command)),
+        match EntryKind::of(bytes)? {
+            EntryKind::Events => EventsEntry::decode(bytes).map(Entry::Events),
+            EntryKind::Checkpoint => Ok(Entry::Checkpoint(bytes.slice(1..))),
+            EntryKind::Command => CommandEntry::decode(bytes).map(|(entry, series)| Entry::Command(entry, series)),
+            EntryKind::RestoreStep => RestoreStep::decode(bytes).map(Entry::RestoreStep),
+            EntryKind::RetentionMark => RetentionMark::decode(bytes).map(Entry::RetentionMark),
+            EntryKind::ProducerCapacity => ProducerCapacity::decode(bytes).map(Entry::ProducerCapacity),
+            EntryKind::ClockMark => ClockMark::decode(bytes).map(Entry::ClockMark),
+            EntryKind::Replay => ReplayEntry::decode(bytes).map(Entry::Replay),
         }
     }
 
-    /// Whether the encoded entry says that it is a command.
-    pub fn is_command(bytes: &[u8]) -> bool {
-        bytes.first() == Some(&KIND_COMMAND)
+    /// Writes an entry.
+    pub fn encode(&self) -> Bytes {
+        match self {
+            Entry::Events(events) => events.encode(),
+            Entry::Checkpoint(checkpoint) => [&[KIND_CHECKPOINT], &checkpoint[..]].concat().into(),
+            Entry::Command(command, series) => command.encode(series.as_ref()),
+            Entry::RestoreStep(step) => step.encode(),
+            Entry::RetentionMark(mark) => mark.encode(),
+            Entry::ProducerCapacity(capacity) => capacity.encode(),
+            Entry::ClockMark(mark) => mark.encode(),
+            Entry::Replay(replay) => replay.encode(),
+        }
     }
 
     /// The stamp in the envelope of an encoded entry, if it has one.
     pub fn stamp_of(bytes: &[u8]) -> Option<u64> {
-        match bytes {
-            [KIND_COMMAND, command @ ..] => {
-                CommandEntry::decode(command).ok().map(|(entry, _)| entry.envelope.stamp_ms)
-            }
-            _ => EventsEntry::stamp_of(bytes),
-        }
+        EventsEntry::stamp_of(bytes).or_else(|| Some(CommandEntry::decode(bytes).ok()?.0.envelope.stamp_ms))
     }
 
     /// The bytes of the [`Checkpoint`], if the encoded entry is one. They are not checked.
@@ -167,231 +87,5 @@ impl Entry {
     /// Like [`Entry::encode_checkpoint`], with runs that consist of these pieces.
     pub(crate) fn encode_with_runs(checkpoint: &Checkpoint, limits: Option<MinuteLimits>, runs: &[&[u8]]) -> Bytes {
         checkpoint.encode_with_runs(KIND_CHECKPOINT, limits, runs)
-    }
-
-    /// Writes an entry.
-    pub fn encode(&self) -> Bytes {
-        match self {
-            Entry::Events(events) => events.encode(),
-            Entry::Checkpoint(checkpoint) => Entry::encode_checkpoint(checkpoint, None),
-            Entry::Command(command) => encode_command(command, None),
-        }
-    }
-}
-
-impl EventsEntry {
-    /// The entry without its events.
-    pub fn envelope(&self) -> Envelope {
-        let identities = self.parts.iter().map(|part| part.identity.clone()).collect();
-        Envelope { edge: self.edge, edge_sequence: self.edge_sequence, stamp_ms: self.stamp_ms, identities }
-    }
-
-    /// How many events all parts have.
-    pub fn events(&self) -> u64 {
-        self.parts.iter().map(|part| u64::from(part.events)).sum()
-    }
-
-    /// Writes it as an [`Entry`].
-    pub fn encode(&self) -> Bytes {
-        // Edge, sequence and stamp take some 30 bytes, a part without an identity four.
-        let mut header = codec::begin_for(VERSION, 32 + 4 * self.parts.len());
-        header.extend_from_slice(&self.edge.to_le_bytes());
-        put_varint(&mut header, u128::from(self.edge_sequence));
-        put_varint(&mut header, u128::from(self.stamp_ms));
-        put_varint(&mut header, self.parts.len() as u128);
-        for part in &self.parts {
-            put_varint(&mut header, u128::from(part.events));
-            put_varint(&mut header, part.batch.len() as u128);
-            header.push(u8::from(part.identity.is_some()));
-            if let Some(identity) = part.identity.clone().map(PackedId::from) {
-                put_bytes(&mut header, identity.producer.as_str().as_bytes());
-                put_varint(&mut header, u128::from(identity.sequence.0));
-                header.extend_from_slice(&identity.body_hash.to_le_bytes());
-                put_limits(&mut header, identity.limits);
-            }
-        }
-        let header = codec::seal(header);
-        let batches: usize = self.parts.iter().map(|part| part.batch.len()).sum();
-        let mut out = Vec::with_capacity(5 + header.len() + batches);
-        out.push(KIND_EVENTS);
-        out.extend_from_slice(&u32::try_from(header.len()).expect("PARTS_MAX bounds the header").to_le_bytes());
-        out.extend_from_slice(&header);
-        for part in &self.parts {
-            out.extend_from_slice(&part.batch);
-        }
-        out.into()
-    }
-
-    /// The stamp of an encoded events entry, read without checking the checksum; `None` for other entries.
-    pub fn stamp_of(entry: &[u8]) -> Option<u64> {
-        let [KIND_EVENTS, rest @ ..] = entry else { return None };
-        let mut reader = Reader::new(LAYOUT, rest);
-        // Skips the length of the header (4), version and checksum (5), and the edge (16).
-        reader.take(4 + 5 + 16).ok()?;
-        reader.varint().ok()?;
-        reader.varint().ok()
-    }
-
-    /// Reads an encoded events entry. Batches are slices of `bytes`, and are not checked.
-    pub fn decode(bytes: &Bytes) -> Result<EventsEntry, Error> {
-        match bytes.first() {
-            Some(&KIND_EVENTS) => EventsEntry::decode_body(&bytes.slice(1..)),
-            Some(_) => Err(Error::Invalid("entry", "kind")),
-            None => Err(Error::Truncated("entry")),
-        }
-    }
-
-    fn decode_body(bytes: &Bytes) -> Result<EventsEntry, Error> {
-        let mut outer = Reader::new(LAYOUT, bytes);
-        let header_length = outer.u32()? as usize;
-        let mut header = codec::open(LAYOUT, VERSION, outer.take(header_length)?)?;
-        let edge = header.u128()?;
-        let (edge_sequence, stamp_ms, count) = (header.varint()?, header.varint()?, header.length()?);
-        if count > PARTS_MAX {
-            return Err(header.invalid("number of parts"));
-        }
-        let mut parts = Vec::with_capacity(count);
-        let mut place = 4 + header_length;
-        for _ in 0..count {
-            let events = u32::try_from(header.varint()?).map_err(|_| header.invalid("number of events"))?;
-            let length = header.length()?;
-            let end = place.checked_add(length).filter(|end| *end <= bytes.len()).ok_or(Error::Truncated(LAYOUT))?;
-            let identity = match header.byte()? {
-                0 => None,
-                1 => Some(decode_identity(&mut header)?),
-                _ => return Err(header.invalid("identity flag")),
-            };
-            if (events == 0) != (length == 0) {
-                return Err(header.invalid("number of events"));
-            }
-            parts.push(Part { identity, events, batch: bytes.slice(place..end) });
-            place = end;
-        }
-        header.end()?;
-        if place != bytes.len() {
-            return Err(header.invalid("tail"));
-        }
-        Ok(EventsEntry { edge, edge_sequence, stamp_ms, parts })
-    }
-}
-
-fn decode_identity(header: &mut Reader<'_>) -> Result<WriteId, Error> {
-    let producer = ProducerId::new(header.text()?).ok_or(header.invalid("producer"))?;
-    let (sequence, body_hash) = (Sequence(header.varint()?), header.u64()?);
-    Ok(PackedId { producer, sequence, body_hash, limits: take_limits(header)? }.into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::domain::{EventTime, ResponseTime, TimeLimits};
-    use crate::format::batch::BatchBuilder;
-    use crate::format::golden;
-    use proptest::prelude::*;
-
-    fn part(producer: Option<&str>, events: u32) -> Part {
-        let mut batch = BatchBuilder::default();
-        (0..events).for_each(|event| batch.add("app", EventTime(u64::from(event)), ResponseTime(7)));
-        let identity = producer.map(|producer| {
-            WriteId::from(PackedId {
-                producer: ProducerId::new(producer).unwrap(),
-                sequence: Sequence(9),
-                body_hash: 77,
-                limits: TimeLimits { earliest: EventTime(0), latest: EventTime(1_795_465_503_123) },
-            })
-        });
-        Part { identity, events, batch: if events == 0 { Bytes::new() } else { batch.finish() } }
-    }
-
-    fn entry() -> EventsEntry {
-        let parts = vec![part(None, 2), part(Some("loader"), 0), part(Some("p"), 3)];
-        EventsEntry { edge: 5 << 100, edge_sequence: 300, stamp_ms: 1_795_464_903_123, parts }
-    }
-
-    #[test]
-    fn layout_never_changes() {
-        golden::check("events-entry-v1", &entry().encode());
-        assert_eq!(Entry::decode(&golden::read("events-entry-v1").into()), Ok(Entry::Events(entry())));
-    }
-
-    #[test]
-    fn any_flipped_bit_of_the_header_is_refused() {
-        let good = entry().encode();
-        let batches: usize = entry().parts.iter().map(|part| part.batch.len()).sum();
-        for place in 0..good.len() - batches {
-            for bit in 0..8 {
-                let mut bytes = good.to_vec();
-                bytes[place] ^= 1 << bit;
-                assert!(Entry::decode(&bytes.into()).is_err(), "byte {place}, bit {bit}");
-            }
-        }
-    }
-
-    #[test]
-    fn the_stamp_is_read_without_the_rest() {
-        assert_eq!(EventsEntry::stamp_of(&entry().encode()), Some(1_795_464_903_123));
-        assert_eq!(EventsEntry::stamp_of(&entry().encode()[..20]), None);
-        assert_eq!(EventsEntry::stamp_of(&[KIND_CHECKPOINT, 1, 2, 3]), None);
-        assert_eq!(EventsEntry::stamp_of(&[]), None);
-    }
-
-    #[test]
-    fn batches_are_slices_of_the_entry() {
-        let bytes = entry().encode();
-        let Ok(Entry::Events(decoded)) = Entry::decode(&bytes) else { panic!("the entry is good") };
-        let inside = bytes.as_ptr_range();
-        for part in decoded.parts.iter().filter(|part| part.events > 0) {
-            assert!(inside.contains(&part.batch.as_ptr()), "copied");
-        }
-    }
-
-    #[test]
-    fn a_damaged_batch_is_left_to_those_who_read_it() {
-        let good = entry();
-        let mut bytes = good.encode().to_vec();
-        *bytes.last_mut().unwrap() ^= 1;
-        let Ok(Entry::Events(decoded)) = Entry::decode(&bytes.into()) else { panic!("the header is good") };
-        assert_eq!(decoded.parts[..2], good.parts[..2]);
-        assert!(crate::format::Batch::decode(&decoded.parts[2].batch).is_err());
-    }
-
-    #[test]
-    fn more_parts_than_allowed_are_refused() {
-        let parts = |count| EventsEntry { edge: 1, edge_sequence: 1, stamp_ms: 1, parts: vec![part(None, 0); count] };
-        assert_eq!(Entry::decode(&parts(PARTS_MAX).encode()), Ok(Entry::Events(parts(PARTS_MAX))));
-        assert!(Entry::decode(&parts(PARTS_MAX + 1).encode()).is_err());
-    }
-
-    proptest! {
-        #[test]
-        fn entries_round_trip(
-            edge: u128,
-            edge_sequence: u64,
-            stamp_ms: u64,
-            parts in prop::collection::vec((prop::option::of(("[^\\p{Cc}]{1,20}", any::<[u64; 4]>())), 0u32..5), 0..6),
-        ) {
-            let part = |(identity, events): (Option<(String, [u64; 4])>, u32)| Part {
-                identity: identity.map(|(producer, [sequence, body_hash, earliest, latest])| WriteId::from(PackedId {
-                    producer: ProducerId::new(&producer).unwrap(),
-                    sequence: Sequence(sequence),
-                    body_hash,
-                    limits: TimeLimits { earliest: EventTime(earliest), latest: EventTime(latest) },
-                })),
-                ..part(None, events)
-            };
-            let entry = EventsEntry { edge, edge_sequence, stamp_ms, parts: parts.into_iter().map(part).collect() };
-            prop_assert_eq!(Entry::decode(&entry.encode()), Ok(Entry::Events(entry)));
-        }
-
-        #[test]
-        fn any_bytes_are_read_without_panic(kind in 0u8..3, bytes: Vec<u8>) {
-            let mut sealed = codec::begin(VERSION);
-            sealed.extend_from_slice(&bytes);
-            let header = codec::seal(sealed);
-            let mut entry = vec![kind];
-            entry.extend_from_slice(&(header.len() as u32).to_le_bytes());
-            entry.extend_from_slice(&header);
-            let _ = Entry::decode(&entry.into());
-        }
     }
 }

@@ -1,5 +1,4 @@
-//! The kinds of entries in a partition's log. Whoever applies or aggregates entries matches on [`EntryKind`], so the compiler finds
-//! every place that a new kind concerns.
+//! The first byte of an entry of a partition's log, which tells its kind without decoding the [`Entry`](super::Entry).
 
 use super::codec::Error;
 

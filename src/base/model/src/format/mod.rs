@@ -14,6 +14,7 @@ mod command;
 pub(crate) mod compression;
 mod entry;
 mod entry_kind;
+mod events_entry;
 pub mod golden;
 mod node_request;
 mod producer_capacity;
@@ -45,10 +46,9 @@ pub use checkpoint::{
 pub use clock_mark::ClockMark;
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
-pub use entry::{
-    ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part, decode_command, encode_command,
-};
+pub use entry::Entry;
 pub use entry_kind::EntryKind;
+pub use events_entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part};
 pub use node_request::NodeRequest;
 pub use producer_capacity::ProducerCapacity;
 pub use record_counts::RecordCounts;

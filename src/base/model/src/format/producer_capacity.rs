@@ -25,7 +25,7 @@ impl ProducerCapacity {
     }
 
     /// Reads its log entry.
-    pub fn decode(entry: &[u8]) -> Result<ProducerCapacity, Error> {
+    pub(super) fn decode(entry: &[u8]) -> Result<ProducerCapacity, Error> {
         codec::open(LAYOUT, VERSION, entry.strip_prefix(&[KIND]).ok_or(Error::Invalid(LAYOUT, "kind"))?)?.last_value()
     }
 }

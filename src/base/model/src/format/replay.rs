@@ -10,8 +10,8 @@
 
 use super::checkpoint::Quarantined;
 use super::codec::{self, Error, Reader, put_bytes};
-use super::entry::EventsEntry;
 use super::entry_kind::EntryKind;
+use super::events_entry::EventsEntry;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -61,7 +61,7 @@ impl RetentionMark {
     }
 
     /// Reads its log entry.
-    pub fn decode(entry: &[u8]) -> Result<RetentionMark, Error> {
+    pub(super) fn decode(entry: &[u8]) -> Result<RetentionMark, Error> {
         codec::open(LAYOUT, VERSION, entry.strip_prefix(&[KIND]).ok_or(Error::Invalid(LAYOUT, "kind"))?)?.last_value()
     }
 }

@@ -5,7 +5,7 @@ use crate::lane::Lane;
 use crate::log::AppendError;
 use bytes::Bytes;
 use hourmark_model::domain::{DedupResult, DedupResults};
-use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Entry, EventsEntry, PARTS_MAX, Part, WriteId};
+use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, EventsEntry, PARTS_MAX, Part, WriteId};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -198,7 +198,7 @@ impl Queue {
         );
         self.check_at.get_or_insert(now + SILENCE_MIN);
         let entry = EventsEntry { edge: self.edge, edge_sequence: sequence, stamp_ms, parts };
-        Some(PendingEntry { sequence, parts: entry.parts.len(), bytes: Entry::Events(entry).encode(), deadline })
+        Some(PendingEntry { sequence, parts: entry.parts.len(), bytes: entry.encode(), deadline })
     }
 
     /// Sends the requests that wait for an entry their outcomes.

@@ -258,7 +258,7 @@ async fn sequences_do_not_run_away_from_an_entry_that_hangs() {
     assert!(hung.is_ok());
     let sequence = |bytes: &Bytes| match Entry::decode(bytes).unwrap() {
         Entry::Events(entry) => entry.edge_sequence,
-        Entry::Checkpoint(_) | Entry::Command(_) => unreachable!(),
+        other => panic!("{other:?} has no events"),
     };
     fixture.log.partition(0, |partition| {
         let while_hung = partition.appends.iter().filter(|(time, _)| *time < begin + ATTEMPT_MAX);

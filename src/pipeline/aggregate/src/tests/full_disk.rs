@@ -1,7 +1,7 @@
 //! A backlog on a full disk leaves the rest of the log to a deletion.
 
 use super::*;
-use hourmark_model::format::{Command, CommandEntry, Envelope, encode_command};
+use hourmark_model::format::{Command, CommandEntry, Envelope};
 
 #[tokio::test(start_paused = true)]
 async fn a_backlog_waits_on_a_full_disk_until_an_erasure_condenses_it() {
@@ -17,7 +17,7 @@ async fn a_backlog_waits_on_a_full_disk_until_an_erasure_condenses_it() {
     let selection = Selection::Prefix("erased".to_owned(), Hour(0)..Hour(1));
     let envelope = Envelope { edge: 2, edge_sequence: 0, stamp_ms: 0, identities: vec![None] };
     let command = CommandEntry { envelope, command: Command::Erase(selection.clone()) };
-    let offset = world.script.append(encode_command(&command, None));
+    let offset = world.script.append(command.encode(None));
     lock(&world.script.erasures).push((offset, selection));
     world.script.consumed_through(world.script.append_events("erased", &[70])).await;
 

@@ -18,7 +18,7 @@ async fn each_restore_step_begins_a_checkpoint_and_the_last_one_raises_the_water
     world.script.consumed_through(last).await;
     let state = lock(&world.script.state);
     let bases = state.log.iter().filter_map(|entry| match Entry::decode(entry) {
-        Ok(Entry::Checkpoint(checkpoint)) => Some(checkpoint.base),
+        Ok(Entry::Checkpoint(checkpoint)) => Some(Checkpoint::decode(&checkpoint).unwrap().base),
         _ => None,
     });
     assert_eq!(bases.take(4).collect::<Vec<_>>(), [None, Some(0), Some(1), Some(2)]);

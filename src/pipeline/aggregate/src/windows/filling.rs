@@ -18,7 +18,8 @@ use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format;
 use hourmark_model::format::{
-    CheckpointReader, Command, Consumed, EntryKind, EventsEntry, Quarantined, ReplayEntry, RestoreAction, RestoreStep,
+    CheckpointReader, Command, Consumed, Entry, EntryKind, EventsEntry, Quarantined, ReplayEntry, RestoreAction,
+    RestoreStep,
 };
 use hourmark_scan::FilledHours;
 use std::collections::VecDeque;
@@ -101,7 +102,6 @@ impl Filling {
             filled.hours.extend(in_flight.into_iter().flat_map(|table| table.filled_hours(app)));
             filled
         };
-        self.table.set_feature_level(arguments.partition.feature_level());
         self.table.set_window(arguments.partition.window());
         let first_hour = arguments.minute_limits().map(|limits| limits.first_hour);
         self.table.set_minutes_from(first_hour.map(|first| first.max(arguments.partition.minutes_from())));
@@ -139,7 +139,7 @@ impl Filling {
 
     /// Returns whether the table has to be checkpointed.
     pub fn is_full(&self, arguments: &Arguments) -> bool {
-        !self.table.is_empty() && self.limit.is_reached(&self.table, arguments.checkpoint_bytes())
+        !self.table.is_empty() && self.limit.is_reached(&self.table, arguments.settings.checkpoint_bytes)
     }
 
     /// Aggregates one entry. Quarantines the entry if it cannot be read, or if it has caused aggregators to die.
@@ -150,27 +150,24 @@ impl Filling {
         earlier: &EarlierHours<'_>,
         arguments: &Arguments,
     ) -> Result<(), Overtaken> {
-        let read = match EntryKind::of(&payload) {
-            Ok(EntryKind::Events) => EventsEntry::decode(&payload).map(Some),
-            Ok(EntryKind::Replay) => ReplayEntry::decode(&payload).map(|replay| Some(replay.events)),
-            Ok(EntryKind::Checkpoint) => {
-                check(&payload.slice(1..), arguments.partition.consumed().through).map(|()| None)
+        let read = match Entry::decode(&payload) {
+            Ok(Entry::Events(events)) => Ok(Some(events)),
+            Ok(Entry::Replay(replay)) => Ok(Some(replay.events)),
+            Ok(Entry::Checkpoint(checkpoint)) => {
+                check(&checkpoint, arguments.partition.consumed().through).map(|()| None)
             }
-            Ok(EntryKind::Command) => match format::decode_command(&payload) {
-                // Reads wait for the erasure of a route or label as they do for that of its app.
-                Ok((entry, _)) => return self.pass_command(offset, &entry.command, arguments),
-                Err(error) => Err(error),
-            },
-            Ok(EntryKind::RestoreStep) => return self.pass_restore_step(offset, &payload, arguments),
-            Ok(EntryKind::RetentionMark | EntryKind::ProducerCapacity) => {
+            // Reads wait for the erasure of a route or label as they do for that of its app.
+            Ok(Entry::Command(entry, _)) => return self.pass_command(offset, &entry.command, arguments),
+            Ok(Entry::RestoreStep(step)) => return self.pass_restore_step(offset, &step, arguments),
+            Ok(Entry::RetentionMark(_) | Entry::ProducerCapacity(_)) => {
                 self.table.pass_command();
                 Ok(None)
             }
-            Ok(EntryKind::ClockMark) => format::ClockMark::decode(&payload).map(|mark| {
+            Ok(Entry::ClockMark(mark)) => {
                 self.watermark.correct(mark);
                 self.table.pass_command();
-                None
-            }),
+                Ok(None)
+            }
             Err(error) => Err(error),
         };
         let events = match read {
@@ -207,10 +204,15 @@ impl Filling {
     }
 
     /// Counts a restore step as an entry. Replicas merge its records with the checkpoint.
-    fn pass_restore_step(&mut self, offset: Offset, payload: &[u8], arguments: &Arguments) -> Result<(), Overtaken> {
+    fn pass_restore_step(
+        &mut self,
+        offset: Offset,
+        step: &RestoreStep,
+        arguments: &Arguments,
+    ) -> Result<(), Overtaken> {
         if arguments.partition.acceptance(offset).ok_or(Overtaken)?.counts(0) {
             self.erasures.begin_with_restore_step();
-            if let Ok(RestoreAction::Finish { baseline, .. }) = RestoreStep::decode(payload).map(|step| step.action) {
+            if let RestoreAction::Finish { baseline, .. } = &step.action {
                 self.watermark.raise(baseline.watermark_ms);
             }
         }

@@ -123,42 +123,38 @@ impl Shared {
             return Ok(Begun::Done(Bytes::new()));
         };
         let bytes = payload.len() as u64;
-        // Skipping a command, a restore step or a mark would change the results of later entries, so failing to decode one is an error.
-        let begun = match EntryKind::of(&payload).map_err(Error::UnknownEntry)? {
-            EntryKind::Events => EventsEntry::decode(&payload).map(|entry| self.decide_events(position, bytes, &entry)),
-            EntryKind::Replay => {
-                ReplayEntry::decode(&payload).map(|replay| self.decide_replay(position, bytes, &replay))
+        let entry = match Entry::decode(&payload) {
+            Ok(entry) => entry,
+            Err(error) if matches!(EntryKind::of(&payload), Ok(EntryKind::Events | EntryKind::Replay)) => {
+                return self.skip_if_damaged(position, bytes, error);
             }
-            EntryKind::Checkpoint => CheckpointReader::new(payload.slice(1..))
-                .and_then(|checkpoint| self.begin_checkpoint(position, bytes, checkpoint)),
-            EntryKind::Command => {
-                let (entry, series) = format::decode_command(&payload).map_err(Error::UnknownEntry)?;
+            // Skipping a command, a restore step or a mark would change the results of later entries.
+            Err(error) => return Err(Error::UnknownEntry(error)),
+        };
+        match entry {
+            Entry::Events(entry) => Ok(self.decide_events(position, bytes, &entry)),
+            Entry::Replay(replay) => Ok(self.decide_replay(position, bytes, &replay)),
+            Entry::Checkpoint(checkpoint) => CheckpointReader::new(checkpoint)
+                .and_then(|checkpoint| self.begin_checkpoint(position, bytes, checkpoint))
+                .or_else(|error| self.skip_if_damaged(position, bytes, error)),
+            Entry::Command(entry, series) => {
                 Ok(self.decide(position, bytes, entry.envelope, &[], |envelope, decision| {
                     Enveloped::of_command(ScopedCommand { command: entry.command, series }, envelope, decision)
                 }))
             }
-            EntryKind::RestoreStep => {
-                let step = RestoreStep::decode(&payload).map_err(Error::UnknownEntry)?;
-                Ok(self.decide_restore_step(position, bytes, step))
-            }
-            EntryKind::RetentionMark => {
-                let mark = RetentionMark::decode(&payload).map_err(Error::UnknownEntry)?;
+            Entry::RestoreStep(step) => Ok(self.decide_restore_step(position, bytes, step)),
+            Entry::RetentionMark(mark) => {
                 self.lock().push(TailEntry { position, bytes, kind: TailKind::Mark(mark) });
                 Ok(Begun::Done(Bytes::new()))
             }
-            EntryKind::ProducerCapacity => {
-                let capacity = ProducerCapacity::decode(&payload).map_err(Error::UnknownEntry)?;
-                Ok(self.raise_capacity(position, bytes, capacity))
-            }
-            EntryKind::ClockMark => {
-                let mark = ClockMark::decode(&payload).map_err(Error::UnknownEntry)?;
+            Entry::ProducerCapacity(capacity) => Ok(self.raise_capacity(position, bytes, capacity)),
+            Entry::ClockMark(mark) => {
                 let mut inner = self.lock();
                 inner.identities_at_applied.mark_time(position.offset.0, mark);
                 inner.push(TailEntry { position, bytes, kind: TailKind::Clock(mark) });
                 Ok(Begun::Done(Bytes::new()))
             }
-        };
-        begun.or_else(|error| self.skip_if_damaged(position, bytes, error))
+        }
     }
 
     fn decide_events(&self, position: LogPosition, bytes: u64, entry: &EventsEntry) -> Begun {

@@ -137,7 +137,7 @@ async fn original() -> World {
     }
     let command = Command::Erase(Selection::Prefix("app 2".to_owned(), Hour(0)..Hour(u32::MAX)));
     let envelope = Envelope { edge: 2, edge_sequence: 0, stamp_ms: 1, identities: vec![None] };
-    world.log.push(Payload::Data(Entry::Command(CommandEntry { envelope, command }).encode()));
+    world.log.push(Payload::Data(CommandEntry { envelope, command }.encode(None)));
     world.feed();
     world.push_events(0, vec![(0, 0, 0)]);
     world.checkpoint(Hour(0));
@@ -352,7 +352,7 @@ async fn an_export_leaves_out_exactly_the_periods_that_have_not_changed_on_any_r
     world.checkpoint(Hour(0));
     let erased = Command::Erase(Selection::Prefix("app 2".to_owned(), Hour(490_050)..Hour(490_052)));
     let envelope = Envelope { edge: 2, edge_sequence: 0, stamp_ms: 1, identities: vec![None] };
-    world.log.push(Payload::Data(Entry::Command(CommandEntry { envelope, command: erased }).encode()));
+    world.log.push(Payload::Data(CommandEntry { envelope, command: erased }.encode(None)));
     world.feed();
     world.checkpoint(Hour(0));
 

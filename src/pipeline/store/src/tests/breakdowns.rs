@@ -10,7 +10,7 @@ use cluster_base::{Payload, StateMachine};
 use hourmark_model::domain::{
     AppId, ErasedSeries, Hour, Minute, Outcome, Quantile, ResponseTime, Rollup, Route, Selection, Statistic,
 };
-use hourmark_model::format::{Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits, encode_command};
+use hourmark_model::format::{Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits};
 use hourmark_model::segment::{self, Bucket};
 use hourmark_scan::{AppFilter, Criterion, RouteFilter, SeriesSelection, Shortlist, Spans};
 use proptest::prelude::*;
@@ -63,7 +63,7 @@ impl World {
         if let Some(selection) = erased {
             self.events.retain(|event| !selection.contains(name(event.0).as_str(), minute(event.2).hour()));
             let envelope = Envelope { edge: 2, edge_sequence: sequence, stamp_ms: 1, identities: vec![None] };
-            let entry = Entry::Command(CommandEntry { envelope, command: Command::Erase(selection) });
+            let entry = Entry::Command(CommandEntry { envelope, command: Command::Erase(selection) }, None);
             self.log.push(Payload::Data(entry.encode()));
         }
         // Replicas only count the events of an entry.
@@ -114,7 +114,7 @@ impl World {
         let offset = self.log.entries.len() as u64;
         let envelope = Envelope { edge: 2, edge_sequence: offset, stamp_ms: 1, identities: vec![None] };
         let entry = CommandEntry { envelope, command: Command::Erase(selection) };
-        self.log.push(Payload::Data(encode_command(&entry, route(number).map(ErasedSeries::Route).as_ref())));
+        self.log.push(Payload::Data(entry.encode(route(number).map(ErasedSeries::Route).as_ref())));
         self.checkpoint(None, added, limits);
 
         let found = self.replicas[1].state.shared.lock().summary.erasures.outcomes[&offset];

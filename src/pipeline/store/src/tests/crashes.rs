@@ -381,7 +381,7 @@ async fn a_checkpoint_that_loses_an_event_stops_the_replica() {
     lost.deltas.clear();
     for bad in [wrong, lost] {
         assert!(replica.state.check(&bad).is_err());
-        let payload = hourmark_model::format::Entry::Checkpoint(bad).encode();
+        let payload = hourmark_model::format::Entry::Checkpoint(bad.encode()).encode();
         let position = cluster_base::LogPosition { offset: cluster_base::Offset(1), ..log.entries[0].position };
         let entry = cluster_base::Committed { position, payload: Payload::Data(payload) };
         assert!(replica.state.apply(entry).is_err());

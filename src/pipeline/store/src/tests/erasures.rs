@@ -40,7 +40,7 @@ impl World {
     fn push_command(&mut self, command: Command) -> Offset {
         let envelope =
             Envelope { edge: 2, edge_sequence: self.log.entries.len() as u64, stamp_ms: 1, identities: vec![None] };
-        self.log.push(Payload::Data(Entry::Command(CommandEntry { envelope, command }).encode()))
+        self.log.push(Payload::Data(CommandEntry { envelope, command }.encode(None)))
     }
 
     fn fold(&mut self, poisoned: &BTreeSet<u64>) -> Checkpoint {
@@ -59,7 +59,7 @@ impl World {
                 row.1.merge(delta, &SKETCH);
             }
         }
-        self.log.push(Payload::Data(Entry::Checkpoint(checkpoint).encode()));
+        self.log.push(Payload::Data(Entry::Checkpoint(checkpoint.encode()).encode()));
         self.replicas.iter().for_each(|replica| self.log.feed(replica));
     }
 

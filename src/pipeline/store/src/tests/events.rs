@@ -7,7 +7,7 @@ use crate::events::{self, Peers};
 use cluster_base::Payload;
 use cluster_base::environment::{Access, Disk};
 use hourmark_model::domain::{Hour, Selection};
-use hourmark_model::format::{Batch, Command, CommandEntry, Envelope, RetentionMark, encode_command, golden};
+use hourmark_model::format::{Batch, Command, CommandEntry, Envelope, RetentionMark, golden};
 use hourmark_scan::{EventGap, EventRun, EventSelection, EventStart};
 use std::collections::BTreeSet;
 use std::io::IoSlice;
@@ -60,7 +60,7 @@ impl World {
     fn erase_odd(&mut self) {
         let envelope = Envelope { edge: 9, edge_sequence: 0, stamp_ms: 0, identities: vec![None] };
         let command = Command::Erase(Selection::Named([(app("app 1"), vec![Hour(0)..Hour(u32::MAX)])].into()));
-        self.log.push(Payload::Data(encode_command(&CommandEntry { envelope, command }, None)));
+        self.log.push(Payload::Data(CommandEntry { envelope, command }.encode(None)));
         self.send(0..0);
     }
 

@@ -10,7 +10,7 @@ use crate::segments::merge::MergeToFile;
 use crate::{days_with_instances, scan_series};
 use cluster_base::Payload;
 use hourmark_model::domain::{ErasedSeries, Expiry, Hour, Label, Rollup, Route, Selection};
-use hourmark_model::format::{Command, CommandEntry, Envelope, encode_command};
+use hourmark_model::format::{Command, CommandEntry, Envelope};
 use hourmark_model::segment::{self, Bucket, Runs, RunsWriter};
 use hourmark_scan::{AppFilter, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
 use proptest::prelude::*;
@@ -65,7 +65,7 @@ impl World {
         let offset = self.log.entries.len() as u64;
         let envelope = Envelope { edge: 2, edge_sequence: offset, stamp_ms: 1, identities: vec![None] };
         let entry = CommandEntry { envelope, command: Command::Erase(selection) };
-        self.log.push(Payload::Data(encode_command(&entry, series)));
+        self.log.push(Payload::Data(entry.encode(series)));
         self.add(&[]);
         self.replicas[1].state.shared.lock().summary.erasures.outcomes[&offset].events
     }

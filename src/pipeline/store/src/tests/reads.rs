@@ -176,7 +176,7 @@ async fn until_the_last_step_of_a_checkpoint_the_state_is_as_it_was() {
     let base = replica.state.consumed().through.map(|consumed| consumed.0);
     let checkpoint = log.fold(&replica, base, replica.state.applied().unwrap().0, &BTreeSet::new());
 
-    let payload = Payload::Data(Entry::Checkpoint(checkpoint.clone()).encode());
+    let payload = Payload::Data(Entry::Checkpoint(checkpoint.encode()).encode());
     let position = LogPosition { offset: replica.next(), ..log.entries[0].position };
     let Begun::Deferred(mut rest) = replica.state.begin(Committed { position, payload }).unwrap() else {
         panic!("it is taken")
@@ -212,7 +212,7 @@ async fn a_checkpoint_that_cannot_be_read_to_its_end_changes_nothing() {
     let base = replica.state.consumed().through.map(|consumed| consumed.0);
     let checkpoint = log.fold(&replica, base, replica.state.applied().unwrap().0, &BTreeSet::new());
 
-    let good = Entry::Checkpoint(checkpoint.clone()).encode();
+    let good = Entry::Checkpoint(checkpoint.encode()).encode();
     let (kind, head) = (1, codec::begin(1).len());
     let behind_its_end = codec::seal([&codec::begin(1), &good[kind + head..], b"?"].concat());
     let offset = log.push(Payload::Data([&good[..kind], &behind_its_end].concat().into()));

@@ -6,7 +6,7 @@ use crate::dedup::Limits;
 use crate::quarantined_hours;
 use cluster_base::{Offset, Payload};
 use hourmark_model::domain::{Expiry, Hour, Retention, Selection};
-use hourmark_model::format::{Command, CommandEntry, Entry, Envelope, EventsEntry, ReplayEntry, ReplayResult, Tally};
+use hourmark_model::format::{Command, CommandEntry, Envelope, EventsEntry, ReplayEntry, ReplayResult, Tally};
 
 /// The hour of the events with the hour number 1.
 const HOUR: Hour = Hour(490_001);
@@ -58,7 +58,7 @@ impl World {
         let envelope =
             Envelope { edge: 2, edge_sequence: self.log.entries.len() as u64, stamp_ms: 1, identities: vec![None] };
         let command = Command::Erase(selection);
-        self.log.push(Payload::Data(Entry::Command(CommandEntry { envelope, command }).encode()));
+        self.log.push(Payload::Data(CommandEntry { envelope, command }.encode(None)));
     }
 
     /// Checks the counts of the apps 0 to 2 and the quarantine on all replicas, before and after they are flushed and restarted.

@@ -243,7 +243,7 @@ impl Log {
                 rollup.merge(delta, &SKETCH);
             }
         }
-        self.push(Payload::Data(Entry::Checkpoint(checkpoint.clone()).encode()))
+        self.push(Payload::Data(Entry::Checkpoint(checkpoint.encode()).encode()))
     }
 
     /// Checks that the replica's rollups are exactly those of the model.

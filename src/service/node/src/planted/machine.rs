@@ -6,7 +6,7 @@ use cluster::environment::lock;
 use cluster::planted::has;
 use cluster::{Committed, Durable, LogPosition, Payload, Snapshot, SnapshotChunks, StateMachine};
 use hourmark_model::domain::Hour;
-use hourmark_model::format::{Checkpoint, CheckpointReader, Command, CommandEntry, Entry, EntryBody};
+use hourmark_model::format::{Checkpoint, CheckpointReader, Command, CommandEntry, Entry};
 use hourmark_model::segment;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -16,11 +16,15 @@ pub fn machine(machine: Arc<dyn StateMachine>, seed: u64) -> Arc<dyn StateMachin
     let bug = match () {
         () if has("purge-too-far") => Bug::PurgeTooFar { applied: Mutex::default() },
         () if has("never-purges") => Bug::NeverPurges { opened: Mutex::new(machine.durable()) },
-        () if has("diverging-replica") => Bug::Changed { change: diverge, is_hit: seed.is_multiple_of(2) },
-        () if has("skips-erasure") => Bug::Changed { change: only_count, is_hit: seed.is_multiple_of(3) },
-        () if has("lost-quarantine") => Bug::Changed { change: lose_quarantine, is_hit: true },
-        () if has("early-week") => Bug::Changed { change: early_week, is_hit: true },
-        () if has("shifted-hour") => Bug::Changed { change: shift_hour, is_hit: true },
+        () if has("diverging-replica") => {
+            Bug::Changed { change: Change::Checkpoint(diverge), is_hit: seed.is_multiple_of(2) }
+        }
+        () if has("skips-erasure") => {
+            Bug::Changed { change: Change::Command(only_count), is_hit: seed.is_multiple_of(3) }
+        }
+        () if has("lost-quarantine") => Bug::Changed { change: Change::Checkpoint(lose_quarantine), is_hit: true },
+        () if has("early-week") => Bug::Changed { change: Change::Checkpoint(early_week), is_hit: true },
+        () if has("shifted-hour") => Bug::Changed { change: Change::Checkpoint(shift_hour), is_hit: true },
         () => return machine,
     };
     Arc::new(Faulty { machine, bug })
@@ -32,7 +36,7 @@ enum Bug {
     /// Reports for ever what was durable when it was opened.
     NeverPurges { opened: Mutex<Durable> },
     /// Applies other entries than the log holds.
-    Changed { change: fn(Entry) -> Entry, is_hit: bool },
+    Changed { change: Change, is_hit: bool },
 }
 
 struct Faulty {
@@ -90,73 +94,62 @@ impl StateMachine for Faulty {
     }
 }
 
+/// What a bug does to the entries of one kind.
+#[derive(Clone, Copy)]
+enum Change {
+    Checkpoint(fn(Checkpoint) -> Checkpoint),
+    Command(fn(Command) -> Command),
+}
+
 /// Returns the changed entry. A checkpoint keeps its routes and minutes.
-fn changed(payload: &Bytes, change: fn(Entry) -> Entry) -> Option<Bytes> {
-    let EntryBody::Checkpoint(bytes) = EntryBody::decode(payload).ok()? else {
-        return Some(change(Entry::decode(payload).ok()?).encode());
-    };
-    let reader = CheckpointReader::new(&bytes).ok()?;
-    let Entry::Checkpoint(checkpoint) = change(Entry::Checkpoint(Checkpoint::decode(&bytes).ok()?)) else {
-        return None;
-    };
-    Some(segment::checkpoint_entry(&checkpoint, reader.limits(), &segment::checkpoint_runs(&reader).ok()??))
+fn changed(payload: &Bytes, change: Change) -> Option<Bytes> {
+    match (Entry::decode(payload).ok()?, change) {
+        (Entry::Checkpoint(bytes), Change::Checkpoint(change)) => {
+            let reader = CheckpointReader::new(&bytes).ok()?;
+            let checkpoint = change(Checkpoint::decode(&bytes).ok()?);
+            Some(segment::checkpoint_entry(&checkpoint, reader.limits(), &segment::checkpoint_runs(&reader).ok()??))
+        }
+        (Entry::Command(CommandEntry { envelope, command }, None), Change::Command(change)) => {
+            Some(CommandEntry { envelope, command: change(command) }.encode(None))
+        }
+        _ => None,
+    }
 }
 
 /// The event time that checkpoints carry is a millisecond later than on other nodes.
-fn diverge(entry: Entry) -> Entry {
-    match entry {
-        Entry::Checkpoint(checkpoint) => {
-            Entry::Checkpoint(Checkpoint { watermark_ms: checkpoint.watermark_ms + 1, ..checkpoint })
-        }
-        other => other,
-    }
+fn diverge(checkpoint: Checkpoint) -> Checkpoint {
+    Checkpoint { watermark_ms: checkpoint.watermark_ms + 1, ..checkpoint }
 }
 
-fn lose_quarantine(entry: Entry) -> Entry {
-    match entry {
-        Entry::Checkpoint(checkpoint) => Entry::Checkpoint(Checkpoint { quarantined: Vec::new(), ..checkpoint }),
-        other => other,
-    }
+fn lose_quarantine(checkpoint: Checkpoint) -> Checkpoint {
+    Checkpoint { quarantined: Vec::new(), ..checkpoint }
 }
 
 /// Moves the first hour of each week to the hour before, unless the checkpoint has that one, too. (Weeks begin on Thursdays,
 /// like the epoch.)
-fn early_week(entry: Entry) -> Entry {
-    match entry {
-        Entry::Checkpoint(mut checkpoint) => {
-            let mut before = None;
-            for (app, hour, _) in &mut checkpoint.deltas {
-                let earlier = Hour(hour.0.saturating_sub(1));
-                if hour.0.is_multiple_of(168) && before != Some((app.clone(), earlier)) {
-                    *hour = earlier;
-                }
-                before = Some((app.clone(), *hour));
-            }
-            Entry::Checkpoint(checkpoint)
+fn early_week(mut checkpoint: Checkpoint) -> Checkpoint {
+    let mut before = None;
+    for (app, hour, _) in &mut checkpoint.deltas {
+        let earlier = Hour(hour.0.saturating_sub(1));
+        if hour.0.is_multiple_of(168) && before != Some((app.clone(), earlier)) {
+            *hour = earlier;
         }
-        other => other,
+        before = Some((app.clone(), *hour));
     }
+    checkpoint
 }
 
 /// Moves the last rollup of every eleventh checkpoint to the next hour.
-fn shift_hour(entry: Entry) -> Entry {
-    match entry {
-        Entry::Checkpoint(mut checkpoint) if checkpoint.through.is_multiple_of(11) => {
-            if let Some((_, hour, _)) = checkpoint.deltas.last_mut() {
-                hour.0 += 1;
-            }
-            Entry::Checkpoint(checkpoint)
-        }
-        other => other,
+fn shift_hour(mut checkpoint: Checkpoint) -> Checkpoint {
+    if checkpoint.through.is_multiple_of(11)
+        && let Some((_, hour, _)) = checkpoint.deltas.last_mut()
+    {
+        hour.0 += 1;
     }
+    checkpoint
 }
 
 /// Counts what it should erase.
-fn only_count(entry: Entry) -> Entry {
-    match entry {
-        Entry::Command(CommandEntry { envelope, command: Command::Erase(selection) }) => {
-            Entry::Command(CommandEntry { envelope, command: Command::Count(selection) })
-        }
-        other => other,
-    }
+fn only_count(command: Command) -> Command {
+    Command::Count(command.selection().clone())
 }

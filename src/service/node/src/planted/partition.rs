@@ -6,7 +6,7 @@ use cluster::planted::has;
 use cluster::{Committed, Offset, ReaderPosition, Term};
 use hourmark_aggregate::{Partition, ProposeError};
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Selection, Window};
-use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, EntryBody, MinuteLimits};
+use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, Entry, MinuteLimits};
 use hourmark_model::segment::WindowSet;
 use hourmark_model::segment::{self, Bucket};
 use hourmark_scan::FilledHours;
@@ -92,10 +92,6 @@ impl Partition for Wrong {
         self.0.minutes_within(limits)
     }
 
-    fn has_segments(&self) -> bool {
-        self.0.has_segments()
-    }
-
     fn feature_level(&self) -> u16 {
         self.0.feature_level()
     }
@@ -128,7 +124,7 @@ impl Partition for Wrong {
 
 /// Leaves out the hours of routes in every third checkpoint.
 fn lose_routes(entry: &Bytes) -> Option<Bytes> {
-    let EntryBody::Checkpoint(bytes) = EntryBody::decode(entry).ok()? else { return None };
+    let Entry::Checkpoint(bytes) = Entry::decode(entry).ok()? else { return None };
     let reader = CheckpointReader::new(&bytes).ok().filter(|reader| reader.head().through.is_multiple_of(3))?;
     let mut runs = segment::checkpoint_runs(&reader).ok()??;
     runs.retain(|bucket, _| matches!(bucket, Bucket::Minutes(_)));
