@@ -15,7 +15,7 @@ pub enum EventStart {
     /// At a position that an earlier read has returned.
     Position(u64),
     /// Like `Time`, for comparing a cursor's position with its time. If a repair of the clocks has since moved arrivals beyond that time,
-    /// the comparison would be wrong, so this is like `Latest`. It needs feature level 23.
+    /// the comparison would be wrong, so this is like `Latest`.
     TimeOfCursor(u64),
 }
 

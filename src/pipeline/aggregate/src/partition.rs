@@ -60,7 +60,7 @@ pub trait Partition: Send + Sync + 'static {
         Window::Hour
     }
 
-    /// Returns the cluster's settings for minutes, with this partition's share of the disk budget; `None` until all nodes support them.
+    /// Returns the cluster's settings for minutes, with this partition's share of the disk budget; `None` if it keeps no minutes.
     fn minute_retention(&self) -> Option<MinuteRetention> {
         None
     }
@@ -78,11 +78,6 @@ pub trait Partition: Send + Sync + 'static {
     /// Returns the newest hour whose exemplars exceed their disk budget.
     fn expired_exemplars(&self) -> Option<Hour> {
         None
-    }
-
-    /// Returns whether all nodes store routes and minutes in segments.
-    fn has_segments(&self) -> bool {
-        false
     }
 
     /// Returns the cluster's feature level.

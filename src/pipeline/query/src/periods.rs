@@ -6,7 +6,6 @@ use crate::request::Consistency;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{Scan, SeriesKey};
 use futures::TryStreamExt as _;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{MINUTES, Minute, Rollup};
 use hourmark_scan::Spans;
 use std::collections::BTreeMap;
@@ -40,9 +39,6 @@ impl Query {
         wanted: Vec<SeriesKey>,
         consistency: &Consistency,
     ) -> Result<Periods, Error> {
-        if !self.conditions().supports(Feature::Breakdowns) {
-            return Ok(Periods::default());
-        }
         let total = vec![Rollup::default(); scan.periods.0.len()];
         let mut pages = self.pages_of(Scan { reduction: Reduction::Apps, ..scan }, &wanted, consistency).await?;
         let mut found = Periods { series: wanted.into_iter().map(|key| (key, total.clone())).collect(), total };

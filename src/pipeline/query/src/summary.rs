@@ -42,8 +42,7 @@ impl Query {
         Ok((summary, as_of))
     }
 
-    /// Whole hours do not use a scan. A scan reports neither how many hours have events nor whether the app exists, and it needs
-    /// feature level 3.
+    /// Whole hours do not use a scan. A scan reports neither how many hours have events nor whether the app exists.
     async fn summary_of_app(
         &self,
         app: &AppId,

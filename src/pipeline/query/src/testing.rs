@@ -9,7 +9,6 @@ use cluster_base::environment::{Tasks, ThreadPool};
 use cluster_base::{Offset, PartitionId};
 use hourmark_auth::Workers;
 use hourmark_metrics::{Metrics, Overload, Resource};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{
     AppId, Event, EventTime, Expiry, Hour, Minute, QuarterHour, ResponseTime, Retention, Rollup, Route, SketchConfig,
     Window, slot_of,
@@ -78,10 +77,6 @@ pub struct Fake {
     pub now: EventTime,
     /// The window length that the cluster is set to.
     pub window: Window,
-    /// Whether all nodes support scans. Set it to `false` to imitate a rolling upgrade.
-    pub can_scan: bool,
-    /// Whether all nodes support routes, outcomes and minutes.
-    pub has_breakdowns: bool,
     /// The first hour that has minutes; `None`, the default, if the cluster keeps none.
     pub minutes_from: Option<Hour>,
     /// The retention that the cluster is set to. It removes nothing.
@@ -126,8 +121,6 @@ impl Fake {
             stored_rows_max: usize::MAX,
             now: EventTime(0),
             window: Window::Hour,
-            can_scan: true,
-            has_breakdowns: true,
             minutes_from: None,
             retention: Retention::default(),
             quarantined: None,
@@ -447,14 +440,6 @@ impl Conditions for Fake {
 
     fn window(&self) -> Window {
         self.window
-    }
-
-    fn supports(&self, feature: Feature) -> bool {
-        match feature {
-            Feature::Scans => self.can_scan,
-            Feature::Breakdowns | Feature::Labels | Feature::LeaderStatistics => self.has_breakdowns,
-            _ => false,
-        }
     }
 
     fn expiry(&self) -> Arc<Expiry> {

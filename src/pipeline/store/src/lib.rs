@@ -80,4 +80,4 @@ pub use state::recent_row::RecentRow;
 pub use state::summary::Digest;
 pub use state::time::{due_clock_mark, future_time};
 pub use state::{Account, Gauges, PartitionState, producer_usage};
-pub use store::{Store, check_row_files, damaged_row_file, open_before_log, set_feature_level, space};
+pub use store::{Store, check_row_files, damaged_row_file, open_before_log, space};

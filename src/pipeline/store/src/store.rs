@@ -24,7 +24,7 @@ use hourmark_model::domain::{MS_PER_HOUR, Selection, SketchConfig};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Notify, OwnedMutexGuard};
@@ -78,8 +78,6 @@ struct StoreShared {
     /// Partitions whose upkeep is not done yet.
     upkeeps_left: AtomicUsize,
     is_closing: AtomicBool,
-    /// See [`set_feature_level`].
-    feature_level: AtomicU16,
 }
 
 impl Store {
@@ -113,7 +111,6 @@ impl Store {
             upkeep: tokio::sync::Mutex::default(),
             upkeeps_left: AtomicUsize::new(0),
             is_closing: AtomicBool::new(false),
-            feature_level: AtomicU16::new(0),
         };
         let store = Store { shared: Arc::new(shared) };
         let writer = store.clone();
@@ -148,7 +145,6 @@ impl Store {
             open(&stored)
         };
         let opened = self.shared.environment.tasks.blocking(open).await?;
-        opened.shared.files.set_feature_level(self.shared.feature_level.load(Ordering::Relaxed));
         self.lock().insert(id, opened.clone());
         self.divide_memory();
         let damage = opened.shared.damaged_generation;
@@ -532,10 +528,4 @@ pub async fn check_row_files(store: &Store) -> io::Result<()> {
 /// Returns the file in which the last [`check_row_files`] found damage that could not be repaired.
 pub fn damaged_row_file(store: &Store) -> Option<PathBuf> {
     lock(&store.shared.damaged_file).clone()
-}
-
-/// Tells the store the cluster's feature level. Until then, the store writes only files that every release with segments can read.
-pub fn set_feature_level(store: &Store, level: u16) {
-    store.shared.feature_level.store(level, Ordering::Relaxed);
-    store.lock().values().for_each(|state| state.shared.files.set_feature_level(level));
 }

@@ -3,7 +3,6 @@
 use cluster::Cluster;
 use cluster::environment::Environment;
 use futures::future::join_all;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_store::{Store, due_clock_mark};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -21,12 +20,9 @@ pub fn start(environment: &Environment, cluster: &Cluster, store: &Store) {
 async fn mark_led_partitions(cluster: Cluster, store: Store) {
     loop {
         sleep(LOOK_INTERVAL).await;
-        if !cluster.feature_level().supports(Feature::ClockMarks) {
-            continue;
-        }
         let led = cluster.leaderships().borrow().clone();
         let appends = led.into_keys().filter_map(|partition| {
-            let mark = due_clock_mark(&store.find(partition)?, cluster.feature_level())?;
+            let mark = due_clock_mark(&store.find(partition)?)?;
             Some(cluster.append(partition, mark.encode(), Instant::now() + TIMEOUT))
         });
         for error in join_all(appends).await.into_iter().filter_map(Result::err) {

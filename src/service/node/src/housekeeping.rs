@@ -1,7 +1,5 @@
 //! Keeps the log small: purges what is durable in the store, and requests checkpoints and flushes if the log is too
 //! large. If the disk has no space for flushes, the log must not take more entries either, as it could not be purged.
-//!
-//! The same task tells the store the cluster's feature level.
 
 use cluster::environment::Environment;
 use cluster::{Cluster, Offset, PartitionId};
@@ -19,7 +17,6 @@ pub fn start(environment: &Environment, cluster: &Cluster, store: &Store, aggreg
     environment.tasks.spawn("housekeeping", async move {
         let mut seen = BTreeMap::new();
         loop {
-            hourmark_store::set_feature_level(&store, cluster.feature_level());
             seen = purge(&cluster, &store, &seen);
             cluster.yield_room(store.is_disk_full());
             make_room(&cluster, &store, &aggregation);

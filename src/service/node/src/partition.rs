@@ -9,7 +9,7 @@ use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimit
 use hourmark_model::segment::WindowSet;
 use hourmark_query::Conditions as _;
 use hourmark_scan::FilledHours;
-use hourmark_settings::current_settings::CurrentSettings;
+use hourmark_settings::CurrentSettings;
 use hourmark_store::{PartitionState, space};
 use std::collections::BTreeMap;
 use std::io;
@@ -82,7 +82,7 @@ impl hourmark_aggregate::Partition for LedPartition {
     }
 
     fn minute_retention(&self) -> Option<MinuteRetention> {
-        Some(self.settings.minutes()?.share(self.cluster.replicas_per_node()))
+        Some(self.settings.minutes().share(self.cluster.replicas_per_node()))
     }
 
     fn minutes_from(&self) -> Hour {
@@ -94,12 +94,8 @@ impl hourmark_aggregate::Partition for LedPartition {
     }
 
     fn expired_exemplars(&self) -> Option<Hour> {
-        let share = self.settings.events()?.exemplar_share(self.cluster.replicas_per_node());
+        let share = self.settings.events().exemplar_share(self.cluster.replicas_per_node());
         hourmark_store::exemplars_beyond(&self.state.reader(), share)
-    }
-
-    fn has_segments(&self) -> bool {
-        self.settings.has_segments()
     }
 
     fn feature_level(&self) -> u16 {

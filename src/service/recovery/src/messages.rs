@@ -1,4 +1,4 @@
-//! The requests that nodes send to replicas for a backup or a restore. They need [`Feature::Backups`].
+//! The requests that nodes send to replicas for a backup or a restore.
 //!
 //! A message is a sealed layout (version 131, CRC32C) in postcard: a [`Request`], or a `Result` of its response and a [`ClusterError`].
 //! The first byte tells a request from those of other modules. Every request can be repeated.
@@ -6,7 +6,6 @@
 use bytes::Bytes;
 use cluster::{Cluster, LOST_MAJORITY_ADVICE, PartitionId, Target};
 use hourmark_backup::cluster::ClusterError;
-use hourmark_model::compat::Feature;
 use hourmark_model::format::codec::{self, Reader};
 use hourmark_model::format::{NodeRequest, RecordTotals, RestorePhase};
 use hourmark_model::segment::PeriodSummary;
@@ -35,9 +34,9 @@ pub enum Request {
     Page { id: u128, number: u64 },
     /// Requests the leader's [`Status`], once it has merged all steps that were acknowledged before.
     Status,
-    /// Like `Open`, with routes and minutes as chunks. Needs [`Feature::Segments`].
+    /// Like `Open`, with routes and minutes as chunks.
     OpenChunks { id: u128 },
-    /// Leaves out of an export what an earlier backup has. Needs [`Feature::SkippedPeriods`].
+    /// Leaves out of an export what an earlier backup has.
     SkipUnchanged { id: u128, earlier: Vec<PeriodSummary> },
 }
 
@@ -51,16 +50,6 @@ pub struct Status {
     pub totals: RecordTotals,
     /// The largest entry that the log accepts.
     pub entry_bytes_max: usize,
-}
-
-/// Checks that all nodes understand these messages, restore steps, and the time of the last backup.
-pub fn check_level(cluster: &Cluster) -> Result<(), ClusterError> {
-    feature_level::check(cluster, Feature::Backups).map_err(|error| match error {
-        CommandError::Unavailable(reason) => ClusterError::Unavailable(reason),
-        error => ClusterError::Rejected(format!(
-            "{error}; to back up an older version, stop a node and use `hourmark backup --from-data-dir`"
-        )),
-    })
 }
 
 /// Checks that all nodes understand the records and settings of any backup.

@@ -8,7 +8,6 @@ use cluster::environment::Environment;
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use futures::future::try_join_all;
 use hourmark_backup::cluster::{Checksums, ClusterError, Export, ExportPage, Metadata, Source};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::segment::PeriodSummary;
 use hourmark_server::access::KeyGate;
 use hourmark_settings::ClusterSettings;
@@ -25,7 +24,6 @@ pub struct OnlineSource {
 
 impl OnlineSource {
     async fn open_as(&self, partition: Option<PartitionId>, layout: SeriesLayout) -> Result<Vec<Export>, ClusterError> {
-        messages::check_level(&self.cluster)?;
         let partitions = partition.map_or_else(|| self.cluster.partitions(), |partition| vec![partition]);
         try_join_all(partitions.into_iter().map(|partition| self.open_one(partition, layout))).await
     }
@@ -33,7 +31,7 @@ impl OnlineSource {
     async fn open_one(&self, partition: PartitionId, layout: SeriesLayout) -> Result<Export, ClusterError> {
         messages::check_partition(&self.cluster, partition)?;
         let id = self.environment.entropy.next_u128();
-        let has_chunks = layout == SeriesLayout::Chunks && self.cluster.feature_level().supports(Feature::Segments);
+        let has_chunks = layout == SeriesLayout::Chunks;
         let request = if has_chunks { Request::OpenChunks { id } } else { Request::Open { id } };
         let node: NodeId = messages::call(&self.cluster, partition, Target::Leader, request).await?;
         Ok(Export { partition, node, id })
@@ -55,22 +53,17 @@ impl Source for OnlineSource {
         export: Export,
         earlier: &[PeriodSummary],
     ) -> Result<Option<Checksums>, ClusterError> {
-        if !self.cluster.feature_level().supports(Feature::SkippedPeriods) {
-            return Err(ClusterError::Rejected("some nodes are too old to compare backups".to_owned()));
-        }
         let request = Request::SkipUnchanged { id: export.id, earlier: earlier.to_vec() };
         messages::call(&self.cluster, export.partition, Target::Node(export.node), request).await
     }
 
     async fn page(&self, export: Export, number: u64) -> Result<ExportPage, ClusterError> {
-        messages::check_level(&self.cluster)?;
         let Export { partition, node, id } = export;
         messages::call(&self.cluster, partition, Target::Node(node), Request::Page { id, number }).await
     }
 
     /// This node's copy is current, because the route has just stored an audit record and waited for it.
     async fn metadata(&self) -> Result<Metadata, ClusterError> {
-        messages::check_level(&self.cluster)?;
         let (_, settings) = self.cluster.changeable_settings();
         let (_, keys) = self.cluster.access().keys();
         let (_, sources) = self.cluster.sources();
@@ -86,7 +79,6 @@ impl Source for OnlineSource {
     }
 
     async fn complete(&self, began_ms: u64) -> Result<(), ClusterError> {
-        messages::check_level(&self.cluster)?;
         // The time never goes back, so a client whose clock is ahead would silence the alert for missing backups.
         let began_ms = began_ms.min(self.environment.clock.stamp_ms());
         let recorded = self.cluster.record_backup(began_ms, Instant::now() + TIMEOUT).await;

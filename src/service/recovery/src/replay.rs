@@ -224,10 +224,6 @@ impl Partition for ReplayedPartition {
         self.state.minutes_within(limits)
     }
 
-    fn has_segments(&self) -> bool {
-        true
-    }
-
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {
         Ok(self.state.reader().routes(app, day)?)
     }

@@ -34,7 +34,7 @@ pub enum Bucket {
 /// companion, the operation takes the place of the version.
 ///
 /// Likewise, a region can share the series of an instance, because an instance has only one region. It can also have series of its own,
-/// and is the sum of both kinds. Sharing needs [`Feature::RegionsOfInstances`](crate::compat::Feature::RegionsOfInstances).
+/// and is the sum of both kinds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SeriesKey<'a>(pub &'a [u8]);
 

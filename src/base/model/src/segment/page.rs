@@ -8,8 +8,7 @@
 //! | rest | length, bytes | the rest of the key |
 //! | chunk | length, bytes | a [chunk](super::chunk) |
 //!
-//! Version 2 is a compressed page. Only exemplars use it, because they repeat their labels and messages as text. It needs
-//! [`Feature::CompressedExemplars`](crate::compat::Feature::CompressedExemplars).
+//! Version 2 is a compressed page. Only exemplars use it, because they repeat their labels and messages as text.
 //!
 //! | field | size | meaning |
 //! |---|---|---|

@@ -183,7 +183,7 @@ impl RunsWriter {
     }
 }
 
-/// Returns the log entry of a checkpoint with runs. It needs [`Feature::Segments`](crate::compat::Feature::Segments).
+/// Returns the log entry of a checkpoint with runs.
 ///
 /// The deltas must say whether they [have minutes](Rollup::has_minutes). Replicas expire the minutes before `limits.first_hour`, and ignore
 /// its `bytes_max`.

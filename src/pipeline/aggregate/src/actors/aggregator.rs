@@ -413,7 +413,8 @@ impl State {
     /// whole checkpoint. So while reads are expected, the log delays new entries once the second table is half full.
     /// The other half is reserved for the entries that are already in flight.
     fn bound_lag(&mut self) {
-        let is_half_full = self.filling.limit.is_half_reached(&self.filling.table, self.arguments.checkpoint_bytes());
+        let is_half_full =
+            self.filling.limit.is_half_reached(&self.filling.table, self.arguments.settings.checkpoint_bytes);
         if self.in_flight.is_some() && is_half_full {
             self.half_full_at = self.half_full_at.or(self.filling.aggregated);
         }

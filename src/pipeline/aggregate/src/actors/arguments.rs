@@ -8,14 +8,10 @@ use crate::windows::window_table::WindowTable;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, Term};
 use hourmark_metrics::AggregateMetrics;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::MinuteLimits;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// A replica that cannot apply runs needs about this many times as much memory for a checkpoint with routes and minutes.
-const CELLS_MEMORY_FACTOR: usize = 8;
 
 /// What an aggregator is started with.
 pub struct Arguments {
@@ -40,7 +36,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// Returns which minutes the partition keeps now; `None` while the cluster cannot store any.
+    /// Returns which minutes the partition keeps now; `None` if it keeps none.
     pub fn minute_limits(&self) -> Option<MinuteLimits> {
         Some(MinuteLimits::at(EventTime(self.environment.clock.expiry_ms()).hour(), self.partition.minute_retention()?))
     }
@@ -50,16 +46,8 @@ impl Arguments {
         Format {
             limits: self.minute_limits().map(|limits| self.partition.minutes_within(limits)),
             expired_exemplars: self.partition.expired_exemplars(),
-            has_runs: self.partition.has_segments(),
-            compresses_exemplars: self.partition.feature_level().supports(Feature::CompressedExemplars),
             bytes_max: self.partition.entry_bytes_max(),
         }
-    }
-
-    /// Returns the size of a table at which it is checkpointed.
-    pub fn checkpoint_bytes(&self) -> usize {
-        let has_cells = !self.partition.has_segments() && self.partition.minute_retention().is_some();
-        self.settings.checkpoint_bytes / if has_cells { CELLS_MEMORY_FACTOR } else { 1 }
     }
 
     /// An empty table for the entries after `aggregated`.

@@ -6,28 +6,22 @@
 //! such bound: each event can have a minute and a route of its own. For the few million bytes of events that it takes to exceed the limit,
 //! less detail is better than a partition that never aggregates again.
 
-use super::breakdown::Breakdown;
-use super::cells::{CellKey, WindowKey};
 use super::runs::{AppEncoder, Selection};
 use super::window_table::WindowTable;
 use bytes::Bytes;
 use cluster_base::history::{self, Observation};
 use hourmark_model::domain::{Hour, SketchConfig};
-use hourmark_model::format::{Breakdowns, Cell, Checkpoint, Entry, MinuteLimits};
+use hourmark_model::format::{Checkpoint, MinuteLimits};
 use hourmark_model::segment::{self, Bucket, PageWriter, Runs};
 use std::collections::BTreeMap;
 
 /// What the cluster accepts.
 #[derive(Debug, Clone, Copy)]
 pub struct Format {
-    /// Which minutes are kept; `None` while the cluster cannot store any.
+    /// Which minutes are kept; `None` if the partition keeps none.
     pub limits: Option<MinuteLimits>,
     /// The exemplars of this hour and all earlier ones expire.
     pub expired_exemplars: Option<Hour>,
-    /// Whether all nodes can apply runs. Older ones need cells.
-    pub has_runs: bool,
-    /// Whether all nodes can read compressed exemplars.
-    pub compresses_exemplars: bool,
     /// The largest entry.
     pub bytes_max: usize,
 }
@@ -55,23 +49,21 @@ const FALLBACKS: [(Detail, &str); 5] = [
 ///
 /// `head`: the checkpoint without deltas and quarantined entries.
 pub fn encode(head: &Checkpoint, table: &WindowTable, format: Format, sketch: &SketchConfig) -> (Checkpoint, Bytes) {
-    let exemplars = exemplar_runs(table, format);
+    let exemplars = exemplar_runs(table);
     let has_exemplars = !exemplars.is_empty();
-    // Labels or annotations in the log prove that all nodes can apply runs, even if this node has not heard of that yet.
-    let format = Format { has_runs: format.has_runs || table.has_labels() || has_exemplars, ..format };
-    let mut encoded = encode_with(head, table, format, Detail::Labels(usize::MAX), exemplars, sketch);
+    let mut encoded = encode_detail(head, table, format, Detail::Labels(usize::MAX), exemplars, sketch);
     if table.can_be_divided() {
         return encoded;
     }
     if encoded.1.len() > format.bytes_max && has_exemplars {
         tracing::warn!(through = head.through, "a checkpoint is too large; its events will have no exemplars");
         history::record(Observation::ExemplarsDropped);
-        encoded = encode_with(head, table, format, Detail::Labels(usize::MAX), Runs::new(), sketch);
+        encoded = encode_detail(head, table, format, Detail::Labels(usize::MAX), Runs::new(), sketch);
     }
     for (detail, lost) in FALLBACKS {
         if encoded.1.len() > format.bytes_max && (table.has_labels() || detail < Detail::RoutesAndMinutes) {
             tracing::warn!(through = head.through, "a checkpoint is too large; its events will lose {lost}");
-            encoded = encode_with(head, table, format, detail, Runs::new(), sketch);
+            encoded = encode_detail(head, table, format, detail, Runs::new(), sketch);
             if detail == Detail::RoutesAndMinutes {
                 for (app, hour, _) in &encoded.0.deltas {
                     history::record(Observation::LabelsDropped { name: app.as_str(), hour: hour.0 });
@@ -82,7 +74,7 @@ pub fn encode(head: &Checkpoint, table: &WindowTable, format: Format, sketch: &S
     encoded
 }
 
-fn encode_with(
+fn encode_detail(
     head: &Checkpoint,
     table: &WindowTable,
     format: Format,
@@ -91,85 +83,35 @@ fn encode_with(
     sketch: &SketchConfig,
 ) -> (Checkpoint, Bytes) {
     let mut checkpoint = Checkpoint { quarantined: table.quarantined().to_vec(), ..head.clone() };
-    let (mut runs, mut cells) = (AppEncoder::new(sketch), Vec::new());
-    let has_minutes = format.has_runs && detail >= Detail::RoutesAndMinutes;
+    let mut runs = AppEncoder::new(sketch);
+    let has_minutes = detail >= Detail::RoutesAndMinutes;
     for app in table.sorted_apps() {
         let routes = &app.by_route;
-        let has_runs = format.has_runs
-            && ((detail >= Detail::Routes && routes.series.count() > 1) || (has_minutes && routes.has_minutes()));
+        let has_runs = (detail >= Detail::Routes && routes.series.count() > 1) || (has_minutes && routes.has_minutes());
         let series = if has_runs { routes.series.by_key() } else { Vec::new() };
         for (hour, mut delta, is_in_minutes) in runs.add_routes(app, Selection { series: &series, has_minutes }) {
             delta.set_has_minutes(is_in_minutes && has_minutes);
             checkpoint.deltas.push((app.id.clone(), hour, delta));
         }
-        if !format.has_runs {
-            add_cells(routes, detail, &mut cells, sketch);
-        } else if let (Some(labels), Detail::Labels(values_max)) = (&app.by_label, detail) {
+        if let (Some(labels), Detail::Labels(values_max)) = (&app.by_label, detail) {
             let series = labels.series.of_small_labels(values_max);
             runs.add_labels(&app.id, labels, Selection { series: &series, has_minutes });
         }
     }
-    if format.has_runs {
-        exemplars.extend(format.expired_exemplars.map(|hour| (Bucket::Exemplars(hour), Vec::new())));
-        let entry = segment::checkpoint_entry(
-            &checkpoint,
-            format.limits,
-            &runs.finish().into_iter().chain(exemplars).collect(),
-        );
-        return (checkpoint, entry);
-    }
-    // Details in the log prove that all nodes support them, even if this node has not heard of that yet.
-    let has_cells = format.limits.is_some() || table.has_details();
-    let breakdowns = has_cells.then_some(Breakdowns { limits: format.limits, cells });
-    let entry = Entry::encode_checkpoint(&checkpoint, breakdowns.as_ref());
+    exemplars.extend(format.expired_exemplars.map(|hour| (Bucket::Exemplars(hour), Vec::new())));
+    let runs = runs.finish().into_iter().chain(exemplars).collect();
+    let entry = segment::checkpoint_entry(&checkpoint, format.limits, &runs);
     (checkpoint, entry)
 }
 
-fn exemplar_runs(table: &WindowTable, format: Format) -> Runs {
-    let new_writer = if format.compresses_exemplars { PageWriter::compressing } else { PageWriter::default };
+fn exemplar_runs(table: &WindowTable) -> Runs {
     let mut hours: BTreeMap<Hour, PageWriter> = BTreeMap::new();
     for app in table.sorted_apps() {
         if let Some(candidates) = &app.candidates {
             candidates.select(&app.id, &app.by_route.series, |hour, key, chunk| {
-                hours.entry(hour).or_insert_with(new_writer).push(key, chunk)
+                hours.entry(hour).or_insert_with(PageWriter::compressing).push(key, chunk)
             });
         }
     }
     hours.into_iter().map(|(hour, mut pages)| (Bucket::Exemplars(hour), pages.take_all())).collect()
-}
-
-/// Adds the cells of each of the app's hours.
-fn add_cells(breakdown: &Breakdown, detail: Detail, cells: &mut Vec<Vec<Cell>>, sketch: &SketchConfig) {
-    let window_of =
-        |key: CellKey| if detail >= Detail::RoutesAndMinutes { key.window() } else { key.window().at_start() };
-    let mut last_hour = None;
-    for (key, rollup) in breakdown.cells(|key| Some(CellKey::new(window_of(key), key.series())), sketch) {
-        if last_hour.replace(key.window().hour()) != Some(key.window().hour()) {
-            cells.push(Vec::new());
-        }
-        if detail.has(key) {
-            let cell = Cell {
-                route: breakdown.series.get(key.series()).0.cloned(),
-                minute: detail.minute(key.window()),
-                rollup,
-            };
-            cells.last_mut().expect("it was just added").push(cell);
-        }
-    }
-}
-
-impl Detail {
-    #[inline]
-    fn has(self, key: CellKey) -> bool {
-        match self {
-            Detail::Labels(_) | Detail::RoutesAndMinutes => key.is_breakdown(),
-            Detail::Routes => key.series() != 0,
-            Detail::Nothing => false,
-        }
-    }
-
-    #[inline]
-    fn minute(self, window: WindowKey) -> Option<u8> {
-        window.minute().filter(|_| self >= Detail::RoutesAndMinutes)
-    }
 }

@@ -14,8 +14,6 @@ const SHARING_INSTANCES_MAX: usize = 32;
 pub struct ResolvedSets<'a> {
     table: &'a LabelTable<'a>,
     labels: Vec<BatchLabel<'a>>,
-    /// Whether the cluster allows a region to share the series of an instance.
-    may_share: bool,
     /// Counts the apps so far. Results for earlier apps are outdated.
     app_number: u32,
     /// The role of the label that shares the series of the app's routes.
@@ -80,18 +78,12 @@ impl<'a> ResolvedSets<'a> {
         ResolvedSets {
             table,
             labels: table.labels().iter().map(label).collect(),
-            may_share: false,
             app_number: 0,
             per_route: Role::Version,
             shares: None,
             sets: vec![ResolvedSet::default(); table.set_count()],
             series: vec![0; table.member_count()],
         }
-    }
-
-    /// Says whether the cluster allows a region to share the series of an instance.
-    pub fn with_sharing(self, may_share: bool) -> ResolvedSets<'a> {
-        ResolvedSets { may_share, ..self }
     }
 
     /// Returns the label with this index.
@@ -192,7 +184,7 @@ impl<'a> ResolvedSets<'a> {
 
     /// Returns whether the app's regions share the series of their instances in this hour.
     fn shares(&mut self, app: &AppId, hour: Hour, admission: &mut Admission<'_>) -> bool {
-        if self.may_share && self.shares.is_none_or(|(decided, _)| decided != hour) {
+        if self.shares.is_none_or(|(decided, _)| decided != hour) {
             let instances = admission.labels.instances(app, hour, admission.stored_labels);
             self.shares = Some((hour, instances <= SHARING_INSTANCES_MAX));
         }

@@ -16,7 +16,6 @@ use super::routes::{RouteName, RoutePlaces};
 use super::scan;
 use super::series::Admission;
 use super::watermark::Watermark;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{
     Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, Minute, Outcome, ResponseTime, Rollup, SketchConfig, Window,
     is_companion,
@@ -48,10 +47,6 @@ pub struct WindowTable {
     minutes_from: Option<Hour>,
     /// A time that the leader knows to have been reached, in ms since the Unix epoch.
     confirmed_ms: u64,
-    /// Whether a region may share the series of an instance.
-    shares_regions: bool,
-    /// Whether any batch had routes, outcomes or weights.
-    has_details: bool,
     /// Whether any batch had labels.
     has_labels: bool,
     /// See [`WindowTable::bytes`].
@@ -91,8 +86,6 @@ impl Default for WindowTable {
             window: Window::Hour,
             minutes_from: None,
             confirmed_ms: 0,
-            shares_regions: false,
-            has_details: false,
             has_labels: false,
             bytes: 0,
             memory_bytes: 0,
@@ -115,11 +108,6 @@ impl WindowTable {
     /// Sets the first hour whose events are recorded in their minutes from now on; `None` turns that off.
     pub fn set_minutes_from(&mut self, first: Option<Hour>) {
         self.minutes_from = first;
-    }
-
-    /// Sets the cluster's feature level, which decides the series of the events that are aggregated from now on.
-    pub fn set_feature_level(&mut self, level: u16) {
-        self.shares_regions = level.supports(Feature::RegionsOfInstances);
     }
 
     /// Sets a time that has certainly been reached. Events up to the hour after it keep their minutes, whatever their stamp.
@@ -184,7 +172,6 @@ impl WindowTable {
         let minutes_end = Minute::all_of(Hour(present.hour().0.saturating_add(1))).end;
         let minutes = self.minutes_from.map_or(minutes_end, Minute::of)..minutes_end;
         for (part, batch) in batches {
-            self.has_details |= Batch::has_details(&part.batch);
             self.has_labels |= Batch::has_labels(&part.batch);
             let arrival = history.imports.arrive(part, stamp_ms, watermark_before);
             let routes = batch.routes().iter().map(|name| RouteName::new(name)).collect();
@@ -196,7 +183,7 @@ impl WindowTable {
                 routes,
                 last_series: vec![None; batch.routes().len()],
                 app_number: 0,
-                label_sets: ResolvedSets::new(batch.labels()).with_sharing(self.shares_regions),
+                label_sets: ResolvedSets::new(batch.labels()),
                 newest_ms: 0,
                 annotated: Batch::has_annotations(&part.batch).then_some(&batch),
                 series: Vec::new(),
@@ -284,11 +271,6 @@ impl WindowTable {
     /// Returns all apps, ascending by name.
     pub(crate) fn sorted_apps(&self) -> Vec<&OpenApp> {
         self.apps.sorted()
-    }
-
-    /// Returns whether any of its events came with routes, outcomes or weights.
-    pub(crate) fn has_details(&self) -> bool {
-        self.has_details
     }
 
     /// Returns whether any of its events came with labels.

@@ -13,9 +13,7 @@ use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_detect::{Edge, Forgotten, RollupPage, RollupPages, RollupSource, Selection};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{AppId, Hour, Minute, SketchConfig, slot_of};
-use hourmark_scan::{LabelFilter, RouteFilter};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
@@ -61,14 +59,7 @@ impl RollupSource for Scans {
 
     async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, hourmark_detect::Error> {
         let Selection { apps, after, routes, labels, periods } = selection;
-        // Until an upgrade is complete, no event has labels, and no call has an operation.
-        let conditions = self.query.conditions();
-        let is_stored = match (&routes, &labels) {
-            (_, LabelFilter::Merged) => true,
-            (RouteFilter::Merged, _) => conditions.supports(Feature::Labels),
-            _ => conditions.supports(Feature::CallOperations),
-        };
-        if periods.0.is_empty() || !is_stored {
+        if periods.0.is_empty() {
             return Ok(futures::stream::empty().boxed());
         }
         let scan = Scan { routes, labels, ..Scan::new(apps, periods, Reduction::Apps) };

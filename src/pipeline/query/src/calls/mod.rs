@@ -19,7 +19,6 @@ use crate::scan::{SCAN_TIME_MAX, Scan};
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
 use hourmark_detect::{Edge, places};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{AppId, Resolution, Route};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use hourmark_table::Times;
@@ -108,10 +107,7 @@ impl Query {
         let truncated = calls.len() > selection.limit;
         calls.truncate(selection.limit);
         let mut calls = self.compute(move || with_places(calls)).await;
-        if selection.operations_max > 0
-            && selection.route.is_none()
-            && self.conditions().supports(Feature::CallOperations)
-        {
+        if selection.operations_max > 0 && selection.route.is_none() {
             self.add_operations(&mut calls, selection, periods, requests, consistency).await?;
         }
         let (times, cut) = (Times::from(&period), selection.range.cut(window));

@@ -19,7 +19,6 @@ use crate::request::Consistency;
 use bytes::Bytes;
 use cluster_base::{Offset, PartitionId};
 use futures::future::try_join_all;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::{RetainedEntry, Token};
 use hourmark_scan::{EventGap, EventRun, EventSelection, EventStart};
@@ -217,12 +216,7 @@ impl Query {
     }
 
     async fn skips_entry_after(&self, lane: &Lane, time_ms: u64) -> Result<bool, PageError> {
-        let start = if self.conditions().supports(Feature::RevocableCorrections) {
-            EventStart::TimeOfCursor
-        } else {
-            EventStart::Time
-        };
-        let start = start(time_ms.saturating_add(1));
+        let start = EventStart::TimeOfCursor(time_ms.saturating_add(1));
         match self.read_run(lane.partition, EventSelection { start, bytes_max: 0 }).await {
             Ok(later) => Ok(later.next < lane.position()),
             // Damage must stop only the consumers that need the damaged events.

@@ -3,24 +3,22 @@
 //! | message | bytes |
 //! |---|---|
 //! | request | version (1), then a [`Request`] in postcard |
-//! | response | version (1), then a `Result` of [`LeaderResponse`] or [`WireError`] in postcard |
+//! | response | version (1), then a `Result` of [`LeaderResponse`] or [`ReadError`] in postcard |
 //!
 //! Rollups are sent in the layout of stored rows (`format::rollup`), checksum included. A rollup that the requesting node has cached in its
 //! current version is not sent. The transport adds a checksum for the whole message.
 
-use super::compat::{ScanRequest, ScanResponse};
-use super::replica::{AppsPage, BEHIND_PREFIX, Progress, RESTORING_PREFIX, ReadError};
+use super::replica::{AppsPage, Progress, ReadError};
 use super::scan_message::SeriesResponse;
 use crate::scan::accumulator::Reduction;
 use crate::state::Version;
 use bytes::Bytes;
 use hourmark_detect::Forgotten;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{AppId, Hour, Quantile};
 use hourmark_model::format::NodeRequest;
 use hourmark_scan::{
     AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage,
-    LinkSelection, PageSelection, SeriesSelection,
+    LinkSelection, PageSelection,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -64,27 +62,32 @@ pub enum LeaderRequest {
     Apps(AppSelection),
     /// How far the partition's events are aggregated.
     Progress,
-    /// A page of a scan, at feature levels 3 and 4.
-    Scan(ScanRequest),
-    /// A page of a scan, at feature levels 5 to 8.
-    Series(SeriesSelection, Reduction),
-    /// A page of a scan, from feature level 9 on.
+    /// Keeps the position of a request that no node sends.
+    RetiredScan(Retired),
+    /// Keeps the position of a request that no node sends.
+    RetiredSeries(Retired),
+    /// A page of a scan.
     Page(PageSelection, Reduction),
-    /// Which minutes have expired, if these include this hour. From feature level 19 on.
+    /// Which minutes have expired, if these include this hour.
     Forgotten(Hour),
-    /// The exemplars of an app. From feature level 19 on.
+    /// The exemplars of an app.
     Exemplars(ExemplarSelection),
-    /// A page of links. From feature level 19 on.
+    /// A page of links.
     Links(LinkSelection),
-    /// Retained events. From feature level 19 on.
+    /// Retained events.
     Events(EventSelection),
-    /// Like `Page`, with its [`PageSelection::groups`]. From feature level 21 on.
+    /// Like `Page`, with its [`PageSelection::groups`].
     Groups(PageSelection, Vec<hourmark_model::domain::LabelValue>, Reduction),
-    /// Like `Page`, for the statistics of its rollups, with these quantiles. From feature level 22 on.
+    /// Like `Page`, for the statistics of its rollups, with these quantiles.
     ///
     /// With [`Reduction::Apps`], a page of groups has no rows for the apps as a whole.
     Numbers(PageSelection, Reduction, Vec<Quantile>),
 }
+
+/// The content of a variant that only keeps its position, because postcard identifies variants by position. It has no values, so a message
+/// with such a variant cannot be decoded.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub enum Retired {}
 
 /// A request for hours of an app.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -122,9 +125,9 @@ pub enum LeaderResponse {
     Apps(AppsPage),
     /// To [`LeaderRequest::Progress`].
     Progress(Progress),
-    /// To [`LeaderRequest::Scan`].
-    Scan(ScanResponse),
-    /// To [`LeaderRequest::Series`] and [`LeaderRequest::Page`].
+    /// Keeps the position of a response that no node sends.
+    RetiredScan(Retired),
+    /// To [`LeaderRequest::Page`] and [`LeaderRequest::Groups`].
     Series(SeriesResponse),
     /// To [`LeaderRequest::Forgotten`].
     Forgotten(Option<Forgotten>),
@@ -151,46 +154,6 @@ pub struct ResponseRow {
     pub row: Option<Bytes>,
 }
 
-/// A [`ReadError`] as it is sent. Nodes without [`Feature::BehindErrors`] lack the variant `Behind`. They send that error as `Unavailable`,
-/// and recognize it by the start of its message.
-#[derive(Serialize, Deserialize)]
-enum WireError {
-    NotLeader,
-    NoReplica,
-    Unavailable(String),
-    Failed(String),
-    Behind(String),
-}
-
-impl WireError {
-    fn of(error: ReadError, feature_level: u16) -> WireError {
-        match error {
-            ReadError::NotLeader => WireError::NotLeader,
-            ReadError::NoReplica => WireError::NoReplica,
-            ReadError::Behind(reason) if feature_level.supports(Feature::BehindErrors) => WireError::Behind(reason),
-            ReadError::Unavailable(reason) | ReadError::Behind(reason) => WireError::Unavailable(reason),
-            ReadError::Failed(reason) => WireError::Failed(reason),
-        }
-    }
-}
-
-impl From<WireError> for ReadError {
-    fn from(error: WireError) -> ReadError {
-        match error {
-            WireError::NotLeader => ReadError::NotLeader,
-            WireError::NoReplica => ReadError::NoReplica,
-            WireError::Behind(reason) => ReadError::Behind(reason),
-            WireError::Unavailable(reason)
-                if reason.starts_with(BEHIND_PREFIX) || reason.starts_with(RESTORING_PREFIX) =>
-            {
-                ReadError::Behind(reason)
-            }
-            WireError::Unavailable(reason) => ReadError::Unavailable(reason),
-            WireError::Failed(reason) => ReadError::Failed(reason),
-        }
-    }
-}
-
 /// The bytes are no message of a known version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot decode the {0}: it is corrupt or has an unsupported version")]
@@ -208,20 +171,14 @@ impl Request {
     }
 }
 
-/// Encodes a leader's response so that nodes of any release can decode it.
+/// Encodes a leader's response.
 pub fn encode_response(response: &Result<LeaderResponse, ReadError>) -> Bytes {
-    encode_response_at(0, response)
-}
-
-/// Encodes a leader's response for a cluster with this feature level.
-pub fn encode_response_at(feature_level: u16, response: &Result<LeaderResponse, ReadError>) -> Bytes {
-    encode(&response.as_ref().map_err(|error| WireError::of(error.clone(), feature_level)))
+    encode(response)
 }
 
 /// Decodes a leader's response.
 pub fn decode_response(bytes: &[u8]) -> Result<Result<LeaderResponse, ReadError>, Unreadable> {
-    let response: Result<LeaderResponse, WireError> = decode(bytes).ok_or(Unreadable("read response"))?;
-    Ok(response.map_err(ReadError::from))
+    decode(bytes).ok_or(Unreadable("read response"))
 }
 
 fn encode(message: &impl Serialize) -> Bytes {
@@ -245,9 +202,9 @@ mod tests {
     use crate::scan::accumulator::{Criterion, Ranking, SmallSeries};
     use crate::state::HourState;
     use cluster_base::Offset;
-    use hourmark_model::domain::{OutcomeKind, QuarterHour, Route, Statistic};
+    use hourmark_model::domain::{Minute, OutcomeKind, Route};
     use hourmark_model::format::golden;
-    use hourmark_scan::{AppFilter, AppHours, Cursor, Periods, RouteFilter, ScanSelection};
+    use hourmark_scan::{AppFilter, AppHours, Cursor, RouteFilter, SeriesSelection, Spans};
     use proptest::prelude::*;
 
     fn app() -> AppId {
@@ -261,32 +218,11 @@ mod tests {
         let selection = HourSelection { app: app(), hours: Hour(498_740)..Hour(498_764), hours_max: 24 };
         let hours = HoursRequest { selection, cached };
         let apps = AppSelection { prefix: "ch".to_owned(), after: Some("checkin".to_owned()), apps_max: 100 };
-        let periods = Periods(vec![QuarterHour(4)..QuarterHour(8), QuarterHour(100)..QuarterHour(103)]);
-        let scan = ScanSelection { apps: AppFilter::named(&app()), after: Some(app()), periods, reads_max: 4096 };
-        let criterion = Some(Statistic::Apdex(300_000_000));
-        let ranking = Ranking {
-            period: 1,
-            criterion,
-            is_change: true,
-            is_ascending: false,
-            small_series: SmallSeries::LeftOutBelow(5),
-            apps_max: 10,
-        };
-        let route = Route::new("GET /cart").unwrap();
-        let series = SeriesSelection {
-            routes: RouteFilter::One(route.clone()),
-            outcome: Some(OutcomeKind::Error),
-            after: Some(Cursor { app: app(), route: Some(route) }),
-            ..SeriesSelection::from(&scan)
-        };
-        let by_errors = Reduction::TopK(ranking.clone()).map(|_| Some(Criterion::ErrorRate)).unwrap();
         vec![
-            ("read-series-v1", LeaderRequest::Series(series, by_errors)),
             ("read-hours-v1", LeaderRequest::Hours(hours)),
             ("read-summary-v1", LeaderRequest::Summary { app: app(), from: Hour(0), to: Hour(9), hours_max: 1_000 }),
             ("read-apps-v1", LeaderRequest::Apps(apps)),
             ("read-progress-v1", LeaderRequest::Progress),
-            ("read-scan-v1", LeaderRequest::Scan(ScanRequest(scan, Reduction::TopK(ranking)))),
         ]
         .into_iter()
         .map(|(name, query)| (name, Request { timeout_ms: 9_999, query }))
@@ -301,7 +237,7 @@ mod tests {
         let kept = EncodedAccumulator { apps: vec![(app(), periods.clone())], app_count: 7, totals: periods };
         let route = Route::new("GET /cart");
         let series = SeriesResponse {
-            kept: kept.clone(),
+            kept,
             routes: vec![route.clone()],
             group_events: 5,
             has_overflow: true,
@@ -321,10 +257,6 @@ mod tests {
                 "answer-progress-v1",
                 Ok(LeaderResponse::Progress(Progress { consumed: Some(Offset(7)), lag_events: 12 })),
             ),
-            (
-                "answer-scan-v1",
-                Ok(LeaderResponse::Scan(ScanResponse { kept, through: Some(app()), is_undivided: false })),
-            ),
             ("answer-not-leader-v1", Err(ReadError::NotLeader)),
             ("answer-unavailable-v1", Err(ReadError::Unavailable("no majority".to_owned()))),
         ]
@@ -343,20 +275,48 @@ mod tests {
     }
 
     #[test]
-    fn behind_is_sent_as_released_nodes_expect_it() {
-        let behind = ReadError::behind(cluster_base::PartitionId(3), 7, std::time::Duration::from_secs(40));
-        let encoded = |text: &str| encode_response(&Err(ReadError::Unavailable(text.to_owned())));
-        let bytes = encoded(
-            "aggregation is behind: partition 3 needs about 40 s to aggregate 7 more events; retry then, or use \
-             consistency=local to query the data stored so far",
-        );
-        assert_eq!(encode_response(&Err(behind.clone())), bytes);
-        assert_eq!(decode_response(&bytes), Ok(Err(behind)));
-        let reworded = Err(ReadError::Behind("any words".to_owned()));
-        assert_eq!(decode_response(&encode_response_at(Feature::BehindErrors.level(), &reworded)), Ok(reworded));
-        // Only the start of the text identifies the error. Released nodes word the rest differently.
-        let released = "aggregation is behind: partition 3 has 7 events left, and needs about 40 s for them";
-        assert_eq!(decode_response(&encoded(released)), Ok(Err(ReadError::Behind(released.to_owned()))));
+    fn the_layout_of_a_page_never_changes() {
+        let route = Route::new("GET /cart").unwrap();
+        let periods = Spans(vec![Minute(60)..Minute(120), Minute(1500)..Minute(1545)]);
+        let selection = SeriesSelection {
+            routes: RouteFilter::One(route.clone()),
+            outcome: Some(OutcomeKind::Error),
+            after: Some(Cursor { app: app(), route: Some(route) }),
+            ..SeriesSelection::new(AppFilter::named(&app()), periods, 4096)
+        };
+        let reduction = Reduction::TopK(Ranking {
+            period: 1,
+            criterion: Some(Criterion::ErrorRate),
+            is_change: true,
+            is_ascending: false,
+            small_series: SmallSeries::LeftOutBelow(5),
+            apps_max: 10,
+        });
+        // The retired request has the position before that of a page, and lacks only the labels before the reduction.
+        let mut bytes = golden::read("read-series-v1");
+        bytes[3] += 1;
+        bytes.insert(bytes.len() + 1 - encode(&reduction).len(), 0);
+        let request = Request { timeout_ms: 9_999, query: LeaderRequest::Page(selection.into(), reduction) };
+        assert_eq!(request.encode(), bytes);
+        assert_eq!(Request::decode(&bytes), Ok(request));
+    }
+
+    #[test]
+    fn retired_messages_are_rejected() {
+        assert!(Request::decode(&golden::read("read-scan-v1")).is_err());
+        assert!(Request::decode(&golden::read("read-series-v1")).is_err());
+        assert!(decode_response(&golden::read("answer-scan-v1")).is_err());
+    }
+
+    #[test]
+    fn errors_keep_their_positions() {
+        let reason = || "why".to_owned();
+        let with_reason = [ReadError::Unavailable(reason()), ReadError::Failed(reason()), ReadError::Behind(reason())];
+        for (position, error) in (0..).zip([ReadError::NotLeader, ReadError::NoReplica].into_iter().chain(with_reason))
+        {
+            let bytes = encode_response(&Err(error.clone()));
+            assert_eq!((bytes[2], decode_response(&bytes)), (position, Ok(Err(error))));
+        }
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! Reads of one partition: from this node's replica, or from the leader through a message.
 
-pub mod compat;
 pub mod message;
 pub mod numbers_message;
 pub mod partitions;

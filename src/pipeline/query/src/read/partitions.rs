@@ -3,7 +3,6 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{EventSettings, EventTime, Expiry, Hour, OtlpSettings, Window};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -33,9 +32,6 @@ pub trait Conditions: Send + Sync + 'static {
 
     /// The window that events are counted in now.
     fn window(&self) -> Window;
-
-    /// Returns whether all nodes support a feature.
-    fn supports(&self, feature: Feature) -> bool;
 
     /// Whether the apps of new events are named `ENVIRONMENT/APP`.
     fn splits_environments(&self) -> bool {

@@ -29,8 +29,7 @@ impl Extent {
             LeaderRequest::Page(page, _) | LeaderRequest::Groups(page, ..) | LeaderRequest::Numbers(page, ..) => {
                 Some(Extent::of_scan(&page.series))
             }
-            // Only clusters that cannot mark a response send these.
-            LeaderRequest::Scan(_) | LeaderRequest::Series(..) => None,
+            LeaderRequest::RetiredScan(never) | LeaderRequest::RetiredSeries(never) => match *never {},
             // Links only accompany a scan. A reader of retained events gets replayed events when they are replayed.
             LeaderRequest::Links(_) | LeaderRequest::Events(_) => None,
             LeaderRequest::Progress | LeaderRequest::Forgotten(_) => None,

@@ -161,8 +161,8 @@ pub struct AppsPage {
     pub has_more: bool,
 }
 
-/// Why a read of a replica failed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+/// Why a read of a replica failed. It is a part of messages, so its variants keep their order.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ReadError {
     /// This node does not lead the partition. The caller can retry at the leader immediately.
     #[error("this node is not the partition's leader")]
@@ -173,19 +173,14 @@ pub enum ReadError {
     /// There was no result before the deadline, for example because there is no quorum. A retry may succeed.
     #[error("no result before the deadline: {0}")]
     Unavailable(String),
+    /// The replica's store cannot be read.
+    #[error("cannot read the replica: {0}")]
+    Failed(String),
     /// The aggregation cannot catch up before the deadline, so a retry is useless. Create it with [`ReadError::behind`] or
     /// [`ReadError::restoring`].
     #[error("no result before the deadline: {0}")]
     Behind(String),
-    /// The replica's store cannot be read.
-    #[error("cannot read the replica: {0}")]
-    Failed(String),
 }
-
-/// The start of the message of [`ReadError::Behind`]. Nodes of 0.5.0 and earlier recognize the error by these words, so they must never change.
-pub(super) const BEHIND_PREFIX: &str = "aggregation is behind";
-/// The same for [`ReadError::restoring`].
-pub(super) const RESTORING_PREFIX: &str = "the cluster is being restored";
 
 impl ReadError {
     /// Reports that the partition has only a part of its data, because a backup is being restored.
@@ -196,7 +191,7 @@ impl ReadError {
     /// Reports that the leader needs about `time` to aggregate the `events` that are acknowledged but not in its stored rollups.
     pub fn behind(partition: PartitionId, events: u64, time: Duration) -> ReadError {
         ReadError::Behind(format!(
-            "{BEHIND_PREFIX}: partition {partition} needs about {} s to aggregate {events} more events; retry then, \
+            "aggregation is behind: partition {partition} needs about {} s to aggregate {events} more events; retry then, \
              or use consistency=local to query the data stored so far",
             time.as_secs().max(1)
         ))

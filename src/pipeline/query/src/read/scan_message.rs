@@ -28,7 +28,7 @@ pub struct SeriesResponse {
     pub undivided: Option<Hour>,
 }
 
-/// The fields of an [`Accumulator`] that both responses have.
+/// The series and totals of an [`Accumulator`], with encoded rows.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct EncodedAccumulator {
     pub(super) apps: Vec<(AppId, EncodedRollups)>,

@@ -2,7 +2,7 @@
 
 use super::message::{
     HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_BYTES_MAX, RESPONSE_HOURS_MAX, Request, ResponseRow,
-    encode_response, encode_response_at,
+    encode_response,
 };
 use super::numbers_message;
 use super::quarantine::Extent;
@@ -48,7 +48,7 @@ impl PartitionReader {
             }
             Err(unreadable) => Err(ReadError::Failed(unreadable.to_string())),
         };
-        encode_response_at(feature_level, &response)
+        encode_response(&response)
     }
 
     /// Serves a request, and marks a response that may lack quarantined events.
@@ -104,16 +104,7 @@ impl PartitionReader {
             LeaderRequest::Events(selection) => {
                 self.events(partition, selection, deadline).await.map(LeaderResponse::Events)
             }
-            LeaderRequest::Scan(request) => {
-                let (selection, reduction) = request.into_series();
-                Ok(LeaderResponse::Scan(
-                    self.serve_scan(partition, selection.into(), reduction, RowForm::Rollups, deadline).await?.into(),
-                ))
-            }
-            LeaderRequest::Series(selection, reduction) => self
-                .serve_scan(partition, selection.into(), reduction, RowForm::Rollups, deadline)
-                .await
-                .map(LeaderResponse::Series),
+            LeaderRequest::RetiredScan(never) | LeaderRequest::RetiredSeries(never) => match never {},
             LeaderRequest::Groups(selection, groups, reduction) => {
                 let selection = PageSelection { groups, ..selection };
                 self.serve_scan(partition, selection, reduction, RowForm::Rollups, deadline)

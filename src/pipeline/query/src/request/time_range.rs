@@ -415,9 +415,7 @@ impl Step {
             Some(Resolution::Quarter) => {
                 "15-minute resolution is not enabled: enable it with `hourmark settings --window 15m`"
             }
-            Some(_) => {
-                "minutes are not enabled: upgrade all nodes, and enable them with `hourmark settings --minute-retention 8d`"
-            }
+            Some(_) => "minutes are not enabled: enable them with `hourmark settings --minute-retention 8d`",
         };
         Err(InvalidParameter::new("step", reason))
     }

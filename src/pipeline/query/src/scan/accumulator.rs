@@ -10,24 +10,24 @@ use hourmark_scan::{LeftOut, PageSelection, SeriesPage, SeriesRollups, Shortlist
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
-/// What a query wants of a scan. Feature levels 3 and 4 rank only by a [`Statistic`](hourmark_model::domain::Statistic).
+/// What a query wants of a scan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Reduction<By = Criterion> {
+pub enum Reduction {
     /// Each series, and no totals.
     Apps,
     /// All apps merged.
     Totals,
     /// The totals, and the first apps in an order. If the scan has groups, they take the place of the apps.
-    TopK(Ranking<By>),
+    TopK(Ranking),
 }
 
 /// An order of the apps that have events in a period. Ties are ordered by name.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Ranking<By = Criterion> {
+pub struct Ranking {
     /// The index of the period.
     pub period: usize,
     /// What the apps are ordered by, or `None` to order them by name. Apps without this statistic come last.
-    pub criterion: Option<By>,
+    pub criterion: Option<Criterion>,
     /// Whether to order by the ratio of the statistic to its value in the first period. Apps without such a ratio come last.
     pub is_change: bool,
     /// Whether the smallest comes first.
@@ -40,8 +40,7 @@ pub struct Ranking<By = Criterion> {
 
 /// How a ranking treats the series with few events, whose statistics are noisy.
 ///
-/// Released messages have only a minimum count, so [`SmallSeries::Discounted`] is sent as 0. An older leader reads that as 1, and selects
-/// from its pages by the plain ratio.
+/// Messages have only a minimum count, so [`SmallSeries::Discounted`] is sent as 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "u64", into = "u64")]
 pub enum SmallSeries {

@@ -34,7 +34,7 @@ pub struct Scan {
     pub routes: RouteFilter,
     /// Their labels. A combination with `routes` that is not stored fails the scan.
     pub labels: LabelFilter,
-    /// The only groups that are needed; all if it is empty. During an upgrade, the result may still have others.
+    /// The only groups that are needed; all if it is empty.
     pub groups: BTreeSet<LabelValue>,
     /// Whether the one route that is selected may be a raw path. If no route has exactly this name, its IDs are then replaced.
     pub may_be_path: bool,

@@ -5,19 +5,16 @@ use super::{Scan, SeriesKey, not_stored};
 use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
-use crate::read::compat::ScanRequest;
 use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::read::quarantine::Extent;
 use crate::read::reader::WantedSeries;
-use crate::read::scan_message::SeriesResponse;
 use crate::request::Consistency;
 use crate::response::AsOf;
 use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{AppId, Hour, Minute, slot_of};
-use hourmark_scan::{AppFilter, Cursor, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
+use hourmark_scan::{AppFilter, Cursor, PageSelection, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
@@ -271,10 +268,6 @@ impl Query {
         }
         let routes = self.resolve_routes(&scan, consistency).await?;
         let Scan { apps, labels, groups, outcome, periods, reduction, .. } = scan;
-        let is_local = matches!(consistency, Consistency::Local(_));
-        if !is_local && !self.conditions().supports(Feature::Scans) {
-            return Err(old_nodes());
-        }
         let parts = apps
             .into_iter()
             .flat_map(|apps| self.partitions_with(&apps).into_iter().map(move |partition| (partition, apps.clone())));
@@ -370,20 +363,12 @@ impl Query {
                 .with_left_out(left_out);
             return Ok((PartialPage { page: (kept, Some(AsOf::new(partition, &at))), undivided }, through));
         }
-        let request = if !selection.groups.is_empty() && self.conditions().supports(Feature::GroupSelections) {
-            LeaderRequest::Groups(selection.clone(), selection.groups.clone(), reduction.clone())
-        } else if self.conditions().supports(Feature::Labels) {
-            LeaderRequest::Page(selection.clone(), reduction.clone())
-        } else if selection.labels != LabelFilter::Merged {
-            return Err(old_nodes());
-        } else if self.conditions().supports(Feature::Breakdowns) {
-            LeaderRequest::Series(selection.series.clone(), reduction.clone())
-        } else {
-            LeaderRequest::Scan(ScanRequest::of(&selection.series, reduction).ok_or_else(old_nodes)?)
+        let request = match selection.groups.is_empty() {
+            true => LeaderRequest::Page(selection.clone(), reduction.clone()),
+            false => LeaderRequest::Groups(selection.clone(), selection.groups.clone(), reduction.clone()),
         };
         let page = match self.call_leader(partition, request, deadline).await? {
             LeaderResponse::Series(page) => page,
-            LeaderResponse::Scan(page) => SeriesResponse::from(page),
             other => return Err(mismatch(&other)),
         };
         let undivided = page.undivided;
@@ -391,9 +376,4 @@ impl Query {
         let kept = self.compute(move || page.decode()).await.map_err(|error| Error::Failed(error.to_string()))?;
         Ok((PartialPage { page: (kept, None), undivided }, through))
     }
-}
-
-fn old_nodes() -> Error {
-    let advice = "run `hourmark status` to find them, and upgrade them";
-    Error::Unavailable(format!("some nodes are too old for this query: {advice}"))
 }

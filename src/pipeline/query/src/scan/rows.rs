@@ -2,7 +2,7 @@
 //!
 //! An app lives in one partition, so its rollups are complete at the leader. The leader then computes the statistics, which costs less
 //! than sending the sketches. Rollups are still sent if they must be merged, if the query needs more than their [numbers](numbers_message),
-//! if they may come from histograms, or while a node is older than feature level 22.
+//! or if they may come from histograms.
 
 use super::Scan;
 use super::accumulator::{Accumulator, Reduction};
@@ -19,7 +19,6 @@ use crate::response::AsOf;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{AppId, Quantile, Rollup, Route};
 use hourmark_table::Measured;
 use tokio::time::Instant;
@@ -151,11 +150,7 @@ impl Query {
 
     fn can_leaders_measure(&self, scan: &Scan, measures: &Measures, consistency: &Consistency) -> bool {
         let is_local = matches!(consistency, Consistency::Local(_));
-        self.conditions().supports(Feature::LeaderStatistics)
-            && !is_local
-            && measures.are_plain()
-            && scan.groups.is_empty()
-            && !self.may_have_buckets(scan)
+        !is_local && measures.are_plain() && scan.groups.is_empty() && !self.may_have_buckets(scan)
     }
 
     /// Returns the next page of a part, with encoded numbers in place of its rollups.

@@ -14,7 +14,6 @@ use crate::error::Error;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Access, Disk, File, lock, os_error, with_path};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format;
 use hourmark_model::format::codec::{self, put_bytes, put_varint};
 use hourmark_model::segment::{Bucket, Checksum, Chunk, PageReader, PageWriter, SeriesKey};
@@ -75,8 +74,11 @@ pub struct Files {
     /// The damage that reads have found, by the number of the file.
     damage: Arc<Mutex<BTreeMap<u64, String>>>,
     totals: Arc<Totals>,
-    /// Whether new pages of exemplars are compressed. Until all nodes support that, an older release must be able to open these files.
-    compresses: Arc<AtomicBool>,
+}
+
+/// Begins the pages of a bucket.
+pub fn page_writer(bucket: Bucket) -> PageWriter {
+    if bucket.has_exemplars() { PageWriter::compressing() } else { PageWriter::default() }
 }
 
 /// The pages of one bucket, with ascending keys.
@@ -128,7 +130,6 @@ impl Files {
                 next_number,
                 damage: Arc::default(),
                 totals: Arc::default(),
-                compresses: Arc::default(),
             },
             numbers,
         ))
@@ -214,20 +215,9 @@ impl Files {
         self.segment(Vec::new(), Location::File(number))
     }
 
-    /// Sets the cluster's feature level, which decides how new pages are written.
-    pub fn set_feature_level(&self, level: u16) {
-        self.compresses.store(level.supports(Feature::CompressedExemplars), Ordering::Relaxed);
-    }
-
-    /// Begins the pages of a bucket.
-    pub fn page_writer(&self, bucket: Bucket) -> PageWriter {
-        let compresses = bucket.has_exemplars() && self.compresses.load(Ordering::Relaxed);
-        if compresses { PageWriter::compressing() } else { PageWriter::default() }
-    }
-
     /// Begins a file.
     pub fn writer(&self, bucket: Bucket) -> SegmentWriter {
-        SegmentWriter { files: self.clone(), bucket, pages: self.page_writer(bucket), index: Vec::new(), file: None }
+        SegmentWriter { files: self.clone(), bucket, pages: page_writer(bucket), index: Vec::new(), file: None }
     }
 
     /// Writes the pages of a run as a file, and syncs the file, but not its name.

@@ -1,6 +1,6 @@
 //! The runs that a checkpoint adds: checked and counted, but not decoded into rollups. Pure.
 
-use super::file::Files;
+use super::file::{Files, page_writer};
 use super::list::{Listed, SegmentList};
 use crate::state::breakdowns::BreakdownTotals;
 use bytes::Bytes;
@@ -76,13 +76,7 @@ fn merge_into(mut pages: PageWriter, entries: &mut Entries, sketch: &SketchConfi
 }
 
 /// Returns a run without the hours that have expired.
-pub fn unexpired(
-    files: &Files,
-    bucket: Bucket,
-    pages: &[Bytes],
-    expiry: &Expiry,
-    sketch: &SketchConfig,
-) -> Result<Vec<Bytes>, Error> {
+pub fn unexpired(bucket: Bucket, pages: &[Bytes], expiry: &Expiry, sketch: &SketchConfig) -> Result<Vec<Bytes>, Error> {
     let mut entries = Entries::default();
     for_each_entry(pages, |key, chunk| {
         if !key.is_valid() {
@@ -92,7 +86,7 @@ pub fn unexpired(
         entries.push(key, chunk, bucket.windows_of(|hour| hour < horizon));
         Ok(())
     })?;
-    merge_into(files.page_writer(bucket), &mut entries, sketch)
+    merge_into(page_writer(bucket), &mut entries, sketch)
 }
 
 /// Returns the runs for the cells of a checkpoint from a cluster below feature level 8.

@@ -43,7 +43,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::environment::lock;
 use cluster_base::{SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks};
-use hourmark_model::compat::Feature;
 use hourmark_model::format::codec::{put_bytes, put_varint};
 use hourmark_model::format::{StoredRollup, codec};
 use hourmark_model::segment::{Bucket, Chunk, SeriesKey};
@@ -380,15 +379,12 @@ impl SnapshotChunks for Chunks {
     }
 
     fn feature_level(&self) -> u16 {
-        match &self.0 {
-            Some(capture) if capture.summary.has_shifts() => Feature::RevocableCorrections.level(),
-            Some(capture) if capture.summary.marked_time.is_some() => Feature::ClockMarks.level(),
-            Some(capture) if capture.summary.has_marks() => Feature::SingleEvents.level(),
-            Some(capture) if capture.summary.breakdowns.is_some() => Feature::Segments.level(),
-            _ => 1,
-        }
+        SNAPSHOT_LEVEL
     }
 }
+
+/// The feature level that a node needs to install a snapshot. Any snapshot may have compressed exemplars and a lead of the clock.
+const SNAPSHOT_LEVEL: u16 = 23;
 
 const PRODUCER_KINDS: [RowKind; 2] = [RowKind::ProducerHead, RowKind::ProducerChunk];
 const BODY_KINDS: [RowKind; 2] = [RowKind::BodyHead, RowKind::BodyPage];

@@ -77,7 +77,7 @@ impl CheckpointRuns {
             }
             bytes += pages.iter().map(Bytes::len).sum::<usize>();
             if let Some(expiry) = expiry {
-                pages = runs::unexpired(&shared.files, bucket, &pages, expiry, &shared.sketch)?;
+                pages = runs::unexpired(bucket, &pages, expiry, &shared.sketch)?;
             }
             checked.add(&shared.files, bucket, pages, &shared.sketch)?;
         }

@@ -226,7 +226,7 @@ impl StateSummary {
     /// Encodes the summary. The state must have been converted (asserted).
     pub fn encode(&self) -> Vec<u8> {
         assert_eq!(self.unconverted, None, "a state is converted before it is used");
-        // Choose the oldest version that can hold the state, so that older releases can read it for as long as possible.
+        // Replicas compare a hash of these bytes, so all releases must choose the same version: the lowest that can hold the state.
         let has_erasures = self.erasures != Erasures::default();
         let has_restore = self.restore != RestoreProgress::default();
         let mut out = codec::begin(match self.breakdowns {

@@ -2,7 +2,6 @@
 
 use super::{Inner, PartitionState, Shared};
 use crate::dedup::Shift;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, MS_PER_HOUR};
 use hourmark_model::format::ClockMark;
 
@@ -15,13 +14,14 @@ const UNMARKED_LEAD_MAX_MS: u64 = 24 * MS_PER_HOUR;
 /// - A new hour has begun.
 /// - Times in the partition lie in the future and need a correction.
 /// - The log's clock has a lead, so the steps between its marks must stay small.
-///
-/// `feature_level` is the cluster's feature level. Marks make no corrections until all nodes can undo a correction.
-pub fn due_clock_mark(state: &PartitionState, feature_level: u16) -> Option<ClockMark> {
+pub fn due_clock_mark(state: &PartitionState) -> Option<ClockMark> {
     let range = state.shared.environment.clock.range();
-    let is_revocable = feature_level.supports(Feature::RevocableCorrections);
-    let is_certain = range.is_certain && is_revocable;
-    let mark = ClockMark { reached_ms: range.reached_ms, latest_ms: range.latest_ms, is_certain, is_revocable };
+    let mark = ClockMark {
+        reached_ms: range.reached_ms,
+        latest_ms: range.latest_ms,
+        is_certain: range.is_certain,
+        is_revocable: true,
+    };
 
     let inner = state.shared.lock();
     let clock = inner.identities_at_applied.clock;

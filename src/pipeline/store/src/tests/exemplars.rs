@@ -8,22 +8,18 @@ use crate::dedup::Limits;
 use crate::exemplars;
 use crate::segments::list::Listed;
 use cluster_base::Payload;
-use hourmark_model::compat::{FEATURE_LEVEL, Feature};
 use hourmark_model::domain::{EventTime, Exemplar, ExemplarKind, Hour, Outcome, ResponseTime, Selection, TraceId};
 use hourmark_model::segment::{self, Bucket, Chunk, PageWriter, SeriesKey};
 use hourmark_scan::{ExemplarList, ExemplarSelection, OpenExemplars, RouteFilter};
 use std::collections::{BTreeMap, BTreeSet};
 
 const ROUNDS: u32 = 4;
-const OLDER_LEVEL: u16 = Feature::CompressedExemplars.level() - 1;
 
-/// Returns a world whose cluster supports compression from this round on. The second replica has flushed all rounds but the last.
+/// Returns a world whose log has compressed pages from this round on. The second replica has flushed all rounds but the last.
 async fn upgraded_in(upgrade: u32) -> World {
     let mut world = World::new();
     for round in 0..ROUNDS {
-        let level = if round < upgrade { OLDER_LEVEL } else { FEATURE_LEVEL };
         world.replicas[1].state.flush().await.unwrap();
-        world.replicas[1].state.shared.files.set_feature_level(level);
         let event =
             |number: u32| ((number % 2) as u8, 1 + (number % 3) as u8, number % 119, u64::from(number * 7 + round));
         let added: Vec<Event> = (0..600).map(event).collect();
@@ -86,24 +82,21 @@ fn versions(replica: &Replica) -> BTreeSet<u8> {
 async fn old_files_new_files_and_a_mix_of_both_give_equal_responses() {
     let expected = lists(&upgraded_in(ROUNDS).await.replicas[0]);
     assert!(expected.iter().all(|list| list.exemplars.len() > 10));
-    for (upgrade, before, after) in [(ROUNDS, &[1][..], 1), (2, &[1, 2], 2), (0, &[2], 2)] {
+    for (upgrade, before) in [(ROUNDS, &[1][..]), (2, &[1, 2]), (0, &[2])] {
         let mut world = upgraded_in(upgrade).await;
         assert_eq!(Vec::from_iter(versions(&world.replicas[1])), before);
         assert_eq!([lists(&world.replicas[0]), lists(&world.replicas[1])], [expected.clone(), expected.clone()]);
 
-        // Merging writes what the cluster supports, whatever it has read.
+        // Merging writes compressed pages, whatever it has read.
         upkeep(&world.replicas[1].state).await.unwrap();
-        assert_eq!(versions(&world.replicas[1]), [after].into());
+        assert_eq!(versions(&world.replicas[1]), [2].into());
         world.replicas[1].restart(Crash::PowerCut);
         assert_eq!(lists(&world.replicas[1]), expected);
         world.compare(&world.replicas[1], &RouteFilter::Each, &[0..60, 60..120], 1000);
 
-        for (level, version) in [(OLDER_LEVEL, 1), (FEATURE_LEVEL, 2)] {
-            let copy = Replica::new(&Limits::default());
-            copy.state.shared.files.set_feature_level(level);
-            copy.install_from(&world.replicas[1]).await;
-            assert_eq!((versions(&copy), lists(&copy)), ([version].into(), expected.clone()));
-        }
+        let copy = Replica::new(&Limits::default());
+        copy.install_from(&world.replicas[1]).await;
+        assert_eq!((versions(&copy), lists(&copy)), ([2].into(), expected.clone()));
     }
 }
 

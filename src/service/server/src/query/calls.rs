@@ -73,7 +73,7 @@ pub struct CallsParameters {
         (status = 200, description = "The calls, which may be none", body = CallsResponse),
         (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub async fn calls(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {

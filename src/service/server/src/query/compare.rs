@@ -69,7 +69,7 @@ struct Compare {
         (status = 200, description = "The statistics of both versions, and their differences", body = CompareResponse),
         (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub async fn compare(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {

@@ -84,7 +84,7 @@ struct EventsParameters {
         (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`retention_off`", body = Problem, content_type = "application/problem+json"),
         (status = 410, description = "`cursor_expired`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`events_damaged`, or `unavailable`: there is no majority, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`events_damaged`, or `unavailable`: there is no majority", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub async fn read_events(

@@ -137,7 +137,7 @@ pub fn routes(query: Query) -> Router {
             content((String = "text/csv"), (String = "application/x-ndjson"), (Binary = "application/vnd.apache.parquet"))
         ),
         (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, the query timed out, too many exports are running, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or too many exports are running", body = Problem, content_type = "application/problem+json")
     )
 )]
 async fn export(

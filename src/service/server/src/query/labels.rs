@@ -66,7 +66,7 @@ pub struct LabelsParameters {
         (status = 200, description = "The labels, sorted by name", body = LabelsResponse),
         (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub async fn labels(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
@@ -109,7 +109,7 @@ pub async fn labels(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
         (status = 200, description = "The values, in ascending order", body = LabelValuesResponse),
         (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub async fn label_values(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {

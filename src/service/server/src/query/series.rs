@@ -9,7 +9,6 @@ use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::future::try_join_all;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{Label, LabelName, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
@@ -84,7 +83,7 @@ pub struct SeriesParameters {
         (status = 200, description = "One point for each step that has events", body = SeriesResponse),
         (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
@@ -111,11 +110,8 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
             apps = apps.into_iter().map(AppFilter::calls).collect();
         }
         if let Some(operation) = &given.operation {
-            if given.target.is_none() || !query.conditions().supports(Feature::CallOperations) {
-                return Err(Problem::bad_parameter(
-                    "operation",
-                    "requires `target`, and that all nodes have version 0.4 or later",
-                ));
+            if given.target.is_none() {
+                return Err(Problem::bad_parameter("operation", "requires `target`"));
             }
             let invalid = |_| Problem::bad_parameter("operation", "must be an operation that /v1/calls lists");
             filter.label = Some(Label::new(LabelName::OPERATION, operation).map_err(invalid)?);

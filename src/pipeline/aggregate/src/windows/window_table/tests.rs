@@ -71,7 +71,7 @@ fn labeled_entries(events: &[Detailed], labels: &[(&str, u64)], padding: usize) 
             let (outcome, weight) = (Outcome::new(Some(*status), None), Weight((*weight).try_into().unwrap()));
             let details = Details { method: "", route: &name(*route, padding), outcome, weight };
             let (time, response_time) = (Minute(*minute).start(), ResponseTime(*value));
-            batch.add_event(&Event { app_id: &name(app + 1, padding), time, response_time, details });
+            batch.add_event(&Event::new(&name(app + 1, padding), time, response_time, details));
             let values: Vec<_> =
                 labels.iter().map(|(_, count)| name((value % (count + 1)) as usize, padding)).collect();
             let set =
@@ -83,8 +83,8 @@ fn labeled_entries(events: &[Detailed], labels: &[(&str, u64)], padding: usize) 
     })
 }
 
-fn checkpoint(table: &WindowTable, has_runs: bool, bytes_max: usize) -> (format::Checkpoint, Bytes) {
-    let format = Format { expired_exemplars: None, limits: None, has_runs, compresses_exemplars: true, bytes_max };
+fn checkpoint(table: &WindowTable, bytes_max: usize) -> (format::Checkpoint, Bytes) {
+    let format = Format { expired_exemplars: None, limits: None, bytes_max };
     checkpoint_entry::encode(&format::Checkpoint::default(), table, format, &SketchConfig::default())
 }
 
@@ -109,10 +109,10 @@ fn add_cell(
     }
 }
 
-/// The routes and minutes in a checkpoint of either version. The minutes of an app include the chunks that count in it.
+/// The routes and minutes in a checkpoint. The minutes of an app include the chunks that count in it.
 fn cells_in(entry: &Bytes) -> Cells {
     let (config, body, mut cells) = (SketchConfig::default(), entry.slice(1..), Cells::new());
-    let mut reader = format::CheckpointReader::new(body).unwrap();
+    let reader = format::CheckpointReader::new(body).unwrap();
     for (bucket, pages) in segment::checkpoint_runs(&reader).unwrap().unwrap_or_default() {
         for mut page in pages.into_iter().map(|page| PageReader::new(page).ok()) {
             while let Some(mut entry) = page {
@@ -130,9 +130,6 @@ fn cells_in(entry: &Bytes) -> Cells {
             }
         }
     }
-    while let Some((app, hour, _, own)) = reader.next_with_cells().unwrap() {
-        own.iter().for_each(|cell| add_cell(&mut cells, app, cell.route.as_ref(), (hour, cell.minute), &cell.rollup));
-    }
     cells
 }
 
@@ -141,17 +138,15 @@ fn minutes_and_then_routes_give_way_to_the_size_limit_but_the_hour_stays_whole()
     let events: Vec<_> =
         (0..120).map(|number| (0, 1 + number / 60, 1440 + number as u32 % 60, number as u64, 200, 1)).collect();
     let table = table_of(&events, 0, WindowTable::default());
-    for has_runs in [true, false] {
-        let mut bytes_max = usize::MAX;
-        for cells_left in [182, 2, 0] {
-            let (_, entry) = checkpoint(&table, has_runs, bytes_max);
-            let mut deltas = format::Checkpoint::decode(&entry[1..]).unwrap().deltas;
-            assert_eq!(deltas[0].2.has_minutes(), has_runs && cells_left == 182);
-            deltas[0].2.set_has_minutes(false);
-            assert_eq!((deltas, cells_in(&entry).len()), (table.deltas(&SketchConfig::default()), cells_left));
-            assert!(entry.len() <= bytes_max);
-            bytes_max = entry.len() - 1;
-        }
+    let mut bytes_max = usize::MAX;
+    for cells_left in [182, 2, 0] {
+        let (_, entry) = checkpoint(&table, bytes_max);
+        let mut deltas = format::Checkpoint::decode(&entry[1..]).unwrap().deltas;
+        assert_eq!(deltas[0].2.has_minutes(), cells_left == 182);
+        deltas[0].2.set_has_minutes(false);
+        assert_eq!((deltas, cells_in(&entry).len()), (table.deltas(&SketchConfig::default()), cells_left));
+        assert!(entry.len() <= bytes_max);
+        bytes_max = entry.len() - 1;
     }
 }
 
@@ -163,7 +158,7 @@ fn labels_give_way_to_the_size_limit_before_minutes_and_routes() {
     let mut bytes_max = usize::MAX;
     // The version shares its series with the route. A series has 60 minutes and an hour, and the app has 60 minutes.
     for (route_cells, other_cells) in [(61, 121), (61, 60), (1, 0), (0, 0)] {
-        let (_, entry) = checkpoint(&table, true, bytes_max);
+        let (_, entry) = checkpoint(&table, bytes_max);
         let cells = cells_in(&entry);
         let with_route = cells.keys().filter(|(key, ..)| segment::SeriesKey(key).has_route()).count();
         assert_eq!((with_route, cells.len() - with_route), (route_cells, other_cells));
@@ -177,10 +172,10 @@ fn labels_give_way_to_the_size_limit_before_minutes_and_routes() {
 #[test]
 fn the_label_with_the_most_values_gives_way_first_and_only_in_its_app() {
     let events: Vec<_> = (1..=120).map(|value| (usize::from(value == 1), 1, 1440, value, 200, 1)).collect();
-    let table = labeled_table_of(&events, &[("id", 120), ("instance", 20), ("region", 2)], 0, WindowTable::default());
+    let table = labeled_table_of(&events, &[("id", 120), ("instance", 20), ("zone", 2)], 0, WindowTable::default());
     let mut bytes_max = usize::MAX;
     for labels_of_both_apps in [6, 5, 4, 0] {
-        let (_, entry) = checkpoint(&table, true, bytes_max);
+        let (_, entry) = checkpoint(&table, bytes_max);
         let cells = cells_in(&entry);
         let keys = cells.keys().map(|(key, ..)| segment::SeriesKey(key));
         let labels: std::collections::BTreeSet<_> =
@@ -194,13 +189,7 @@ fn the_label_with_the_most_values_gives_way_first_and_only_in_its_app() {
 fn a_table_of_several_entries_gives_up_no_detail() {
     let events: Vec<_> = (0..=ENTRY_EVENTS as u64).map(|value| (0, 1, 1440, value, 200, 1)).collect();
     let table = labeled_table_of(&events, &[("instance", 20)], 0, WindowTable::default());
-    assert_eq!(checkpoint(&table, true, 1).1, checkpoint(&table, true, usize::MAX).1);
-}
-
-fn sharing_regions() -> WindowTable {
-    let mut table = WindowTable::default();
-    table.set_feature_level(hourmark_model::compat::FEATURE_LEVEL);
-    table
+    assert_eq!(checkpoint(&table, 1).1, checkpoint(&table, usize::MAX).1);
 }
 
 /// Returns the names of the labels of each series in a checkpoint, if it has any.
@@ -212,16 +201,16 @@ fn label_names(entry: &Bytes) -> std::collections::BTreeSet<String> {
 #[test]
 fn a_region_shares_the_series_of_few_instances_and_is_never_stored_in_part() {
     let events: Vec<_> = (0..ENTRY_EVENTS as u64).map(|value| (0, 1, 1440, value, 200, 1)).collect();
-    let table = labeled_table_of(&events, &[("instance", 20), ("region", 3)], 0, sharing_regions());
-    let (_, whole) = checkpoint(&table, true, usize::MAX);
+    let table = labeled_table_of(&events, &[("instance", 20), ("region", 3)], 0, WindowTable::default());
+    let (_, whole) = checkpoint(&table, usize::MAX);
     assert_eq!(Vec::from_iter(label_names(&whole)), ["instance", "instance+region", "region"]);
-    assert_eq!(label_names(&checkpoint(&table, true, whole.len() - 1).1), [].into());
+    assert_eq!(label_names(&checkpoint(&table, whole.len() - 1).1), [].into());
 
     // The second entry begins with 100 known instances, in the next hour.
     let later = events.iter().map(|(app, route, _, value, ..)| (*app, *route, 1500, *value, 200, 1));
     let events: Vec<_> = events.iter().copied().chain(later).collect();
     let mut places = LabelPlaces::default();
-    let mut table = sharing_regions();
+    let mut table = WindowTable::default();
     for entry in labeled_entries(&events, &[("instance", 100), ("region", 2)], 0) {
         let none = FilledHours { span: ALL_HOURS, hours: Vec::new() };
         let history = History {
@@ -238,7 +227,7 @@ fn a_region_shares_the_series_of_few_instances_and_is_never_stored_in_part() {
         table
             .aggregate_after(history, &entry, &Acceptance::All, &mut Watermark::new(0, HOUR), &SketchConfig::default())
             .unwrap();
-        let cells = cells_in(&checkpoint(&table, true, usize::MAX).1);
+        let cells = cells_in(&checkpoint(&table, usize::MAX).1);
         let shared = cells.keys().filter(|(key, ..)| segment::SeriesKey(key).parts().region.is_some());
         assert_eq!(std::collections::BTreeSet::from_iter(shared.map(|(.., hour)| hour)).len(), 1);
     }
@@ -256,7 +245,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn both_versions_of_a_checkpoint_have_every_event_in_its_route_and_minute(
+    fn a_checkpoint_has_every_event_in_its_route_and_minute(
         events in detailed_events(),
         padding in prop_oneof![Just(0usize), Just(150)],
         // With 2, a cell has both recorded and buffered events.
@@ -277,29 +266,35 @@ proptest! {
             (hour.count(), hour.error_count(), Statistic::Sum.of(hour, &config).value, statistics.map(|statistic| statistic.of(hour, &config).value))
         };
         let table = table_of(&events, padding, WindowTable { pending_max, ..WindowTable::default() });
-        for has_runs in [true, false] {
-            let (checkpoint, entry) = checkpoint(&table, has_runs, usize::MAX);
-            prop_assert_eq!(&cells_in(&entry), &expected);
-            let found = checkpoint.deltas.into_iter().map(|(app, hour, delta)| ((app, hour), numbers(&delta)));
-            prop_assert_eq!(BTreeMap::from_iter(found), hours.iter().map(|(key, sum)| (key.clone(), numbers(sum))).collect());
-            prop_assert!(2 * table.bytes() + 64 >= entry.len(), "{} said, {} taken", table.bytes(), entry.len());
-        }
+        let (checkpoint, entry) = checkpoint(&table, usize::MAX);
+        prop_assert_eq!(&cells_in(&entry), &expected);
+        let found = checkpoint.deltas.into_iter().map(|(app, hour, delta)| ((app, hour), numbers(&delta)));
+        prop_assert_eq!(BTreeMap::from_iter(found), hours.iter().map(|(key, sum)| (key.clone(), numbers(sum))).collect());
+        prop_assert!(2 * table.bytes() + 64 >= entry.len(), "{} said, {} taken", table.bytes(), entry.len());
     }
 
     #[test]
     fn scans_of_a_table_do_not_depend_on_whether_regions_share_series(events in detailed_events(), values in 1u64..25) {
-        let labels = [("version", 2), ("instance", values), ("region", 3)];
-        let tables = [WindowTable::default(), sharing_regions()].map(|empty| labeled_table_of(&events, &labels, 0, empty));
-        let filters = ["instance", "region"].into_iter().flat_map(|label| {
-            [LabelFilter::Each(label.parse().unwrap()), LabelFilter::One(Label::new(label, &name(1, 0)).unwrap())]
+        // A label with any other name has series of its own.
+        let [apart, shared] = ["regions", "region"].map(|region| {
+            let labels = [("version", 2), ("instance", values), (region, 3)];
+            let table = labeled_table_of(&events, &labels, 0, WindowTable::default());
+            let filters = ["instance", region].into_iter().flat_map(|label| {
+                [LabelFilter::Each(label.parse().unwrap()), LabelFilter::One(Label::new(label, &name(1, 0)).unwrap())]
+            });
+            let page = |labels| {
+                let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+                let periods = Spans(vec![Minute(0)..Minute(1440), Minute(1440)..Minute(1441)]);
+                let selection = PageSelection { labels, ..SeriesSelection::new(apps, periods, usize::MAX - 1).into() };
+                let mut page = table.page(&selection, &SketchConfig::default());
+                for series in page.series.iter_mut().filter(|series| series.route == Route::new(region)) {
+                    series.route = Route::new("region");
+                }
+                page
+            };
+            Vec::from_iter(filters.chain([LabelFilter::Names, LabelFilter::Merged]).map(page))
         });
-        for labels in filters.chain([LabelFilter::Names, LabelFilter::Merged]) {
-            let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
-            let series = SeriesSelection::new(apps, Spans(vec![Minute(0)..Minute(1440), Minute(1440)..Minute(1441)]), usize::MAX - 1);
-            let selection = PageSelection { labels, ..series.into() };
-            let [apart, shared] = tables.each_ref().map(|table| table.page(&selection, &SketchConfig::default()));
-            prop_assert_eq!(apart, shared);
-        }
+        prop_assert_eq!(apart, shared);
     }
 
     #[test]
@@ -314,7 +309,7 @@ proptest! {
         let labels = [("version", 2), ("instance", values), (long_name.as_str(), 3)];
         let empty = if unbuffered { WindowTable::recording_at_once() } else { WindowTable::default() };
         let table = labeled_table_of(&events[..events.len().min(events_max)], &labels, padding, empty);
-        let (_, entry) = checkpoint(&table, true, usize::MAX);
+        let (_, entry) = checkpoint(&table, usize::MAX);
         prop_assert!(table.memory_bytes() >= entry.len(), "{} for {}", table.memory_bytes(), entry.len());
         prop_assert_eq!(table.memory_bytes, table.sorted_apps().iter().map(|app| app.memory_bytes()).sum::<usize>());
     }
@@ -341,7 +336,7 @@ fn events_keep_their_minutes_if_a_node_whose_clock_is_behind_received_them() {
         table.set_minutes_from(Some(Hour(1)));
         table.set_confirmed_time(confirmed_ms);
         aggregate(&mut table, &entry, &Acceptance::All, &mut Watermark::new(watermark_ms, HOUR)).unwrap();
-        let deltas = checkpoint(&table, true, usize::MAX).0.deltas;
+        let deltas = checkpoint(&table, usize::MAX).0.deltas;
         let has_minutes: Vec<_> = deltas.iter().map(|delta| delta.2.has_minutes()).collect();
         assert_eq!(has_minutes, [true, false], "hour 55 is too far ahead by every clock");
     }
@@ -356,7 +351,7 @@ fn routes_minutes_and_weights_reach_the_cells_and_scans() {
     for (route, minute, status, weight) in real.into_iter().chain(scanned.iter().map(|url| (&url[..], 70, 403, 1))) {
         let (outcome, weight) = (Outcome::new(Some(status), None), Weight(u16::try_into(weight).unwrap()));
         let details = Details { method: "", route, outcome, weight };
-        batch.add_event(&Event { app_id: "a", time: Minute(minute).start(), response_time: ResponseTime(5), details });
+        batch.add_event(&Event::new("a", Minute(minute).start(), ResponseTime(5), details));
     }
     let part = Part { identity: None, events: batch.len() as u32, batch: batch.finish() };
     let mut table = WindowTable::default();
@@ -364,7 +359,7 @@ fn routes_minutes_and_weights_reach_the_cells_and_scans() {
     table.set_minutes_from(Some(Hour(1)));
     let entry = EventsEntry { stamp_ms: HOUR, ..entry(vec![part]) };
     aggregate(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, HOUR)).unwrap();
-    let deltas = checkpoint(&table, true, usize::MAX).0.deltas;
+    let deltas = checkpoint(&table, usize::MAX).0.deltas;
     assert_eq!(deltas.iter().map(|delta| delta.2.events()).sum::<u64>(), table.tally().counted);
     let has_minutes: Vec<_> = deltas.iter().map(|delta| delta.2.has_minutes()).collect();
     assert_eq!(has_minutes, [false, true, false]);

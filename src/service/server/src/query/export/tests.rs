@@ -82,18 +82,25 @@ async fn a_line_is_a_point_of_the_apps_series() {
 }
 
 #[tokio::test]
-async fn leaders_compute_the_same_rows_as_the_receiving_node_does_during_an_upgrade() {
-    let mut fake = fake();
+async fn leaders_compute_the_same_rows_as_the_receiving_node() {
+    let fake = fake();
     (0..600u32).for_each(|ago| (0..ago % 90).for_each(|n| fake.record("cart", HOUR - ago, u64::from(n * ago) * 777)));
     (0..300u32)
         .for_each(|app| (1..=40).for_each(|ago| fake.record(&format!("n{app}"), HOUR - ago, u64::from(app) * MS)));
+    fake.checkpoint();
     for path in ["export?format=ndjson&step=hour", "series?app_id=cart"] {
         let mut results = Vec::new();
-        for is_upgraded in [true, false] {
-            fake.has_breakdowns = is_upgraded;
-            let seen = ask(&fake.router(), &format!("/v1/{path}&from=-30d&q=0.25,0.999")).await;
+        // A local read has the rollups at the receiving node.
+        for consistency in ["linearizable", "local"] {
+            let seen =
+                ask(&fake.router(), &format!("/v1/{path}&from=-30d&q=0.25,0.999&consistency={consistency}")).await;
             assert_eq!(seen.status, 200, "{seen:?}");
-            let mut rows: Vec<_> = lines(&seen).into_iter().map(str::to_owned).collect();
+            let without_as_of = |line: &str| {
+                let mut row: Value = line.parse().unwrap();
+                row.as_object_mut().unwrap().remove("as_of");
+                row.to_string()
+            };
+            let mut rows: Vec<_> = lines(&seen).into_iter().map(without_as_of).collect();
             rows.sort_unstable();
             results.push(rows);
         }

@@ -2,12 +2,12 @@
 //!
 //! Unknown ones are passed over, because each version of each client sends some more.
 
+use crate::http::parameters::{NOT_UTF8, decode};
 use axum::extract::Request;
 use axum::http::header;
 use hourmark_model::domain::{parse_duration, parse_rfc3339};
 use hourmark_query::error::InvalidParameter;
 use hourmark_query::promql::TIME_MS_MAX;
-use percent_encoding::percent_decode;
 
 /// The longest query with each byte percent-encoded, and some more.
 const BODY_BYTES_MAX: usize = 64 * 1024;
@@ -34,15 +34,8 @@ impl Form {
 
     /// Reads `name=value&name=value`.
     pub fn parse(text: &[u8]) -> Result<Form, InvalidParameter> {
-        let decode = |text: &[u8]| {
-            let spaced: Vec<_> = text.iter().map(|byte| if *byte == b'+' { b' ' } else { *byte }).collect();
-            String::from_utf8(percent_decode(&spaced).collect())
-                .map_err(|_| InvalidParameter::new("query", "is not percent-encoded UTF-8"))
-        };
-        let pairs = text.split(|byte| *byte == b'&');
-        let pairs = pairs.filter_map(|pair| Some(pair.split_at(pair.iter().position(|byte| *byte == b'=')?)));
-        let given = pairs.map(|(name, value)| (name, &value[1..])).filter(|(_, value)| !value.is_empty());
-        given.map(|(name, value)| Ok((decode(name)?, decode(value)?))).collect::<Result<_, _>>().map(Form)
+        let pairs = decode(text).map_err(|_| InvalidParameter::new("query", NOT_UTF8))?;
+        Ok(Form(pairs.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()))
     }
 
     /// All values of a parameter.

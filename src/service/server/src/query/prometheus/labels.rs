@@ -2,7 +2,6 @@
 
 use super::ApiRequest;
 use futures::TryStreamExt as _;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{LabelName, LabelValue, Minute};
 use hourmark_query::error::Error;
 use hourmark_query::promql::{Apps, LISTED_MAX, PromqlError, Requests};
@@ -18,7 +17,7 @@ impl ApiRequest {
         if !requests.names_labels() {
             return Ok(vec![requests]);
         }
-        if requests.needs_names() || !self.query.conditions().supports(Feature::Labels) {
+        if requests.needs_names() {
             let names = self.groups(LabelFilter::Names, apps, scan).await?;
             requests = requests.among(&names);
         }
@@ -37,10 +36,6 @@ impl ApiRequest {
         scan: &Scan,
     ) -> Result<BTreeSet<LabelValue>, Error> {
         let mut groups: BTreeSet<LabelValue> = BTreeSet::new();
-        // During a rolling upgrade, no event has a label yet, and old nodes would reject the scan.
-        if !self.query.conditions().supports(Feature::Labels) {
-            return Ok(groups);
-        }
         let hours = scan.periods.hours();
         let period = Minute::of(hours.start)..Minute::of(hours.end);
         let scan = Scan { labels, ..Scan::new(scan.apps.clone(), Spans(vec![period]), Reduction::Apps) };

@@ -6,7 +6,6 @@
 use super::ApiRequest;
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{EventTime, Resolution, owner_of};
 use hourmark_query::error::Error;
 use hourmark_query::promql::{
@@ -294,11 +293,7 @@ impl ApiRequest {
         requests: &Requests,
         regex_bytes: usize,
     ) -> Result<Collection<T, F>, Error> {
-        // During a rolling upgrade, no event has a route or outcome yet, and old nodes would reject the scan.
-        let hours = collection
-            .hours(self.query.conditions().now())
-            .filter(|_| self.query.conditions().supports(Feature::Breakdowns));
-        let Some(hours) = hours else { return Ok(collection) };
+        let Some(hours) = collection.hours(self.query.conditions().now()) else { return Ok(collection) };
         let whole = Scan::new(listed.filters.clone(), hours, Reduction::Apps);
         for pass in self.passes(requests, &listed.selector.apps, &whole).await? {
             let Some(scan) = pass.scan(whole.apps.clone(), whole.periods.clone(), Reduction::Apps) else { continue };

@@ -21,7 +21,7 @@ const MS: u64 = 1_000_000;
 
 fn event<'a>(app_id: &'a str, minute: u32, ms: u64, route: &'a str, status: Option<u64>) -> Event<'a> {
     let details = Details { route, outcome: Outcome::new(status, None), ..Details::default() };
-    Event { app_id, time: Minute(Minute::of(FIRST).0 + minute).start(), response_time: ResponseTime(ms * MS), details }
+    Event::new(app_id, Minute(Minute::of(FIRST).0 + minute).start(), ResponseTime(ms * MS), details)
 }
 
 /// A cluster at 20:30 that has minutes since 19:00.
@@ -306,26 +306,6 @@ async fn weights_mark_a_response_as_estimated() {
     let hour = json_of(&fake, "/v1/apps/good/hours/2026-11-22T20").await;
     assert_eq!(fields(&hour, "count error_rate estimated sample_count"), json!([100, 0.99, true, 2]));
     assert!(lines(&get(&fake, "/v1/export?app_id=good").await)[1].ends_with(",2"));
-}
-
-#[tokio::test]
-async fn a_cluster_that_is_not_upgraded_rejects_only_the_new_queries() {
-    let mut fake = Fake::new(3);
-    fake.now = Minute(Minute::of(FIRST).0 + 30).start();
-    fake.has_breakdowns = false;
-    fake.record("old", FIRST.0, MS);
-    assert_eq!(fields(&json_of(&fake, "/v1/top").await["total"], "count error_rate"), json!([1, null]));
-    assert_eq!(lines(&get(&fake, "/v1/export").await).len(), 2);
-    for (path, status) in [
-        ("top?by=error_rate", 503),
-        ("top?app_id=old&group_by=route", 503),
-        ("series?outcome=error", 503),
-        ("export?route=/a", 503),
-        ("export?group_by=route", 503),
-        ("series?step=1m", 400),
-    ] {
-        assert_eq!(ask(&fake.router(), &format!("/v1/{path}")).await.refusal().0, status, "{path}");
-    }
 }
 
 #[tokio::test]

@@ -196,9 +196,6 @@ async fn what_cannot_be_served_whole_is_rejected() {
         let seen = ask(&fake.router(), &format!("/v1/{path}")).await;
         assert_eq!((seen.status.as_u16(), &seen.json()["parameter"]), (400, &json!(parameter)), "{path}");
     }
-    fake.can_scan = false;
-    assert_eq!(ask(&fake.router(), "/v1/top").await.status, 503);
-    fake.can_scan = true;
     fake.set_leaders(Leaders::Missing);
     fake.lose_replica();
     for path in ["/v1/top", "/v1/top?consistency=local"] {
