@@ -110,7 +110,8 @@ fn entry(events: &[Event]) -> EventsEntry {
 fn parse(body: &[u8], rounds: u64) {
     let slots = slots();
     for _ in 0..rounds {
-        let request = Request::read(black_box(body), Format::Lines, TimeLimits::NONE, &slots);
+        let request =
+            Request::read(&mut BatchBuilder::default(), black_box(body), Format::Lines, TimeLimits::NONE, &slots);
         assert_eq!(black_box(request).map_or(0, |request| request.rejections.count), 0);
     }
 }

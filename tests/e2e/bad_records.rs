@@ -16,6 +16,7 @@ fn produce(address: &str, values: &[&str]) {
             timestamp_ms: 1_767_268_800_000,
             key: None,
             value: Some(value.as_bytes()),
+            ..Record::default()
         })
         .collect();
     let partitions = vec![ProducePartition { index: 0, records: BatchSpec::default().encode(&records) }];

@@ -45,7 +45,7 @@ impl Connection {
         let mut records = Vec::new();
         for (offset, (key, value)) in (0_i64..).zip(pairs) {
             let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
-            records.push(Record { offset, timestamp_ms: NOON_MS, key, value });
+            records.push(Record { offset, timestamp_ms: NOON_MS, key, value, ..Record::default() });
         }
         let partitions = vec![ProducePartition { index: 0, records: spec.encode(&records) }];
         let topics = vec![Topic { name: "requests".to_owned(), partitions }];

@@ -248,7 +248,8 @@ fn quick_ways_agree_with_the_exact_one() {
         let mut random = Random(seed.wrapping_mul(1 << 40) + round);
         let body = body(&mut random);
         let limits = if round % 8 == 0 { TimeLimits { latest, ..TimeLimits::NONE } } else { TimeLimits::NONE };
-        let request = Request::read(&body, Format::Lines, limits, &slots).expect("one body is no batch too large");
+        let request = Request::read(&mut BatchBuilder::default(), &body, Format::Lines, limits, &slots)
+            .expect("one body is no batch too large");
         let (events, read) =
             request.partitions.first().map_or((0, &[][..]), |events| (events.events, &events.batch[..]));
         // The event of a `Line` has no annotation. The tests of the executor compare those.

@@ -59,7 +59,7 @@ fn produce_from_stranger(address: &str) -> ErrorCode {
     let mut stream =
         tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap().block_on(connect).unwrap();
     stream.set_nonblocking(false).unwrap();
-    let record = Record { offset: 0, timestamp_ms: 0, key: None, value: Some(EVENT.as_bytes()) };
+    let record = Record { offset: 0, timestamp_ms: 0, key: None, value: Some(EVENT.as_bytes()), ..Record::default() };
     let partitions = vec![ProducePartition { index: 0, records: BatchSpec::default().encode(&[record]) }];
     let request = ProduceRequest { acks: -1, topics: vec![Topic { name: "requests".to_owned(), partitions }] };
     stream.write_all(&encode_request(request, 8, 1, "test")).unwrap();

@@ -2,7 +2,7 @@
 
 use super::{LIMITS, seal, seal_as};
 use hourmark_ingest::Request;
-use hourmark_model::format::Batch;
+use hourmark_model::format::{Batch, BatchBuilder};
 use hourmark_readers::Format;
 
 pub fn check(bytes: &[u8]) {
@@ -13,7 +13,7 @@ pub fn check(bytes: &[u8]) {
 
 fn check_body(body: &[u8]) {
     let slots: Vec<_> = (0..cluster::SLOTS).map(|slot| cluster::PartitionId((slot % 3) as u16)).collect();
-    let Ok(request) = Request::read(body, Format::Batch, LIMITS, &slots) else { return };
+    let Ok(request) = Request::read(&mut BatchBuilder::default(), body, Format::Batch, LIMITS, &slots) else { return };
     let mut events = 0;
     for partition in &request.partitions {
         let batch = Batch::decode(&partition.batch).expect("what was made here can be read here");

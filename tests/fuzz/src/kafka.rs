@@ -35,7 +35,13 @@ pub fn check(input: &[u8]) {
     check_api::<InitProducerIdRequest>(version, &body);
     check_api::<SaslAuthenticateRequest>(version, &body);
 
-    let record = Record { offset: 0, timestamp_ms: 1_795_377_600_000, key: Some(b"key"), value: Some(rest) };
+    let record = Record {
+        offset: 0,
+        timestamp_ms: 1_795_377_600_000,
+        key: Some(b"key"),
+        value: Some(rest),
+        ..Record::default()
+    };
     check_batches(body);
     // With a valid checksum, so that the input reaches the decompressors and the records.
     check_batches(BatchSpec { attributes: i16::from(selector >> 4), ..BatchSpec::default() }.wrap(&[record], rest));

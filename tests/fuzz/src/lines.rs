@@ -5,7 +5,7 @@
 
 use super::{LIMITS, compare_readers};
 use hourmark_ingest::Request;
-use hourmark_model::format::Batch;
+use hourmark_model::format::{Batch, BatchBuilder};
 use hourmark_readers::Layout;
 use hourmark_readers::{Format, Reason};
 
@@ -23,7 +23,8 @@ pub fn check(body: &[u8]) {
     assert_eq!(whole.rejections.listed, numbered);
     assert_eq!(count(&whole), events);
     // The same bytes as JSON: an object or an array.
-    let json = Request::read(body, Format::Json, LIMITS, &slots()).expect("a body as small as this");
+    let json = Request::read(&mut BatchBuilder::default(), body, Format::Json, LIMITS, &slots())
+        .expect("a body as small as this");
     assert!(json.rejections.count + count(&json) <= 1 + body.len() as u64);
 }
 
@@ -39,7 +40,7 @@ fn check_slowly(line: &[u8], alone: &Request) {
 }
 
 fn read(body: &[u8]) -> Request {
-    Request::read(body, Format::Lines, LIMITS, &slots()).expect("a body as small as this")
+    Request::read(&mut BatchBuilder::default(), body, Format::Lines, LIMITS, &slots()).expect("a body as small as this")
 }
 
 fn slots() -> Vec<cluster::PartitionId> {

@@ -99,6 +99,7 @@ mod tests {
     use cluster_base::PartitionId;
     use hourmark_ingest::Request;
     use hourmark_model::domain::{EventTime, SLOTS, TimeLimits};
+    use hourmark_model::format::BatchBuilder;
     use hourmark_readers::Format;
 
     /// Routes all events into a single batch.
@@ -116,7 +117,7 @@ mod tests {
     /// The receipt of a node that accepts events up to time `latest`.
     fn node(body: &[u8], format: Format, latest: u64) -> Receipt {
         let limits = TimeLimits { latest: EventTime(latest), ..TimeLimits::NONE };
-        let request = Request::read(body, format, limits, &SLOTS_ALL_ALIKE).unwrap();
+        let request = Request::read(&mut BatchBuilder::default(), body, format, limits, &SLOTS_ALL_ALIKE).unwrap();
         let error = |(line, reason): (u64, hourmark_readers::Reason)| LineError {
             line,
             code: reason.code().into(),

@@ -82,7 +82,8 @@ pub fn decompressed(mut raw: impl Read + Send + 'static) -> io::Result<(Box<dyn 
     Ok(match compression {
         Encoding::Gzip => (Box::new(MultiGzDecoder::new(BufReader::with_capacity(GZIP_BUFFER_BYTES, whole))), true),
         Encoding::Zstd => (Box::new(zstd::stream::read::Decoder::new(whole)?), true),
-        Encoding::Identity => (Box::new(whole), false),
+        // Snappy is never detected, because a block has no magic number.
+        Encoding::Identity | Encoding::Snappy => (Box::new(whole), false),
     })
 }
 

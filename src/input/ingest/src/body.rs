@@ -14,8 +14,6 @@ pub struct Body {
     pub encoding: Encoding,
     /// Its bytes.
     pub bytes: Bytes,
-    /// Whether none of its events may count if one of its lines is refused.
-    pub is_strict: bool,
 }
 
 /// Why a body could not be decompressed.
@@ -66,19 +64,14 @@ pub fn decompress(
             decoder.window_log_max(ZSTD_WINDOW_LOG_MAX).map_err(DecompressError::Damaged)?;
             collect(decoder, bytes_max, permit)?
         }
-    };
-    permit.shrink(compressed.len());
-    Ok(body)
-}
-
-/// Like [`decompress`] for Snappy. Senders use one name for both a single block and the framing format.
-pub fn decompress_snappy(compressed: Bytes, bytes_max: usize, permit: &mut Permit) -> Result<Bytes, DecompressError> {
-    let body = if compressed.is_empty() || compressed.starts_with(SNAPPY_FRAMES_MAGIC) {
-        collect(snap::read::FrameDecoder::new(&compressed[..]), bytes_max, permit)?
-    } else {
-        let mut body = Vec::new();
-        append_snappy_block(&compressed, &mut body, bytes_max, permit)?;
-        body.into()
+        Encoding::Snappy if compressed.starts_with(SNAPPY_FRAMES_MAGIC) => {
+            collect(snap::read::FrameDecoder::new(&compressed[..]), bytes_max, permit)?
+        }
+        Encoding::Snappy => {
+            let mut body = Vec::new();
+            append_snappy_block(&compressed, &mut body, bytes_max, permit)?;
+            body.into()
+        }
     };
     permit.shrink(compressed.len());
     Ok(body)
@@ -157,6 +150,7 @@ mod tests {
                 (Bytes::from(body.clone()), Encoding::Identity, 1),
                 (gzip(&body), Encoding::Gzip, 1),
                 (zstd(&body), Encoding::Zstd, 1),
+                (snap::raw::Encoder::new().compress_vec(&body).unwrap().into(), Encoding::Snappy, 1),
                 (double(gzip(&body)), Encoding::Gzip, 2),
                 (double(zstd(&body)), Encoding::Zstd, 2),
             ] {

@@ -19,7 +19,7 @@ mod source;
 mod translate;
 
 pub use body_identity::Deduplication;
-pub use calls::{CALLS_DROPPED, TOO_MANY_CALLERS, admits_caller, has_requests};
+pub use calls::{CALLS_DROPPED, TOO_MANY_CALLERS};
 pub use source::{BodyHash, Content, Source, catching_panics};
 pub use translate::{Declared, Sent, Translation};
 
@@ -40,10 +40,10 @@ pub use delivery::Checked;
 use delivery::Delivery;
 use hourmark_auth::{Denied, Workers};
 use hourmark_metrics::{IngestMetrics, Overload, Resource};
-use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, RouteKind, TimeLimits};
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, TimeLimits};
 use hourmark_model::format::{Naming, Parsing, RequestKey, Token};
 use hourmark_readers::{Encoding, Rejections};
-use source::{Hashing, Native};
+use source::Hashing;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
@@ -243,13 +243,6 @@ impl Intake {
         &self.shared.overload
     }
 
-    /// Like [`Intake::submit`] for a body in the native format or a binary batch.
-    pub async fn accept(&self, body: Body, key: Option<RequestKey>, permit: Permit) -> Result<Receipt, Error> {
-        let (Body { format, bytes, is_strict, .. }, permit) = self.decompress(body, permit).await?;
-        let source = Arc::new(Native { format, bytes, weight_field: None, route_kind: RouteKind::Raw });
-        self.submit(Submission { source, key, is_strict }, permit).await
-    }
-
     /// Accepts a request, and returns when its events are durable. `permit` must have reserved the bytes of the source.
     pub async fn submit(&self, submission: Submission, permit: Permit) -> Result<Receipt, Error> {
         self.check(submission, permit).await?.deliver().await
@@ -373,10 +366,10 @@ impl Intake {
 
 impl Shared {
     fn decompress(&self, body: Body, mut permit: Permit) -> Result<(Body, Permit), Error> {
-        let Body { format, encoding, bytes, is_strict } = body;
+        let Body { format, encoding, bytes } = body;
         let bytes = body::decompress(bytes, encoding, self.settings.body_bytes_max, &mut permit)?;
         self.metrics.bytes.inc_by(bytes.len() as u64);
-        Ok((Body { format, encoding: Encoding::Identity, bytes, is_strict }, permit))
+        Ok((Body { format, encoding: Encoding::Identity, bytes }, permit))
     }
 }
 

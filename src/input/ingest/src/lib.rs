@@ -26,7 +26,7 @@ pub mod testing;
 
 pub use admission::{Overloaded, Permit, key_share};
 pub use batcher::SEQUENCE_SPAN_MAX;
-pub use body::{Body, DecompressError, append_snappy_block, collect, decompress, decompress_snappy};
+pub use body::{DecompressError, append_snappy_block, collect, decompress};
 pub use buffers::POOLED_BYTES_MIN;
 pub use intake::{BodyHash, Error, Intake, Receipt, Settings, Source, Submission};
 pub use lane::Lane;

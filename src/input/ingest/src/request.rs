@@ -74,34 +74,21 @@ pub struct BatchTooLarge {
 }
 
 impl Request {
-    /// Reads a decompressed body. `slots`: the partition of each slot.
+    /// Reads a decompressed body with the memory of `builder`, which is cleared first and empty on return. `slots`: the partition of each
+    /// slot.
     ///
     /// A batch needs about a tenth of a line's bytes for an event, but stores each app id as it is. So a body of long app ids that all
     /// differ can exceed the limit of a batch if one partition gets all of them.
     pub fn read(
-        body: &[u8],
-        format: Format,
-        limits: TimeLimits,
-        slots: &[PartitionId],
-    ) -> Result<Request, BatchTooLarge> {
-        Request::read_with(&mut BatchBuilder::default(), body, format, limits, Expired::default(), slots, &mut |_| {})
-    }
-
-    /// [`Request::read`] with the memory of `builder`, which is cleared first and empty on return.
-    ///
-    /// `on_block` is called with the whole body in order, in one or more blocks, before it is read.
-    pub fn read_with(
         builder: &mut BatchBuilder,
         body: &[u8],
         format: Format,
         limits: TimeLimits,
-        expired: Expired<'_>,
         slots: &[PartitionId],
-        on_block: &mut dyn FnMut(&[u8]),
     ) -> Result<Request, BatchTooLarge> {
         let partition_of = partition_of(slots);
-        let mut sink = Sink::new(builder, limits, expired, &partition_of);
-        read_body(body, format, None, &mut sink, on_block)?;
+        let mut sink = Sink::new(builder, limits, Expired::default(), &partition_of);
+        read_body(body, format, None, &mut sink, &mut |_| {})?;
         Request::finish(sink)
     }
 
@@ -119,7 +106,7 @@ pub(crate) fn partition_of(slots: &[PartitionId]) -> impl Fn(&str) -> u16 {
     move |app_id: &str| slots[usize::from(slot_of(app_id))].0
 }
 
-/// Reads a decompressed body into a sink. For `on_block`, see [`Request::read_with`].
+/// Reads a decompressed body into a sink. `on_block` is called with the whole body in order, in one or more blocks, before it is read.
 pub(crate) fn read_body(
     body: &[u8],
     format: Format,
@@ -159,7 +146,7 @@ mod tests {
     }
 
     fn read(body: &str, format: Format, partitions: u16) -> Result<Request, BatchTooLarge> {
-        Request::read(body.as_bytes(), format, TimeLimits::NONE, &slots(partitions))
+        Request::read(&mut BatchBuilder::default(), body.as_bytes(), format, TimeLimits::NONE, &slots(partitions))
     }
 
     fn events(batch: &[u8]) -> Vec<(String, u64, u64)> {
@@ -181,12 +168,14 @@ mod tests {
         let batch = batch.finish();
         let limits = TimeLimits { latest: EventTime(1200), ..TimeLimits::NONE };
         for (limits, rejected) in [(TimeLimits::NONE, 0), (limits, 99)] {
-            let of = |body: &[u8], format| Request::read(body, format, limits, &slots(4)).unwrap();
+            let of = |body: &[u8], format| {
+                Request::read(&mut BatchBuilder::default(), body, format, limits, &slots(4)).unwrap()
+            };
             let (from_text, from_batch) = (of(text.join("\n").as_bytes(), Format::Lines), of(&batch, Format::Batch));
             assert_eq!(from_batch.partitions, from_text.partitions);
             assert_eq!((from_batch.rejections.count, from_text.rejections.count), (rejected, rejected));
         }
-        let request = Request::read(&batch, Format::Batch, limits, &slots(4)).unwrap();
+        let request = Request::read(&mut BatchBuilder::default(), &batch, Format::Batch, limits, &slots(4)).unwrap();
         let (number, reason) = request.rejections.listed[0];
         let mut times = Batch::decode(&batch).unwrap().times().map(|time| time.0).collect::<Vec<_>>().into_iter();
         assert_eq!(times.position(|time| time > 1200).unwrap() as u64 + 1, number);
@@ -198,15 +187,20 @@ mod tests {
         let mut builder = BatchBuilder::default();
         builder.add("a", EventTime(1), ResponseTime(1));
         let good = builder.finish();
-        let empty = Request::read(&[], Format::Batch, TimeLimits::NONE, &slots(4)).unwrap();
+        let empty =
+            Request::read(&mut BatchBuilder::default(), &[], Format::Batch, TimeLimits::NONE, &slots(4)).unwrap();
         assert_eq!(empty, Request::default());
         for damaged in [&good[..good.len() - 1], &b"{}"[..], &[1]] {
-            let request = Request::read(damaged, Format::Batch, TimeLimits::NONE, &slots(4)).unwrap();
+            let request =
+                Request::read(&mut BatchBuilder::default(), damaged, Format::Batch, TimeLimits::NONE, &slots(4))
+                    .unwrap();
             assert!(request.partitions.is_empty());
             assert_eq!(request.rejections.listed, [(1, Reason::InvalidBatch)]);
         }
         let large = vec![1; BATCH_BYTES_MAX + 1];
-        assert!(Request::read(&large, Format::Batch, TimeLimits::NONE, &slots(4)).is_err());
+        assert!(
+            Request::read(&mut BatchBuilder::default(), &large, Format::Batch, TimeLimits::NONE, &slots(4)).is_err()
+        );
     }
 
     #[test]
@@ -258,9 +252,9 @@ mod tests {
             let mut shown = Vec::new();
             let on_block = &mut |block: &[u8]| shown.extend_from_slice(block);
             let builder = &mut BatchBuilder::default();
-            let request =
-                Request::read_with(builder, &body, format, TimeLimits::NONE, Expired::default(), &slots(4), on_block)
-                    .unwrap();
+            let mut sink = Sink::new(builder, TimeLimits::NONE, Expired::default(), &|_| 0);
+            read_body(&body, format, None, &mut sink, on_block).unwrap();
+            let request = Request::finish(sink).unwrap();
             assert!(shown == body, "{format:?} of {events}");
             assert_eq!(request.event_count(), events);
         }
@@ -293,29 +287,12 @@ mod tests {
         for (body, format) in
             [(&long, Format::Lines), (&short, Format::Lines), (&malformed, Format::Json), (&short, Format::Lines)]
         {
-            let again = Request::read_with(
-                &mut builder,
-                body.as_bytes(),
-                format,
-                limits,
-                Expired::default(),
-                &slots,
-                &mut |_| {},
-            );
-            assert_eq!(again, Request::read(body.as_bytes(), format, limits, &slots));
+            let again = Request::read(&mut builder, body.as_bytes(), format, limits, &slots);
+            assert_eq!(again, Request::read(&mut BatchBuilder::default(), body.as_bytes(), format, limits, &slots));
             assert!(builder.is_empty());
         }
         builder.add("left", EventTime(1), ResponseTime(1));
-        let again = Request::read_with(
-            &mut builder,
-            short.as_bytes(),
-            Format::Lines,
-            limits,
-            Expired::default(),
-            &slots,
-            &mut |_| {},
-        )
-        .unwrap();
+        let again = Request::read(&mut builder, short.as_bytes(), Format::Lines, limits, &slots).unwrap();
         assert_eq!(again.event_count(), 2);
     }
 

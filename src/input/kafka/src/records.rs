@@ -79,8 +79,8 @@ pub struct RecordBatch {
 #[derive(Debug)]
 pub struct Records(RecordBatch);
 
-/// A record without its headers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A record.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Record<'a> {
     /// The position in the partition, or in the batch if a producer has sent the record.
     pub offset: i64,
@@ -90,15 +90,23 @@ pub struct Record<'a> {
     pub key: Option<&'a [u8]>,
     /// The value; `None` for a tombstone.
     pub value: Option<&'a [u8]>,
+    /// The headers, which are not checked.
+    pub headers: Headers<'a>,
 }
 
 /// The encoded headers of a record: their number, and then each key and value.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Headers<'a>(pub &'a [u8]);
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Headers<'a>(pub(crate) &'a [u8]);
+
+impl Default for Headers<'_> {
+    fn default() -> Self {
+        Headers(&[0])
+    }
+}
 
 impl<'a> Headers<'a> {
     /// Returns the value of the last header with this key. Malformed headers count as none, because most records are read without them.
-    pub fn last(self, key: &[u8]) -> Option<&'a [u8]> {
+    pub(crate) fn last(self, key: &[u8]) -> Option<&'a [u8]> {
         let mut rest = self.0;
         let mut found = None;
         for _ in 0..take_varint(&mut rest).ok()? {
@@ -212,11 +220,6 @@ impl Records {
 
     /// Returns the records in order. An error is the last item.
     pub fn iter(&self) -> impl Iterator<Item = Result<Record<'_>, Malformed>> {
-        self.with_headers().map(|record| record.map(|(record, _)| record))
-    }
-
-    /// Like [`Records::iter`], with the headers of each record.
-    pub(crate) fn with_headers(&self) -> impl Iterator<Item = Result<(Record<'_>, Headers<'_>), Malformed>> {
         let mut rest = &self.0.records[..];
         let mut records_left = self.0.count;
         std::iter::from_fn(move || {
@@ -236,19 +239,19 @@ impl Records {
     }
 
     #[inline]
-    fn take_record<'a>(&self, rest: &mut &'a [u8]) -> Result<(Record<'a>, Headers<'a>), Malformed> {
+    fn take_record<'a>(&self, rest: &mut &'a [u8]) -> Result<Record<'a>, Malformed> {
         let batch = &self.0;
         // The first byte has attributes that Kafka does not use.
         let Some([_, fields @ ..]) = take_bytes(rest)? else { return Err(TRUNCATED) };
         let mut fields: &'a [u8] = fields;
         let created_ms = batch.base_timestamp_ms.saturating_add(take_varint(&mut fields)?);
-        let record = Record {
+        Ok(Record {
             timestamp_ms: if batch.attributes & BROKER_TIMESTAMPS == 0 { created_ms } else { batch.timestamp_ms_max },
             offset: batch.base_offset.saturating_add(take_varint(&mut fields)?),
             key: take_bytes(&mut fields)?,
             value: take_bytes(&mut fields)?,
-        };
-        Ok((record, Headers(fields)))
+            headers: Headers(fields),
+        })
     }
 }
 

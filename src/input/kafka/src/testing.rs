@@ -52,7 +52,7 @@ impl BatchSpec {
             put_varint(&mut fields, record.offset - self.base_offset);
             put_bytes(&mut fields, record.key);
             put_bytes(&mut fields, record.value);
-            put_varint(&mut fields, 0);
+            fields.extend_from_slice(record.headers.0);
             put_bytes(&mut all, Some(&fields));
         }
         all

@@ -50,6 +50,8 @@ pub enum Encoding {
     Gzip,
     /// Zstandard, one or more frames.
     Zstd,
+    /// Snappy. Senders use one name for both a single block and the framing format.
+    Snappy,
 }
 
 impl Encoding {
@@ -59,12 +61,14 @@ impl Encoding {
     }
 }
 
-const ENCODINGS: [(&str, Encoding); 5] = [
+const ENCODINGS: [(&str, Encoding); 7] = [
     ("", Encoding::Identity),
     ("identity", Encoding::Identity),
     ("gzip", Encoding::Gzip),
     ("x-gzip", Encoding::Gzip),
     ("zstd", Encoding::Zstd),
+    ("snappy", Encoding::Snappy),
+    ("x-snappy-framed", Encoding::Snappy),
 ];
 
 /// Looks up a name, ignoring its case.

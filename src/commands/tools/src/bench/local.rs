@@ -20,7 +20,6 @@ use hourmark_console::process::cores;
 use hourmark_ingest::{PartitionEvents, Request};
 use hourmark_model::domain::{Acceptance, MS_PER_HOUR, SLOTS, SketchConfig, TimeLimits};
 use hourmark_model::format::{BatchBuilder, Entry, EventsEntry, Part};
-use hourmark_readers::Expired;
 use serde::Serialize;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -157,16 +156,8 @@ impl Pipeline {
             let failed = |error: &dyn std::error::Error| {
                 Failure::new(Exit::Failed, format!("processing request body {index}: {error}"))
             };
-            let request = Request::read_with(
-                &mut builder,
-                &body.bytes,
-                self.format,
-                TimeLimits::NONE,
-                Expired::default(),
-                &self.slots,
-                &mut |_| {},
-            )
-            .map_err(|error| failed(&error))?;
+            let request = Request::read(&mut builder, &body.bytes, self.format, TimeLimits::NONE, &self.slots)
+                .map_err(|error| failed(&error))?;
             let mut parts = request.partitions;
             // Threads start with different partitions, so that they rarely wait for each other's lock.
             let begin = index % parts.len().max(1);

@@ -38,7 +38,7 @@ pub(super) struct Callers {
 struct JsonCalls(Bytes);
 
 impl Intake {
-    /// Like [`Intake::accept`] for outgoing calls.
+    /// Like [`Intake::submit`] for outgoing calls.
     pub async fn accept_calls(
         &self,
         sent: Sent,
@@ -47,8 +47,18 @@ impl Intake {
     ) -> Result<Receipt, Error> {
         let (sent, permit, identity) = self.identify(sent, deduplication, None, permit).await?;
         let Sent { encoding, bytes, is_strict, .. } = sent;
-        let (body, permit) = self.decompress(Body { format: Format::Json, encoding, bytes, is_strict }, permit).await?;
+        let (body, permit) = self.decompress(Body { format: Format::Json, encoding, bytes }, permit).await?;
         self.begin(Arc::new(JsonCalls(body.bytes)), identity, is_strict, permit).await?.deliver().await
+    }
+
+    /// Returns whether an app has had requests, for a writer that reads spans into its own sink.
+    pub fn has_requests(&self, app: &str) -> bool {
+        self.shared.has_requests(app)
+    }
+
+    /// Returns whether such a writer may keep the calls of an app. It counts as a sender without a key.
+    pub fn admits_caller(&self, app: &str) -> bool {
+        self.shared.has_room_for_caller(app, "")
     }
 }
 
@@ -99,16 +109,6 @@ impl Source for JsonCalls {
         hash.update(&self.0);
         catching_panics(|| calls::read_json(&self.0, sink).map_err(Error::Unread))
     }
-}
-
-/// Returns whether an app has had requests, for a writer that reads spans into its own sink.
-pub fn has_requests(intake: &Intake, app: &str) -> bool {
-    intake.shared.has_requests(app)
-}
-
-/// Returns whether such a writer may keep the calls of an app. It counts as a sender without a key.
-pub fn admits_caller(intake: &Intake, app: &str) -> bool {
-    intake.shared.has_room_for_caller(app, "")
 }
 
 #[cfg(test)]

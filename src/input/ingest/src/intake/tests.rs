@@ -12,7 +12,7 @@ use crate::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment, permit};
 use bytes::Bytes;
 use futures::future::join_all;
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::{Details, Event, ProducerId, ResponseTime, slot_of};
+use hourmark_model::domain::{Details, Event, ProducerId, ResponseTime, RouteKind, slot_of};
 use hourmark_readers::Sink;
 use hourmark_readers::{Format, Reason};
 
@@ -58,8 +58,14 @@ impl Site {
         let bytes = Bytes::from(lines.to_owned());
         let mut permit = self.intake.admit()?;
         permit.grow(bytes.len())?;
-        let body = Body { format: Format::Lines, encoding: Encoding::Identity, bytes, is_strict: false };
-        self.intake.accept(body, producer.map(|(producer, sequence)| numbered(producer, sequence)), permit).await
+        let body = Body { format: Format::Lines, encoding: Encoding::Identity, bytes };
+        self.submit(body, producer.map(|(producer, sequence)| numbered(producer, sequence)), permit).await
+    }
+
+    async fn submit(&self, body: Body, key: Option<RequestKey>, permit: Permit) -> Result<Receipt, Error> {
+        let (Body { format, bytes, .. }, permit) = self.intake.decompress(body, permit).await?;
+        let source = Arc::new(source::Native { format, bytes, weight_field: None, route_kind: RouteKind::Raw });
+        self.intake.submit(Submission { source, key, is_strict: false }, permit).await
     }
 
     /// The distinct numbers of times that events count. `[1]`: each counts once.
@@ -196,8 +202,8 @@ async fn a_body_that_comes_again_in_another_format_is_no_duplicate() {
     let site = Site::new();
     let array = Bytes::from(format!("[{}]", line("a", NOON_MS).trim()));
     let send = async |format| {
-        let body = Body { format, encoding: Encoding::Identity, bytes: array.clone(), is_strict: false };
-        site.intake.accept(body, Some((ProducerId::new("p").unwrap(), Sequence(1))), site.intake.admit().unwrap()).await
+        let body = Body { format, encoding: Encoding::Identity, bytes: array.clone() };
+        site.submit(body, Some((ProducerId::new("p").unwrap(), Sequence(1))), site.intake.admit().unwrap()).await
     };
     assert_eq!(send(Format::Lines).await.unwrap().rejections.count, 1);
     assert!(matches!(send(Format::Json).await, Err(Error::SequenceReused)));
@@ -437,8 +443,8 @@ async fn a_large_compressed_body_is_read_like_any_other() {
     let compressed = zstd::encode_all(body.as_bytes(), 1).unwrap();
     let mut permit = site.intake.admit().unwrap();
     permit.grow(compressed.len()).unwrap();
-    let body = Body { format: Format::Lines, encoding: Encoding::Zstd, bytes: compressed.into(), is_strict: false };
-    assert_eq!(site.intake.accept(body, None, permit).await.unwrap().accepted, 50_000);
+    let body = Body { format: Format::Lines, encoding: Encoding::Zstd, bytes: compressed.into() };
+    assert_eq!(site.submit(body, None, permit).await.unwrap().accepted, 50_000);
     assert_eq!(site.log.events().len(), 50_000);
 }
 

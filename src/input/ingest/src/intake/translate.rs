@@ -81,9 +81,7 @@ pub struct Sent {
     pub encoding: Encoding,
     /// Its bytes.
     pub bytes: Bytes,
-    /// What the client says about its fields, if anything.
-    pub mapping: Option<Box<Options>>,
-    /// See [`Body::is_strict`].
+    /// Whether none of its events may count if one of its lines is rejected.
     pub is_strict: bool,
 }
 
@@ -94,7 +92,7 @@ pub struct Translation {
     pub read_as: Option<String>,
     /// What it seems to be, if it is read line by line although no line looks like an event.
     pub hint: Option<String>,
-    /// See [`Body::is_strict`].
+    /// See [`Sent::is_strict`].
     pub is_strict: bool,
 }
 
@@ -138,8 +136,7 @@ impl Intake {
     }
 
     /// Detects the format, off the async threads unless a glance shows that it is native. `permit` must have reserved the body's bytes.
-    async fn detect(&self, mut sent: Sent, options: Option<Box<Options>>, permit: Permit) -> Result<Detection, Error> {
-        let options = options.or_else(|| sent.mapping.take());
+    async fn detect(&self, sent: Sent, options: Option<Box<Options>>, permit: Permit) -> Result<Detection, Error> {
         if let Some(format) = sent.usual_format().filter(|_| options.is_none()) {
             return Ok(sent.unchanged(format, permit, None));
         }
@@ -229,11 +226,7 @@ impl Sent {
 
     fn unchanged(self, format: Format, permit: Permit, hint: Option<String>) -> Detection {
         let Sent { encoding, bytes, is_strict, .. } = self;
-        (
-            Detected::Native(Body { format, encoding, bytes, is_strict }),
-            permit,
-            Translation { read_as: None, hint, is_strict },
-        )
+        (Detected::Native(Body { format, encoding, bytes }), permit, Translation { read_as: None, hint, is_strict })
     }
 
     fn plan(&self, options: Option<&Options>, now: EventTime) -> Result<Plan, Error> {

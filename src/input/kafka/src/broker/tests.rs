@@ -149,6 +149,7 @@ fn request(spec: BatchSpec, values: &[String]) -> ProduceRequest {
             timestamp_ms: NOON_MS as i64,
             key: None,
             value: Some(value.as_bytes()),
+            ..Record::default()
         })
         .collect();
     let partitions = vec![ProducePartition { index: 0, records: spec.encode(&records) }];

@@ -4,7 +4,6 @@ use crate::codec::{AbortedTransaction, FetchedPartition};
 use crate::records::{self, RecordBatch};
 use crate::values::{Mapper, SchemaId, UnknownSchema, Values};
 use cluster_base::PartitionId;
-use hourmark_ingest::intake::{admits_caller, has_requests};
 use hourmark_ingest::{Intake, Permit, Source as _};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates, TimeLimits, slot_of};
 use hourmark_model::format::{
@@ -128,8 +127,8 @@ impl Decoder {
                 let earlier_epoch = std::mem::replace(&mut epoch, batch.leader_epoch);
                 aborted.reach(&batch);
                 let is_visible = !batch.is_control() && !aborted.contains(&batch);
-                for (place, record) in records.with_headers().enumerate() {
-                    let (record, headers) = record.map_err(records::Error::Malformed)?;
+                for (place, record) in records.iter().enumerate() {
+                    let record = record.map_err(records::Error::Malformed)?;
                     if batch.is_control() && record.key.is_some_and(is_abort_marker) {
                         aborted.producers.remove(&batch.producer_id);
                     }
@@ -145,7 +144,7 @@ impl Decoder {
                     // The offsets before a record that must wait are done, so that the error names that record.
                     end = offset;
                     let plain_bytes = values.bytes() + record.value.map_or(0, <[u8]>::len);
-                    if let Err(UnknownSchema(id)) = values.push_unhashed(&record, headers) {
+                    if let Err(UnknownSchema(id)) = values.push_unhashed(&record) {
                         epoch = if place == 0 { earlier_epoch } else { epoch };
                         return Err(Error::Schema(id));
                     }
@@ -193,8 +192,8 @@ impl Decoder {
         let since = self.mapper.since.filter(|since| *since > self.limits.earliest);
         let limits = TimeLimits { earliest: since.unwrap_or(self.limits.earliest), ..self.limits };
         let calls = self.calls.as_ref().filter(|_| values.has_spans());
-        let admits = |app: &str| calls.is_some_and(|intake| admits_caller(intake, app));
-        let is_known = |app: &str| calls.is_some_and(|intake| has_requests(intake, app));
+        let admits = |app: &str| calls.is_some_and(|intake| intake.admits_caller(app));
+        let is_known = |app: &str| calls.is_some_and(|intake| intake.has_requests(app));
         self.builder.set_retained(self.is_retained);
         let mut sink = Sink::new(&mut self.builder, limits, Expired::by(self.expiry.as_deref()), &partition_of);
         sink.use_templates(self.templates.clone());

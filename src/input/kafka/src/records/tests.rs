@@ -4,7 +4,7 @@ use hourmark_ingest::testing::permit;
 use proptest::prelude::*;
 
 fn record(value: &[u8]) -> Record<'_> {
-    Record { offset: 0, timestamp_ms: 5, key: None, value: Some(value) }
+    Record { offset: 0, timestamp_ms: 5, key: None, value: Some(value), ..Record::default() }
 }
 
 fn open(mut bytes: Bytes, bytes_max: usize) -> Result<Records, Error> {
@@ -71,7 +71,7 @@ proptest! {
         let records: Vec<Record<'_>> = (100..)
             .zip(&fields)
             .map(|(offset, (time, key, value))| {
-                Record { offset, timestamp_ms: *time, key: key.as_deref(), value: value.as_deref() }
+                Record { offset, timestamp_ms: *time, key: key.as_deref(), value: value.as_deref(), ..Record::default() }
             })
             .collect();
         let mut bytes = BatchSpec { base_offset: 100, ..with_codec(codec) }.encode(&records);

@@ -16,7 +16,7 @@ pub use mapper::{Mapper, SpanRules};
 pub use schemas::{Schema, SchemaId};
 pub(crate) use schemas::{Schemas, UnknownSchema};
 
-use crate::records::{Headers, Record};
+use crate::records::Record;
 use hourmark_ingest::intake::{Content, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Source};
 use hourmark_model::domain::{Details, Event};
@@ -93,10 +93,13 @@ impl Values {
 
     /// Like [`Values::push`] for a record that is identified by its offset. The values must not be submitted as a [`Source`].
     /// After an error, nothing was added.
-    pub(crate) fn push_unhashed(&mut self, record: &Record<'_>, headers: Headers<'_>) -> Result<(), UnknownSchema> {
+    pub(crate) fn push_unhashed(&mut self, record: &Record<'_>) -> Result<(), UnknownSchema> {
         let value = record.value.unwrap_or_default();
-        let found =
-            self.mapper.schemas.as_ref().and_then(|schemas| Some((schemas, SchemaId::of(record.value?, headers)?)));
+        let found = self
+            .mapper
+            .schemas
+            .as_ref()
+            .and_then(|schemas| Some((schemas, SchemaId::of(record.value?, record.headers)?)));
         let Some((schemas, (id, payload))) = found else {
             self.push_without_schema(value, record);
             return Ok(());

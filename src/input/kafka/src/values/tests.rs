@@ -11,7 +11,13 @@ type Read = (Vec<(String, u64, u64)>, Vec<&'static str>);
 fn read(mapper: &Mapper, key: Option<&str>, value: impl AsRef<[u8]>) -> Read {
     let mut values = Values::new(Arc::new(mapper.clone()));
     let key = key.map(str::as_bytes);
-    values.push(&Record { offset: 0, timestamp_ms: RECORD_MS as i64, key, value: Some(value.as_ref()) });
+    values.push(&Record {
+        offset: 0,
+        timestamp_ms: RECORD_MS as i64,
+        key,
+        value: Some(value.as_ref()),
+        ..Record::default()
+    });
     let mut builder = BatchBuilder::default();
     let mut sink = Sink::unlimited(&mut builder);
     values.read_into(&mut sink);
@@ -95,7 +101,13 @@ fn values_that_are_not_json_are_rejected_by_name() {
 fn a_line_leads_back_to_its_record() {
     let mut values = Values::new(Arc::default());
     for (offset, value) in [(10, "{}\n{}"), (11, ""), (12, "last")] {
-        values.push(&Record { offset, timestamp_ms: -1, key: None, value: Some(value.as_bytes()) });
+        values.push(&Record {
+            offset,
+            timestamp_ms: -1,
+            key: None,
+            value: Some(value.as_bytes()),
+            ..Record::default()
+        });
     }
     let lines = [2, 3, 4].map(|number| values.line(number));
     assert_eq!(lines, [Some((10, &b"{}"[..])), Some((12, &b"last"[..])), None]);
@@ -114,7 +126,13 @@ fn fallbacks_and_missing_named_fields_are_counted() {
         ("{\"code\":200}\n{}", [0, 0, 2, 1]),
     ] {
         let mut values = Values::new(mapper.clone());
-        values.push(&Record { offset: 0, timestamp_ms: 1, key: Some(b"key"), value: Some(value.as_bytes()) });
+        values.push(&Record {
+            offset: 0,
+            timestamp_ms: 1,
+            key: Some(b"key"),
+            value: Some(value.as_bytes()),
+            ..Record::default()
+        });
         let counts = values.counts(&Rejections::default());
         assert_eq!(
             [counts.key_as_app, counts.record_time, counts.no_route_field, counts.no_status_field],

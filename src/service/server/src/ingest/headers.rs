@@ -89,7 +89,8 @@ pub fn encoding(headers: &HeaderMap) -> Result<Encoding, Problem> {
     let mut names = headers.get_all(header::CONTENT_ENCODING).iter();
     let encoding = match (names.next(), names.next()) {
         (None, _) => Some(Encoding::Identity),
-        (Some(name), None) => ascii(name).and_then(Encoding::named),
+        // Only OTLP has Snappy.
+        (Some(name), None) => ascii(name).and_then(Encoding::named).filter(|encoding| *encoding != Encoding::Snappy),
         (Some(_), Some(_)) => None,
     };
     encoding.ok_or_else(|| {

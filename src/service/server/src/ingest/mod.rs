@@ -154,7 +154,7 @@ async fn accept(
     let Headers { declared, route_kind, encoding, length, .. } = headers;
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(allowance);
     let bytes = receive::body(intake, length, body, &mut permit).await?;
-    let sent = Sent { declared, encoding, bytes, mapping: None, is_strict };
+    let sent = Sent { declared, encoding, bytes, is_strict };
     intake
         .detect_and_submit(route_kind, sent, options, weight_field, deduplication, permit)
         .await

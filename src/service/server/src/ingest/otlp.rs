@@ -17,7 +17,7 @@ use axum::response::Response;
 use axum::routing::post;
 use bytes::Bytes;
 use hourmark_ingest::intake::catching_panics;
-use hourmark_ingest::{Error, Intake, Permit, decompress, decompress_snappy};
+use hourmark_ingest::{Error, Intake, Permit, decompress};
 use hourmark_metrics::OtlpMetrics;
 use hourmark_model::domain::HistogramPeriod;
 pub use hourmark_otlp::Rules;
@@ -34,9 +34,6 @@ const APP_HEADER: &str = "Hourmark-App";
 
 /// The header that says whether spans have weights.
 const WEIGHTS_HEADER: &str = "Hourmark-Weights";
-
-/// The names of Snappy. The released type of compressions cannot get another variant.
-const SNAPPY_NAMES: [&str; 2] = ["snappy", "x-snappy-framed"];
 
 /// When to retry a request that needs an upgrade of the cluster.
 const RETRY_AFTER_UPGRADE: Duration = Duration::from_secs(5);
@@ -248,7 +245,7 @@ async fn receive(receiver: &Receiver, transport: Transport, request: Request) ->
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(quota);
     let bytes_max = intake.settings().export_bytes_max();
     let body = receive::body_within(intake, bytes_max, headers::length(&head.headers), body, &mut permit).await?;
-    let (encoding, name, mut message) = match transport {
+    let (encoding, name, message) = match transport {
         Transport::Http(encoding) => {
             (encoding, compression_name(&head.headers, header::CONTENT_ENCODING.as_str()), body)
         }
@@ -261,16 +258,10 @@ async fn receive(receiver: &Receiver, transport: Transport, request: Request) ->
             (Encoding::Protobuf, name, message.bytes)
         }
     };
-    let compression = if SNAPPY_NAMES.contains(&name.as_str()) {
-        let decompress = move |permit: &mut Permit| Ok(decompress_snappy(message, bytes_max, permit)?);
-        (message, permit) = intake.prepare(permit, decompress).await.map_err(rejection)?;
-        Compression::Identity
-    } else {
-        Compression::named(&name).ok_or_else(|| {
-            let detail = "unsupported compression: use gzip, zstd or snappy, or send the spans uncompressed";
-            Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_encoding", detail)
-        })?
-    };
+    let compression = Compression::named(&name).ok_or_else(|| {
+        let detail = "unsupported compression: use gzip, zstd or snappy, or send the spans uncompressed";
+        Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_encoding", detail)
+    })?;
     Ok(Received { rules, encoding, compression, message, permit })
 }
 

@@ -69,9 +69,8 @@ async fn a_batch_that_is_sent_again_with_other_labels_counts_once() {
             builder.add("shop", EventTime(NOON_MS), ResponseTime(1));
             let labels = builder.label_sets().number([("environment", environment)]);
             builder.label_last(labels);
-            let body =
-                Body { format: Format::Batch, encoding: Encoding::Identity, bytes: builder.finish(), is_strict: false };
-            site.intake.accept(body, Some(numbered("p", 1)), permit()).await.unwrap();
+            let body = Body { format: Format::Batch, encoding: Encoding::Identity, bytes: builder.finish() };
+            site.submit(body, Some(numbered("p", 1)), permit()).await.unwrap();
         }
         assert_counted_once(&site, std::iter::once(name.to_owned()));
     }

@@ -22,8 +22,8 @@ async fn rejected(requests: &[(usize, usize)], in_flight_requests_max: u64) -> V
         let bytes = Bytes::from(event.repeat(events));
         let mut permit = site.intake.admit().unwrap().within(RequestQuota::of(Some(accounts[key].clone())));
         permit.grow(bytes.len()).unwrap();
-        let body = Body { format: Format::Lines, encoding: Encoding::Identity, bytes, is_strict: false };
-        match site.intake.accept(body, None, permit).await {
+        let body = Body { format: Format::Lines, encoding: Encoding::Identity, bytes };
+        match site.submit(body, None, permit).await {
             Ok(_) => None,
             Err(Error::Append(AppendError::Unavailable(_))) => Some(position),
             Err(error) => panic!("request {position}: {error:?}"),

@@ -22,14 +22,13 @@ async fn send_body(site: &Site, homes: Homes, body: &str) -> Result<Receipt, Err
         declared: Declared::Nothing,
         encoding: Encoding::Identity,
         bytes: body.to_owned().into(),
-        mapping: None,
         is_strict: false,
     };
     if homes == Shared {
         let (sent, permit, key) = site.intake.identify_by_body(sent, "", usize::MAX, permit(), |_| None).await?;
         let RequestKey::HomedBody { hash, .. } = key else { panic!("{key:?} is not of a body") };
-        let body = Body { format: Format::Lines, encoding: sent.encoding, bytes: sent.bytes, is_strict: false };
-        return site.intake.accept(body, Some(RequestKey::SharedBody { hash }), permit).await;
+        let body = Body { format: Format::Lines, encoding: sent.encoding, bytes: sent.bytes };
+        return site.submit(body, Some(RequestKey::SharedBody { hash }), permit).await;
     }
     let by_body = Deduplication::ByBody("".into());
     Ok(site.intake.detect_and_submit(RouteKind::Raw, sent, None, None, by_body, permit()).await?.0)

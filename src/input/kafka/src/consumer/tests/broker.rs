@@ -80,7 +80,13 @@ impl Partition {
     ) -> i64 {
         let base_offset = self.end;
         let records: Vec<Record<'_>> = std::iter::zip(values, base_offset..)
-            .map(|(value, offset)| Record { offset, timestamp_ms: 0, key, value: Some(value.as_ref()) })
+            .map(|(value, offset)| Record {
+                offset,
+                timestamp_ms: 0,
+                key,
+                value: Some(value.as_ref()),
+                ..Record::default()
+            })
             .collect();
         let batch = BatchSpec {
             base_offset,
