@@ -3,7 +3,6 @@
 //! `hourmark-query` sends the selections. `hourmark-store` responds with stored rollups, and `hourmark-aggregate` with open windows.
 //! Types that are serialized are parts of the messages between nodes, so their fields keep their order and types.
 
-mod compat;
 mod events;
 mod exemplars;
 mod labels;
@@ -14,7 +13,6 @@ mod series;
 mod shortlist;
 mod stored_at;
 
-pub use compat::{AppRollups, Periods, ScanSelection, Scanned, StoredScan};
 pub use events::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 pub use exemplars::{ExemplarList, ExemplarSelection, FoundExemplar, OpenExemplars};
 pub use labels::{LabelFilter, PageSelection, group_name};

@@ -1,6 +1,6 @@
 //! Lookups of an app's hours, and lists of apps.
 
-use super::{ScanSelection, Scanned, StoredAt};
+use super::StoredAt;
 use cluster_base::Offset;
 use hourmark_model::domain::{AppId, Hour, Rollup};
 use hourmark_model::format::StoredRollup;
@@ -96,8 +96,6 @@ pub enum OpenSelection {
     Hours(AppId, Range<Hour>),
     /// The apps that have any.
     Apps(AppSelection),
-    /// Those of many apps.
-    Scan(ScanSelection),
 }
 
 /// What is not yet in the stored rollups, table by table, oldest first.
@@ -123,6 +121,4 @@ pub struct OpenTable {
     pub deltas: Vec<(Hour, Rollup)>,
     /// For [`OpenSelection::Apps`]: the apps in the order of their names.
     pub apps: Vec<AppHours>,
-    /// For [`OpenSelection::Scan`].
-    pub scanned: Scanned,
 }

@@ -204,7 +204,7 @@ struct PartitionCopy {
 impl Transfer<'_> {
     /// Returns once the target has the chunks of all partitions.
     async fn copy_all(&self) -> Result<Vec<PartitionCopy>, Error> {
-        let exports = self.context.call(|| self.source.open_chunks(None)).await?;
+        let exports = self.context.call(|| self.source.open(None)).await?;
         let (uploads, queue) = mpsc::channel::<Chunk>(TRANSFERS_MAX);
         let copies = FuturesUnordered::new();
         for export in exports {
@@ -227,7 +227,7 @@ impl Transfer<'_> {
                 result => return Ok(result?),
             }
             sleep(backoff.next_wait()).await;
-            let opened = self.context.call(|| self.source.open_chunks(Some(partition))).await?;
+            let opened = self.context.call(|| self.source.open(Some(partition))).await?;
             export = opened.first().copied().ok_or_else(unexpected)?;
         }
         Ok(self.read(export, &mut uploads).await?)

@@ -21,11 +21,6 @@ pub trait Source: Send + Sync {
     /// before the call.
     async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError>;
 
-    /// Like [`Source::open`], but the routes and minutes may come as the chunks of segments.
-    async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
-        self.open(partition).await
-    }
-
     /// Returns the checksums of an export's periods, as far as they are known, and leaves out the records of those that `earlier` has
     /// with the same checksum. To be called before page 1, until it returns `Some`. An older cluster rejects the call.
     async fn skip_unchanged(

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 
 /// The route of [`Source::open`].
 pub const OPEN: &str = "/v1/backup/exports";
-/// The same route for [`Source::open_chunks`]. Nodes below feature level 8 ignore the parameter.
+/// The same route as a client requests it. The parameter says that the client can read the chunks of segments.
 pub const OPEN_CHUNKS: &str = "/v1/backup/exports?chunks=true";
 /// The route of [`Source::skip_unchanged`].
 pub const UNCHANGED: &str = "/v1/backup/unchanged";
@@ -24,7 +24,7 @@ pub const UNCHANGED: &str = "/v1/backup/unchanged";
 pub const PAGE: &str = "/v1/backup/pages";
 /// The route of [`Source::metadata`].
 pub const METADATA: &str = "/v1/backup/metadata";
-/// The same route for [`Source::metadata_and_incidents`]. Nodes below feature level 10 ignore the parameter.
+/// The same route for [`Source::metadata_and_incidents`].
 pub const METADATA_AND_INCIDENTS: &str = "/v1/backup/metadata?incidents=true";
 /// The route of [`Source::complete`].
 pub const COMPLETE: &str = "/v1/backup/complete";
@@ -51,6 +51,11 @@ pub trait Http: Send + Sync {
 /// A cluster that is reached over HTTP.
 pub struct Remote(pub Box<dyn Http>);
 
+/// Returns the error for a client that cannot read the chunks of segments.
+pub fn outdated_command() -> ClusterError {
+    ClusterError::Rejected("this `hourmark backup` is too old for the cluster; use the cluster's version".to_owned())
+}
+
 /// Writes a request or a response.
 pub fn encode(message: &impl Serialize) -> Bytes {
     codec::seal_value(VERSION, message)
@@ -76,10 +81,6 @@ pub fn decode_with_incidents<T: DeserializeOwned>(body: &[u8]) -> Result<(T, Byt
 #[async_trait]
 impl Source for Remote {
     async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
-        decode(&self.0.post(OPEN, encode(&partition)).await?)
-    }
-
-    async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
         decode(&self.0.post(OPEN_CHUNKS, encode(&partition)).await?)
     }
 

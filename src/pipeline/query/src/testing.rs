@@ -412,7 +412,6 @@ impl LeaderReads for Fake {
                 let is_known = rows.keys().any(|(other, _)| other == app);
                 OpenTable { base, is_known, deltas, ..OpenTable::default() }
             }
-            OpenSelection::Scan(_) => unreachable!("queries scan series"),
             OpenSelection::Apps(selection) => {
                 OpenTable { base, apps: self.apps_of(rows, partition, selection).apps, ..OpenTable::default() }
             }

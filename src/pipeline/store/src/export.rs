@@ -3,10 +3,9 @@
 //! Replicas with equal `consumed` give equal records, however they divide their blocks and segments. The exception is an app that is close
 //! to the limit for quiet apps: such an app may have its own minutes on only one of the replicas.
 //!
-//! The requests come first, then the hours of apps, and then the routes and minutes in one of two [layouts](SeriesLayout). The export
+//! The requests come first, then the hours of apps, and then the routes and minutes as the chunks of segments. The export
 //! succeeds only if the rollups match the state's digest.
 
-use crate::compat::decoded::Decoded;
 use crate::dedup::sequence_windows::{Owner, SequenceWindow};
 use crate::dedup::{self, ProducerSlot};
 use crate::error::{Error, damaged};
@@ -34,20 +33,10 @@ const CHUNK_BYTES_MAX: usize = 12 << 10;
 /// One request for checksums takes this many steps of a few milliseconds.
 const SUMMATION_STEPS: usize = 32;
 
-/// How an export writes routes and minutes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SeriesLayout {
-    /// As rollups, which is all that programs below feature level 8 can read.
-    Rollups,
-    /// As the chunks of segments, which are smaller and only have to be copied.
-    Chunks,
-}
-
 /// An export in progress. An exporter must not be used after an error.
 pub struct Exporter {
     shared: Arc<Shared>,
     capture: Capture,
-    layout: SeriesLayout,
     head: PartitionHead,
     /// The coverage of the requests that this partition has accepted.
     coverage: Coverage,
@@ -78,7 +67,7 @@ struct SeriesPeriod {
 impl PartitionState {
     /// Captures the state as of `consumed`. `partitions` is the number of partitions in the cluster. Fails with [`Error::Busy`] during a
     /// restore. Blocks.
-    pub fn export_as(&self, partitions: u16, layout: SeriesLayout) -> Result<Exporter, Error> {
+    pub fn export(&self, partitions: u16) -> Result<Exporter, Error> {
         let losses = self.shared.rows.losses();
         // Check before capturing, so that a restore that has finished by now is complete in the capture.
         if self.is_restoring() {
@@ -109,7 +98,6 @@ impl PartitionState {
         Ok(Exporter {
             shared: Arc::clone(&self.shared),
             capture,
-            layout,
             head,
             coverage: Coverage::of(self.id().0, partitions),
             producers,
@@ -132,9 +120,6 @@ pub fn skip_unchanged(
     exporter: &mut Exporter,
     earlier: &[PeriodSummary],
 ) -> Result<Option<Vec<(Period, Checksum)>>, Error> {
-    if exporter.layout != SeriesLayout::Chunks {
-        return Ok(Some(Vec::new()));
-    }
     exporter.capture.limit_kept_bytes(KEPT_BYTES_MAX);
     if exporter.checksums.is_none() && exporter.sum_segments()? {
         let earlier: BTreeMap<_, _> = earlier.iter().map(|summary| (summary.period, summary)).collect();
@@ -241,25 +226,19 @@ impl Exporter {
 
     /// Reads some chunks of routes and minutes, and checks the totals after the last.
     fn read_series(&mut self, mut rows: Totals) -> Result<(), Error> {
-        let (mut copied, mut decoded) = (Ok(()), Decoded::default());
-        let bytes_max = if self.layout == SeriesLayout::Chunks { CHUNK_BYTES_MAX } else { usize::MAX };
+        let mut copied = Ok(());
         let mut copy = |bucket, key: SeriesKey<'_>, chunk: Chunk<'_>| {
             rows.add_chunk(bucket, key, chunk)?;
-            if self.layout == SeriesLayout::Rollups {
-                return decoded.add(bucket, key, chunk, &self.shared.sketch);
-            }
             self.totals.rollups += u64::from(chunk.windows()?.count_ones());
             self.pending.push_back(Record::Rollups(segment::chunk_record(bucket, key, chunk)));
             Ok(())
         };
-        let has_read = self.capture.next_series(bytes_max, &mut |bucket, key, chunk| {
+        let has_read = self.capture.next_series(CHUNK_BYTES_MAX, &mut |bucket, key, chunk| {
             if copied.is_ok() {
                 copied = copy(bucket, key, chunk);
             }
         })?;
         copied.map_err(|error| self.report_damage(error))?;
-        let reader = PartitionState { shared: Arc::clone(&self.shared) }.reader();
-        self.totals.rollups += decoded.write(&reader, &mut self.pending)?;
         if has_read {
             self.rows = Some(rows);
             return Ok(());

@@ -65,7 +65,7 @@ pub use delete::rehearsal::needed_damage;
 pub use delete::survey::survey;
 pub use engine::{DIRECTORY, Engine};
 pub use error::Error;
-pub use export::{Exporter, SeriesLayout, skip_unchanged};
+pub use export::{Exporter, skip_unchanged};
 pub use flush::{Backlog, Policy};
 pub use read::Reader;
 pub use read::exemplars::{exemplars, exemplars_beyond};

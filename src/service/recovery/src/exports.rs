@@ -10,7 +10,7 @@ use futures::future::{BoxFuture, Shared};
 use hourmark_aggregate::Aggregation;
 use hourmark_backup::cluster::{Checksums, ClusterError, EXPORT_IDLE_MAX, ExportPage};
 use hourmark_model::segment::PeriodSummary;
-use hourmark_store::{Exporter, PartitionState, SeriesLayout};
+use hourmark_store::{Exporter, PartitionState};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -54,14 +54,13 @@ impl Exports {
         id: u128,
         partition: PartitionId,
         partitions: u16,
-        layout: SeriesLayout,
         ready: BoxFuture<'static, Result<PartitionState, ClusterError>>,
     ) -> Result<(), ClusterError> {
         let exporter: Arc<Mutex<Option<Exporter>>> = Arc::default();
         let (slot, tasks) = (exporter.clone(), self.tasks.clone());
         let head = async move {
             let state = ready.await?;
-            let opened = tasks.blocking(move || state.export_as(partitions, layout)).await;
+            let opened = tasks.blocking(move || state.export(partitions)).await;
             let opened = opened.map_err(|error| ClusterError::Unavailable(cannot_export(partition, &error)))?;
             let head = opened.head();
             *lock(&slot) = Some(opened);
@@ -180,8 +179,7 @@ mod tests {
     async fn abandoned_exports_make_room_for_new_ones_of_their_partition() {
         let exports = Exports::new(&Tasks::new(Arc::new(ThreadPool::default())));
         for (id, partition) in [(1, 1), (2, 0), (3, 0), (4, 0), (5, 0), (6, 0), (6, 0)] {
-            let opening =
-                exports.open(id, PartitionId(partition), 2, SeriesLayout::Chunks, std::future::pending().boxed());
+            let opening = exports.open(id, PartitionId(partition), 2, std::future::pending().boxed());
             assert!(opening.now_or_never().is_none());
         }
         assert_eq!(lock(&exports.open).keys().copied().collect::<Vec<_>>(), [1, 3, 4, 5, 6]);

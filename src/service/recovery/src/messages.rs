@@ -28,14 +28,14 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A request to a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// Opens an export on the leader. The response is the leader's ID.
-    Open { id: u128 },
+    /// Opens an export without chunks, which is rejected. A node of 0.7.0 sends it only for the command of an early release.
+    RetiredOpen { id: u128 },
     /// Requests a page from the node that has the export.
     Page { id: u128, number: u64 },
     /// Requests the leader's [`Status`], once it has merged all steps that were acknowledged before.
     Status,
-    /// Like `Open`, with routes and minutes as chunks.
-    OpenChunks { id: u128 },
+    /// Opens an export on the leader. The response is the leader's ID.
+    Open { id: u128 },
     /// Leaves out of an export what an earlier backup has.
     SkipUnchanged { id: u128, earlier: Vec<PeriodSummary> },
 }
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn layouts_never_change() {
-        let requests = [Request::Open { id: 1 }, Request::Page { id: 1, number: 2 }, Request::Status];
+        let requests = [Request::RetiredOpen { id: 1 }, Request::Page { id: 1, number: 2 }, Request::Status];
         let status = Status {
             phase: RestorePhase::Restoring { id: RestoreId(5), next: 6 },
             is_unused: false,

@@ -20,7 +20,7 @@ use hourmark_model::domain::EventTime;
 use hourmark_model::format::{Baseline, FEATURE_LEVEL, PartitionHead, RecordTotals};
 use hourmark_model::segment::Bucket;
 use hourmark_settings::{ClusterSettings, current_settings};
-use hourmark_store::{Engine, PartitionState, Policy, SeriesLayout, Store, salvage};
+use hourmark_store::{Engine, PartitionState, Policy, Store, salvage};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
@@ -190,8 +190,9 @@ impl OfflineSource {
     }
 }
 
-impl OfflineSource {
-    async fn open_as(&self, partition: Option<PartitionId>, layout: SeriesLayout) -> Result<Vec<Export>, ClusterError> {
+#[async_trait]
+impl Source for OfflineSource {
+    async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
         let partitions = u16::try_from(self.states.len()).expect("each partition has a slot");
         let wanted: Vec<PartitionId> = match partition {
             Some(partition) => vec![partition],
@@ -201,22 +202,11 @@ impl OfflineSource {
         for partition in wanted {
             let id = self.disks[0].environment.entropy.next_u128();
             if let Some(state) = self.state(partition)? {
-                self.exports.open(id, partition, partitions, layout, std::future::ready(Ok(state)).boxed()).await?;
+                self.exports.open(id, partition, partitions, std::future::ready(Ok(state)).boxed()).await?;
             }
             exports.push(Export { partition, node: NodeId::default(), id });
         }
         Ok(exports)
-    }
-}
-
-#[async_trait]
-impl Source for OfflineSource {
-    async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
-        self.open_as(partition, SeriesLayout::Rollups).await
-    }
-
-    async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
-        self.open_as(partition, SeriesLayout::Chunks).await
     }
 
     async fn page(&self, export: Export, number: u64) -> Result<ExportPage, ClusterError> {
@@ -287,7 +277,7 @@ fn read_metadata(stored: &offline::Metadata) -> io::Result<(Metadata, replay::Se
     let changeable = stored.changeable_settings.clone();
     let current_settings::Settings { window, minutes, .. } = match changeable.is_empty() {
         true => Default::default(),
-        false => current_settings::decode(&changeable).map_err(io::Error::other)?,
+        false => stored::decode(&changeable).map_err(io::Error::other)?,
     };
     let settings = replay::Settings {
         sketch: fixed.sketch(),

@@ -11,7 +11,6 @@ use hourmark_backup::cluster::{Checksums, ClusterError, Export, ExportPage, Meta
 use hourmark_model::segment::PeriodSummary;
 use hourmark_server::access::KeyGate;
 use hourmark_settings::ClusterSettings;
-use hourmark_store::SeriesLayout;
 use tokio::time::Instant;
 
 /// Exports each partition on its leader. Keeps no state, so a client can send each request to another node.
@@ -23,17 +22,10 @@ pub struct OnlineSource {
 }
 
 impl OnlineSource {
-    async fn open_as(&self, partition: Option<PartitionId>, layout: SeriesLayout) -> Result<Vec<Export>, ClusterError> {
-        let partitions = partition.map_or_else(|| self.cluster.partitions(), |partition| vec![partition]);
-        try_join_all(partitions.into_iter().map(|partition| self.open_one(partition, layout))).await
-    }
-
-    async fn open_one(&self, partition: PartitionId, layout: SeriesLayout) -> Result<Export, ClusterError> {
+    async fn open_one(&self, partition: PartitionId) -> Result<Export, ClusterError> {
         messages::check_partition(&self.cluster, partition)?;
         let id = self.environment.entropy.next_u128();
-        let has_chunks = layout == SeriesLayout::Chunks;
-        let request = if has_chunks { Request::OpenChunks { id } } else { Request::Open { id } };
-        let node: NodeId = messages::call(&self.cluster, partition, Target::Leader, request).await?;
+        let node: NodeId = messages::call(&self.cluster, partition, Target::Leader, Request::Open { id }).await?;
         Ok(Export { partition, node, id })
     }
 }
@@ -41,11 +33,8 @@ impl OnlineSource {
 #[async_trait]
 impl Source for OnlineSource {
     async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
-        self.open_as(partition, SeriesLayout::Rollups).await
-    }
-
-    async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
-        self.open_as(partition, SeriesLayout::Chunks).await
+        let partitions = partition.map_or_else(|| self.cluster.partitions(), |partition| vec![partition]);
+        try_join_all(partitions.into_iter().map(|partition| self.open_one(partition))).await
     }
 
     async fn skip_unchanged(

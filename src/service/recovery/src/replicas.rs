@@ -8,8 +8,9 @@ use cluster::{Cluster, NodeId, Offset, PartitionId, Replica};
 use futures::FutureExt as _;
 use hourmark_aggregate::Aggregation;
 use hourmark_backup::cluster::ClusterError;
+use hourmark_backup::protocol;
 use hourmark_model::format::RESTORING_MESSAGE;
-use hourmark_store::{PartitionState, SeriesLayout, Store};
+use hourmark_store::{PartitionState, Store};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -44,10 +45,8 @@ impl Replicas {
     /// Responds to another node's request about a backup or a restore.
     pub async fn serve(&self, partition: PartitionId, request: &[u8]) -> Bytes {
         match messages::decode::<Request>(request) {
-            Some(Request::Open { id }) => respond(partition, self.open(partition, id, SeriesLayout::Rollups)).await,
-            Some(Request::OpenChunks { id }) => {
-                respond(partition, self.open(partition, id, SeriesLayout::Chunks)).await
-            }
+            Some(Request::Open { id }) => respond(partition, self.open(partition, id)).await,
+            Some(Request::RetiredOpen { .. }) => messages::encode(&Err::<NodeId, _>(protocol::outdated_command())),
             Some(Request::Page { id, number }) => respond(partition, self.exports.page(id, number)).await,
             Some(Request::SkipUnchanged { id, earlier }) => {
                 respond(partition, self.exports.skip_unchanged(id, earlier)).await
@@ -57,7 +56,7 @@ impl Replicas {
         }
     }
 
-    async fn open(&self, partition: PartitionId, id: u128, layout: SeriesLayout) -> Result<NodeId, ClusterError> {
+    async fn open(&self, partition: PartitionId, id: u128) -> Result<NodeId, ClusterError> {
         let (replica, state) = self.find(partition)?;
         let aggregation = self.aggregation.clone();
         // A repeated request continues this future. With a new barrier each time, it might never catch up under load.
@@ -67,7 +66,7 @@ impl Replicas {
             if state.is_restoring() { Err(ClusterError::Rejected(RESTORING_MESSAGE.to_owned())) } else { Ok(state) }
         };
         let partitions = u16::try_from(self.cluster.partitions().len()).expect("each partition has a slot");
-        self.exports.open(id, partition, partitions, layout, ready.boxed()).await?;
+        self.exports.open(id, partition, partitions, ready.boxed()).await?;
         Ok(self.cluster.node_id())
     }
 

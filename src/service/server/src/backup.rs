@@ -72,10 +72,12 @@ async fn open_backup_exports(
     body: Body,
 ) -> Result<Response, Problem> {
     let partition: Option<PartitionId> = read(body, SMALL_BODY_BYTES_MAX).await?;
+    if uri.path_and_query().is_none_or(|path| path != protocol::OPEN_CHUNKS) {
+        return Err(to_problem(protocol::outdated_command()));
+    }
     let what = partition.map_or_else(|| "all partitions".to_owned(), |partition| format!("partition {partition}"));
     audit.begin(&format!("back up {what}"), false).await?;
-    let accepts_chunks = uri.path_and_query().is_some_and(|path| path == protocol::OPEN_CHUNKS);
-    respond(if accepts_chunks { source.open_chunks(partition).await } else { source.open(partition).await })
+    respond(source.open(partition).await)
 }
 
 /// Leaves the days and hours that an earlier backup has out of an export.
@@ -256,6 +258,13 @@ mod tests {
         ] {
             assert_eq!(problem(error, protocol::METADATA, protocol::encode(&())).await, (status, code.to_owned()));
         }
+    }
+
+    #[tokio::test]
+    async fn a_command_that_cannot_read_chunks_gets_no_export() {
+        let (reached, all) = (ClusterError::Unavailable(String::new()), protocol::encode(&None::<PartitionId>));
+        assert_eq!(problem(reached.clone(), protocol::OPEN, all.clone()).await.0, 409);
+        assert_eq!(problem(reached, protocol::OPEN_CHUNKS, all).await.0, 503);
     }
 
     #[tokio::test]

@@ -37,6 +37,6 @@ pub use chunk::{ALL_WINDOWS, Chunk, Decoder, WindowSet};
 pub use key::{Bucket, SeriesKey, SeriesParts};
 pub use merge::{Entries, Merger};
 pub use page::{PageReader, PageWriter};
-pub use record::{PeriodSummary, chunk_record, period_of, record_chunk, record_rollups, record_totals, rollup_records};
+pub use record::{PeriodSummary, chunk_record, period_of, record_chunk, record_rollups, record_totals};
 pub use run::{Contents, Runs, RunsWriter, checkpoint_entry, checkpoint_runs};
 pub use sample::Sample;

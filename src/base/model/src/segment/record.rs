@@ -1,15 +1,15 @@
-//! Routes and minutes as records of a backup: as chunks, or as rollups below feature level 8.
+//! Routes and minutes as records of a backup: as chunks, or as rollups in the backups of early releases.
 //!
 //! The body of a [`RollupsRecord`] with a chunk is the byte 127, the series' labels other than its route (length,
 //! bytes), and the chunk. A body with rollups begins with a window, which is below 60.
 //!
-//! The released methods of [`RollupsRecord`] use [`Hour`] for every window, even for a minute. [`rollup_records`] and
-//! [`record_rollups`] convert between that form and the number of a window within its [`Bucket`].
+//! The methods of [`RollupsRecord`] use `Hour` for every window, even for a minute. [`record_rollups`] converts that to the number of a
+//! window within its [`Bucket`].
 
 use super::checksum::check_place;
 use super::chunk::{ALL_WINDOWS, Chunk, Decoder};
 use super::key::{Bucket, SeriesKey};
-use crate::domain::{AppId, Hour, Route};
+use crate::domain::AppId;
 use crate::format::codec::{Reader, put_bytes};
 use crate::format::{Error, Period, RecordTotals, RollupsRecord, StoredRollup};
 
@@ -44,20 +44,7 @@ pub fn record_chunk(record: &RollupsRecord) -> Result<Option<RecordEntry<'_>>, E
     Ok(Some((bucket, key, chunk)))
 }
 
-/// Encodes the rollups of a series as records. Each rollup comes with the number of its window in `bucket`, ascending.
-pub fn rollup_records(
-    bucket: Bucket,
-    app: &AppId,
-    route: Option<&Route>,
-    rollups: impl Iterator<Item = (usize, StoredRollup)>,
-) -> Vec<RollupsRecord> {
-    let period = period_of(bucket);
-    let (first, _) = period.windows();
-    let rollups: Vec<_> = rollups.map(|(window, stored)| (Hour(first + window as u32), stored)).collect();
-    RollupsRecord::encode_all(period, app, route, &rollups)
-}
-
-/// Checks a record without a chunk, and returns its rollups in the form that [`rollup_records`] takes.
+/// Checks a record without a chunk, and returns its rollups with the numbers of their windows, ascending.
 pub fn record_rollups(record: &RollupsRecord) -> Result<Vec<(usize, StoredRollup)>, Error> {
     let (first, _) = record.period.windows();
     Ok(record.decode()?.into_iter().map(|(window, stored)| ((window.0 - first) as usize, stored)).collect())

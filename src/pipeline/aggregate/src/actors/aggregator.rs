@@ -510,9 +510,6 @@ fn select(base: Option<Offset>, table: &WindowTable, selection: &OpenSelection, 
             ..OpenTable::default()
         },
         OpenSelection::Apps(selection) => OpenTable { base, apps: table.apps(selection), ..OpenTable::default() },
-        OpenSelection::Scan(selection) => {
-            OpenTable { base, scanned: table.scan(selection, sketch), ..OpenTable::default() }
-        }
     }
 }
 

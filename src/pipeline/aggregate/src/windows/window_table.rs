@@ -23,8 +23,7 @@ use hourmark_model::domain::{
 use hourmark_model::format;
 use hourmark_model::format::{Batch, Detail, EventsEntry, LabelSet, Quarantined, Tally};
 use hourmark_scan::{
-    AppFilter, AppHours, AppSelection, FilledHours, OpenExemplars, PageSelection, ScanSelection, Scanned, SeriesPage,
-    SeriesSelection,
+    AppFilter, AppHours, AppSelection, FilledHours, OpenExemplars, PageSelection, SeriesPage, SeriesSelection,
 };
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -305,11 +304,6 @@ impl WindowTable {
         let from = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let apps = self.apps.first_where(from, prefix, *apps_max, |name| !is_companion(name)).into_iter();
         apps.filter_map(|app| app.span().map(|(first, last)| AppHours { app: app.id.clone(), first, last })).collect()
-    }
-
-    /// A page of a scan.
-    pub fn scan(&self, selection: &ScanSelection, config: &SketchConfig) -> Scanned {
-        self.series(&selection.into(), config).into()
     }
 
     /// Returns a page of a scan of series.

@@ -2,7 +2,6 @@
 
 use super::disk::Crash;
 use super::world::{Event, Log, Replica, SKETCH, app, events};
-use crate::SeriesLayout;
 use crate::dedup::Limits;
 use crate::error::Error;
 use crate::rows::RowBatch;
@@ -87,11 +86,7 @@ impl World {
 }
 
 fn export(replica: &Replica) -> Result<(PartitionHead, Vec<Record>, RecordTotals), Error> {
-    export_as(replica, SeriesLayout::Chunks)
-}
-
-fn export_as(replica: &Replica, layout: SeriesLayout) -> Result<(PartitionHead, Vec<Record>, RecordTotals), Error> {
-    let mut exporter = replica.state.export_as(PARTITIONS, layout)?;
+    let mut exporter = replica.state.export(PARTITIONS)?;
     let mut records = Vec::new();
     while let Some(page) = exporter.next_records()? {
         records.extend(page);
@@ -148,7 +143,7 @@ async fn original() -> World {
 async fn an_export_depends_neither_on_the_replica_nor_on_later_changes() {
     let mut world = original().await;
     let expected = export(&world.replicas[0]).unwrap();
-    let mut exporter = world.replicas[1].state.export_as(PARTITIONS, SeriesLayout::Chunks).unwrap();
+    let mut exporter = world.replicas[1].state.export(PARTITIONS).unwrap();
     let mut records = exporter.next_records().unwrap().unwrap();
     world.push_events(9, vec![(7, 100, 5), (9, 1, 5)]);
     world.checkpoint(Hour(0));
@@ -219,29 +214,34 @@ async fn a_restore_into_any_number_of_partitions_gives_the_same_rollups_and_coun
 }
 
 #[tokio::test]
-async fn released_programs_can_decode_all_records_of_their_layout_and_a_restore_gives_them_back() {
-    let original = original().await;
-    let (head, records, totals) = export_as(&original.replicas[0], SeriesLayout::Rollups).unwrap();
-    let (mut decoded, mut counts) = (RecordTotals::default(), [0; 3]);
-    for record in rollups(records.clone()) {
-        let windows = record.decode().unwrap();
-        decoded += RecordTotals::of(record.period, &windows);
-        let count: u64 = windows.iter().map(|(_, stored)| stored.rollup.count()).sum();
-        match record.period {
-            Period::Hours(_) => {}
-            Period::RouteHours(_) => counts[0] += count,
-            Period::Minutes(_) => counts[1 + usize::from(record.route.is_some())] += count,
-        }
-    }
-    assert_eq!(decoded, totals);
-    assert!(counts[0] == totals.events && counts[1] == counts[2] && counts[1] > 0, "{counts:?}");
+async fn routes_and_minutes_that_a_backup_has_as_rollups_are_restored() {
+    let (hour, name, route) = (Hour(490_100), app("shop"), Route::new("/cart"));
+    let mut rollup = Rollup::default();
+    rollup.record(ResponseTime(5), false, &SKETCH);
+    let minute = [(Hour(7), StoredRollup { revision: 1, rollup: rollup.clone() })];
+    rollup.set_has_minutes(true);
+    let whole = [(hour, StoredRollup { revision: 1, rollup })];
+    let records = [
+        RollupsRecord::encode_all(Period::of_hour(hour), &name, None, &whole),
+        RollupsRecord::encode_all(Period::RouteHours(hour.day()), &name, route.as_ref(), &whole),
+        RollupsRecord::encode_all(Period::Minutes(hour), &name, None, &minute),
+        RollupsRecord::encode_all(Period::Minutes(hour), &name, route.as_ref(), &minute),
+    ];
+    let records = records.into_iter().flatten().map(Record::Rollups).collect();
 
     let mut world = World::new();
     world.step(RestoreAction::Begin).await;
-    world.step(RestoreAction::Add { range: 0..1, records: records.clone() }).await;
-    assert_eq!(world.replicas[1].state.restored_totals(), totals);
-    world.step(RestoreAction::Finish { records: 1, baseline: head.baseline }).await;
-    assert_eq!(export_as(&world.replicas[1], SeriesLayout::Rollups).unwrap().1, records);
+    world.step(RestoreAction::Add { range: 0..1, records }).await;
+    assert_eq!(world.replicas[1].state.restored_totals(), RecordTotals { rollups: 4, events: 1 });
+    world.step(RestoreAction::Finish { records: 1, baseline: Baseline::default() }).await;
+    let first = Minute::of(hour).0;
+    for period in [Minute::all_of(hour), Minute(first + 7)..Minute(first + 8)] {
+        let selection = SeriesSelection::new(AppFilter::named(&name), Spans(vec![period]), 4096);
+        let selection = SeriesSelection { routes: RouteFilter::Each, ..selection };
+        let page = world.replicas[1].state.reader().series(&selection).unwrap().page;
+        let counts = page.series.iter().map(|series| (series.route.clone(), series.of(0).unwrap().count()));
+        assert_eq!(Vec::from_iter(counts), [(None, 1), (route.clone(), 1)]);
+    }
 }
 
 #[tokio::test]
@@ -335,7 +335,7 @@ async fn invalid_and_repeated_records_are_not_counted() {
 #[tokio::test]
 async fn an_export_leaves_out_exactly_the_periods_that_have_not_changed_on_any_replica() {
     let export_after = |replica: &Replica, earlier: &[hourmark_model::segment::PeriodSummary]| {
-        let mut exporter = replica.state.export_as(PARTITIONS, SeriesLayout::Chunks).unwrap();
+        let mut exporter = replica.state.export(PARTITIONS).unwrap();
         while crate::skip_unchanged(&mut exporter, earlier).unwrap().is_none() {}
         let checksums = crate::skip_unchanged(&mut exporter, earlier).unwrap().unwrap();
         (checksums, rollups(std::iter::from_fn(|| exporter.next_records().unwrap()).flatten().collect()))

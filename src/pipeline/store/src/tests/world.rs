@@ -11,13 +11,13 @@ use cluster_base::environment::{Clock, Environment, SystemEntropy, TaskRunner, T
 use cluster_base::{Committed, LogPosition, NodeId, Offset, PartitionId, Payload, SnapshotChunks, StateMachine, Term};
 use futures::future::BoxFuture;
 use hourmark_model::domain::{
-    AppId, DedupResults, EventTime, Hour, ProducerId, QuarterHour, ResponseTime, Rollup, SketchConfig,
+    AppId, DedupResults, EventTime, Hour, Minute, ProducerId, ResponseTime, Rollup, SketchConfig,
 };
 use hourmark_model::format::{
     Batch, BatchBuilder, Checkpoint, CheckpointResult, Entry, EventsEntry, Parsing, Part, Quarantined, ReplayEntry,
     RequestId, RequestKey, Tally, WriteId,
 };
-use hourmark_scan::{AppFilter, AppRollups, Periods, ScanSelection};
+use hourmark_scan::{AppFilter, SeriesRollups, SeriesSelection, Spans};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
@@ -273,13 +273,12 @@ impl Log {
         let hours: BTreeSet<Hour> = self.model.rollups.keys().map(|(_, hour)| *hour).collect();
         for (every, reads_max) in [(1, 4096), (3, 2)] {
             let hours: Vec<Hour> = hours.iter().copied().step_by(every).collect();
-            let periods =
-                Periods(hours.iter().map(|hour| QuarterHour::of(*hour)..QuarterHour::of(Hour(hour.0 + 1))).collect());
+            let periods = Spans(hours.iter().copied().map(Minute::all_of).collect());
             let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
-            let (mut selection, mut found) = (ScanSelection { apps, after: None, periods, reads_max }, Vec::new());
+            let (mut selection, mut found) = (SeriesSelection::new(apps, periods, reads_max), Vec::new());
             loop {
-                let page = replica.state.reader().scan(&selection).unwrap().scanned;
-                for AppRollups { app, rollups } in page.apps {
+                let page = replica.state.reader().series(&selection).unwrap().page;
+                for SeriesRollups { app, rollups, .. } in page.series {
                     found.extend(rollups.into_iter().map(|(place, rollup)| ((app.clone(), hours[place]), rollup)));
                 }
                 let Some(through) = page.through else { break };
