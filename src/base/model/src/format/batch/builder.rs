@@ -374,7 +374,7 @@ impl BatchBuilder {
 }
 
 /// Groups an optional column by app. `starts` has the first place of each app.
-fn group_column<T: Copy + Default>(column: &[T], events: &[Event], starts: &[u32], grouped: &mut Vec<T>) {
+fn group_column<T: Copy + Default>(column: &[T], events: &[Numbered], starts: &[u32], grouped: &mut Vec<T>) {
     grouped.clear();
     if !column.is_empty() {
         grouped.resize(events.len(), T::default());
