@@ -58,7 +58,7 @@ pub fn scan(rounds: u64) {
         apply(state, &log[0]);
         state.flush().await.expect("the disk has room");
         let hour = Minute::all_of(EventTime(START_MS).hour());
-        let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+        let apps = AppFilter::all();
         let minutes = (hour.start.0..hour.end.0).map(|minute| Minute(minute)..Minute(minute + 1)).collect();
         let by_minute = SeriesSelection::new(apps, Spans(minutes), usize::MAX);
         let by_route = SeriesSelection { routes: RouteFilter::Each, periods: Spans(vec![hour]), ..by_minute.clone() };

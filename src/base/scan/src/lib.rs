@@ -3,6 +3,7 @@
 //! `hourmark-query` sends the selections. `hourmark-store` responds with stored rollups, and `hourmark-aggregate` with open windows.
 //! Types that are serialized are parts of the messages between nodes, so their fields keep their order and types.
 
+mod apps;
 mod events;
 mod exemplars;
 mod labels;
@@ -13,9 +14,10 @@ mod series;
 mod shortlist;
 mod stored_at;
 
+pub use apps::{AppFilter, AppKind};
 pub use events::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 pub use exemplars::{ExemplarList, ExemplarSelection, FoundExemplar, OpenExemplars};
-pub use labels::{LabelFilter, PageSelection, group_name};
+pub use labels::{LabelFilter, RouteFilter, group_name};
 pub use links::{LinkPage, LinkSelection};
 pub use quarantine::QuarantinedHours;
 pub use reads::{
@@ -23,8 +25,7 @@ pub use reads::{
     StoredSummary,
 };
 pub use series::{
-    AppFilter, Collector, Cursor, OpenSeries, RouteFilter, SeriesPage, SeriesRollups, SeriesSelection, Spans,
-    StoredSeries, add_to,
+    Collector, Cursor, OpenSeries, SeriesPage, SeriesRollups, SeriesSelection, Spans, StoredSeries, add_to,
 };
 pub use shortlist::{Criterion, LeftOut, Shortlist};
 pub use stored_at::StoredAt;

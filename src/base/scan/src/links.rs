@@ -1,6 +1,6 @@
 //! A read of the [links](hourmark_model::domain::Link) of many apps. Pure.
 
-use crate::series::AppFilter;
+use crate::apps::AppFilter;
 use hourmark_model::domain::{AppId, Hour, Route};
 use hourmark_model::format::Error;
 use hourmark_model::segment::{Chunk, SeriesKey};

@@ -1,6 +1,6 @@
 //! Which results of a partition may lack quarantined events.
 
-use super::series::AppFilter;
+use super::apps::AppFilter;
 use hourmark_model::domain::Hour;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};

@@ -8,35 +8,13 @@ mod collector;
 pub use collector::Collector;
 
 use super::StoredAt;
+use super::apps::AppFilter;
+use super::labels::{LabelFilter, RouteFilter};
 use cluster_base::Offset;
-use hourmark_model::domain::{
-    AppId, COMPANION_SUFFIX, Hour, Minute, OutcomeKind, Rollup, Route, SketchConfig, is_companion, owner_of,
-};
+use hourmark_model::domain::{AppId, Hour, Label, LabelValue, Minute, OutcomeKind, Rollup, Route, SketchConfig};
+use hourmark_model::segment::SeriesParts;
 use serde::{Deserialize, Serialize};
 use std::ops::{Bound, Range};
-
-/// Which apps.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AppFilter {
-    /// The name, or its beginning.
-    pub text: String,
-    /// Whether it is the beginning.
-    pub is_prefix: bool,
-    /// What the name must have anywhere in it; ASCII letters in either case.
-    pub part: String,
-}
-
-/// Which series of an app a scan returns.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RouteFilter {
-    /// The app as a whole.
-    #[default]
-    Merged,
-    /// The events of one route, as if the app had no others.
-    One(Route),
-    /// The app as a whole, followed by each of its routes.
-    Each,
-}
 
 /// Periods of time, none of them empty, each beginning and ending later than the one before. They may overlap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +44,11 @@ pub struct SeriesSelection {
     pub periods: Spans,
     /// The page ends with the series at which about this many series and rollups have been read.
     pub reads_max: usize,
+    /// The labels. They must be [stored](LabelFilter::is_stored_with) together with the routes.
+    pub labels: LabelFilter,
+    /// The only groups that are needed, ascending. If it is empty, all are. A message has them separately.
+    #[serde(skip)]
+    pub groups: Vec<LabelValue>,
 }
 
 /// The rollups of a series.
@@ -108,45 +91,6 @@ pub struct OpenSeries {
     pub base: Option<Offset>,
     /// The page.
     pub page: SeriesPage,
-}
-
-impl AppFilter {
-    /// One app.
-    pub fn named(app: &AppId) -> AppFilter {
-        AppFilter { text: app.to_string(), is_prefix: false, part: String::new() }
-    }
-
-    /// Returns the filter for the companions of its apps, which have their outgoing calls.
-    pub fn calls(mut self) -> AppFilter {
-        // This released type cannot get another field, so `part` says which kind of app is selected.
-        if !is_companion(&self.part) {
-            self.part.push(COMPANION_SUFFIX);
-            self.text.extend((!self.is_prefix).then_some(COMPANION_SUFFIX));
-        }
-        self
-    }
-
-    /// Whether the name is `text` or, for a prefix, begins with it. Such names are next to each other.
-    pub fn spans(&self, name: &str) -> bool {
-        if self.is_prefix { name.starts_with(&self.text) } else { name == self.text }
-    }
-
-    /// Whether it has this app.
-    pub fn has(&self, name: &str) -> bool {
-        let is_of_kind = is_companion(name) == is_companion(&self.part)
-            || (is_companion(name) && cluster_base::planted::has("lists-companions"));
-        let part = owner_of(&self.part).as_bytes();
-        let has_part = || name.as_bytes().windows(part.len()).any(|found| found.eq_ignore_ascii_case(part));
-        is_of_kind && self.spans(name) && (part.is_empty() || has_part())
-    }
-
-    /// Returns where its names begin, but not before `from`.
-    pub fn first_name<'a>(&'a self, from: Option<Bound<&'a str>>) -> Bound<&'a str> {
-        match from {
-            Some(from @ (Bound::Included(name) | Bound::Excluded(name))) if name >= self.text.as_str() => from,
-            _ => Bound::Included(&self.text),
-        }
-    }
 }
 
 impl Spans {
@@ -212,7 +156,16 @@ impl Cursor {
 impl SeriesSelection {
     /// Selects the first page of all events of these apps, each as a whole.
     pub fn new(apps: AppFilter, periods: Spans, reads_max: usize) -> SeriesSelection {
-        SeriesSelection { apps, routes: RouteFilter::Merged, outcome: None, after: None, periods, reads_max }
+        SeriesSelection {
+            apps,
+            routes: RouteFilter::Merged,
+            outcome: None,
+            after: None,
+            periods,
+            reads_max,
+            labels: LabelFilter::Merged,
+            groups: Vec::new(),
+        }
     }
 
     /// Returns where the names of the page's apps begin.
@@ -226,6 +179,59 @@ impl SeriesSelection {
     /// Returns the last route of this app that earlier pages have returned.
     pub fn last_route(&self, app: &AppId) -> Option<&Route> {
         self.after.as_ref().filter(|after| after.app == *app)?.route.as_ref()
+    }
+
+    /// Returns whether the total of an app has only some of its events.
+    pub fn is_filtered(&self) -> bool {
+        self.route().is_some() || self.label().is_some()
+    }
+
+    /// Returns whether groups follow the total.
+    pub fn has_groups(&self) -> bool {
+        self.labels.has_groups_with(&self.routes)
+    }
+
+    /// Returns whether it needs the series of routes or labels.
+    pub fn needs_breakdowns(&self) -> bool {
+        self.is_filtered() || self.has_groups()
+    }
+
+    /// Returns the only route that is selected.
+    pub fn route(&self) -> Option<&Route> {
+        if let RouteFilter::One(route) = &self.routes { Some(route) } else { None }
+    }
+
+    /// Returns the only value of a label that is selected.
+    pub fn label(&self) -> Option<&Label> {
+        if let LabelFilter::One(label) = &self.labels { Some(label) } else { None }
+    }
+
+    /// Returns whether a series has the selected route and label.
+    pub fn selects(&self, series: SeriesParts<'_>) -> bool {
+        let wanted = SeriesParts::new(self.route(), self.label());
+        (wanted.route.is_none() || wanted.route == series.route)
+            && wanted.label.is_none_or(|wanted| series.labels().any(|label| label == wanted))
+    }
+
+    /// Returns the groups in which a series counts. Only a scan of names can find two.
+    pub fn groups_of<'a>(&self, series: SeriesParts<'a>) -> impl Iterator<Item = &'a [u8]> {
+        let mut names = series.labels().map(|(name, _)| name);
+        let groups = match &self.labels {
+            _ if !self.selects(series) => [None, None],
+            LabelFilter::Each(name) => [series.value_of(name), None],
+            LabelFilter::Names => [names.next(), names.next()],
+            LabelFilter::Merged | LabelFilter::One(_) => [series.route.filter(|_| self.has_groups()), None],
+        };
+        groups.into_iter().flatten().filter(|group| {
+            self.groups.is_empty() || self.groups.binary_search_by(|other| other.as_str().as_bytes().cmp(group)).is_ok()
+        })
+    }
+
+    /// Returns whether a series is the `(other)` of the routes or of a label that the scan is about.
+    pub fn is_overflow(&self, series: SeriesParts<'_>) -> bool {
+        let other = Some(LabelValue::OTHER.as_bytes());
+        (self.routes != RouteFilter::Merged && series.route == other)
+            || self.labels.name().is_some_and(|name| series.value_of(name) == other)
     }
 }
 

@@ -34,7 +34,7 @@ use actors::registry::Registry;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, PartitionId, Term};
 use hourmark_metrics::AggregateMetrics;
-use hourmark_scan::{AppFilter, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection, SeriesSelection};
+use hourmark_scan::{AppFilter, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
 use ractor::{Actor, ActorRef, RpcReplyPort};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -109,17 +109,6 @@ impl Aggregation {
         partition: PartitionId,
         after: Option<Offset>,
         selection: SeriesSelection,
-        deadline: Instant,
-    ) -> Result<Vec<OpenSeries>, ReadError> {
-        self.open_pages(partition, after, selection.into(), deadline).await
-    }
-
-    /// Like [`Aggregation::open_series`], with labels.
-    pub async fn open_pages(
-        &self,
-        partition: PartitionId,
-        after: Option<Offset>,
-        selection: PageSelection,
         deadline: Instant,
     ) -> Result<Vec<OpenSeries>, ReadError> {
         self.read(partition, after, |reply| Wanted::Series(Box::new(selection), reply), deadline).await

@@ -7,7 +7,7 @@ use crate::read::reader::HoursPage;
 use crate::scan::Scan;
 use crate::scan::accumulator::Accumulator;
 use hourmark_model::domain::{AppId, HistogramPeriod, Minute, OtlpSettings, Rollup, is_companion};
-use hourmark_scan::{AppFilter, SeriesSelection};
+use hourmark_scan::{AppFilter, AppKind, SeriesSelection};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ impl Query {
 /// Returns the periods that may apply to the apps of a filter. Calls always come from spans.
 fn periods_of<'a>(settings: &'a OtlpSettings, apps: &AppFilter) -> impl Iterator<Item = &'a HistogramPeriod> {
     settings.histograms.iter().filter(move |period| match period.apps.strip_suffix('*') {
-        _ if is_companion(&apps.part) => false,
+        _ if apps.kind == AppKind::Calls => false,
         None => apps.has(&period.apps),
         Some(_) if apps.is_prefix => period.has_app_with(&apps.text),
         Some(_) => period.has_app(&apps.text),

@@ -79,7 +79,7 @@ pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
         LeaderResponse::Links(_) => "links",
         LeaderResponse::Events(_) => "events",
         LeaderResponse::Forgotten(_) => "expired minutes",
-        LeaderResponse::Scan(_) | LeaderResponse::Series(_) => "a scan",
+        LeaderResponse::RetiredScan(_) | LeaderResponse::Series(_) => "a scan",
         LeaderResponse::Numbers(_) => "statistics",
         LeaderResponse::LacksQuarantined(_) => "another response",
     };

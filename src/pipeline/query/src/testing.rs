@@ -16,8 +16,8 @@ use hourmark_model::domain::{
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
     AppHours, AppSelection, Collector, Cursor, HourSelection, OpenSelection, OpenSeries, OpenTable, OpenWindows,
-    PageSelection, QuarantinedHours, RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours,
-    StoredSeries, StoredSummary,
+    QuarantinedHours, RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours, StoredSeries,
+    StoredSummary,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -371,13 +371,13 @@ impl StoredReads for Fake {
         Ok(StoredApps { at: self.at(state.watermark_ms), apps, has_more })
     }
 
-    async fn scan(&self, partition: PartitionId, selection: &PageSelection) -> Result<StoredSeries, ReadError> {
+    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
         if std::mem::take(&mut self.state().checkpoint_between) {
             self.checkpoint();
         }
         let state = self.state();
         let rows = state.stored.iter().map(|(key, row)| (key, &row.rollup));
-        let page = self.scan_of(rows, &state.cells, partition, &selection.series, self.stored_rows_max);
+        let page = self.scan_of(rows, &state.cells, partition, selection, self.stored_rows_max);
         state.has_replica.then(|| StoredSeries { at: self.at(state.watermark_ms), page }).ok_or(ReadError::NoReplica)
     }
 
@@ -422,12 +422,11 @@ impl LeaderReads for Fake {
     async fn open_series(
         &self,
         partition: PartitionId,
-        selection: PageSelection,
+        selection: SeriesSelection,
         _: Instant,
     ) -> Result<Vec<OpenSeries>, ReadError> {
         let (state, apps_max) = (self.state(), self.stored_rows_max.saturating_add(1));
-        let page =
-            |rows: &Rows<Rollup>| self.scan_of(rows.iter(), &BTreeMap::new(), partition, &selection.series, apps_max);
+        let page = |rows: &Rows<Rollup>| self.scan_of(rows.iter(), &BTreeMap::new(), partition, &selection, apps_max);
         Ok(self.tables(&state).map(|(base, rows)| OpenSeries { base, page: page(rows) }).collect())
     }
 }

@@ -15,7 +15,9 @@ use crate::snapshot::Capture;
 use crate::snapshot::totals::Totals;
 use crate::state::{PartitionState, Shared};
 use hourmark_model::domain::{Coverage, Hour};
-use hourmark_model::format::{Baseline, PartitionHead, Period, Record, RecordTotals, RollupsRecord, StoredRollup};
+use hourmark_model::format::{
+    self, Baseline, PartitionHead, Period, Record, RecordTotals, RollupsRecord, StoredRollup,
+};
 use hourmark_model::segment::{self, Bucket, Checksum, Chunk, PeriodSummary, SeriesKey};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -226,7 +228,7 @@ impl Exporter {
 
     /// Reads some chunks of routes and minutes, and checks the totals after the last.
     fn read_series(&mut self, mut rows: Totals) -> Result<(), Error> {
-        let mut copied = Ok(());
+        let mut copied: Result<(), format::Error> = Ok(());
         let mut copy = |bucket, key: SeriesKey<'_>, chunk: Chunk<'_>| {
             rows.add_chunk(bucket, key, chunk)?;
             self.totals.rollups += u64::from(chunk.windows()?.count_ones());

@@ -71,7 +71,7 @@ pub use read::Reader;
 pub use read::exemplars::{exemplars, exemplars_beyond};
 pub use read::links::links;
 pub use read::quarantined_hours::quarantined_hours;
-pub use read::scan::{scan_groups, scan_series, scan_totals, stored_labels};
+pub use read::scan::{scan_groups, scan_totals, stored_labels};
 pub use read::usage::{largest_in_minutes, minutes_from};
 pub use segments::file::SEGMENTS_DIRECTORY;
 pub use state::breakdowns::StoredMinutes;

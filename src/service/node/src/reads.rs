@@ -11,8 +11,8 @@ use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
     AppFilter, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection,
-    LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection,
-    QuarantinedHours, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, QuarantinedHours,
+    SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;
@@ -83,11 +83,11 @@ impl LeaderReads for OpenReads {
     async fn open_series(
         &self,
         partition: PartitionId,
-        selection: PageSelection,
+        selection: SeriesSelection,
         deadline: Instant,
     ) -> Result<Vec<OpenSeries>, ReadError> {
         let after = self.pass_barrier(partition, deadline).await?;
-        let pages = self.aggregation.open_pages(partition, Some(after), selection, deadline).await;
+        let pages = self.aggregation.open_series(partition, Some(after), selection, deadline).await;
         pages.map_err(|error| self.read_error(partition, error))
     }
 }
@@ -180,16 +180,15 @@ impl StoredReads for StoreReads {
         .await
     }
 
-    async fn scan(&self, partition: PartitionId, selection: &PageSelection) -> Result<StoredSeries, ReadError> {
+    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
         let selection = selection.clone();
-        self.read(partition, |reader| self.scanners.run(None, move || hourmark_store::scan_series(&reader, &selection)))
-            .await
+        self.read(partition, |reader| self.scanners.run(None, move || reader.series(&selection))).await
     }
 
     async fn totals(
         &self,
         partition: PartitionId,
-        selection: &PageSelection,
+        selection: &SeriesSelection,
         last: Option<AppId>,
     ) -> Result<StoredSeries, ReadError> {
         let selection = selection.clone();
@@ -200,7 +199,7 @@ impl StoredReads for StoreReads {
     async fn groups(
         &self,
         partition: PartitionId,
-        selection: &PageSelection,
+        selection: &SeriesSelection,
         last: Option<AppId>,
         shortlist: Option<Shortlist>,
     ) -> Result<(StoredSeries, LeftOut), ReadError> {

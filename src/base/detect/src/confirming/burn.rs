@@ -330,10 +330,6 @@ fn allowed_share(objective: &Objective) -> f64 {
 
 /// Narrows a filter to the apps that an objective names. Returns `None` if no app can match both.
 fn narrowed(apps: &AppFilter, objective: &Objective) -> Option<AppFilter> {
-    let named = AppFilter {
-        text: objective.target.app.clone(),
-        is_prefix: objective.target.is_prefix,
-        part: apps.part.clone(),
-    };
+    let named = AppFilter { text: objective.target.app.clone(), is_prefix: objective.target.is_prefix, ..apps.clone() };
     if apps.is_prefix && apps.spans(&named.text) { Some(named) } else { named.spans(&apps.text).then(|| apps.clone()) }
 }

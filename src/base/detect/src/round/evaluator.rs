@@ -46,7 +46,7 @@ pub struct Round {
 impl Evaluator {
     /// Checks all apps.
     pub async fn round(&mut self, source: &dyn RollupSource, at: EventTime, known: &Known) -> Result<Round, Error> {
-        let all = [AppFilter { text: String::new(), is_prefix: true, part: String::new() }];
+        let all = [AppFilter::all()];
         let report = Box::pin(stages::run(source, &all, at, known, Purpose::Round, &mut self.cache)).await?;
         let notices = Notice::of(&report.unchecked);
         let is_idle = report.apps.is_empty() && notices.is_empty() && !known.has_receivers;

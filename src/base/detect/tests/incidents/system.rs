@@ -162,7 +162,7 @@ impl System {
     }
 
     pub fn list(&self) -> Vec<FindingView> {
-        let all = [AppFilter { text: String::new(), is_prefix: true, part: String::new() }];
+        let all = [AppFilter::all()];
         let report = check(&self.shop.memory, &all, Minute(self.minute).start(), &self.shop.known);
         let report = report.now_or_never().unwrap().unwrap();
         let findings =

@@ -10,7 +10,7 @@ const PING_FAILS: Fault = |request| request.respond_if(request.route == "/ping",
 
 impl Shop {
     fn watched(&self, minute: u32) -> Vec<FindingView> {
-        let all = [AppFilter { text: String::new(), is_prefix: true, part: String::new() }];
+        let all = [AppFilter::all()];
         let report = check(&self.memory, &all, Minute(minute).start(), &self.known).now_or_never();
         report.unwrap().unwrap().watched.iter().map(FindingView::from).collect()
     }

@@ -493,7 +493,7 @@ impl State {
                 let _ = reply.send(found);
             }
             Wanted::Series(selection, reply) => {
-                let pages = tables.map(|(base, table, _)| OpenSeries { base, page: table.page(&selection, sketch) });
+                let pages = tables.map(|(base, table, _)| OpenSeries { base, page: table.series(&selection, sketch) });
                 let _ = reply.send(pages.collect());
             }
         }

@@ -8,7 +8,7 @@
 use crate::partition::{Partition, ProposeError};
 use cluster_base::{Offset, PartitionId, Term};
 use hourmark_model::format::CheckpointResult;
-use hourmark_scan::{AppFilter, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection};
+use hourmark_scan::{AppFilter, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ pub enum Wanted {
     /// Hours or apps.
     Windows(OpenSelection, RpcReplyPort<OpenWindows>),
     /// A page of a scan.
-    Series(Box<PageSelection>, RpcReplyPort<Vec<OpenSeries>>),
+    Series(Box<SeriesSelection>, RpcReplyPort<Vec<OpenSeries>>),
     /// The exemplars of an app.
     Exemplars(Box<AppFilter>, RpcReplyPort<OpenExemplars>),
 }

@@ -3,25 +3,25 @@
 use super::cells::{CellKey, WindowKey};
 use super::open_apps::{OpenApp, OpenApps};
 use hourmark_model::domain::SketchConfig;
-use hourmark_scan::{Collector, Cursor, PageSelection, SeriesPage, group_name};
+use hourmark_scan::{Collector, Cursor, SeriesPage, SeriesSelection, group_name};
 use std::ops::{Bound, RangeBounds};
 
 /// Returns the selected page. It ends between apps: a table is small enough for all groups of one.
-pub fn page(apps: &OpenApps, selection: &PageSelection, config: &SketchConfig) -> SeriesPage {
-    let filter = &selection.series.apps;
-    let names = (selection.series.first_name(), Bound::Unbounded);
+pub fn page(apps: &OpenApps, selection: &SeriesSelection, config: &SketchConfig) -> SeriesPage {
+    let filter = &selection.apps;
+    let names = (selection.first_name(), Bound::Unbounded);
     let is_on_page = |app: &&OpenApp| RangeBounds::<str>::contains(&names, app.id.as_str());
     let apps = match filter.is_prefix {
-        true => apps.first(names.0, &filter.text, selection.series.reads_max.saturating_add(1)),
+        true => apps.first(names.0, &filter.text, selection.reads_max.saturating_add(1)),
         false => apps.find(&filter.text).filter(is_on_page).into_iter().collect(),
     };
-    let mut collector = Collector::new(&selection.series, config);
-    let needs_minutes = selection.series.periods.cut_hours();
+    let mut collector = Collector::new(selection, config);
+    let needs_minutes = selection.periods.cut_hours();
     let window_of = |key: CellKey| if needs_minutes { key.window() } else { key.window().at_start() };
     for (place, app) in apps.iter().enumerate() {
         // Apps that are not wanted count towards the limit too: aggregation waits for this.
         collector.count_reads(1);
-        let is_in_time = |(first, last)| selection.series.periods.next_hour(first).is_some_and(|hour| hour <= last);
+        let is_in_time = |(first, last)| selection.periods.next_hour(first).is_some_and(|hour| hour <= last);
         if filter.has(app.id.as_str()) && app.span().is_some_and(is_in_time) {
             add_app(&mut collector, app, selection, window_of, config);
         }
@@ -36,12 +36,12 @@ pub fn page(apps: &OpenApps, selection: &PageSelection, config: &SketchConfig) -
 fn add_app(
     collector: &mut Collector<'_>,
     app: &OpenApp,
-    selection: &PageSelection,
+    selection: &SeriesSelection,
     window_of: impl Fn(CellKey) -> WindowKey,
     config: &SketchConfig,
 ) {
-    let is_in_time = |key: CellKey| selection.series.periods.has_hour(key.window().hour());
-    let last_group = selection.series.last_route(&app.id).map(|group| group.as_str().as_bytes());
+    let is_in_time = |key: CellKey| selection.periods.has_hour(key.window().hour());
+    let last_group = selection.last_route(&app.id).map(|group| group.as_str().as_bytes());
     // The group, the window and the index in `rollups` of each cell. A cell can be in two groups.
     let mut grouped = Vec::new();
     let mut rollups = Vec::new();

@@ -22,9 +22,7 @@ use hourmark_model::domain::{
 };
 use hourmark_model::format;
 use hourmark_model::format::{Batch, Detail, EventsEntry, LabelSet, Quarantined, Tally};
-use hourmark_scan::{
-    AppFilter, AppHours, AppSelection, FilledHours, OpenExemplars, PageSelection, SeriesPage, SeriesSelection,
-};
+use hourmark_scan::{AppFilter, AppHours, AppSelection, FilledHours, OpenExemplars, SeriesPage, SeriesSelection};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 
@@ -308,11 +306,6 @@ impl WindowTable {
 
     /// Returns a page of a scan of series.
     pub fn series(&self, selection: &SeriesSelection, config: &SketchConfig) -> SeriesPage {
-        self.page(&selection.clone().into(), config)
-    }
-
-    /// Like [`WindowTable::series`], with labels.
-    pub(crate) fn page(&self, selection: &PageSelection, config: &SketchConfig) -> SeriesPage {
         scan::page(&self.apps, selection, config)
     }
 

@@ -97,9 +97,10 @@ impl Query {
         hours: Range<Hour>,
         consistency: &Consistency,
     ) -> Result<Callees, Error> {
-        let sidecars = companions.iter().filter(|filter| !filter.is_prefix).map(|filter| {
-            AppFilter { text: sidecar_prefix(owner_of(&filter.text)), is_prefix: true, part: String::new() }.calls()
-        });
+        let sidecars = companions
+            .iter()
+            .filter(|filter| !filter.is_prefix)
+            .map(|filter| AppFilter::new(sidecar_prefix(owner_of(&filter.text)), true).calls());
         let companions: Vec<AppFilter> = companions.iter().cloned().chain(sidecars).collect();
         let first = Hour(hours.start.0.saturating_sub(HOURS_BEFORE));
         let mut next = hours.end.0.checked_sub(1).map(Hour);

@@ -18,7 +18,7 @@ use hourmark_model::domain::{AppId, Hour, Quantile};
 use hourmark_model::format::NodeRequest;
 use hourmark_scan::{
     AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage,
-    LinkSelection, PageSelection,
+    LinkSelection, SeriesSelection,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -67,7 +67,7 @@ pub enum LeaderRequest {
     /// Keeps the position of a request that no node sends.
     RetiredSeries(Retired),
     /// A page of a scan.
-    Page(PageSelection, Reduction),
+    Page(SeriesSelection, Reduction),
     /// Which minutes have expired, if these include this hour.
     Forgotten(Hour),
     /// The exemplars of an app.
@@ -76,12 +76,12 @@ pub enum LeaderRequest {
     Links(LinkSelection),
     /// Retained events.
     Events(EventSelection),
-    /// Like `Page`, with its [`PageSelection::groups`].
-    Groups(PageSelection, Vec<hourmark_model::domain::LabelValue>, Reduction),
+    /// Like `Page`, with its [`SeriesSelection::groups`].
+    Groups(SeriesSelection, Vec<hourmark_model::domain::LabelValue>, Reduction),
     /// Like `Page`, for the statistics of its rollups, with these quantiles.
     ///
     /// With [`Reduction::Apps`], a page of groups has no rows for the apps as a whole.
-    Numbers(PageSelection, Reduction, Vec<Quantile>),
+    Numbers(SeriesSelection, Reduction, Vec<Quantile>),
 }
 
 /// The content of a variant that only keeps its position, because postcard identifies variants by position. It has no values, so a message
@@ -296,9 +296,21 @@ mod tests {
         let mut bytes = golden::read("read-series-v1");
         bytes[3] += 1;
         bytes.insert(bytes.len() + 1 - encode(&reduction).len(), 0);
-        let request = Request { timeout_ms: 9_999, query: LeaderRequest::Page(selection.into(), reduction) };
+        let request = Request { timeout_ms: 9_999, query: LeaderRequest::Page(selection, reduction) };
         assert_eq!(request.encode(), bytes);
         assert_eq!(Request::decode(&bytes), Ok(request));
+    }
+
+    #[test]
+    fn a_filter_for_calls_is_sent_with_a_suffix() {
+        let searched = AppFilter { part: "out".to_owned(), ..AppFilter::all() };
+        for (filter, sent) in [
+            (searched.clone(), ("", true, "out")),
+            (searched.calls(), ("", true, "out\u{1f}")),
+            (AppFilter::named(&app()).calls().calls(), ("checkout/ü\u{1f}", false, "\u{1f}")),
+        ] {
+            assert_eq!((encode(&filter), decode(&encode(&sent))), (encode(&sent), Some(filter)));
+        }
     }
 
     #[test]

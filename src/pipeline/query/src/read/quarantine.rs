@@ -27,7 +27,7 @@ impl Extent {
             LeaderRequest::Apps(selection) => Some(Extent::of_apps(selection)),
             LeaderRequest::Exemplars(selection) => Some(Extent::of_exemplars(selection)),
             LeaderRequest::Page(page, _) | LeaderRequest::Groups(page, ..) | LeaderRequest::Numbers(page, ..) => {
-                Some(Extent::of_scan(&page.series))
+                Some(Extent::of_scan(page))
             }
             LeaderRequest::RetiredScan(never) | LeaderRequest::RetiredSeries(never) => match *never {},
             // Links only accompany a scan. A reader of retained events gets replayed events when they are replayed.
@@ -41,7 +41,7 @@ impl Extent {
     }
 
     pub fn of_apps(selection: &AppSelection) -> Extent {
-        let apps = AppFilter { text: selection.prefix.clone(), is_prefix: true, part: String::new() };
+        let apps = AppFilter::new(selection.prefix.clone(), true);
         Extent { apps, hours: vec![ALL_HOURS] }
     }
 

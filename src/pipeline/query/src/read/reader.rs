@@ -11,8 +11,8 @@ use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
     AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection,
-    HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenWindows, PageSelection,
-    SeriesPage, StoredAt, StoredHours,
+    HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenWindows, SeriesPage,
+    SeriesSelection, StoredAt, StoredHours,
 };
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -140,7 +140,7 @@ impl PartitionReader {
     pub(crate) async fn scan(
         &self,
         partition: PartitionId,
-        selection: &PageSelection,
+        selection: &SeriesSelection,
         reduction: &Reduction,
         wanted: WantedSeries,
         deadline: Instant,

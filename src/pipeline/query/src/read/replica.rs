@@ -15,7 +15,7 @@ use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
     AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection,
     HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows,
-    PageSelection, QuarantinedHours, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    QuarantinedHours, SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -36,14 +36,14 @@ pub trait StoredReads: Send + Sync + 'static {
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError>;
 
     /// A page of a scan, all of the same `consumed`.
-    async fn scan(&self, partition: PartitionId, selection: &PageSelection) -> Result<StoredSeries, ReadError>;
+    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError>;
 
     /// A page of a scan of which only the totals are needed. It may merge apps under the name of the first one, if it ends with the app
     /// `last` at the latest.
     async fn totals(
         &self,
         partition: PartitionId,
-        selection: &PageSelection,
+        selection: &SeriesSelection,
         _last: Option<AppId>,
     ) -> Result<StoredSeries, ReadError> {
         self.scan(partition, selection).await
@@ -54,7 +54,7 @@ pub trait StoredReads: Send + Sync + 'static {
     async fn groups(
         &self,
         partition: PartitionId,
-        selection: &PageSelection,
+        selection: &SeriesSelection,
         _last: Option<AppId>,
         _shortlist: Option<Shortlist>,
     ) -> Result<(StoredSeries, LeftOut), ReadError> {
@@ -123,7 +123,7 @@ pub trait LeaderReads: Send + Sync + 'static {
     async fn open_series(
         &self,
         partition: PartitionId,
-        selection: PageSelection,
+        selection: SeriesSelection,
         deadline: Instant,
     ) -> Result<Vec<OpenSeries>, ReadError>;
 

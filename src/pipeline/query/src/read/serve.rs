@@ -16,7 +16,7 @@ use cluster_base::PartitionId;
 use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{Hour, Quantile};
 use hourmark_model::format::StoredRollup;
-use hourmark_scan::PageSelection;
+use hourmark_scan::SeriesSelection;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -106,7 +106,7 @@ impl PartitionReader {
             }
             LeaderRequest::RetiredScan(never) | LeaderRequest::RetiredSeries(never) => match never {},
             LeaderRequest::Groups(selection, groups, reduction) => {
-                let selection = PageSelection { groups, ..selection };
+                let selection = SeriesSelection { groups, ..selection };
                 self.serve_scan(partition, selection, reduction, RowForm::Rollups, deadline)
                     .await
                     .map(LeaderResponse::Series)
@@ -125,7 +125,7 @@ impl PartitionReader {
     async fn serve_scan(
         &self,
         partition: PartitionId,
-        selection: PageSelection,
+        selection: SeriesSelection,
         reduction: Reduction,
         form: RowForm,
         deadline: Instant,

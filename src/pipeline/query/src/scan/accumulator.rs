@@ -6,7 +6,7 @@ mod discount;
 pub use hourmark_scan::Criterion;
 
 use hourmark_model::domain::{Rollup, SketchConfig};
-use hourmark_scan::{LeftOut, PageSelection, SeriesPage, SeriesRollups, Shortlist, add_to};
+use hourmark_scan::{LeftOut, SeriesPage, SeriesRollups, SeriesSelection, Shortlist, add_to};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
@@ -94,7 +94,7 @@ impl Accumulator {
     /// Reduces one page.
     pub fn of(
         page: SeriesPage,
-        selection: &PageSelection,
+        selection: &SeriesSelection,
         reduction: &Reduction,
         sketch: &SketchConfig,
     ) -> Accumulator {
@@ -169,12 +169,11 @@ impl Ranking {
     /// Returns what spares a store most groups of a page, if their outlines can tell. `open`: the pages that are added to the stored one.
     pub(crate) fn shortlist<'a>(
         &self,
-        selection: &PageSelection,
+        selection: &SeriesSelection,
         open: impl Iterator<Item = &'a SeriesPage>,
     ) -> Option<Shortlist> {
-        let criterion = self
-            .criterion
-            .filter(|_| selection.has_groups() && selection.series.outcome.is_none() && !self.is_change)?;
+        let criterion =
+            self.criterion.filter(|_| selection.has_groups() && selection.outcome.is_none() && !self.is_change)?;
         let shortlist =
             Shortlist::new(criterion, self.is_ascending, self.period, self.small_series.count_min(), self.apps_max);
         Some(shortlist.except(open.flat_map(|page| &page.series)))

@@ -107,6 +107,6 @@ pub fn named<'a>(apps: impl Iterator<Item = &'a AppId>) -> Vec<AppFilter> {
 pub fn filters(scope: Option<&Scope>, prefix: &str, part: &str) -> Vec<AppFilter> {
     let patterns = scope.unwrap_or(&Scope::all()).within(prefix).into_iter();
     patterns
-        .map(|pattern| AppFilter { text: pattern.text, is_prefix: pattern.is_prefix, part: part.to_owned() })
+        .map(|pattern| AppFilter { part: part.to_owned(), ..AppFilter::new(pattern.text, pattern.is_prefix) })
         .collect()
 }

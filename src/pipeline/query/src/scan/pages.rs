@@ -14,7 +14,7 @@ use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, Hour, Minute, slot_of};
-use hourmark_scan::{AppFilter, Cursor, PageSelection, RouteFilter, SeriesSelection, Spans};
+use hourmark_scan::{AppFilter, Cursor, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
@@ -59,21 +59,21 @@ impl PartialPage {
 pub(super) struct Part {
     pub partition: PartitionId,
     /// Selects its next page.
-    pub selection: PageSelection,
+    pub selection: SeriesSelection,
     /// The place of its first period among those of the scan.
     pub first_place: usize,
 }
 
 impl Part {
     fn is_within_app(&self) -> bool {
-        self.selection.series.after.as_ref().is_some_and(|after| after.route.is_some())
+        self.selection.after.as_ref().is_some_and(|after| after.route.is_some())
     }
 
     /// Returns what is left after a page that ends at `through`.
     fn rest(&self, through: Option<Cursor>) -> Option<Part> {
         let after = Some(through?);
         let mut rest = self.clone();
-        rest.selection.series.after = after;
+        rest.selection.after = after;
         Some(rest)
     }
 }
@@ -171,8 +171,8 @@ impl Query {
         }
         let reduction = scan.reduction.clone();
         let mut parts = self.parts(scan, consistency).await?;
-        for Part { selection, .. } in parts.iter_mut().filter(|part| !part.selection.series.apps.is_prefix) {
-            selection.groups = groups.get(selection.series.apps.text.as_str()).into_iter().flatten().cloned().collect();
+        for Part { selection, .. } in parts.iter_mut().filter(|part| !part.selection.apps.is_prefix) {
+            selection.groups = groups.get(selection.apps.text.as_str()).into_iter().flatten().cloned().collect();
         }
         Ok(self.read_parts(parts, reduction, consistency).map(|page| page?.complete()).boxed())
     }
@@ -189,7 +189,7 @@ impl Query {
         let reduction = scan.reduction.clone();
         let mut parts = self.parts(scan, consistency).await?;
         parts.retain(|part| part.partition == partition);
-        parts.iter_mut().for_each(|part| part.selection.series.after = after.clone().map(Cursor::after_app));
+        parts.iter_mut().for_each(|part| part.selection.after = after.clone().map(Cursor::after_app));
         Ok(self.read_parts(parts, reduction, consistency))
     }
 
@@ -205,7 +205,7 @@ impl Query {
             self.parts(Scan::new(apps, Spans(Vec::from_iter(period)), Reduction::Totals), consistency).await?;
         // Every page of a scan is checked as a whole, and the page after the last app is empty.
         let last = AppId::new(&char::MAX.to_string()).expect("it is no control character");
-        parts.iter_mut().for_each(|part| part.selection.series.after = Some(Cursor::after_app(last.clone())));
+        parts.iter_mut().for_each(|part| part.selection.after = Some(Cursor::after_app(last.clone())));
         self.read_parts(parts, Reduction::Totals, consistency).try_for_each(|_| std::future::ready(Ok(()))).await
     }
 
@@ -288,16 +288,16 @@ impl Query {
         for (partition, apps) in parts {
             for first_place in (0..periods.0.len().max(1)).step_by(share_periods) {
                 let periods = Spans(periods.0.iter().skip(first_place).take(share_periods).cloned().collect());
-                let series = SeriesSelection {
+                let selection = SeriesSelection {
                     apps: apps.clone(),
                     routes: routes.clone(),
                     outcome,
                     after: None,
                     periods,
                     reads_max,
+                    labels: labels.clone(),
+                    groups: groups.iter().cloned().collect(),
                 };
-                let selection =
-                    PageSelection { series, labels: labels.clone(), groups: groups.iter().cloned().collect() };
                 divided.push(Part { partition, selection, first_place });
             }
         }
@@ -336,7 +336,7 @@ impl Query {
         is_local: bool,
     ) -> Result<(PartialPage, Option<Cursor>), Error> {
         let (mut read, through) = self.read_page(part.partition, &part.selection, reduction, is_local).await?;
-        self.mark_page(&mut read.page.0, &part.selection.series);
+        self.mark_page(&mut read.page.0, &part.selection);
         read.page.0.totals.iter_mut().for_each(|(place, _)| *place += part.first_place);
         Ok((read, through))
     }
@@ -345,15 +345,14 @@ impl Query {
     async fn read_page(
         &self,
         partition: PartitionId,
-        selection: &PageSelection,
+        selection: &SeriesSelection,
         reduction: &Reduction,
         is_local: bool,
     ) -> Result<(PartialPage, Option<Cursor>), Error> {
         let deadline = Instant::now() + self.settings().read_timeout;
         if is_local {
             let read = Box::pin(self.inner.local.scan(partition, selection, reduction, WantedSeries::All, deadline));
-            let (page, left_out, at) =
-                self.read_local(partition, Extent::of_scan(&selection.series), read, |_| true).await?;
+            let (page, left_out, at) = self.read_local(partition, Extent::of_scan(selection), read, |_| true).await?;
             let undivided = page.undivided;
             let through = page.through.clone();
             let (selection, reduction, sketch) = (selection.clone(), reduction.clone(), self.settings().sketch.clone());

@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::segments::cursor::{Cursor as SegmentCursor, Cursors, damage_among};
 use hourmark_model::domain::{AppId, Hour, LabelValue, Minute, Rollup, SketchConfig};
 use hourmark_model::segment::{Bucket, Outline, SeriesKey, WindowSet};
-use hourmark_scan::{Collector, Cursor, LeftOut, PageSelection, SeriesPage, Shortlist, group_name};
+use hourmark_scan::{Collector, Cursor, LeftOut, SeriesPage, SeriesSelection, Shortlist, group_name};
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
@@ -43,7 +43,7 @@ pub enum Grouping<'a> {
 
 /// A page that is being read. Apps must come in ascending order.
 pub struct PageBuilder<'a> {
-    selection: &'a PageSelection,
+    selection: &'a SeriesSelection,
     sketch: &'a SketchConfig,
     /// Whether all apps are [merged](Grouping::Total).
     is_total: bool,
@@ -73,7 +73,7 @@ pub struct PageBuilder<'a> {
 impl<'a> PageBuilder<'a> {
     /// Begins an empty page. The minutes before `minutes_from` have expired.
     pub fn new(
-        selection: &'a PageSelection,
+        selection: &'a SeriesSelection,
         grouping: Grouping<'_>,
         (cursors, minutes_from): (Cursors, Hour),
         sketch: &'a SketchConfig,
@@ -85,7 +85,7 @@ impl<'a> PageBuilder<'a> {
             has_app_hours: !matches!(grouping, Grouping::OnlyGroups) && !selection.is_filtered(),
             shortlist: if let Grouping::Ranked(shortlist) = grouping { Some(shortlist.clone()) } else { None },
             minutes_from,
-            collector: Collector::new(&selection.series, sketch),
+            collector: Collector::new(selection, sketch),
             app_cursors: cursors.fork(),
             cursors,
             slices: None,
@@ -101,7 +101,7 @@ impl<'a> PageBuilder<'a> {
     /// nothing and returns false.
     pub fn add_bare_hour(&mut self, hour: Hour) -> bool {
         // Only the rollup tells whether the hour has the minutes that a period needs.
-        if self.has_app_hours || self.selection.series.periods.cut(hour) {
+        if self.has_app_hours || self.selection.periods.cut(hour) {
             return false;
         }
         self.note_series_windows(hour, false);
@@ -114,7 +114,7 @@ impl<'a> PageBuilder<'a> {
         if self.selection.needs_breakdowns() {
             self.note_series_windows(hour, rollup.has_minutes() && hour >= self.minutes_from);
         }
-        if self.selection.is_filtered() || self.selection.series.last_route(app).is_some() {
+        if self.selection.is_filtered() || self.selection.last_route(app).is_some() {
             return;
         }
         let name = if self.is_total { self.first_app.get_or_insert_with(|| app.clone()) } else { app };
@@ -148,7 +148,7 @@ impl<'a> PageBuilder<'a> {
         self.find_overflow(app)?;
 
         // Add the total of a filtered scan, unless an earlier page has already started this app. The groups follow the total.
-        if selection.is_filtered() && selection.series.last_route(app).is_none() {
+        if selection.is_filtered() && selection.last_route(app).is_none() {
             self.read_selected(app)?;
             self.collect(app, None);
         }
@@ -182,7 +182,7 @@ impl<'a> PageBuilder<'a> {
         *self.days.entry(day).or_default() |= window;
 
         // A period that covers the whole hour needs the hour's window in the day bucket. Any other period needs single minutes.
-        let periods = &self.selection.series.periods.0;
+        let periods = &self.selection.periods.0;
         let periods = &periods[periods.partition_point(|period| period.end <= all.start)..];
         let (mut needs_hour, mut minutes) = (false, 0);
         for period in periods.iter().take_while(|period| period.start < all.end) {
@@ -238,7 +238,7 @@ impl<'a> PageBuilder<'a> {
         // Merge the buckets through a heap that holds the next group of each bucket, so that a short-lived instance costs work only on its
         // own days. A group is identified by the prefix of its keys. The prefix ends with a zero byte, and so sorts before any longer name.
         let mut waiting = BinaryHeap::new();
-        let after = selection.series.last_route(app).map_or("", LabelValue::as_str);
+        let after = selection.last_route(app).map_or("", LabelValue::as_str);
         let from = [prefix, after.as_bytes(), &[1]].concat();
         for (&bucket, &windows) in &self.series_windows {
             let cursors = self.cursors.of(bucket);
@@ -267,10 +267,7 @@ impl<'a> PageBuilder<'a> {
             reads += 1 + bytes / READ_BYTES;
             rollups += self.collect_group(app, name);
             // Only a large app is split across pages, because an export cannot read other partitions in the middle of an app.
-            if self.collector.is_full()
-                && reads / budgets + rollups >= selection.series.reads_max
-                && !waiting.is_empty()
-            {
+            if self.collector.is_full() && reads / budgets + rollups >= selection.reads_max && !waiting.is_empty() {
                 return Ok(Some(group_name(name)));
             }
         }
@@ -302,7 +299,7 @@ impl<'a> PageBuilder<'a> {
         if let (Some(shortlist), Some(slices), true) =
             (&mut self.shortlist, &mut self.slices, self.incomplete.is_empty())
         {
-            let period = &self.selection.series.periods.0[shortlist.period()];
+            let period = &self.selection.periods.0[shortlist.period()];
             let has_hour = |start: Minute| {
                 period.start <= Minute::of(start.hour()) && Minute::all_of(start.hour()).end <= period.end
             };
@@ -328,12 +325,12 @@ impl<'a> PageBuilder<'a> {
     /// was added.
     fn add_scattered_groups(&mut self, app: &AppId) -> Result<Option<LabelValue>, Error> {
         let selection = self.selection;
-        let after = selection.series.last_route(app).map(|after| after.as_str().as_bytes());
+        let after = selection.last_route(app).map(|after| after.as_str().as_bytes());
         let prefix = SeriesKey::encode(app, None);
         // Periods may overlap, and one slice then becomes many rollups. Reduce the limit for slices accordingly.
-        let periods = &selection.series.periods;
+        let periods = &selection.periods;
         let overlap = periods.0.iter().take_while(|period| period.start < periods.0[0].end).count().max(1);
-        let mut groups = ScatteredGroups::new(periods, selection.series.reads_max / overlap, self.sketch);
+        let mut groups = ScatteredGroups::new(periods, selection.reads_max / overlap, self.sketch);
         let mut bytes = 0;
         for (&bucket, &windows) in &self.series_windows {
             self.cursors.visit_prefix((bucket, windows), &prefix, &mut |key, chunk, windows| {
@@ -408,7 +405,7 @@ impl<'a> PageBuilder<'a> {
 /// The cursors must have passed the group in `start`. The next group may have no wanted events.
 fn next_group(
     cursors: &mut [SegmentCursor],
-    selection: &PageSelection,
+    selection: &SeriesSelection,
     prefix: &[u8],
     start: &mut Vec<u8>,
 ) -> Result<bool, Error> {
@@ -431,8 +428,8 @@ fn next_group(
 }
 
 /// Returns the part of the current sum that the cells of a bucket count in.
-fn slices_of<'s>(sum: &'s mut Option<Box<[Slices; 2]>>, selection: &PageSelection, bucket: Bucket) -> &'s mut Slices {
-    let both = sum.get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(&selection.series.periods))));
+fn slices_of<'s>(sum: &'s mut Option<Box<[Slices; 2]>>, selection: &SeriesSelection, bucket: Bucket) -> &'s mut Slices {
+    let both = sum.get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(&selection.periods))));
     &mut both[usize::from(matches!(bucket, Bucket::Day(_)))]
 }
 

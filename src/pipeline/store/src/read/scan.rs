@@ -13,7 +13,7 @@ use crate::state::recent::Recent;
 use hourmark_model::domain::{AppId, Hour, Label, Route};
 use hourmark_model::format::StoredRollup;
 use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
-use hourmark_scan::{Cursor, LeftOut, PageSelection, SeriesPage, SeriesSelection, Shortlist, StoredSeries};
+use hourmark_scan::{Cursor, LeftOut, SeriesPage, SeriesSelection, Shortlist, StoredSeries};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ struct InMemory {
 impl Reader {
     /// Returns a page of a scan of series.
     pub fn series(&self, selection: &SeriesSelection) -> Result<StoredSeries, Error> {
-        scan_series(self, &selection.clone().into())
+        Ok(self.page(selection, Grouping::BySeries, None)?.0)
     }
 
     /// Returns the routes of an app that have rollups on the UTC day that begins with `day`.
@@ -71,16 +71,16 @@ impl Reader {
     /// Returns a page that ends with the app `last` at the latest.
     fn page(
         &self,
-        selection: &PageSelection,
+        selection: &SeriesSelection,
         grouping: Grouping<'_>,
         last: Option<&AppId>,
     ) -> Result<(StoredSeries, LeftOut), Error> {
         let (at, (page, left_out)) = self.consistently(
-            |recent| (in_memory(recent, &selection.series), self.segments()),
+            |recent| (in_memory(recent, selection), self.segments()),
             |generation, (mut memory, segments)| {
                 memory.through = memory.through.into_iter().chain(last.cloned()).min();
                 let page = PageBuilder::new(selection, grouping, segments, &self.shared.sketch);
-                self.scan_store(generation, &selection.series, memory, page)
+                self.scan_store(generation, selection, memory, page)
             },
         )?;
         Ok((StoredSeries { at, page }, left_out))
@@ -159,18 +159,13 @@ pub fn stored_labels(reader: &Reader, app: &AppId, day: Hour) -> Result<BTreeMap
     reader.names_in_day(&SeriesKey::encode(app, None), day, |key| key.other_labels().collect())
 }
 
-/// Returns a page of a scan.
-pub fn scan_series(reader: &Reader, selection: &PageSelection) -> Result<StoredSeries, Error> {
-    Ok(reader.page(selection, Grouping::BySeries, None)?.0)
-}
-
 /// Returns a page of a scan of groups, for a ranking or for a list.
 ///
 /// A ranking passes a `shortlist`, and the page omits the groups that the shortlist rules out. A list passes `None`, and the rollups of
 /// apps as a whole may then lack hours. Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
 pub fn scan_groups(
     reader: &Reader,
-    selection: &PageSelection,
+    selection: &SeriesSelection,
     last: Option<&AppId>,
     shortlist: Option<&Shortlist>,
 ) -> Result<(StoredSeries, LeftOut), Error> {
@@ -181,9 +176,9 @@ pub fn scan_groups(
 /// and period.
 ///
 /// Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
-pub fn scan_totals(reader: &Reader, selection: &PageSelection, last: Option<&AppId>) -> Result<StoredSeries, Error> {
+pub fn scan_totals(reader: &Reader, selection: &SeriesSelection, last: Option<&AppId>) -> Result<StoredSeries, Error> {
     if selection.needs_breakdowns() {
-        scan_series(reader, selection)
+        reader.series(selection)
     } else {
         Ok(reader.page(selection, Grouping::Total, last)?.0)
     }

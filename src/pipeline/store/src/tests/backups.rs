@@ -250,7 +250,7 @@ async fn scans_find_restored_routes_and_minutes_whichever_records_were_flushed()
     let (head, records, _) = export(&original.replicas[0]).unwrap();
     let records: Vec<Record> = rollups(records).into_iter().map(Record::Rollups).collect();
     let scan = |replica: &Replica| {
-        let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+        let apps = AppFilter::all();
         let periods = [490_100, 490_108].map(|hour| Minute::of(Hour(hour))..Minute(Minute::of(Hour(hour + 1)).0 + 30));
         let selection = SeriesSelection::new(apps, Spans(periods.to_vec()), 4096);
         replica.state.reader().series(&SeriesSelection { routes: RouteFilter::Each, ..selection }).unwrap().page

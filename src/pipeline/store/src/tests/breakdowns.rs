@@ -133,7 +133,7 @@ impl World {
     /// Compares a scan with the events. It is either complete, or reports an hour whose minutes have expired.
     pub fn compare(&self, replica: &Replica, routes: &RouteFilter, periods: &[Range<u32>], reads_max: usize) {
         let spans = Spans(periods.iter().map(|period| minute(period.start)..minute(period.end)).collect());
-        let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+        let apps = AppFilter::all();
         let mut selection = SeriesSelection { routes: routes.clone(), ..SeriesSelection::new(apps, spans, reads_max) };
         let (mut expected, mut undivided, mut has_overflow) = (BTreeMap::<_, Rollup>::new(), None, false);
         for (app, number, at, value) in &self.events {
@@ -209,7 +209,7 @@ fn totals(replica: &Replica, mut selection: SeriesSelection) -> BTreeMap<usize, 
     loop {
         // As if the open windows ended the first page early.
         let last = selection.after.is_none().then(|| name(0));
-        let page = scan_totals(&replica.state.reader(), &selection.clone().into(), last.as_ref()).unwrap().page;
+        let page = scan_totals(&replica.state.reader(), &selection, last.as_ref()).unwrap().page;
         rollups.extend(page.series.into_iter().flat_map(|series| series.rollups));
         let Some(through) = page.through else { return by_period(rollups.into_iter()) };
         selection.after = Some(through);
@@ -223,7 +223,7 @@ type Place = (AppId, Option<Route>, usize);
 fn groups(replica: &Replica, mut selection: SeriesSelection) -> Vec<(Place, Rollup)> {
     let mut found = Vec::new();
     loop {
-        let page = scan_groups(&replica.state.reader(), &selection.clone().into(), None, None).unwrap().0.page;
+        let page = scan_groups(&replica.state.reader(), &selection, None, None).unwrap().0.page;
         for series in page.series.into_iter().filter(|series| series.route.is_some()) {
             let key = |place| (series.app.clone(), series.route.clone(), place);
             found.extend(series.rollups.iter().map(|(place, rollup)| (key(*place), rollup.clone())));
@@ -246,7 +246,7 @@ fn compare_shortlists(replica: &Replica, selection: &SeriesSelection, all: &[(Pl
             let (mut kept, mut groups, mut events) = (Vec::new(), 0, 0);
             loop {
                 let (stored, left_out) =
-                    scan_groups(&replica.state.reader(), &selection.clone().into(), None, Some(&shortlist)).unwrap();
+                    scan_groups(&replica.state.reader(), &selection, None, Some(&shortlist)).unwrap();
                 groups += left_out.groups as usize;
                 events += left_out.events;
                 let routes = stored.page.series.iter().filter(|series| series.route.is_some());

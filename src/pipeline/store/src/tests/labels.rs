@@ -4,15 +4,15 @@ use super::backups::restored_copy;
 use super::breakdowns::{NO_LIMITS, hour, minute, name, record};
 use super::disk::Crash;
 use super::world::{Log, Replica, SKETCH, events};
+use crate::days_with_instances;
 use crate::dedup::Limits;
 use crate::delete::remains;
 use crate::segments::merge::MergeToFile;
-use crate::{days_with_instances, scan_series};
 use cluster_base::Payload;
 use hourmark_model::domain::{ErasedSeries, Expiry, Hour, Label, Rollup, Route, Selection};
 use hourmark_model::format::{Command, CommandEntry, Envelope};
 use hourmark_model::segment::{self, Bucket, Runs, RunsWriter};
-use hourmark_scan::{AppFilter, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesSelection, Spans};
 use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,13 +119,13 @@ impl World {
             for labels in filters.iter().filter(|labels| labels.is_stored_with(&routes)) {
                 for (periods, reads_max) in [([0..120, 60..240], 1), ([1..130, 125..200], 4), ([0..7, 7..239], 4096)] {
                     let spans = Spans(periods.iter().map(|period| minute(period.start)..minute(period.end)).collect());
-                    let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+                    let apps = AppFilter::all();
                     let series =
                         SeriesSelection { routes: routes.clone(), ..SeriesSelection::new(apps, spans, reads_max) };
-                    let all = PageSelection { series, labels: labels.clone(), groups: Vec::new() };
+                    let all = SeriesSelection { labels: labels.clone(), ..series };
                     if reads_max == 4 && all.has_groups() {
                         let groups = ["a", "absent", "version"].into_iter().filter_map(Route::new).collect();
-                        self.compare(replica, PageSelection { groups, ..all.clone() });
+                        self.compare(replica, SeriesSelection { groups, ..all.clone() });
                     }
                     self.compare(replica, all);
                 }
@@ -133,14 +133,14 @@ impl World {
         }
     }
 
-    fn compare(&self, replica: &Replica, mut selection: PageSelection) {
+    fn compare(&self, replica: &Replica, mut selection: SeriesSelection) {
         let mut expected: BTreeMap<_, Rollup> = BTreeMap::new();
         let mut expects_overflow = false;
         for event in &self.events {
             let is_other = |name: &str| event.labels.get(name) == Some(&Route::OTHER);
-            expects_overflow |= selection.series.routes != RouteFilter::Merged && is_other("route");
+            expects_overflow |= selection.routes != RouteFilter::Merged && is_other("route");
             expects_overflow |= selection.labels.name().is_some_and(|name| is_other(name.as_str()));
-            let periods = selection.series.periods.0.iter().enumerate();
+            let periods = selection.periods.0.iter().enumerate();
             for (place, _) in periods.filter(|(_, period)| period.contains(&minute(event.minute))) {
                 for group in groups(event, &selection) {
                     record(expected.entry((name(event.app), group, place)).or_default(), event.value);
@@ -150,7 +150,7 @@ impl World {
         let mut found = Vec::new();
         let mut has_overflow = false;
         loop {
-            let page = scan_series(&replica.state.reader(), &selection).unwrap().page;
+            let page = replica.state.reader().series(&selection).unwrap().page;
             assert_eq!(page.undivided, None);
             has_overflow |= page.has_overflow;
             for series in page.series {
@@ -158,14 +158,14 @@ impl World {
                 found.extend(series.rollups.iter().map(|(place, rollup)| (key(*place), rollup.clone())));
             }
             let Some(through) = page.through else { break };
-            selection.series.after = Some(through);
+            selection.after = Some(through);
         }
         assert_eq!((found, has_overflow), (Vec::from_iter(expected), expects_overflow), "{selection:?}");
     }
 }
 
 /// Returns the groups of a scan in which an event counts. `None` is the total.
-fn groups(event: &Event, selection: &PageSelection) -> Vec<Option<Route>> {
+fn groups(event: &Event, selection: &SeriesSelection) -> Vec<Option<Route>> {
     let value_of = |name: &str| event.labels.get(name).copied();
     if selection.route().is_some_and(|route| value_of("route") != Some(route.as_str()))
         || selection.label().is_some_and(|label| value_of(label.name.as_str()) != Some(label.value.as_str()))
@@ -175,7 +175,7 @@ fn groups(event: &Event, selection: &PageSelection) -> Vec<Option<Route>> {
     let groups: Vec<&str> = match &selection.labels {
         LabelFilter::Names => event.labels.keys().copied().filter(|name| *name != "route").collect(),
         LabelFilter::Each(name) => Vec::from_iter(value_of(name.as_str())),
-        _ => Vec::from_iter(value_of("route").filter(|_| selection.series.routes == RouteFilter::Each)),
+        _ => Vec::from_iter(value_of("route").filter(|_| selection.routes == RouteFilter::Each)),
     };
     let is_needed =
         |group: &&str| selection.groups.is_empty() || selection.groups.iter().any(|one| one.as_str() == *group);
@@ -337,10 +337,11 @@ async fn scans_and_checks_read_each_byte_about_once_however_many_values_have_com
 
     for name in ["version", "instance"] {
         let days = Spans((0..DAYS).map(|day| minute(day * 1440)..minute((day + 1) * 1440)).collect());
-        let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
-        let whole = PageSelection::from(SeriesSelection::new(apps, days, 4096));
+        let apps = AppFilter::all();
+        let whole = SeriesSelection::new(apps, days, 4096);
         disk.take_bytes_read();
-        world.compare(&world.replicas[1], PageSelection { labels: LabelFilter::Each(name.parse().unwrap()), ..whole });
+        world
+            .compare(&world.replicas[1], SeriesSelection { labels: LabelFilter::Each(name.parse().unwrap()), ..whole });
         let read = disk.take_bytes_read();
         let stored = size(|bucket| matches!(bucket, Bucket::Day(_)));
         assert!((1..stored * 3 / 2).contains(&read), "{name}: {read} of {stored} bytes");

@@ -274,7 +274,7 @@ impl Log {
         for (every, reads_max) in [(1, 4096), (3, 2)] {
             let hours: Vec<Hour> = hours.iter().copied().step_by(every).collect();
             let periods = Spans(hours.iter().copied().map(Minute::all_of).collect());
-            let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+            let apps = AppFilter::all();
             let (mut selection, mut found) = (SeriesSelection::new(apps, periods, reads_max), Vec::new());
             loop {
                 let page = replica.state.reader().series(&selection).unwrap().page;

@@ -7,7 +7,7 @@ use cluster::{Offset, PartitionId};
 use hourmark_model::domain::{AppId, Hour, MINUTES, Minute, OutcomeKind, Rollup, Values};
 use hourmark_query::{Progress, ReadError, StoredReads};
 use hourmark_scan::{
-    AppSelection, HourSelection, LabelFilter, PageSelection, StoredApps, StoredHours, StoredSeries, StoredSummary,
+    AppSelection, HourSelection, LabelFilter, SeriesSelection, StoredApps, StoredHours, StoredSeries, StoredSummary,
 };
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -73,10 +73,10 @@ impl StoredReads for Misread {
         self.stored.apps(partition, selection).await
     }
 
-    async fn scan(&self, partition: PartitionId, selection: &PageSelection) -> Result<StoredSeries, ReadError> {
+    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
         let mut selection = selection.clone();
-        if has("all-succeed") && selection.series.outcome == Some(OutcomeKind::Ok) {
-            selection.series.outcome = None;
+        if has("all-succeed") && selection.outcome == Some(OutcomeKind::Ok) {
+            selection.outcome = None;
         }
         let mut found = self.stored.scan(partition, &selection).await?;
         if has("skips-last-value") && matches!(selection.labels, LabelFilter::Each(_)) {
@@ -84,7 +84,7 @@ impl StoredReads for Misread {
         }
         if has("skips-last-minute") {
             for series in &mut found.page.series {
-                series.rollups.retain(|(place, _)| !is_last_minute(&selection.series.periods.0[*place]));
+                series.rollups.retain(|(place, _)| !is_last_minute(&selection.periods.0[*place]));
             }
             found.page.series.retain(|series| !series.rollups.is_empty());
         }

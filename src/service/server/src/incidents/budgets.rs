@@ -64,7 +64,7 @@ async fn budgets_of(
         Wanted::App(app) => (vec![AppFilter::named(app)], Some(app.as_str())),
         Wanted::Within(scope) if target.is_prefix => (filters(scope, &target.app, ""), None),
         Wanted::Within(_) => {
-            let named = AppFilter { text: target.app.clone(), is_prefix: false, part: String::new() };
+            let named = AppFilter::new(target.app.clone(), false);
             (vec![named], Some(target.app.as_str()))
         }
     };

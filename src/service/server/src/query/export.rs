@@ -248,7 +248,7 @@ impl Export {
     /// Sends a minimal query to each partition that will be read, so that the request is rejected if a partition is unavailable.
     async fn reach(&self, query: &Query) -> Result<Vec<AsOf>, Error> {
         let apps = match self.apps.iter().any(|apps| apps.is_prefix) {
-            true => vec![AppFilter { text: char::MAX.to_string(), is_prefix: true, part: String::new() }],
+            true => vec![AppFilter::new(char::MAX.to_string(), true)],
             false => self.apps.clone(),
         };
         let scan = Scan { apps, ..self.scan(Spans(vec![Minute::all_of(Hour(0))]), Reduction::Totals) };

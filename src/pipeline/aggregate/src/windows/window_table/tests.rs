@@ -283,10 +283,10 @@ proptest! {
                 [LabelFilter::Each(label.parse().unwrap()), LabelFilter::One(Label::new(label, &name(1, 0)).unwrap())]
             });
             let page = |labels| {
-                let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+                let apps = AppFilter::all();
                 let periods = Spans(vec![Minute(0)..Minute(1440), Minute(1440)..Minute(1441)]);
-                let selection = PageSelection { labels, ..SeriesSelection::new(apps, periods, usize::MAX - 1).into() };
-                let mut page = table.page(&selection, &SketchConfig::default());
+                let selection = SeriesSelection { labels, ..SeriesSelection::new(apps, periods, usize::MAX - 1) };
+                let mut page = table.series(&selection, &SketchConfig::default());
                 for series in page.series.iter_mut().filter(|series| series.route == Route::new(region)) {
                     series.route = Route::new("region");
                 }
