@@ -30,11 +30,10 @@
 //!   digest: shortly after the partition was opened, and then regularly.
 //!
 //! Reading order: `dedup`, `state`, `blocks`, `segments`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `check`, `delete`, `events`,
-//! `export`, `salvage`.
+//! `export`, `salvage`, `stored`.
 
 mod blocks;
 mod check;
-mod compat;
 mod dedup;
 mod delete;
 mod engine;
@@ -53,6 +52,7 @@ mod segments;
 mod snapshot;
 mod state;
 mod store;
+mod stored;
 #[cfg(test)]
 mod tests;
 

@@ -11,7 +11,7 @@
 use super::body_page::{Attempt, BodyPage, PAGE_REQUESTS};
 use super::clock::Hours;
 use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
-use super::shared_home::is_recent;
+use crate::stored::shared_home::is_recent;
 use hashbrown::HashTable;
 use hourmark_model::domain::MS_PER_HOUR;
 use hourmark_model::format::PARTS_MAX;

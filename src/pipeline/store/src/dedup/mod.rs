@@ -14,7 +14,7 @@
 //!   what time it is.
 //! - Each ingest node's newest [`EDGE_SPAN`] numbers are remembered, which covers all entries that the node may have in flight. When the
 //!   table of ingest nodes is full, the nodes that were silent for [`INGEST_NODE_IDLE_HOURS`] hours are forgotten.
-//! - Requests that are identified by their body have rules of their own, see `bodies.rs` and `shared_home.rs`.
+//! - Requests that are identified by their body have rules of their own, see `bodies.rs` and `stored/shared_home.rs`.
 //! - Only a few batches of each Kafka producer are remembered, see `kafka.rs`.
 //! - The offsets of sources are never forgotten, see `sources.rs`.
 //!
@@ -25,13 +25,12 @@
 mod bodies;
 mod body_page;
 mod capacity;
-mod clock;
+pub mod clock;
 mod kafka;
 mod producer_slot;
 mod restore;
 pub mod sequence_windows;
-mod shared_home;
-mod slot;
+pub mod slot;
 mod sources;
 
 pub use body_page::BodyPage;
@@ -40,6 +39,7 @@ pub use clock::{Lead, LogClock, MarkedTime, Shift, lead_after_repair};
 pub use producer_slot::ProducerSlot;
 pub use restore::{body_records, requests_records, source_offsets};
 
+use crate::stored::shared_home;
 use bodies::Bodies;
 use body_page::Attempt;
 use capacity::ShorteningOrder;

@@ -8,7 +8,8 @@ use super::bodies::{Bodies, Generation};
 use super::body_page::Attempt;
 use super::kafka::MARKER;
 use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
-use super::{Identities, ProducerSlot, shared_home};
+use super::{Identities, ProducerSlot};
+use crate::stored::shared_home;
 use hourmark_model::domain::{Coverage, KafkaSequence, ProducerId, ProducerKind};
 use hourmark_model::format::{
     RECORD_REQUESTS_MAX, Record, RememberedRequest, RequestKey, RequestsRecord, RestoreAction, RestoreStep, SourceId,

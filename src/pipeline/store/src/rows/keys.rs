@@ -18,7 +18,7 @@
 //! | 6 | length of the ingest node (2, big endian), ingest node, chunk (8, big endian) | chunk of its window |
 //! | 7 | offset (8, big endian), piece (2, big endian) | piece of a quarantined entry |
 //! | 8 | offset of a command (8, big endian) | its tombstone |
-//! | 9, 10 | see [`crate::compat::convert`] | routes and minutes of format version 3, until they are converted |
+//! | 9, 10 | see [`crate::stored::series_rows`] | routes and minutes of format version 3, until they are converted |
 //! | 11 | [bucket](Bucket::to_bytes) | the list of its segments. In a snapshot, the key of a series follows, and the value is a chunk |
 //! | 12, 13 | as for 3 and 4, with the name of a generation of bodies | its head, and one of its pages |
 //! | 14 | number of a file of events (8, big endian) | its index. A snapshot has [its pages](crate::events::transfer) instead |

@@ -4,10 +4,10 @@ use super::file::{Files, page_writer};
 use super::list::{Listed, SegmentList};
 use crate::state::breakdowns::BreakdownTotals;
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, Expiry, Hour, SketchConfig};
-use hourmark_model::format::{Cell, Error};
+use hourmark_model::domain::{Expiry, Hour, SketchConfig};
+use hourmark_model::format::Error;
 use hourmark_model::segment::{
-    Bucket, Checksum, Checksummer, Chunk, Entries, Merger, PageReader, PageWriter, Runs, RunsWriter, SeriesKey,
+    Bucket, Checksum, Checksummer, Chunk, Entries, Merger, PageReader, PageWriter, Runs, SeriesKey,
 };
 
 /// Runs that are about to be added to a partition.
@@ -87,20 +87,6 @@ pub fn unexpired(bucket: Bucket, pages: &[Bytes], expiry: &Expiry, sketch: &Sket
         Ok(())
     })?;
     merge_into(page_writer(bucket), &mut entries, sketch)
-}
-
-/// Returns the runs for the cells of a checkpoint from a cluster below feature level 8.
-pub fn of_cells(mut cells: Vec<(AppId, Hour, Cell)>, sketch: &SketchConfig) -> Result<Runs, Error> {
-    cells.sort_by(|one, other| {
-        (&one.0, &one.2.route, one.1, one.2.minute).cmp(&(&other.0, &other.2.route, other.1, other.2.minute))
-    });
-    let mut runs = RunsWriter::new(sketch);
-    for series in cells.chunk_by(|one, next| (&one.0, &one.2.route) == (&next.0, &next.2.route)) {
-        let key = SeriesKey::encode(&series[0].0, series[0].2.route.as_ref());
-        let cells = Vec::from_iter(series.iter().map(|(_, hour, cell)| (*hour, cell.minute, &cell.rollup)));
-        runs.add_rollups(SeriesKey(&key), &cells).ok_or(Error::Invalid("checkpoint", "cell"))?;
-    }
-    Ok(runs.finish())
 }
 
 fn for_each_entry(

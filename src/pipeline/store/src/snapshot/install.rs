@@ -7,7 +7,6 @@
 use super::totals::Totals;
 use super::{Capture, TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
 use crate::blocks::packing::Packing;
-use crate::compat::convert::OldKey;
 use crate::dedup::{Identities, Limits, ProducerSlot, sequence_windows};
 use crate::delete::remains;
 use crate::error::Error;
@@ -24,6 +23,7 @@ use crate::state::recent_row::rollup_hash;
 use crate::state::summary::{StateSummary, row_hash};
 use crate::state::tail::Tail;
 use crate::state::{Condition, PartitionState, Shared};
+use crate::stored::series_rows::OldKey;
 use cluster_base::history::{self, Observation};
 use cluster_base::{Durable, SnapshotChunks};
 use hourmark_model::domain::{Hour, SketchConfig};

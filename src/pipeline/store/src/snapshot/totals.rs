@@ -13,7 +13,7 @@ use hourmark_model::segment::{Bucket, Checksum, Checksummer, Chunk, SeriesKey};
 pub struct Totals {
     /// XOR of the hashes of the apps' hours. The caller adds the hashes of the quarantined entries.
     pub digest: u64,
-    /// XOR of the hashes of the routes and minutes that are in rows of [format version 3](crate::compat::convert).
+    /// XOR of the hashes of the routes and minutes that are in rows of [format version 3](crate::stored::series_rows).
     pub unconverted: u64,
     hours: u64,
     /// The number of events in the counted hours.

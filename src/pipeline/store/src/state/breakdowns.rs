@@ -26,11 +26,6 @@ pub struct BreakdownTotals {
     compared_from: Option<Hour>,
 }
 
-/// The totals in versions 4 and 5 of a partition's state: rollups, bytes and digest of the routes and of each hour's minutes, and
-/// `minutes_from`.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct RowTotals([u64; 3], BTreeMap<Hour, [u64; 3]>, Hour);
-
 /// The minutes that a replica has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StoredMinutes {
@@ -151,15 +146,6 @@ impl BreakdownTotals {
             Bucket::Minutes(hour) => Some(self.minutes.entry(hour).or_default()),
             Bucket::Exemplars(_) => None,
         }
-    }
-}
-
-impl RowTotals {
-    /// Returns totals that have no cells yet, and the XOR of the hashes of the rows that have to be converted.
-    pub fn split(self) -> (BreakdownTotals, u64) {
-        let RowTotals([.., routes], minutes, minutes_from) = self;
-        let digest = minutes.values().fold(routes, |digest, [.., hour]| digest ^ hour);
-        (BreakdownTotals { minutes_from, ..BreakdownTotals::default() }, digest)
     }
 }
 

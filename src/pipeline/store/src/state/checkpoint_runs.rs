@@ -2,6 +2,7 @@
 
 use super::Shared;
 use crate::segments::runs::{self, NewRuns};
+use crate::stored::cells;
 use bytes::Bytes;
 use hourmark_model::domain::{AppId, Expiry, Hour, Rollup};
 use hourmark_model::format::{Cell, CheckpointReader, Error};
@@ -63,7 +64,7 @@ impl CheckpointRuns {
         checked: &mut NewRuns,
     ) -> Result<bool, Error> {
         if let Some(cells) = self.cells.take() {
-            self.unchecked = runs::of_cells(cells, &shared.sketch)?;
+            self.unchecked = cells::to_runs(cells, &shared.sketch)?;
         }
         let mut bytes = 0;
         while bytes < STEP_BYTES

@@ -3,7 +3,6 @@
 use super::recent_row::rollup_hash;
 use super::summary::{StateSummary, row_hash};
 use crate::blocks::Blocks;
-use crate::compat::convert;
 use crate::dedup::sequence_windows::{Chunk, SequenceWindow, SequenceWindows, Slot};
 use crate::dedup::{Identities, Limits};
 use crate::delete::tombstones::{Tombstone, Tombstones};
@@ -14,6 +13,7 @@ use crate::rows::{RowStore, keys, prefix_end};
 use crate::segments::file::{Content, Files};
 use crate::segments::list::SegmentList;
 use crate::segments::publish;
+use crate::stored::series_rows;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, PartitionId};
 use hourmark_model::domain::SketchConfig;
@@ -143,8 +143,13 @@ pub fn segments(
     // An empty state may replace a damaged state, whose files must be kept until some new data is durable.
     loaded.is_outdated |= !others.is_empty() && loaded.summary.consumed.is_some();
     if loaded.summary.unconverted.is_some() {
-        buckets =
-            convert::convert(rows, (id, loaded.generation), (&mut loaded.summary, &loaded.tombstones), &files, sketch)?;
+        buckets = series_rows::convert(
+            rows,
+            (id, loaded.generation),
+            (&mut loaded.summary, &loaded.tombstones),
+            &files,
+            sketch,
+        )?;
     }
     let others = others.into_iter().map(|number| files.unlisted(number)).collect();
     Ok((files, SegmentList::new(buckets, others)))

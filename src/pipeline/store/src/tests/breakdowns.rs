@@ -3,7 +3,7 @@
 use super::disk::Crash;
 use super::world::{Log, Replica, SKETCH, app, events};
 use crate::dedup::Limits;
-use crate::segments::runs;
+use crate::stored::cells;
 use crate::{scan_groups, scan_totals};
 use cluster_base::environment::Disk;
 use cluster_base::{Payload, StateMachine};
@@ -93,7 +93,7 @@ impl World {
                 .iter()
                 .zip(cells)
                 .flat_map(|((app, hour, _), cells)| cells.into_iter().map(|cell| (app.clone(), *hour, cell)));
-            segment::checkpoint_entry(&checkpoint, limits, &runs::of_cells(cells.collect(), &SKETCH).unwrap())
+            segment::checkpoint_entry(&checkpoint, limits, &cells::to_runs(cells.collect(), &SKETCH).unwrap())
         };
         self.log.push(Payload::Data(entry));
         self.log.model.consumed = Some(through);

@@ -4,7 +4,6 @@ use super::breakdowns::{NO_LIMITS, World, files, hour, minute, name, record, rou
 use super::disk::{Crash, MemoryDisk};
 use super::world::{Given, PARTITION, Replica, SKETCH, environment, journal};
 use crate::PartitionState;
-use crate::compat::convert::OldKey;
 use crate::dedup::Limits;
 use crate::error::Error;
 use crate::rows::keys::{self, RowKind};
@@ -13,6 +12,7 @@ use crate::snapshot::{TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
 use crate::state::open::StoredPartition;
 use crate::state::recent_row::rollup_hash;
 use crate::state::summary::StateSummary;
+use crate::stored::series_rows::OldKey;
 use cluster_base::StateMachine;
 use hourmark_model::domain::{Hour, Selection};
 use hourmark_model::format::codec::{self, put_bytes, put_varint};

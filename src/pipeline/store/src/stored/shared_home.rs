@@ -1,5 +1,5 @@
 //! The hashes of bodies from before feature level 19, when they all had the same home. Pure. Replicas of older releases apply the same
-//! entries, and backups have these hashes, so the rules must not change. Newer hashes are in `bodies.rs`.
+//! entries, and backups have these hashes, so the rules must not change. Newer hashes are in `dedup/bodies.rs`.
 //!
 //! Hashes have no order, so the rule for producers ("remember the highest sequences") does not work for them. They are remembered in
 //! *generations* instead. A generation ends with its hour, or when it is full. Each generation is a window in the table of producers, under
@@ -10,9 +10,9 @@
 //! generation, so an outage does not count, but no hash is recognised after [`AGE_MAX_HOURS`]. A request is never rejected for lack of
 //! room: log shippers would retry it forever.
 
-use super::clock::Hours;
-use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows, Slot};
-use super::slot::SlotRef;
+use crate::dedup::clock::Hours;
+use crate::dedup::sequence_windows::{Owner, SequenceWindow, SequenceWindows, Slot};
+use crate::dedup::slot::SlotRef;
 use hourmark_model::format::PARTS_MAX;
 use std::ops::Bound;
 use std::sync::Arc;

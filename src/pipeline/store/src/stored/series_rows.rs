@@ -136,7 +136,7 @@ fn for_each_rollup(
     for_each(rows, &from, &to, |(key, value)| {
         let mut suffix = keys::split(&key).map(|(_, suffix)| suffix.to_vec()).unwrap_or_default();
         let last = suffix.last_chunk().ok_or_else(|| damaged(partition, &key, "key"))?;
-        // The released `Block` uses `Hour` for every window, even for a minute. `OldKey::split` distinguishes hours from minutes.
+        // `Block` uses `Hour` for every window, even for a minute. `OldKey::split` distinguishes hours from minutes.
         let unpacked = Block::decode(Hour(u32::from_be_bytes(*last)), value).and_then(|block| block.unpack());
         for (window, encoded) in unpacked.map_err(|error| damaged(partition, &key, error))?.hours_from(Hour(0)) {
             keys::set_hour(&mut suffix, window);

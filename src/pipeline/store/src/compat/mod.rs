@@ -1,3 +1,0 @@
-//! Reads the data of earlier releases.
-
-pub mod convert;
