@@ -133,7 +133,7 @@ fn build(format: &Format, fields: &Fields<'_>, is_apache: bool, options: &Option
         }
         Some("%D") if options.unit.is_none() => {
             let sample = text(position("%D").map(|number| fields.get(number)).unwrap_or_default());
-            let units = readings(&sample, &PERCENT_D, options);
+            let units = readings(&sample, &PERCENT_D, &options);
             return Err(format!(
                 "the unit of %D depends on the server (example value: {}); pass {units}",
                 shown(&sample)
