@@ -217,7 +217,7 @@ impl<'a> Head<'a> {
     }
 
     fn decoded(self) -> Result<Head<'a>, DetectError> {
-        Utf16::of(&self.bytes).map_or_else(|| Ok(self.clone()), |stage| self.after(Step::Utf16(stage)))
+        Utf16::encoding_of(&self.bytes).map_or_else(|| Ok(self.clone()), |encoding| self.after(Step::Utf16(encoding)))
     }
 
     fn start(&self) -> &[u8] {

@@ -54,7 +54,7 @@ pub struct Records {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    Utf16(Utf16),
+    Utf16(&'static encoding_rs::Encoding),
     CarriageReturns,
     IndentedObjects,
     JsonValues { opens_envelopes: bool },
@@ -66,7 +66,7 @@ pub(super) enum Step {
 impl Step {
     pub(super) fn stage(self) -> Box<dyn Stage> {
         match self {
-            Step::Utf16(stage) => Box::new(stage),
+            Step::Utf16(encoding) => Box::new(Utf16::new(encoding)),
             Step::CarriageReturns => Box::new(CarriageReturns::default()),
             Step::IndentedObjects => Box::new(IndentedObjects),
             Step::JsonValues { opens_envelopes } => Box::new(JsonValues::new(opens_envelopes)),

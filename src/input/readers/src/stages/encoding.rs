@@ -1,41 +1,42 @@
 //! Converts text as Windows and old Macs save it: UTF-16, and lines that end with CR alone.
 
 use super::Stage;
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_16BE, UTF_16LE};
 use std::io;
 
 /// Converts UTF-16 to UTF-8. Invalid UTF-16 becomes a NUL, which no field accepts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Utf16 {
-    is_big_endian: bool,
-}
+pub struct Utf16(Decoder);
 
 impl Utf16 {
-    /// Returns the stage for a text that begins with a UTF-16 byte-order mark, or with two ASCII characters in UTF-16.
-    pub fn of(head: &[u8]) -> Option<Utf16> {
+    /// Returns the encoding of a text that begins with a UTF-16 byte-order mark, or with two ASCII characters in UTF-16.
+    pub fn encoding_of(head: &[u8]) -> Option<&'static Encoding> {
         match head {
             [0xFF, 0xFE, 0, 0, ..] => None,
-            [0xFF, 0xFE, ..] | [9..=126, 0, 9..=126, 0, ..] => Some(Utf16 { is_big_endian: false }),
-            [0xFE, 0xFF, ..] | [0, 9..=126, 0, 9..=126, ..] => Some(Utf16 { is_big_endian: true }),
+            [0xFF, 0xFE, ..] | [9..=126, 0, 9..=126, 0, ..] => Some(UTF_16LE),
+            [0xFE, 0xFF, ..] | [0, 9..=126, 0, 9..=126, ..] => Some(UTF_16BE),
             _ => None,
         }
+    }
+
+    pub fn new(encoding: &'static Encoding) -> Utf16 {
+        Utf16(encoding.new_decoder_without_bom_handling())
     }
 }
 
 impl Stage for Utf16 {
     fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
-        let unit =
-            |pair: &[u8; 2]| if self.is_big_endian { u16::from_be_bytes(*pair) } else { u16::from_le_bytes(*pair) };
-        let (mut pairs, odd) = input.as_chunks::<2>();
-        if !is_end && pairs.last().is_some_and(|last| (0xD800..0xDC00).contains(&unit(last))) {
-            pairs = &pairs[..pairs.len() - 1];
+        let mut buffer = [0; 4096];
+        let mut rest = input;
+        loop {
+            let (result, read, written) = self.0.decode_to_utf8_without_replacement(rest, &mut buffer, is_end);
+            out.extend_from_slice(&buffer[..written]);
+            rest = &rest[read..];
+            match result {
+                DecoderResult::InputEmpty => return Ok(input.len()),
+                DecoderResult::OutputFull => {}
+                DecoderResult::Malformed(..) => out.push(0),
+            }
         }
-        for letter in char::decode_utf16(pairs.iter().map(unit)) {
-            out.extend_from_slice(letter.unwrap_or('\0').encode_utf8(&mut [0; 4]).as_bytes());
-        }
-        if is_end && !odd.is_empty() {
-            out.push(0);
-        }
-        Ok(if is_end { input.len() } else { 2 * pairs.len() })
     }
 }
 
@@ -64,5 +65,30 @@ impl Stage for CarriageReturns {
             self.is_after_one = *byte == b'\r';
         }
         Ok(input.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invalid_utf16_becomes_nul_and_keeps_the_line_ends_however_the_bytes_arrive() {
+        let long = "\u{20ac}\u{1f680}".repeat(1000);
+        let (high, low, feed) = (0xD83D, 0xDE80, u16::from(b'\n'));
+        let units = Vec::from_iter(long.encode_utf16().chain([high, feed, low, feed, high, high, low, high, 0, feed]));
+        let expected = format!("{long}\0\n\0\n\0\u{1f680}\0\0\n\0");
+        let little: Vec<u8> = units.iter().flat_map(|unit| unit.to_le_bytes()).collect();
+        let big: Vec<u8> = units.iter().flat_map(|unit| unit.to_be_bytes()).collect();
+        for (encoding, bytes) in [(UTF_16LE, little), (UTF_16BE, big)] {
+            for length in [1, 2, 3, 7, bytes.len()] {
+                let (mut stage, mut out) = (Utf16::new(encoding), Vec::new());
+                for part in bytes.chunks(length) {
+                    assert_eq!(stage.step(part, false, &mut out).unwrap(), part.len());
+                }
+                stage.step(b"x", true, &mut out).unwrap();
+                assert_eq!(String::from_utf8(out).unwrap(), expected, "{length} bytes at a time");
+            }
+        }
     }
 }
