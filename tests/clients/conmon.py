@@ -70,7 +70,8 @@ def main() -> None:
         conmon = start_conmon(directory, log)
         try:
             wait_until("the first half", lambda: counted(cluster)[0] >= REQUESTS // 2, seconds=120)
-            wait_until("a saved part", lambda: (directory / "state").read_bytes().startswith(b"hourmark follow 4"), seconds=120)
+            # The state has the begun line of stdout, and then the length 0 for that of stderr.
+            wait_until("a saved part", lambda: b'"time": "2\0' in (directory / "state").read_bytes(), seconds=120)
             follower.kill()
             follower.wait()
             follower = subprocess.Popen(follow)

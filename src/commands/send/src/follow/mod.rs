@@ -11,6 +11,7 @@ mod generations;
 mod log_file;
 mod split;
 mod state;
+mod stored;
 mod track;
 
 pub use split::first_event_of_each_app;
@@ -24,7 +25,7 @@ use super::sender::{Prepared, Sender};
 use bytes::Bytes;
 use forms::Forms;
 use generations::{Generation, Generations};
-use hourmark_client::{Client, Error, LineError, Receipt, Rejection, join_tokens};
+use hourmark_client::{Client, Error, ErrorResponse, LineError, Receipt, join_tokens};
 use hourmark_console::body_format::BodyFormat;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
@@ -33,13 +34,14 @@ use hourmark_readers::ndjson::LINE_BYTES_MAX;
 use hourmark_readers::{HEAD_BYTES, Layout, Plan, Records};
 use log_file::History;
 use split::{App, Skipped, Split};
-use state::{Pending, Sample, State, Store};
+use state::{Pending, Sample, State};
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use stored::Store;
 use tokio::time::{Instant, sleep, timeout};
 use track::Fit;
 
@@ -69,7 +71,7 @@ pub async fn run(
     let given = &arguments.files[0];
     let log = absolute(given)
         .map_err(|error| Failure::new(Exit::Usage, format!("cannot open {}: {error}", given.display())))?;
-    let path = arguments.state.clone().or_else(|| state::usual_path(&log));
+    let path = arguments.state.clone().or_else(|| stored::usual_path(&log));
     let path = path.ok_or_else(|| {
         Failure::new(Exit::Usage, "there is no home directory in which to save the position; pass --state FILE")
     })?;
@@ -361,8 +363,8 @@ impl Follower<'_> {
         } else {
             match self.request(body.clone(), format).await? {
                 Ok(receipt) => Delivered::Whole(receipt),
-                Err(rejection) if !split::may_be_caused_by_line(&rejection.response, format) => {
-                    return Err(stopped(rejection.response));
+                Err(rejection) if !split::may_be_caused_by_line(&rejection, format) => {
+                    return Err(stopped(rejection));
                 }
                 Err(rejection) if is_batch => self.deliver_in_parts(body, Some(rejection)).await?,
                 // The batch may be accepted as it is, because it has no invalid lines.
@@ -378,7 +380,11 @@ impl Follower<'_> {
     }
 
     /// Sends a batch in parts, each of which is saved first. `known`: the response to the whole batch, if it was just sent.
-    async fn deliver_in_parts(&mut self, batch: Bytes, mut known: Option<Rejection>) -> Result<Delivered, Failure> {
+    async fn deliver_in_parts(
+        &mut self,
+        batch: Bytes,
+        mut known: Option<Box<ErrorResponse>>,
+    ) -> Result<Delivered, Failure> {
         let apps = split::apps_of(&batch)
             .map_err(|error| Failure::new(Exit::Failed, format!("cannot decode the pending request: {error}")))?;
         self.state.pending = Some(Pending { body: batch, is_batch: true });
@@ -401,7 +407,7 @@ impl Follower<'_> {
                     progress.acknowledge();
                     self.state.sequence += 1;
                 }
-                Err(rejection) if rejection.response.code == "sequence_reused" => {
+                Err(rejection) if rejection.code == "sequence_reused" => {
                     let events = split::places_of(&apps, &progress.remove_stored()).len() as u64;
                     self.state.sequence += 1;
                     total.duplicate += events;
@@ -410,18 +416,18 @@ impl Follower<'_> {
                          if that attempt failed midway, some of them are missing"
                     ));
                 }
-                Err(rejection) if is_fixed_app && rejection.response.code == "too_many_apps" => {
-                    tell(format_args!("{}; retrying", rejection.response));
+                Err(rejection) if is_fixed_app && rejection.code == "too_many_apps" => {
+                    tell(format_args!("{}; retrying", rejection));
                     sleep(APPS_LIMIT_PAUSE).await;
                 }
                 Err(rejection)
                     if !is_fixed_app
                         && !part.is_empty()
-                        && split::may_be_caused_by_line(&rejection.response, BodyFormat::Binary) =>
+                        && split::may_be_caused_by_line(&rejection, BodyFormat::Binary) =>
                 {
                     progress.reduce(&apps, &rejection);
                 }
-                Err(rejection) => return Err(stopped(rejection.response)),
+                Err(rejection) => return Err(stopped(rejection)),
             }
         }
         let skipped = self.state.split.iter().flat_map(|progress| &progress.skipped);
@@ -429,7 +435,7 @@ impl Follower<'_> {
     }
 
     /// Sends a body under the current sequence number until there is a response: a log outlives any outage.
-    async fn request(&self, body: Bytes, format: BodyFormat) -> Result<Result<Receipt, Rejection>, Failure> {
+    async fn request(&self, body: Bytes, format: BodyFormat) -> Result<Result<Receipt, Box<ErrorResponse>>, Failure> {
         loop {
             self.sender.progressed_at.set(Instant::now());
             match self.sender.offer(self.state.sequence, body.clone(), format).await {

@@ -31,7 +31,7 @@ pub struct Joins<'a> {
 pub struct Unfinished {
     parts: Parts,
     started: Started,
-    /// The state of `--follow` stores this field separately, because the stored layout of the other fields was released and cannot change.
+    /// The state of `--follow` stores this field after the other fields of all its files.
     #[serde(skip)]
     pub anonymous: Anonymous,
 }
