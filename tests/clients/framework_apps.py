@@ -2,7 +2,6 @@
 
 import hashlib
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -13,7 +12,6 @@ from pathlib import Path
 from span_runs import TOOLS
 
 SOURCES = Path(__file__).resolve().parent / "frameworks"
-GUIDE = Path(__file__).resolve().parents[2] / "docs/guides/opentelemetry.md"
 BUILDS = TOOLS / "frameworks"
 PYTHON_BIN = BUILDS / "python/venv/bin"
 MYSQL_SERVER = BUILDS / "mysql/server/bin/mysqld"
@@ -110,17 +108,8 @@ APPS = {
 
 def install(names: Sequence[str]) -> None:
     """Builds these apps, their database and the converter of exports."""
-    check_guide()
     for folder in dict.fromkeys(["mysql", "python", *(APPS[name].folder for name in names)]):
         build(folder)
-
-
-def check_guide() -> None:
-    """Fails unless the guide's Rust example is the code that runs here."""
-    for language, path in [("toml", SOURCES / "axum/Cargo.toml"), ("rust", SOURCES / "axum/src/main.rs")]:
-        blocks = re.findall(rf"```{language}\n(.*?)```", GUIDE.read_text(), re.DOTALL)
-        if not any(block in path.read_text() for block in blocks):
-            raise SystemExit(f"the example in {GUIDE} differs from {path}: change both in the same way")
 
 
 def build(folder: str) -> None:

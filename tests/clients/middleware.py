@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Runs the middleware of docs/reference/http-api.md in the real frameworks, and compares a node's routes with the requests that were sent.
+"""Runs the middleware of docs/examples in the real frameworks, and compares a node's routes with the requests that were sent.
 
     tests/clients/middleware.py TOOLS [--only fastapi,fastapi-stacked,express,go,spring] [--port 27830]
 
 Needs the binary that HOURMARK_BINARY names, and the directory TOOLS that `tests/clients/run install` fills.
 
-Each app is the guide's code with another URL and app name, plus the routes of middleware_apps/. All apps have the routes in `ROUTES`,
+Each app is an example with another URL and app name, plus the routes of middleware_apps/. All apps have the routes in `ROUTES`,
 from nested routers and mounted apps. The parameter `id` selects what the handler does:
 
     missing, busy    responds with 404 or 503
@@ -33,11 +33,11 @@ from pathlib import Path
 
 from examples import PATIENCE, ROOT, Cluster, expect, say
 from proxy import eventually, is_listening
-from sender_outage import from_guide
+from sender_outage import EXAMPLES, example
 from senders import SOURCES
 
 APPS = Path(ROOT, "tests/clients/middleware_apps")
-GUIDE_URL = "http://127.0.0.1:3600"
+EXAMPLE_URL = "http://127.0.0.1:3600"
 # The paths before `id`, by route. The parameters are words, so that Hourmark cannot guess a template.
 ROUTES = {
     "/users/{id}": ["/users"],
@@ -48,19 +48,6 @@ ROUTES = {
     "/tenants/{tenant}/items/{id}": ["/tenants/acme/items", "/tenants/tenants/items", "/tenants/two%20words/items"],
 }
 UNKNOWN_PATHS = ["/", "/wp-login.php", "/users/ann/no/such/page", "/admin/no/such/page", "/tenants/acme/nothing"]
-GO_MAIN = """package main
-
-import ("context"; "errors"; "net/http"; "strconv"; "strings"; "sync/atomic"; "time"; "github.com/felixge/httpsnoop"; "hourmark")
-
-%s
-func main() {
-sender, _ := hourmark.NewSender([]string{"%s"}, hourmark.Options{})
-defer sender.Close()
-mux, admin := routes(routed)
-%s
-serve(server)
-}
-"""
 
 
 @dataclass
@@ -161,14 +148,14 @@ def drive(driver: Driver) -> None:
 def write_fastapi(setup: Setup) -> list[str | Path]:
     add = "add_routes_and_middleware" if setup.name == "fastapi-stacked" else "add_routes"
     measure = "app.add_middleware(Measure)"
-    code = from_guide("python", {GUIDE_URL: setup.url, "checkout": setup.name, measure: f"fastapi_routes.{add}(app)\n{measure}"})
+    code = example("fastapi_app.py", {EXAMPLE_URL: setup.url, "checkout": setup.name, measure: f"fastapi_routes.{add}(app)\n{measure}"})
     (setup.directory / "app.py").write_text(f"import fastapi_routes\n{code}")
     copy(setup, SOURCES / "hourmark_sender.py", APPS / "fastapi_routes.py")
     return [setup.tools / "python/bin/uvicorn", "app:app", "--host", "127.0.0.1", "--port", str(setup.port), "--log-level", "warning"]
 
 
 def write_express(setup: Setup) -> list[str | Path]:
-    code = from_guide("js", {GUIDE_URL: setup.url, "checkout": setup.name, "(8000)": f'({setup.port}, "127.0.0.1")'})
+    code = example("express-app.mjs", {EXAMPLE_URL: setup.url, "checkout": setup.name, "(8000)": f'({setup.port}, "127.0.0.1")'})
     (setup.directory / "app.mjs").write_text(f'import {{ addRoutes }} from "./express-routes.mjs";\n{code}addRoutes(app);\n')
     copy(setup, SOURCES / "hourmark-sender.mjs", APPS / "express-routes.mjs")
     (setup.directory / "node_modules").symlink_to(setup.tools / "node_modules")
@@ -176,10 +163,11 @@ def write_express(setup: Setup) -> list[str | Path]:
 
 
 def write_go(setup: Setup) -> list[str | Path]:
-    middleware = from_guide("go", {"checkout": setup.name})
-    wiring = from_guide("go", {":8000": f"127.0.0.1:{setup.port}"}, index=1)
-    (setup.directory / "main.go").write_text(GO_MAIN % (middleware, setup.url, wiring))
-    copy(setup, APPS / "routes.go", APPS / "go.mod", APPS / "go.sum")
+    serve = "serve(&http.Server"
+    addresses = {EXAMPLE_URL: setup.url, ":8000": f"127.0.0.1:{setup.port}"}
+    code = example("net_http_app.go", {**addresses, "checkout": setup.name, serve: f"addRoutes(mux, admin, routed)\n{serve}"})
+    (setup.directory / "main.go").write_text(code)
+    copy(setup, APPS / "routes.go", EXAMPLES / "go.mod", EXAMPLES / "go.sum")
     for arguments in ["mod", "edit", f"-replace=hourmark={SOURCES}"], ["build", "-buildvcs=false", "-o", "shop"]:
         subprocess.run(["go", *arguments], cwd=setup.directory, check=True)
     return [setup.directory / "shop"]
@@ -187,7 +175,7 @@ def write_go(setup: Setup) -> list[str | Path]:
 
 def write_spring(setup: Setup) -> list[str | Path]:
     sources = {
-        "MeasureFilter.java": "package shop;\n" + from_guide("java", {GUIDE_URL: setup.url, "checkout": setup.name}),
+        "MeasureFilter.java": "package shop;\n" + example("MeasureFilter.java", {EXAMPLE_URL: setup.url, "checkout": setup.name}),
         "HourmarkSender.java": "package shop;\n" + (SOURCES / "HourmarkSender.java").read_text(),
         "Shop.java": (APPS / "Shop.java").read_text(),
     }

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Runs the FastAPI and Express apps of docs/reference/http-api.md while their only node is killed and restarted.
+"""Runs the FastAPI and Express apps of docs/examples while their only node is killed and restarted.
 
     tests/clients/sender_outage.py TOOLS [--outage-seconds 0] [--port 27820]
 
-Every request must succeed, and the counted and dropped events must add up to the requests. The apps are the guide's code, with another
+Every request must succeed, and the counted and dropped events must add up to the requests. The apps are the examples, with another
 URL, a small buffer that the outage overflows, a long close timeout, and a route that shows the sender's counts.
 
 Needs the binary that HOURMARK_BINARY names, and the directory TOOLS that `tests/clients/run install` fills.
@@ -11,7 +11,6 @@ Needs the binary that HOURMARK_BINARY names, and the directory TOOLS that `tests
 
 import argparse
 import contextlib
-import re
 import shutil
 import subprocess
 import tempfile
@@ -24,6 +23,7 @@ from proxy import eventually, is_listening
 from senders import SOURCES
 from support.harness import get
 
+EXAMPLES = Path(ROOT, "docs/examples")
 BUFFER_BYTES = 20_000
 # Together, these events fit into the buffer.
 PENDING_MAX = 100
@@ -47,17 +47,17 @@ class App:
         return body
 
 
-def from_guide(language: str, replacements: dict[str, str], index: int = 0) -> str:
-    code = re.findall(f"```{language}\n(.*?)```", Path(ROOT, "docs/reference/http-api.md").read_text(), re.DOTALL)[index]
+def example(name: str, replacements: dict[str, str]) -> str:
+    code = (EXAMPLES / name).read_text()
     for old, new in replacements.items():
-        assert old in code, f"the guide's {language} example has no {old}"
+        assert old in code, f"{name} has no {old}"
         code = code.replace(old, new)
     return code
 
 
 def write_fastapi(directory, tools, url, port):
     arguments = f'["{url}"], buffer_bytes_max={BUFFER_BYTES}, close_timeout_seconds={PATIENCE}'
-    code = from_guide("python", {'["http://127.0.0.1:3600"]': arguments, '"checkout"': '"fastapi"'})
+    code = example("fastapi_app.py", {'["http://127.0.0.1:3600"]': arguments, '"checkout"': '"fastapi"'})
     (directory / "app.py").write_text(code + 'app.get("/counts")(lambda: sender.counts()._asdict())\n')
     shutil.copy(SOURCES / "hourmark_sender.py", directory)
     return [tools / "python/bin/uvicorn", "app:app", "--host", "127.0.0.1", "--port", str(port), "--log-level", "warning"]
@@ -65,7 +65,7 @@ def write_fastapi(directory, tools, url, port):
 
 def write_express(directory, tools, url, port):
     arguments = f'["{url}"], {{ bufferBytesMax: {BUFFER_BYTES}, closeTimeoutMs: {1000 * PATIENCE} }}'
-    code = from_guide("js", {'["http://127.0.0.1:3600"]': arguments, '"checkout"': '"express"', "8000": f'{port}, "127.0.0.1"'})
+    code = example("express-app.mjs", {'["http://127.0.0.1:3600"]': arguments, '"checkout"': '"express"', "8000": f'{port}, "127.0.0.1"'})
     (directory / "app.mjs").write_text(code + 'app.get("/counts", (request, response) => response.json(sender.counts()));\n')
     shutil.copy(SOURCES / "hourmark-sender.mjs", directory)
     (directory / "node_modules").symlink_to(tools / "node_modules")

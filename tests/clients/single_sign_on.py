@@ -4,7 +4,7 @@
     TOOLS/python/bin/python tests/clients/single_sign_on.py
 
 Needs chromium, nginx, oauth2-proxy, openssl, and the binary that HOURMARK_BINARY names. nginx and OAuth2 Proxy are configured as the manual
-prints it, except for addresses and the key. The identity provider is a stand-in with a login form.
+gives them, except for addresses and the key. The identity provider is a stand-in with a login form.
 """
 
 import base64
@@ -89,7 +89,10 @@ class Provider(http.server.BaseHTTPRequestHandler):
 def recipe(path, heading, language, replacements):
     """Returns the first block of code in a section of the manual."""
     section = Path(harness.ROOT, "docs", path).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    text = re.search(rf"```{language}\n(.*?)```", section, re.DOTALL)[1]
+    return fill_in(re.search(rf"```{language}\n(.*?)```", section, re.DOTALL)[1], replacements)
+
+
+def fill_in(text, replacements):
     for printed, actual in replacements.items():
         text = text.replace(printed, actual)
     return text
@@ -115,7 +118,7 @@ def proxies(url, key):
         ":4180": f":{OAUTH2_PROXY}",
         "hm_KEY": key,
     }
-    sign_on = recipe("operations/security.md", "Single sign-on", "nginx", actual)
+    sign_on = fill_in(Path(harness.ROOT, "docs/examples/single-sign-on.conf").read_text(), actual)
     command = recipe("operations/security.md", "Single sign-on", "sh", actual).replace("\\\n", "")
     plain = recipe("guides/dashboard.md", "Reverse proxies and browsers", "nginx", actual)
     prepare_nginx()

@@ -23,7 +23,7 @@ import org.springframework.web.servlet.function.RouterFunction;
 import org.springframework.web.servlet.function.RouterFunctions;
 import org.springframework.web.servlet.function.ServerResponse;
 
-/** Routes for the guide's Java example. middleware.py describes them. */
+/** Routes for docs/examples/MeasureFilter.java. middleware.py describes them. */
 @EnableAutoConfiguration
 @Import({MeasureFilter.class, Shop.Users.class, Shop.Orders.class})
 public class Shop {

@@ -1,4 +1,4 @@
-// Routes for the guide's Express example. middleware.py describes them.
+// Routes for docs/examples/express-app.mjs. middleware.py describes them.
 // Express 5 passes a rejected promise to the error handlers.
 /* oxlint-disable no-async-endpoint-handlers */
 import { once } from "node:events";

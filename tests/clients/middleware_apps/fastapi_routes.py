@@ -1,4 +1,4 @@
-"""Routes for the guide's FastAPI example. middleware.py describes them."""
+"""Routes for docs/examples/fastapi_app.py. middleware.py describes them."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable

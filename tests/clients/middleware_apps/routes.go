@@ -1,23 +1,18 @@
-// Routes for the guide's Go example. middleware.py describes them, and adds the file that has main.
+// Routes for docs/examples/net_http_app.go. middleware.py describes them.
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"log"
 	"net/http"
-	"os/signal"
 	"strconv"
-	"syscall"
 	"time"
 )
 
-// routes returns the main mux, and the mux that the guide mounts on it.
-func routes(routed func(string, *http.ServeMux) http.Handler) (mux, admin *http.ServeMux) {
+// addRoutes extends the main mux, and the mux that the example mounts on it.
+func addRoutes(mux, admin *http.ServeMux, routed func(string, *http.ServeMux) http.Handler) {
 	users := router("/users/{id}")
 	users.Handle("/users/{user}/posts/", routed("", router("/users/{user}/posts/{id}")))
-	mux = router("GET /cart/{id}")
 	mux.Handle("/users/", routed("", users))
 	mux.Handle("/orders/", http.StripPrefix("/orders", routed("/orders", router("/{id}"))))
 	mux.Handle("/limited/", http.TimeoutHandler(routed("", router("/limited/{id}")), time.Hour, ""))
@@ -27,22 +22,8 @@ func routes(routed func(string, *http.ServeMux) http.Handler) (mux, admin *http.
 		http.StripPrefix("/tenants/"+r.PathValue("tenant"), tenant).ServeHTTP(w, r)
 	})
 
-	admin = router("/{id}")
+	admin.HandleFunc("/{id}", handle)
 	admin.Handle("/reports/", http.StripPrefix("/reports", routed("/admin/reports", router("/{id}"))))
-	return mux, admin
-}
-
-// serve returns after SIGTERM, when all handlers have finished.
-func serve(server *http.Server) {
-	terminated, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer stop()
-	go func() {
-		if err := server.ListenAndServe(); err != http.ErrServerClosed {
-			log.Fatal(err)
-		}
-	}()
-	<-terminated.Done()
-	server.Shutdown(context.Background())
 }
 
 func router(pattern string) *http.ServeMux {

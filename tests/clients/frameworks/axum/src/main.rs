@@ -1,4 +1,4 @@
-//! The shop with axum. docs/guides/opentelemetry.md quotes this file and the manifest.
+//! The shop with axum. docs/guides/opentelemetry.md links to this file and the manifest as its example.
 
 mod shop;
 

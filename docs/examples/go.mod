@@ -7,4 +7,4 @@ require (
 	hourmark v0.0.0
 )
 
-replace hourmark => ../../../docs/clients/background
+replace hourmark => ../clients/background
