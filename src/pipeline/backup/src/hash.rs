@@ -1,5 +1,6 @@
 //! The hash that names chunks and checks manifests.
 
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -18,20 +19,13 @@ impl Sha256 {
 
     /// Parses a hash; `None` unless the text is exactly what [`fmt::Display`] writes.
     pub fn parse(text: &str) -> Option<Sha256> {
-        if text.len() != 64 || !text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f')) {
-            return None;
-        }
-        let mut hash = [0; 32];
-        for (index, byte) in hash.iter_mut().enumerate() {
-            *byte = u8::from_str_radix(&text[2 * index..2 * index + 2], 16).ok()?;
-        }
-        Some(Sha256(hash))
+        HEXLOWER.decode(text.as_bytes()).ok()?.try_into().ok().map(Sha256)
     }
 }
 
 impl fmt::Display for Sha256 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&HEXLOWER.encode(&self.0))
     }
 }
 

@@ -7,6 +7,7 @@ pub mod time_range;
 
 use crate::error::InvalidParameter;
 use crate::scan::{EventFilter, Scan, not_stored};
+use data_encoding::HEXLOWER_PERMISSIVE;
 use hourmark_model::domain::{
     AppId, EventTime, Hour, Label, LabelName, OutcomeKind, Quantile, Route, RouteKind, RouteTemplates,
 };
@@ -339,17 +340,13 @@ pub fn parse_hour_cursor(text: &str) -> Result<Hour, InvalidParameter> {
 
 /// The cursor of a page that begins after `app`: its bytes in hexadecimal, which need no escapes in a URL.
 pub fn app_cursor(app: &AppId) -> String {
-    app.as_str().bytes().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER_PERMISSIVE.encode(app.as_str().as_bytes())
 }
 
 /// Reads a cursor that [`app_cursor`] made.
 pub fn parse_app_cursor(text: &str) -> Result<String, InvalidParameter> {
     let invalid = || InvalidParameter::new("cursor", "must be the value of `next` from the previous page");
-    let digits = text.as_bytes().chunks(2).map(|pair| {
-        let pair = std::str::from_utf8(pair).ok().filter(|pair| pair.len() == 2 && !pair.starts_with('+'));
-        pair.and_then(|pair| u8::from_str_radix(pair, 16).ok())
-    });
-    let bytes: Vec<u8> = digits.collect::<Option<_>>().ok_or_else(invalid)?;
+    let bytes = HEXLOWER_PERMISSIVE.decode(text.as_bytes()).map_err(|_| invalid())?;
     let app = String::from_utf8(bytes).map_err(|_| invalid())?;
     AppId::check(&app).map_err(|_| invalid())?;
     Ok(app)
