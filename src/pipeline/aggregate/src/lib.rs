@@ -21,7 +21,6 @@ mod settings;
 mod tests;
 mod windows;
 
-pub use actors::partition_supervisor::DEATHS_MAX;
 pub use partition::{FindPartition, Partition, ProposeError};
 pub use settings::Settings;
 pub use windows::checkpoint_entry;

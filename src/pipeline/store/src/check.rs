@@ -15,17 +15,6 @@ use tokio::time::Instant;
 /// An error names at most this many files. The node's log output names all damaged files.
 const NAMED_FILES_MAX: usize = 5;
 
-/// Returns how many damaged files the checks and other reads of a replica have found.
-pub fn damaged_files(state: &PartitionState) -> usize {
-    state.shared.files.damage().len()
-}
-
-/// Returns whether a replica could not apply a checkpoint. A stuck replica serves no reads and applies no further checkpoint until it
-/// is reopened.
-pub fn is_stuck(state: &PartitionState) -> bool {
-    state.shared.lock().condition == Condition::Broken
-}
-
 impl PartitionState {
     /// Checks every segment file, and then [verifies](PartitionState::verify) the whole state. Damage to the files of events is only noted.
     pub(crate) async fn check_stored(&self) -> Result<(), Error> {
@@ -78,5 +67,16 @@ impl PartitionState {
         }
         self.shared.files.note_intact(number);
         Ok(())
+    }
+
+    /// Returns how many damaged files the checks and other reads of a replica have found.
+    pub fn damaged_files(&self) -> usize {
+        self.shared.files.damage().len()
+    }
+
+    /// Returns whether a replica could not apply a checkpoint. A stuck replica serves no reads and applies no further checkpoint until it
+    /// is reopened.
+    pub fn is_stuck(&self) -> bool {
+        self.shared.lock().condition == Condition::Broken
     }
 }

@@ -53,7 +53,7 @@ pub struct Exporter {
     totals: RecordTotals,
     /// [`RowStore::losses`](crate::rows::RowStore::losses) before the capture.
     losses: u64,
-    /// The segment whose checksum [`skip_unchanged`] is computing.
+    /// The segment whose checksum [`Exporter::skip_unchanged`] is computing.
     summation: Option<Box<Summation>>,
     /// The result of `skip_unchanged`, which is kept for a repeated request.
     checksums: Option<Vec<(Period, Checksum)>>,
@@ -114,33 +114,6 @@ impl PartitionState {
     }
 }
 
-/// Leaves out the periods whose checksums have not changed since an earlier backup, and returns all known checksums. The totals still
-/// include the skipped periods.
-///
-/// Call this before reading the first records, and call it again for as long as it returns `None`. Blocks.
-pub fn skip_unchanged(
-    exporter: &mut Exporter,
-    earlier: &[PeriodSummary],
-) -> Result<Option<Vec<(Period, Checksum)>>, Error> {
-    exporter.capture.limit_kept_bytes(KEPT_BYTES_MAX);
-    if exporter.checksums.is_none() && exporter.sum_segments()? {
-        let earlier: BTreeMap<_, _> = earlier.iter().map(|summary| (summary.period, summary)).collect();
-        let Exporter { capture, rows: Some(rows), totals, .. } = exporter else { return Err(Error::Closed) };
-        let mut checksums = Vec::new();
-        capture.segments().skip_known(|bucket, checksum| {
-            let period = segment::period_of(bucket);
-            checksums.push((period, checksum));
-            let Some(same) = earlier.get(&period).filter(|summary| summary.checksum == checksum) else { return false };
-            // The export still ends with a comparison of all checksums with the digest.
-            rows.add_bucket(bucket, checksum);
-            *totals += RecordTotals { rollups: same.rollups, events: 0 };
-            true
-        });
-        exporter.checksums = Some(checksums);
-    }
-    Ok(exporter.checksums.clone())
-}
-
 impl Exporter {
     /// Returns the state without its rollups and requests.
     pub fn head(&self) -> PartitionHead {
@@ -167,6 +140,32 @@ impl Exporter {
     /// Returns the totals of all records, once [`Exporter::next_records`] has returned `None`.
     pub fn totals(&self) -> RecordTotals {
         self.totals
+    }
+
+    /// Leaves out the periods whose checksums have not changed since an earlier backup, and returns all known checksums. The totals still
+    /// include the skipped periods.
+    ///
+    /// Call this before reading the first records, and call it again for as long as it returns `None`. Blocks.
+    pub fn skip_unchanged(&mut self, earlier: &[PeriodSummary]) -> Result<Option<Vec<(Period, Checksum)>>, Error> {
+        self.capture.limit_kept_bytes(KEPT_BYTES_MAX);
+        if self.checksums.is_none() && self.sum_segments()? {
+            let earlier: BTreeMap<_, _> = earlier.iter().map(|summary| (summary.period, summary)).collect();
+            let Exporter { capture, rows: Some(rows), totals, .. } = self else { return Err(Error::Closed) };
+            let mut checksums = Vec::new();
+            capture.segments().skip_known(|bucket, checksum| {
+                let period = segment::period_of(bucket);
+                checksums.push((period, checksum));
+                let Some(same) = earlier.get(&period).filter(|summary| summary.checksum == checksum) else {
+                    return false;
+                };
+                // The export still ends with a comparison of all checksums with the digest.
+                rows.add_bucket(bucket, checksum);
+                *totals += RecordTotals { rollups: same.rollups, events: 0 };
+                true
+            });
+            self.checksums = Some(checksums);
+        }
+        Ok(self.checksums.clone())
     }
 
     /// Computes checksums for some of the segments that no check has read since they were written. Returns true if no such segment is left.

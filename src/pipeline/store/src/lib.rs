@@ -22,7 +22,7 @@
 //!
 //! Damage is handled as follows:
 //! - A damaged segment file only fails the reads that need the file, until the file is repaired. A replica that cannot apply a command
-//!   without the file [is stuck](is_stuck), and the node reopens the replica.
+//!   without the file [is stuck](PartitionState::is_stuck), and the node reopens the replica.
 //! - When a node finds a damaged row, the node leaves a marker in the data directory and stops. If a marked partition is still damaged at
 //!   its next opening, the partition opens empty, and is rebuilt from the log or from a peer's snapshot.
 //! - A store that does not open is moved aside, and all its partitions are rebuilt.
@@ -56,28 +56,15 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub use check::{damaged_files, is_stuck};
-pub use dedup::{
-    EDGE_SPAN, IDLE_HOURS, PRODUCER_CAPACITY, PRODUCER_WEIGHT, PRODUCERS_MAX, ProducerUsage, capacity_share,
-};
-pub use delete::instances::days_with_instances;
-pub use delete::rehearsal::needed_damage;
-pub use delete::survey::survey;
+pub use dedup::{EDGE_SPAN, PRODUCER_CAPACITY, PRODUCER_WEIGHT, PRODUCERS_MAX, ProducerUsage, capacity_share};
 pub use engine::{DIRECTORY, Engine};
 pub use error::Error;
-pub use export::{Exporter, skip_unchanged};
+pub use export::Exporter;
 pub use flush::{Backlog, Policy};
 pub use read::Reader;
-pub use read::exemplars::{exemplars, exemplars_beyond};
-pub use read::links::links;
-pub use read::quarantined_hours::quarantined_hours;
-pub use read::scan::{scan_groups, scan_totals, stored_labels};
-pub use read::usage::{largest_in_minutes, minutes_from};
 pub use segments::file::SEGMENTS_DIRECTORY;
 pub use state::breakdowns::StoredMinutes;
-pub use state::open::mark_suspect;
 pub use state::recent_row::RecentRow;
 pub use state::summary::Digest;
-pub use state::time::{due_clock_mark, future_time};
-pub use state::{Account, Gauges, PartitionState, producer_usage};
-pub use store::{Store, check_row_files, damaged_row_file, open_before_log, space};
+pub use state::{Account, Gauges, PartitionState};
+pub use store::{Store, space};

@@ -123,7 +123,7 @@ impl Store {
     /// Opens a partition as of its last durable flush. If the partition is already open, the old state is closed first, without a flush. A
     /// damaged partition opens empty, and is rebuilt from the log or from another replica.
     pub async fn open_partition(&self, id: PartitionId) -> Result<PartitionState, Error> {
-        open_before_log(self, id, None).await
+        self.open_before_log(id, None).await
     }
 
     pub(crate) async fn open_partition_with(
@@ -252,12 +252,9 @@ impl Store {
     }
 
     /// Removes the erased and expired rollups of all partitions, except those that are still needed.
-    pub async fn sweep(&self) {
-        self.sweep_and_list().await;
-    }
-
-    /// Like [`Store::sweep`], but also returns the selections of the explicit erasures that were swept completely.
-    pub async fn sweep_and_list(&self) -> Vec<Selection> {
+    ///
+    /// Returns the selections of the explicit erasures that were swept completely.
+    pub async fn sweep(&self) -> Vec<Selection> {
         let mut erased = Vec::new();
         for state in self.partitions() {
             let oldest_tombstone = || state.shared.lock().tombstones.0.first().map(|tombstone| tombstone.offset);
@@ -277,12 +274,9 @@ impl Store {
 
     /// If rows were erased since the last scrub, rewrites the store's files without the erased bytes, and returns `true`. Each call repeats
     /// the scrub, even after a restart, until [`Store::end_scrub`] is called. Fails with `StorageFull` if there is no room for the copy.
-    pub async fn begin_scrub(&self) -> io::Result<bool> {
-        self.begin_timed_scrub().await.0
-    }
-
-    /// Like [`Store::begin_scrub`], but also returns how long the copy took, excluding the wait for other upkeep.
-    pub async fn begin_timed_scrub(&self) -> (io::Result<bool>, Duration) {
+    ///
+    /// Also returns how long the copy took, excluding the wait for other upkeep.
+    pub async fn begin_scrub(&self) -> (io::Result<bool>, Duration) {
         let _turn = self.shared.upkeep.lock().await;
         let begun = Instant::now();
         let is_copied = self.with_rows(|shared| {
@@ -415,7 +409,7 @@ impl Store {
 
     /// Flushes each partition with a deletion alone, so that the deletion can free the space that the other partitions need.
     async fn flush_deletions(&self) {
-        for state in self.partitions().into_iter().filter(space::is_deleting) {
+        for state in self.partitions().into_iter().filter(PartitionState::is_deleting) {
             match self.flush_partitions(try_lock_rows(vec![state]).await).await {
                 Err(Error::Rows(error)) if is_exhausted(&error) => {}
                 Err(error) => return self.shared.environment.tasks.fail(format!("cannot flush rollups: {error}")),
@@ -448,6 +442,30 @@ impl Store {
         state.check_stored().await
     }
 
+    /// Like [`Store::open_partition`], for a log that was purged up to `purged`. A state that ends before that offset counts as damaged.
+    pub async fn open_before_log(&self, id: PartitionId, purged: Option<Offset>) -> Result<PartitionState, Error> {
+        let open = move |stored: &StoredPartition| match stored.open_before_log(purged) {
+            // Nothing has used the damaged state, so the node need not stop to rebuild it.
+            Err(Error::Damaged { .. }) => stored.open(),
+            opened => opened,
+        };
+        self.open_partition_with(id, open).await
+    }
+
+    /// Reads sled's files from the disk, and repairs them if possible. [`Store::damaged_row_file`] returns the result.
+    pub async fn check_row_files(&self) -> io::Result<()> {
+        let Some(sled) = self.shared.sled.clone() else { return Ok(()) };
+        let _turn = self.shared.upkeep.lock().await;
+        let damaged = self.shared.environment.tasks.blocking(move || sled.rows.check_files()).await?;
+        *lock(&self.shared.damaged_file) = damaged;
+        Ok(())
+    }
+
+    /// Returns the file in which the last [`Store::check_row_files`] found damage that could not be repaired.
+    pub fn damaged_row_file(&self) -> Option<PathBuf> {
+        lock(&self.shared.damaged_file).clone()
+    }
+
     /// Checks all partitions periodically, so that damage is found while other replicas are still intact.
     async fn run_checks(self) {
         // The files were already checked when the store was opened.
@@ -456,7 +474,7 @@ impl Store {
             tokio::time::sleep(CHECK_PAUSE_MIN).await;
             let begun = Instant::now();
             if begun >= files_due {
-                if let Err(error) = check_row_files(&self).await {
+                if let Err(error) = self.check_row_files().await {
                     tracing::warn!(%error, "cannot check the files of the row store; retrying later");
                 }
                 files_due = begun + (CHECK_PAUSE_FACTOR * begun.elapsed()).clamp(FILE_CHECK_PAUSE_MIN, CHECK_PAUSE_MAX);
@@ -504,28 +522,4 @@ impl Store {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionId, PartitionState>> {
         lock(&self.shared.partitions)
     }
-}
-
-/// Like [`Store::open_partition`], for a log that was purged up to `purged`. A state that ends before that offset counts as damaged.
-pub async fn open_before_log(store: &Store, id: PartitionId, purged: Option<Offset>) -> Result<PartitionState, Error> {
-    let open = move |stored: &StoredPartition| match stored.open_before_log(purged) {
-        // Nothing has used the damaged state, so the node need not stop to rebuild it.
-        Err(Error::Damaged { .. }) => stored.open(),
-        opened => opened,
-    };
-    store.open_partition_with(id, open).await
-}
-
-/// Reads sled's files from the disk, and repairs them if possible. [`damaged_row_file`] returns the result.
-pub async fn check_row_files(store: &Store) -> io::Result<()> {
-    let Some(sled) = store.shared.sled.clone() else { return Ok(()) };
-    let _turn = store.shared.upkeep.lock().await;
-    let damaged = store.shared.environment.tasks.blocking(move || sled.rows.check_files()).await?;
-    *lock(&store.shared.damaged_file) = damaged;
-    Ok(())
-}
-
-/// Returns the file in which the last [`check_row_files`] found damage that could not be repaired.
-pub fn damaged_row_file(store: &Store) -> Option<PathBuf> {
-    lock(&store.shared.damaged_file).clone()
 }

@@ -15,7 +15,7 @@ use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
 use hourmark_server::admin::{Progress, Release, ReleaseError, Source};
 use hourmark_settings::ClusterSettings;
-use hourmark_store::{Account, PartitionState, Store, damaged_files, events};
+use hourmark_store::{Account, PartitionState, Store, events};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -125,8 +125,8 @@ impl Source for NodeSource {
 
     fn damaged_files(&self) -> usize {
         let of_partitions: usize =
-            self.store.partitions().iter().map(|state| damaged_files(state) + events::damage(state).len()).sum();
-        of_partitions + usize::from(hourmark_store::damaged_row_file(&self.store).is_some())
+            self.store.partitions().iter().map(|state| state.damaged_files() + events::damage(state).len()).sum();
+        of_partitions + usize::from(self.store.damaged_row_file().is_some())
     }
 
     async fn quarantined(&self, entries_max: usize) -> Result<Vec<QuarantinedEntry>, String> {

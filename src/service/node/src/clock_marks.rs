@@ -3,7 +3,7 @@
 use cluster::Cluster;
 use cluster::environment::Environment;
 use futures::future::join_all;
-use hourmark_store::{Store, due_clock_mark};
+use hourmark_store::Store;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -22,7 +22,7 @@ async fn mark_led_partitions(cluster: Cluster, store: Store) {
         sleep(LOOK_INTERVAL).await;
         let led = cluster.leaderships().borrow().clone();
         let appends = led.into_keys().filter_map(|partition| {
-            let mark = due_clock_mark(&store.find(partition)?)?;
+            let mark = store.find(partition)?.due_clock_mark()?;
             Some(cluster.append(partition, mark.encode(), Instant::now() + TIMEOUT))
         });
         for error in join_all(appends).await.into_iter().filter_map(Result::err) {

@@ -14,7 +14,7 @@ use hourmark_model::format::{
 };
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
-use hourmark_store::{Store, space};
+use hourmark_store::Store;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -151,7 +151,7 @@ impl Commands {
     /// Returns whether this node's disk has no room for the checkpoints that a count would wait for.
     fn has_stalled_backlog(&self) -> bool {
         // A checkpoint of the largest size has to leave as much room again for deletions.
-        let mut large = self.store.partitions().into_iter().filter(space::has_large_backlog);
+        let mut large = self.store.partitions().into_iter().filter(|state| state.has_large_backlog());
         large.any(|state| {
             self.cluster.replica(state.id()).is_some_and(|replica| replica.lacks_room_for(2 * ENTRY_BYTES_MAX))
         })

@@ -8,13 +8,12 @@ use futures::future::join_all;
 use hourmark_incidents::Incidents;
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_metrics::RejectionCounts;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{ErasedSeries, Expiry, Hour, Selection};
 use hourmark_model::format::{Command, MinuteLimits};
 use hourmark_model::segment::Bucket;
 use hourmark_query::Conditions as _;
-use hourmark_settings::current_settings::CurrentSettings;
-use hourmark_store::{PartitionState, Store, days_with_instances};
+use hourmark_settings::CurrentSettings;
+use hourmark_store::{PartitionState, Store};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -70,7 +69,7 @@ impl ErasureTasks {
         loop {
             sleep((SCRUB_PAUSE_FACTOR * copying).max(pause_min).min(SCRUB_PAUSE_MAX)).await;
             let is_copied;
-            (is_copied, copying) = self.store.begin_timed_scrub().await;
+            (is_copied, copying) = self.store.begin_scrub().await;
             let scrubbed = async { self.scrub_log(is_copied?).await };
             if let Err(error) = scrubbed.await.and(self.remove_asides().await) {
                 tracing::warn!(%error, "cannot scrub erased data from this node's files; retrying later");
@@ -109,17 +108,16 @@ impl ErasureTasks {
         let mut applied = BTreeMap::new();
         loop {
             sleep(LOOK_INTERVAL).await;
-            let Some(retention) = self.settings.minutes() else { continue };
+            let retention = self.settings.minutes();
             let now = self.settings.expiry_time().hour();
             let replicas = self.cluster.replicas_per_node();
             let minutes = MinuteLimits::at(now, retention.share(replicas));
-            let exemplars = self.settings.events().unwrap_or_default().exemplar_share(replicas);
+            let exemplars = self.settings.events().exemplar_share(replicas);
             let limits = (minutes, exemplars);
             let led = self.cluster.leaderships().borrow().clone();
             for id in led.into_keys() {
                 let is_exceeded = self.store.find(id).is_some_and(|state| {
-                    state.minutes().exceed(minutes)
-                        || hourmark_store::exemplars_beyond(&state.reader(), exemplars).is_some()
+                    state.minutes().exceed(minutes) || state.reader().exemplars_beyond(exemplars).is_some()
                 });
                 if !is_exceeded {
                     applied.remove(&id);
@@ -145,7 +143,7 @@ impl ErasureTasks {
             for id in led.into_keys() {
                 let Some(state) = self.store.find(id).filter(|state| !state.is_restoring()) else { continue };
                 let (_, end) = self.instances_from();
-                if !self.settings.supports(Feature::Labels) || applied.get(&id) == Some(&end) {
+                if applied.get(&id) == Some(&end) {
                     continue;
                 }
                 match self.merge_instances(&state, end).await {
@@ -158,7 +156,7 @@ impl ErasureTasks {
 
     /// Merges the instances before `end`. Each day gets its own command, because the merged cells of a command have to fit into memory.
     async fn merge_instances(&self, state: &PartitionState, end: Hour) -> io::Result<()> {
-        let days = days_with_instances(state, end).await?;
+        let days = state.days_with_instances(end).await?;
         for day in days {
             // The retention may have been extended meanwhile.
             let (revision, end) = self.instances_from();
@@ -201,7 +199,7 @@ async fn sweep(store: Store, rejections: RejectionCounts, bad_records: BadRecord
     let mut idle_checked_at = Instant::now();
     loop {
         sleep(LOOK_INTERVAL).await;
-        for selection in store.sweep_and_list().await {
+        for selection in store.sweep().await {
             rejections.forget_apps(|app| selection.next_hours(app, Hour(0)).is_some());
             bad_records.clear();
         }

@@ -178,8 +178,7 @@ impl Host for ProductHost {
         purged: Option<Offset>,
     ) -> io::Result<Arc<dyn StateMachine>> {
         let store = self.store(&ClusterSettings::decode(&settings)?).await?;
-        let machine: Arc<dyn StateMachine> =
-            Arc::new(hourmark_store::open_before_log(&store, partition, purged).await?);
+        let machine: Arc<dyn StateMachine> = Arc::new(store.open_before_log(partition, purged).await?);
         #[cfg(feature = "planted-bugs")]
         let machine = super::planted::machine(machine, self.environment.clock.now_ms());
         Ok(machine)
@@ -195,9 +194,7 @@ impl Host for ProductHost {
 
     async fn is_whole(&self, partition: PartitionId, node: NodeId) -> bool {
         let Some(cluster) = self.cluster.get() else { return false };
-        // Some older nodes cannot check their files, and replacing one of them must not wait for the upgrade.
-        !cluster.feature_level().supports(Feature::FileChecks)
-            || is_whole_at(cluster, node, partition).await == Some(true)
+        is_whole_at(cluster, node, partition).await == Some(true)
     }
 
     fn follow_keys(&self, keys: Arc<dyn KeySource>) {
@@ -233,8 +230,8 @@ impl Host for ProductHost {
                 Some(replicas) => replicas.serve(partition, &request).await,
                 None => Bytes::new(),
             },
-            Some(kind @ (NodeRequest::Check | NodeRequest::WholeReplicas)) => match self.checks.get() {
-                Some(checks) => checks.serve(kind, &request).await,
+            Some(NodeRequest::WholeReplicas) => match self.checks.get() {
+                Some(checks) => checks.serve(&request).await,
                 None => Bytes::new(),
             },
             Some(NodeRequest::DiskShortage) => self.shortage.serve(),

@@ -10,7 +10,7 @@ use hourmark_model::segment::WindowSet;
 use hourmark_query::Conditions as _;
 use hourmark_scan::FilledHours;
 use hourmark_settings::CurrentSettings;
-use hourmark_store::{PartitionState, space};
+use hourmark_store::PartitionState;
 use std::collections::BTreeMap;
 use std::io;
 use tokio::sync::watch;
@@ -47,11 +47,11 @@ impl hourmark_aggregate::Partition for LedPartition {
     }
 
     fn is_crowded(&self, bytes: usize) -> bool {
-        self.replica.lacks_room_for(bytes) && space::has_large_backlog(&self.state)
+        self.replica.lacks_room_for(bytes) && self.state.has_large_backlog()
     }
 
     fn pending_erasures(&self) -> Vec<(Offset, Selection)> {
-        space::pending_erasures(&self.state)
+        self.state.pending_erasures()
     }
 
     fn check(&self, checkpoint: &Checkpoint) -> Result<(), String> {
@@ -95,7 +95,7 @@ impl hourmark_aggregate::Partition for LedPartition {
 
     fn expired_exemplars(&self) -> Option<Hour> {
         let share = self.settings.events().exemplar_share(self.cluster.replicas_per_node());
-        hourmark_store::exemplars_beyond(&self.state.reader(), share)
+        self.state.reader().exemplars_beyond(share)
     }
 
     fn feature_level(&self) -> u16 {
@@ -107,7 +107,7 @@ impl hourmark_aggregate::Partition for LedPartition {
     }
 
     fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
-        Ok(hourmark_store::stored_labels(&self.state.reader(), app, day)?)
+        Ok(self.state.reader().stored_labels(app, day)?)
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {

@@ -4,7 +4,7 @@ use cluster::Cluster;
 use cluster::environment::Environment;
 use hourmark_metrics::ProducerMetrics;
 use hourmark_model::format::ProducerCapacity;
-use hourmark_store::{PRODUCERS_MAX, ProducerUsage, Store, capacity_share, producer_usage};
+use hourmark_store::{PRODUCERS_MAX, ProducerUsage, Store, capacity_share};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -29,7 +29,7 @@ async fn watch(cluster: Cluster, store: Store, capacity: ProducerCapacity, metri
     loop {
         let capacity = capacity_share(capacity, cluster.replicas_per_node());
         metrics.sequences_max.set(capacity.0);
-        let tables: Vec<_> = store.partitions().iter().map(|state| (state.id(), producer_usage(state))).collect();
+        let tables: Vec<_> = store.partitions().iter().map(|state| (state.id(), state.producer_usage())).collect();
         metrics.producers.set(tables.iter().map(|(_, usage)| usage.producers).max().unwrap_or(0));
         metrics.sequences.set(tables.iter().map(|(_, usage)| usage.size).max().unwrap_or(0));
 

@@ -192,7 +192,7 @@ impl StoredReads for StoreReads {
         last: Option<AppId>,
     ) -> Result<StoredSeries, ReadError> {
         let selection = selection.clone();
-        let scan = move |reader: Reader| hourmark_store::scan_totals(&reader, &selection, last.as_ref());
+        let scan = move |reader: Reader| reader.scan_totals(&selection, last.as_ref());
         self.read(partition, |reader| self.scanners.run(None, move || scan(reader))).await
     }
 
@@ -204,8 +204,7 @@ impl StoredReads for StoreReads {
         shortlist: Option<Shortlist>,
     ) -> Result<(StoredSeries, LeftOut), ReadError> {
         let selection = selection.clone();
-        let scan =
-            move |reader: Reader| hourmark_store::scan_groups(&reader, &selection, last.as_ref(), shortlist.as_ref());
+        let scan = move |reader: Reader| reader.scan_groups(&selection, last.as_ref(), shortlist.as_ref());
         self.read(partition, |reader| self.scanners.run(None, move || scan(reader))).await
     }
 
@@ -215,10 +214,7 @@ impl StoredReads for StoreReads {
         selection: ExemplarSelection,
         open: OpenExemplars,
     ) -> Result<(ExemplarList, StoredAt), ReadError> {
-        self.read(partition, |reader| {
-            self.scanners.run(None, move || hourmark_store::exemplars(&reader, &selection, open))
-        })
-        .await
+        self.read(partition, |reader| self.scanners.run(None, move || reader.exemplars(&selection, open))).await
     }
 
     async fn links(
@@ -227,8 +223,7 @@ impl StoredReads for StoreReads {
         selection: LinkSelection,
         open: OpenExemplars,
     ) -> Result<LinkPage, ReadError> {
-        self.read(partition, |reader| self.scanners.run(None, move || hourmark_store::links(&reader, &selection, open)))
-            .await
+        self.read(partition, |reader| self.scanners.run(None, move || reader.links(&selection, open))).await
     }
 
     async fn events(
@@ -250,11 +245,11 @@ impl StoredReads for StoreReads {
 
     async fn forgotten(&self, partition: PartitionId, hour: Hour) -> Result<Option<Forgotten>, ReadError> {
         self.read(partition, |reader| async move {
-            let before = hourmark_store::minutes_from(&reader);
+            let before = reader.minutes_from();
             if before <= hour {
                 return Ok(None);
             }
-            let largest = self.scanners.run(None, move || hourmark_store::largest_in_minutes(&reader)).await?;
+            let largest = self.scanners.run(None, move || reader.largest_in_minutes()).await?;
             Ok(Some(Forgotten { before, largest }))
         })
         .await
@@ -262,7 +257,7 @@ impl StoredReads for StoreReads {
 
     async fn quarantined(&self, partition: PartitionId) -> Result<Option<Arc<QuarantinedHours>>, ReadError> {
         let Some(state) = self.store.find(partition) else { return Ok(None) };
-        hourmark_store::quarantined_hours(state.reader()).await.map_err(|error| failed(&error))
+        state.reader().quarantined_hours().await.map_err(|error| failed(&error))
     }
 
     async fn wait_consumed(

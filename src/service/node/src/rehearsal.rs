@@ -9,7 +9,7 @@ use cluster::{Cluster, Offset, PartitionId, Target};
 use hourmark_model::domain::{ErasedDetails, ErasedSeries, Selection};
 use hourmark_model::format::codec::{self, Reader};
 use hourmark_model::format::{Command, NodeRequest};
-use hourmark_store::{Error, PartitionState, Store, needed_damage, survey};
+use hourmark_store::{Error, PartitionState, Store};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -106,13 +106,13 @@ impl Rehearsals {
 async fn rehearse(state: PartitionState, query: Query, deadline: Instant) -> Option<Verdict> {
     match query {
         Query::Damage(command, series) => {
-            timeout_at(deadline, needed_damage(&state, command, series)).await.ok()?.map(Verdict::Damaged)
+            timeout_at(deadline, state.needed_damage(command, series)).await.ok()?.map(Verdict::Damaged)
         }
         Query::Details(selection, series, offset) => {
             // A new leader may not have applied the checkpoint that its predecessor has confirmed.
             let mut consumed = state.watch_consumed();
             timeout_at(deadline, consumed.wait_for(|consumed| consumed.through >= Some(offset))).await.ok()?.ok()?;
-            match survey(&state, selection, series, deadline).await {
+            match state.survey(selection, series, deadline).await {
                 Ok(details) => Some(Verdict::Counted(details)),
                 Err(error @ Error::Damaged { .. }) => Some(Verdict::Damaged(error.to_string())),
                 Err(_) => None,

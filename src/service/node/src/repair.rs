@@ -7,7 +7,7 @@ use super::checks::is_whole_at;
 use cluster::environment::{Backoff, Environment, Tasks};
 use cluster::{Cluster, NodeId, PartitionId};
 use futures::future::join_all;
-use hourmark_store::{PartitionState, Store, damaged_files, is_stuck, mark_suspect};
+use hourmark_store::{PartitionState, Store};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -37,7 +37,7 @@ pub fn start(environment: &Environment, cluster: &Cluster, store: &Store) {
 async fn reopen_stuck(cluster: Cluster, store: Store) {
     loop {
         sleep(PAUSE_MIN).await;
-        for state in store.partitions().into_iter().filter(is_stuck) {
+        for state in store.partitions().into_iter().filter(PartitionState::is_stuck) {
             reopen(&cluster, &state).await;
         }
     }
@@ -45,12 +45,12 @@ async fn reopen_stuck(cluster: Cluster, store: Store) {
 
 /// Has a replica checked and opened again. If it is damaged, it stays closed until it is rebuilt or its files are put back.
 async fn reopen(cluster: &Cluster, state: &PartitionState) {
-    mark_suspect(state).await;
+    state.mark_suspect().await;
     cluster.reopen_replica(state.id()).await;
 }
 
 fn damaged_replicas(store: &Store) -> Vec<PartitionState> {
-    store.partitions().into_iter().filter(|state| damaged_files(state) > 0).collect()
+    store.partitions().into_iter().filter(|state| state.damaged_files() > 0).collect()
 }
 
 async fn repair(cluster: &Cluster, tasks: &Tasks, state: &PartitionState) {

@@ -22,9 +22,8 @@ use futures::future::join_all;
 use hourmark_aggregate::Aggregation;
 use hourmark_detect::Notice;
 use hourmark_metrics::Metrics;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::{NodeRequest, codec};
-use hourmark_store::space::{self, GROWTH_FACTOR_MAX, Needs, Reclaimer};
+use hourmark_store::space::{GROWTH_FACTOR_MAX, Needs, Reclaimer};
 use hourmark_store::{Store, events};
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -92,9 +91,6 @@ impl Shortage {
 
     /// Returns a notice that names the nodes that have recently given up events, if there are any.
     pub async fn notice(cluster: &Cluster) -> Option<Notice> {
-        if !cluster.feature_level().supports(Feature::DiskNotices) {
-            return None;
-        }
         let responses = peers::ask_holders(cluster, NodeRequest::DiskShortage, Instant::now() + CALL_TIMEOUT).await;
         let short = cluster.status().nodes.into_iter().filter(|node| responses.get(&node.id) == Some(&true));
         Some(short.map(|node| node.name).collect::<Vec<_>>()).filter(|names| !names.is_empty()).map(Notice::DiskShort)
@@ -136,7 +132,7 @@ impl DiskWatch {
         let wanted_bytes = GROWTH_FACTOR_MAX * allowance.take_wanted_bytes();
         let (disk, store) = (self.environment.disk.clone(), self.store.clone());
         // In this order, a flush that ends in between is counted twice. In the other order, it would be missed.
-        let measure = move || io::Result::Ok((space::needs(&store)?, disk.usage()?, ballast::held_bytes(&*disk)?));
+        let measure = move || io::Result::Ok((store.space_needs()?, disk.usage()?, ballast::held_bytes(&*disk)?));
         let (needs, usage, held_bytes) = self.environment.tasks.blocking(measure).await?;
         let mut reserves = Reserves::of(&usage, needs, self.segment_bytes);
         // Writes must not take the space of a ballast that was released.
@@ -209,14 +205,14 @@ impl DiskWatch {
     /// Returns whether a deletion waits for nothing but disk space. `since` is when a deletion was first seen.
     fn is_deletion_ready(&self, since: &mut Option<Instant>) -> bool {
         let states = self.store.partitions();
-        *since = states.iter().any(space::is_deleting).then(|| since.unwrap_or_else(Instant::now));
-        let are_all_executed = || states.iter().all(|state| space::pending_erasures(state).is_empty());
+        *since = states.iter().any(|state| state.is_deleting()).then(|| since.unwrap_or_else(Instant::now));
+        let are_all_executed = || states.iter().all(|state| state.pending_erasures().is_empty());
         since.is_some_and(|since| since.elapsed() >= BALLAST_WAIT_MAX || are_all_executed())
     }
 
     /// Requests the checkpoints and the flush that replace the worst case by the real cost.
     fn flush_backlog(&self) {
-        for state in self.store.partitions().iter().filter(|state| space::waits_for_checkpoint(state)) {
+        for state in self.store.partitions().iter().filter(|state| state.waits_for_checkpoint()) {
             self.aggregation.checkpoint_now(state.id());
         }
         self.store.request_flush();

@@ -90,7 +90,10 @@ impl Exports {
         let found = lock(&self.open).get(&id).map(|export| (export.partition, export.exporter.clone()));
         let (partition, slot) = found.ok_or_else(closed)?;
         let step = move || {
-            hourmark_store::skip_unchanged(lock(&slot).as_mut().ok_or_else(closed)?, &earlier)
+            lock(&slot)
+                .as_mut()
+                .ok_or_else(closed)?
+                .skip_unchanged(&earlier)
                 .map_err(|error| ClusterError::ExportLost(cannot_export(partition, &error)))
         };
         self.tasks.background(step).await.inspect_err(|_| _ = lock(&self.open).remove(&id))

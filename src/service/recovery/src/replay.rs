@@ -229,7 +229,7 @@ impl Partition for ReplayedPartition {
     }
 
     fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
-        Ok(hourmark_store::stored_labels(&self.state.reader(), app, day)?)
+        Ok(self.state.reader().stored_labels(app, day)?)
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {

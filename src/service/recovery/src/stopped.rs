@@ -4,7 +4,7 @@ use super::replay::StoppedReplica;
 use cluster::environment::Environment;
 use cluster::offline::StoppedNode;
 use cluster::{PartitionId, StateMachine as _};
-use hourmark_store::{Error, PartitionState, Store, mark_suspect, open_before_log, reconstruction, salvage};
+use hourmark_store::{Error, PartitionState, Store, reconstruction, salvage};
 use std::io;
 
 /// A message names at most this many days.
@@ -27,9 +27,9 @@ pub async fn open(
     let log_of = |state: &PartitionState| node.replica_log(partition, state.durable().position);
     let purged = node.last_purged(partition);
 
-    mark_suspect(&open_before_log(store, partition, purged).await?).await;
+    store.open_before_log(partition, purged).await?.mark_suspect().await;
     // A damaged replica opens empty, which loses nothing if the log is complete.
-    let state = open_before_log(store, partition, purged).await?;
+    let state = store.open_before_log(partition, purged).await?;
     if let Some(log) = log_of(&state) {
         return Ok(Some(replica(state, log, None)));
     }

@@ -58,7 +58,7 @@ pub struct VersionRollups {
     pub has_overflow: bool,
     /// The windows that have events, in ms since the Unix epoch.
     pub windows_ms: Vec<Range<u64>>,
-    /// The busiest routes in equal periods, and with the empty name the total. Older nodes send none.
+    /// The busiest routes in equal periods, and with the empty name the total.
     #[serde(default)]
     pub periods: BTreeMap<String, EncodedPeriods>,
 }

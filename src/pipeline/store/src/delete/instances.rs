@@ -9,26 +9,28 @@ use hourmark_model::segment::Bucket;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Returns the start of each UTC day that begins before `end` and has instances, in ascending order.
-///
-/// A segment without instances is read only once. Late events and imports add new segments, so they are still found.
-pub async fn days_with_instances(state: &PartitionState, end: Hour) -> Result<Vec<Hour>, Error> {
-    let buckets = Arc::clone(state.shared.lock().segments.buckets());
-    let mut days = Vec::new();
-    for (&bucket, all) in buckets.range(..Bucket::Day(end)) {
-        for listed in all {
-            if listed.segment.lacks_instances.load(Ordering::Relaxed) {
-                continue;
+impl PartitionState {
+    /// Returns the start of each UTC day that begins before `end` and has instances, in ascending order.
+    ///
+    /// A segment without instances is read only once. Late events and imports add new segments, so they are still found.
+    pub async fn days_with_instances(&self, end: Hour) -> Result<Vec<Hour>, Error> {
+        let buckets = Arc::clone(self.shared.lock().segments.buckets());
+        let mut days = Vec::new();
+        for (&bucket, all) in buckets.range(..Bucket::Day(end)) {
+            for listed in all {
+                if listed.segment.lacks_instances.load(Ordering::Relaxed) {
+                    continue;
+                }
+                let read = listed.clone();
+                if self.shared.environment.tasks.background(move || has_instances(bucket, read)).await? {
+                    days.push(bucket.hours().start);
+                    break;
+                }
+                listed.segment.lacks_instances.store(true, Ordering::Relaxed);
             }
-            let read = listed.clone();
-            if state.shared.environment.tasks.background(move || has_instances(bucket, read)).await? {
-                days.push(bucket.hours().start);
-                break;
-            }
-            listed.segment.lacks_instances.store(true, Ordering::Relaxed);
         }
+        Ok(days)
     }
-    Ok(days)
 }
 
 fn has_instances(bucket: Bucket, listed: Listed) -> Result<bool, Error> {

@@ -12,11 +12,13 @@ use hourmark_model::domain::ErasedSeries;
 use hourmark_model::format::Command;
 use std::sync::Arc;
 
-/// Describes a damaged file that a command would need at the moment, if there is one. Changes no stored data.
-pub async fn needed_damage(state: &PartitionState, command: Command, series: Option<ErasedSeries>) -> Option<String> {
-    // Other errors are temporary, or stop the node whether or not the command is appended.
-    let error = rehearse(state, Arc::new(ScopedCommand { command, series })).await.err()?;
-    state.shared.is_file_damage(&error).then(|| error.to_string())
+impl PartitionState {
+    /// Describes a damaged file that a command would need at the moment, if there is one. Changes no stored data.
+    pub async fn needed_damage(&self, command: Command, series: Option<ErasedSeries>) -> Option<String> {
+        // Other errors are temporary, or stop the node whether or not the command is appended.
+        let error = rehearse(self, Arc::new(ScopedCommand { command, series })).await.err()?;
+        self.shared.is_file_damage(&error).then(|| error.to_string())
+    }
 }
 
 /// Executes a command, but stops before the state would change.

@@ -14,20 +14,22 @@ use hourmark_model::segment::{Bucket, Chunk, Entries, Merger, SeriesKey};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
 
-/// Counts as of `consumed`. When the deadline passes, returns the counts so far, marked as incomplete.
-pub async fn survey(
-    state: &PartitionState,
-    selection: Selection,
-    series: Option<ErasedSeries>,
-    deadline: Instant,
-) -> Result<ErasedDetails, Error> {
-    let mut details = ErasedDetails::default();
-    if cluster_base::planted::has("counts-only-rollups") {
-        return Ok(details);
+impl PartitionState {
+    /// Counts as of `consumed`. When the deadline passes, returns the counts so far, marked as incomplete.
+    pub async fn survey(
+        &self,
+        selection: Selection,
+        series: Option<ErasedSeries>,
+        deadline: Instant,
+    ) -> Result<ErasedDetails, Error> {
+        let mut details = ErasedDetails::default();
+        if cluster_base::planted::has("counts-only-rollups") {
+            return Ok(details);
+        }
+        let scoped = Arc::new(ScopedCommand { command: Command::Count(selection), series });
+        let finished = timeout_at(deadline, count(self, &scoped, &mut details)).await.ok().transpose()?;
+        Ok(ErasedDetails { incomplete: details.incomplete || finished.is_none(), ..details })
     }
-    let scoped = Arc::new(ScopedCommand { command: Command::Count(selection), series });
-    let finished = timeout_at(deadline, count(state, &scoped, &mut details)).await.ok().transpose()?;
-    Ok(ErasedDetails { incomplete: details.incomplete || finished.is_none(), ..details })
 }
 
 async fn count(state: &PartitionState, scoped: &Arc<ScopedCommand>, details: &mut ErasedDetails) -> Result<(), Error> {

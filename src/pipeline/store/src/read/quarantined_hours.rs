@@ -9,23 +9,25 @@ use hourmark_scan::QuarantinedHours;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-/// Returns the apps and hours of the events in the quarantine as of `consumed`; `None` if the quarantine is empty.
-pub async fn quarantined_hours(reader: Reader) -> Result<Option<Arc<QuarantinedHours>>, Error> {
-    let shared = Arc::clone(&reader.shared);
-    let version = {
-        let inner = shared.lock();
-        if inner.summary.quarantined_entries == 0 {
-            return Ok(None);
+impl Reader {
+    /// Returns the apps and hours of the events in the quarantine as of `consumed`; `None` if the quarantine is empty.
+    pub async fn quarantined_hours(self) -> Result<Option<Arc<QuarantinedHours>>, Error> {
+        let shared = Arc::clone(&self.shared);
+        let version = {
+            let inner = shared.lock();
+            if inner.summary.quarantined_entries == 0 {
+                return Ok(None);
+            }
+            (inner.generation, inner.quarantine_changes, inner.summary.quarantined_entries)
+        };
+        let cached = lock(&shared.quarantined_hours).clone();
+        if let Some((_, hours)) = cached.filter(|(cached, _)| *cached == version) {
+            return Ok(Some(hours));
         }
-        (inner.generation, inner.quarantine_changes, inner.summary.quarantined_entries)
-    };
-    let cached = lock(&shared.quarantined_hours).clone();
-    if let Some((_, hours)) = cached.filter(|(cached, _)| *cached == version) {
-        return Ok(Some(hours));
+        let hours = Arc::new(shared.environment.tasks.blocking(move || read(&self)).await?);
+        *lock(&shared.quarantined_hours) = Some((version, Arc::clone(&hours)));
+        Ok(Some(hours))
     }
-    let hours = Arc::new(shared.environment.tasks.blocking(move || read(&reader)).await?);
-    *lock(&shared.quarantined_hours) = Some((version, Arc::clone(&hours)));
-    Ok(Some(hours))
 }
 
 fn read(reader: &Reader) -> Result<QuarantinedHours, Error> {

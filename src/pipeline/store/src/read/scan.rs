@@ -42,6 +42,36 @@ impl Reader {
             .collect())
     }
 
+    /// Returns the labels that an app has on the UTC day that begins with `day`, each with its hours.
+    pub fn stored_labels(&self, app: &AppId, day: Hour) -> Result<BTreeMap<Label, WindowSet>, Error> {
+        self.names_in_day(&SeriesKey::encode(app, None), day, |key| key.other_labels().collect())
+    }
+
+    /// Returns a page of a scan of groups, for a ranking or for a list.
+    ///
+    /// A ranking passes a `shortlist`, and the page omits the groups that the shortlist rules out. A list passes `None`, and the rollups of
+    /// apps as a whole may then lack hours. Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
+    pub fn scan_groups(
+        &self,
+        selection: &SeriesSelection,
+        last: Option<&AppId>,
+        shortlist: Option<&Shortlist>,
+    ) -> Result<(StoredSeries, LeftOut), Error> {
+        self.page(selection, shortlist.map_or(Grouping::OnlyGroups, Grouping::Ranked), last)
+    }
+
+    /// Returns a page of a scan in which the apps may be merged under the name of the first app. Merging saves a rollup for each app
+    /// and period.
+    ///
+    /// Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
+    pub fn scan_totals(&self, selection: &SeriesSelection, last: Option<&AppId>) -> Result<StoredSeries, Error> {
+        if selection.needs_breakdowns() {
+            self.series(selection)
+        } else {
+            Ok(self.page(selection, Grouping::Total, last)?.0)
+        }
+    }
+
     /// Returns the names that `name_of` extracts from the keys with a prefix. Each name comes with the hours of the day in which it
     /// has events.
     fn names_in_day<T: Ord>(
@@ -151,36 +181,6 @@ impl Reader {
             }
         }
         page.finish(through.map(Cursor::after_app))
-    }
-}
-
-/// Returns the labels that an app has on the UTC day that begins with `day`, each with its hours.
-pub fn stored_labels(reader: &Reader, app: &AppId, day: Hour) -> Result<BTreeMap<Label, WindowSet>, Error> {
-    reader.names_in_day(&SeriesKey::encode(app, None), day, |key| key.other_labels().collect())
-}
-
-/// Returns a page of a scan of groups, for a ranking or for a list.
-///
-/// A ranking passes a `shortlist`, and the page omits the groups that the shortlist rules out. A list passes `None`, and the rollups of
-/// apps as a whole may then lack hours. Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
-pub fn scan_groups(
-    reader: &Reader,
-    selection: &SeriesSelection,
-    last: Option<&AppId>,
-    shortlist: Option<&Shortlist>,
-) -> Result<(StoredSeries, LeftOut), Error> {
-    reader.page(selection, shortlist.map_or(Grouping::OnlyGroups, Grouping::Ranked), last)
-}
-
-/// Returns a page of a scan in which the apps may be merged under the name of the first app. Merging saves a rollup for each app
-/// and period.
-///
-/// Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
-pub fn scan_totals(reader: &Reader, selection: &SeriesSelection, last: Option<&AppId>) -> Result<StoredSeries, Error> {
-    if selection.needs_breakdowns() {
-        reader.series(selection)
-    } else {
-        Ok(reader.page(selection, Grouping::Total, last)?.0)
     }
 }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hourmark_model::domain::{Expiry, Hour, SketchConfig};
 use hourmark_model::format::Error;
 use hourmark_model::segment::{
-    Bucket, Checksum, Checksummer, Chunk, Entries, Merger, PageReader, PageWriter, Runs, SeriesKey,
+    Bucket, Checksum, Checksummer, Chunk, Entries, Merger, PageReader, PageWriter, SeriesKey,
 };
 
 /// Runs that are about to be added to a partition.

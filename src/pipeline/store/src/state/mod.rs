@@ -101,7 +101,7 @@ pub(crate) struct Shared {
     pub compacting: tokio::sync::Mutex<()>,
     /// When the last check of the stored data began and ended.
     pub last_check: Mutex<Option<std::ops::Range<tokio::time::Instant>>>,
-    /// The cached result of [`crate::quarantined_hours`].
+    /// The cached result of [`Reader::quarantined_hours`](crate::Reader::quarantined_hours).
     pub quarantined_hours: Mutex<Option<(QuarantineVersion, Arc<QuarantinedHours>)>>,
     /// When the replica was opened.
     pub opened_at: tokio::time::Instant,
@@ -394,6 +394,11 @@ impl PartitionState {
             quarantined_entries: inner.summary.quarantined_entries,
         }
     }
+
+    /// Returns how full a replica's table of producers is.
+    pub fn producer_usage(&self) -> ProducerUsage {
+        self.shared.lock().identities_at_applied.usage()
+    }
 }
 
 impl Shared {
@@ -540,9 +545,4 @@ impl DeltaCounts {
             self.empty = Some((app.clone(), hour));
         }
     }
-}
-
-/// Returns how full a replica's table of producers is.
-pub fn producer_usage(state: &PartitionState) -> ProducerUsage {
-    state.shared.lock().identities_at_applied.usage()
 }

@@ -185,13 +185,13 @@ impl PartitionState {
             read => read.map(|_| self),
         }
     }
-}
 
-/// Marks a partition as suspect. The next opening then reads all stored data, and replaces the data if it is damaged.
-pub async fn mark_suspect(state: &PartitionState) {
-    let shared = &state.shared;
-    let damage = Damage::of_rows(&shared.environment, shared.id, shared.lock().generation);
-    shared.environment.tasks.blocking(move || damage.mark()).await;
+    /// Marks a partition as suspect. The next opening then reads all stored data, and replaces the data if it is damaged.
+    pub async fn mark_suspect(&self) {
+        let shared = &self.shared;
+        let damage = Damage::of_rows(&shared.environment, shared.id, shared.lock().generation);
+        shared.environment.tasks.blocking(move || damage.mark()).await;
+    }
 }
 
 fn load_index(files: &Files, bucket: Bucket, number: u64) -> Result<Option<Segment>, Error> {

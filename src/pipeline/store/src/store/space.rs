@@ -34,49 +34,53 @@ pub struct Needs {
     pub replica: u64,
 }
 
-/// Estimates what the store needs now. Blocks.
-pub fn needs(store: &Store) -> io::Result<Needs> {
-    let mut needs = Needs { rows: copy_bytes(&store.shared)?, ..Needs::default() };
-    let states = store.partitions();
-    for state in &states {
-        let buckets = {
-            let inner = state.shared.lock();
-            // Rows are written to the redo file and to sled, and events are stored by minute and by hour.
-            needs.flush += 2 * (inner.dirty().bytes as u64 + inner.applied_bytes - inner.consumed_bytes);
-            needs.uncertain += GROWTH_FACTOR_MAX * inner.tail.input_bytes()
-                + ROW_BYTES_MAX * (inner.dirty().rows + inner.flushing.rows) as u64
-                + 2 * inner.flushing.bytes as u64;
-            inner.segments.buckets().clone()
-        };
-        let largest = buckets.values().flatten().map(|listed| listed.segment.bytes()).max();
-        // A merge starts only if the free space is at least twice the size of its input.
-        needs.segment = needs.segment.max(2 * largest.unwrap_or(0));
-        let segments: u64 = buckets.values().flatten().map(|listed| listed.segment.bytes()).sum();
-        let events = crate::events::usage(state).map_or(0, |usage| usage.bytes);
-        needs.replica = needs.replica.max(segments + events + needs.rows / states.len() as u64);
+impl Store {
+    /// Estimates what the store needs now. Blocks.
+    pub fn space_needs(&self) -> io::Result<Needs> {
+        let mut needs = Needs { rows: copy_bytes(&self.shared)?, ..Needs::default() };
+        let states = self.partitions();
+        for state in &states {
+            let buckets = {
+                let inner = state.shared.lock();
+                // Rows are written to the redo file and to sled, and events are stored by minute and by hour.
+                needs.flush += 2 * (inner.dirty().bytes as u64 + inner.applied_bytes - inner.consumed_bytes);
+                needs.uncertain += GROWTH_FACTOR_MAX * inner.tail.input_bytes()
+                    + ROW_BYTES_MAX * (inner.dirty().rows + inner.flushing.rows) as u64
+                    + 2 * inner.flushing.bytes as u64;
+                inner.segments.buckets().clone()
+            };
+            let largest = buckets.values().flatten().map(|listed| listed.segment.bytes()).max();
+            // A merge starts only if the free space is at least twice the size of its input.
+            needs.segment = needs.segment.max(2 * largest.unwrap_or(0));
+            let segments: u64 = buckets.values().flatten().map(|listed| listed.segment.bytes()).sum();
+            let events = crate::events::usage(state).map_or(0, |usage| usage.bytes);
+            needs.replica = needs.replica.max(segments + events + needs.rows / states.len() as u64);
+        }
+        Ok(needs)
     }
-    Ok(needs)
 }
 
-/// Returns whether a checkpoint of this partition would lower [`Needs::uncertain`].
-pub fn waits_for_checkpoint(state: &PartitionState) -> bool {
-    state.shared.lock().tail.input_bytes() > 0
-}
+impl PartitionState {
+    /// Returns whether a checkpoint of this partition would lower [`Needs::uncertain`].
+    pub fn waits_for_checkpoint(&self) -> bool {
+        self.shared.lock().tail.input_bytes() > 0
+    }
 
-/// Returns whether the checkpoints of this partition's backlog could use up the room that a full log keeps for deletions.
-pub fn has_large_backlog(state: &PartitionState) -> bool {
-    GROWTH_FACTOR_MAX * state.shared.lock().tail.input_bytes() > LARGE_BACKLOG_BYTES
-}
+    /// Returns whether the checkpoints of this partition's backlog could use up the room that a full log keeps for deletions.
+    pub fn has_large_backlog(&self) -> bool {
+        GROWTH_FACTOR_MAX * self.shared.lock().tail.input_bytes() > LARGE_BACKLOG_BYTES
+    }
 
-/// Returns the committed commands that will erase whole hours once the events before them are in checkpoints, with their offsets.
-pub fn pending_erasures(state: &PartitionState) -> Vec<(Offset, Selection)> {
-    let inner = state.shared.lock();
-    inner.tail.erasures(&inner.summary.erasures.expiry)
-}
+    /// Returns the committed commands that will erase whole hours once the events before them are in checkpoints, with their offsets.
+    pub fn pending_erasures(&self) -> Vec<(Offset, Selection)> {
+        let inner = self.shared.lock();
+        inner.tail.erasures(&inner.summary.erasures.expiry)
+    }
 
-/// Returns whether an erasure or an expiry has been executed, but has not freed its space yet.
-pub fn is_deleting(state: &PartitionState) -> bool {
-    !state.shared.lock().tombstones.0.is_empty()
+    /// Returns whether an erasure or an expiry has been executed, but has not freed its space yet.
+    pub fn is_deleting(&self) -> bool {
+        !self.shared.lock().tombstones.0.is_empty()
+    }
 }
 
 /// Compacts sled on a full disk. A copy is costly, so it is repeated only if its result could differ.

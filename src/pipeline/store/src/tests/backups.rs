@@ -336,8 +336,8 @@ async fn invalid_and_repeated_records_are_not_counted() {
 async fn an_export_leaves_out_exactly_the_periods_that_have_not_changed_on_any_replica() {
     let export_after = |replica: &Replica, earlier: &[hourmark_model::segment::PeriodSummary]| {
         let mut exporter = replica.state.export(PARTITIONS).unwrap();
-        while crate::skip_unchanged(&mut exporter, earlier).unwrap().is_none() {}
-        let checksums = crate::skip_unchanged(&mut exporter, earlier).unwrap().unwrap();
+        while exporter.skip_unchanged(earlier).unwrap().is_none() {}
+        let checksums = exporter.skip_unchanged(earlier).unwrap().unwrap();
         (checksums, rollups(std::iter::from_fn(|| exporter.next_records().unwrap()).flatten().collect()))
     };
     let mut world = World::new();

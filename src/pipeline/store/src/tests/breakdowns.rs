@@ -4,7 +4,6 @@ use super::disk::Crash;
 use super::world::{Log, Replica, SKETCH, app, events};
 use crate::dedup::Limits;
 use crate::stored::cells;
-use crate::{scan_groups, scan_totals};
 use cluster_base::environment::Disk;
 use cluster_base::{Payload, StateMachine};
 use hourmark_model::domain::{
@@ -209,7 +208,7 @@ fn totals(replica: &Replica, mut selection: SeriesSelection) -> BTreeMap<usize, 
     loop {
         // As if the open windows ended the first page early.
         let last = selection.after.is_none().then(|| name(0));
-        let page = scan_totals(&replica.state.reader(), &selection, last.as_ref()).unwrap().page;
+        let page = replica.state.reader().scan_totals(&selection, last.as_ref()).unwrap().page;
         rollups.extend(page.series.into_iter().flat_map(|series| series.rollups));
         let Some(through) = page.through else { return by_period(rollups.into_iter()) };
         selection.after = Some(through);
@@ -223,7 +222,7 @@ type Place = (AppId, Option<Route>, usize);
 fn groups(replica: &Replica, mut selection: SeriesSelection) -> Vec<(Place, Rollup)> {
     let mut found = Vec::new();
     loop {
-        let page = scan_groups(&replica.state.reader(), &selection, None, None).unwrap().0.page;
+        let page = replica.state.reader().scan_groups(&selection, None, None).unwrap().0.page;
         for series in page.series.into_iter().filter(|series| series.route.is_some()) {
             let key = |place| (series.app.clone(), series.route.clone(), place);
             found.extend(series.rollups.iter().map(|(place, rollup)| (key(*place), rollup.clone())));
@@ -246,7 +245,7 @@ fn compare_shortlists(replica: &Replica, selection: &SeriesSelection, all: &[(Pl
             let (mut kept, mut groups, mut events) = (Vec::new(), 0, 0);
             loop {
                 let (stored, left_out) =
-                    scan_groups(&replica.state.reader(), &selection, None, Some(&shortlist)).unwrap();
+                    replica.state.reader().scan_groups(&selection, None, Some(&shortlist)).unwrap();
                 groups += left_out.groups as usize;
                 events += left_out.events;
                 let routes = stored.page.series.iter().filter(|series| series.route.is_some());

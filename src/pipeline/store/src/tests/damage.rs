@@ -3,7 +3,7 @@
 use super::breakdowns::{Event, NO_LIMITS, World, hour, name};
 use super::disk::Crash;
 use super::world::Replica;
-use crate::{SEGMENTS_DIRECTORY, damaged_files, is_stuck, mark_suspect, needed_damage};
+use crate::SEGMENTS_DIRECTORY;
 use cluster_base::environment::Disk;
 use futures::FutureExt;
 use hourmark_model::domain::{Expiry, Hour, Retention, Selection};
@@ -41,7 +41,7 @@ fn expiry(horizon: Hour, kept: &[&str]) -> Selection {
 }
 
 async fn is_needed(replica: &Replica, selection: &Selection) -> bool {
-    needed_damage(&replica.state, Command::Erase(selection.clone()), None).await.is_some()
+    replica.state.needed_damage(Command::Erase(selection.clone()), None).await.is_some()
 }
 
 #[tokio::test]
@@ -58,7 +58,7 @@ async fn damaged_files_that_expire_as_a_whole_are_dropped_and_the_digest_stays_r
         world.settle().await;
         let state = &world.replicas[1].state;
         assert_eq!(state.verify().await.unwrap(), world.replicas[0].state.digest(), "{lost_days:?}");
-        assert_eq!((damaged_files(state), is_stuck(state)), (0, false));
+        assert_eq!((state.damaged_files(), state.is_stuck()), (0, false));
     }
 }
 
@@ -69,15 +69,15 @@ async fn a_command_that_needs_a_damaged_file_is_foreseen_and_stops_only_its_repl
     for selection in [erasure, expiry(Hour(days[0].0 + 1), &[]), expiry(days[2], &["app 1"])] {
         let (mut world, _) = three_days().await;
         lose(&world.replicas[1], Bucket::Day(days[0]));
-        assert!(is_needed(&world.replicas[1], &selection).await && !is_stuck(&world.replicas[1].state));
+        assert!(is_needed(&world.replicas[1], &selection).await && !world.replicas[1].state.is_stuck());
         assert!(!is_needed(&world.replicas[1], &Selection::Prefix(String::new(), days[1]..days[2])).await);
 
         world.checkpoint(Some(selection), &[], NO_LIMITS);
         let damaged = &mut world.replicas[1];
-        assert!(is_stuck(&damaged.state));
+        assert!(damaged.state.is_stuck());
         assert_eq!(damaged.state.shared.environment.tasks.failed().now_or_never(), None);
 
-        mark_suspect(&damaged.state).await;
+        damaged.state.mark_suspect().await;
         damaged.restart(Crash::Kill);
         world.log.feed(&world.replicas[1]);
         assert_eq!(world.replicas[1].state.verify().await.unwrap(), world.replicas[0].state.digest());

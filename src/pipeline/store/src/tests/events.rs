@@ -245,7 +245,7 @@ async fn damage_costs_no_rollup_stops_no_snapshot_or_erasure_and_is_repaired() {
     let paths = files(damaged);
     damaged.disk.open(&paths[0], Access::Cached).unwrap().write_at(&mut [IoSlice::new(b"\xff")], 20).unwrap();
     damaged.disk.remove(paths.last().unwrap()).unwrap();
-    crate::mark_suspect(&damaged.state).await;
+    damaged.state.mark_suspect().await;
     damaged.restart(Crash::Kill);
     world.log.compare(damaged);
     damaged.state.check_stored().await.unwrap();

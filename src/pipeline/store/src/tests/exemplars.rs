@@ -5,7 +5,6 @@ use super::disk::Crash;
 use super::segments::{read, upkeep};
 use super::world::{Replica, events};
 use crate::dedup::Limits;
-use crate::exemplars;
 use crate::segments::list::Listed;
 use cluster_base::Payload;
 use hourmark_model::domain::{EventTime, Exemplar, ExemplarKind, Hour, Outcome, ResponseTime, Selection, TraceId};
@@ -61,7 +60,7 @@ fn lists(replica: &Replica) -> Vec<ExemplarList> {
     let list = |app, kind, route| {
         let period = minute(0)..minute(120);
         let selection = ExemplarSelection { app: name(app), kind, period, route, label: None, limit: 1000 };
-        exemplars(&replica.state.reader(), &selection, OpenExemplars::new()).unwrap().0
+        replica.state.reader().exemplars(&selection, OpenExemplars::new()).unwrap().0
     };
     let of_app = |app| ExemplarKind::ALL.map(|kind| [list(app, kind, None), list(app, kind, route(2))]);
     [0, 1].into_iter().flat_map(of_app).flatten().collect()

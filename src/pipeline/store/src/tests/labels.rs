@@ -4,7 +4,6 @@ use super::backups::restored_copy;
 use super::breakdowns::{NO_LIMITS, hour, minute, name, record};
 use super::disk::Crash;
 use super::world::{Log, Replica, SKETCH, events};
-use crate::days_with_instances;
 use crate::dedup::Limits;
 use crate::delete::remains;
 use crate::segments::merge::MergeToFile;
@@ -297,9 +296,9 @@ async fn instances_expire_without_a_scrub_even_if_they_arrive_late_but_not_by_ou
         world.add(&[labeled(3), labeled(130)]);
         let outdated = ErasedSeries::ExpiredInstances { revision: 1 };
         assert_eq!(world.command(Selection::Prefix(String::new(), day.clone()), Some(&outdated)), 0);
-        assert_eq!(days_with_instances(&state, day.end).await.unwrap(), [day.start]);
+        assert_eq!(state.days_with_instances(day.end).await.unwrap(), [day.start]);
         world.erase("", day.clone(), Some(&ErasedSeries::ExpiredInstances { revision: 2 }));
-        assert!(days_with_instances(&state, day.end).await.unwrap().is_empty());
+        assert!(state.days_with_instances(day.end).await.unwrap().is_empty());
         world.settle().await;
     }
     world.verify().await;

@@ -3,7 +3,6 @@
 use super::disk::Crash;
 use super::world::{Event, Log, Replica, app, events};
 use crate::dedup::Limits;
-use crate::quarantined_hours;
 use cluster_base::{Offset, Payload};
 use hourmark_model::domain::{Expiry, Hour, Retention, Selection};
 use hourmark_model::format::{Command, CommandEntry, Envelope, EventsEntry, ReplayEntry, ReplayResult, Tally};
@@ -87,7 +86,7 @@ impl World {
     }
 
     async fn quarantined_apps(&self) -> Vec<String> {
-        let hours = quarantined_hours(self.replicas[1].state.reader()).await.unwrap();
+        let hours = self.replicas[1].state.reader().quarantined_hours().await.unwrap();
         hours.iter().flat_map(|hours| hours.apps.keys().cloned()).collect()
     }
 }

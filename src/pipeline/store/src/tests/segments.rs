@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::segments::list::{Buckets, Listed};
 use crate::segments::merge::MergeToFile;
 use crate::state::open::StoredPartition;
-use crate::{Engine, PartitionState, Policy, SEGMENTS_DIRECTORY, Store, damaged_files, mark_suspect};
+use crate::{Engine, PartitionState, Policy, SEGMENTS_DIRECTORY, Store};
 use cluster_base::StateMachine;
 use cluster_base::environment::{Access, Disk};
 use futures::FutureExt;
@@ -208,8 +208,8 @@ async fn any_damage_of_a_file_is_found_and_the_partition_is_rebuilt() {
         {
             Ok(state) => {
                 let found = state.verify().await.map(drop);
-                assert_eq!((damaged_files(&state), state.shared.environment.tasks.failed().now_or_never()), (1, None));
-                mark_suspect(&state).await;
+                assert_eq!((state.damaged_files(), state.shared.environment.tasks.failed().now_or_never()), (1, None));
+                state.mark_suspect().await;
                 found
             }
             Err(error) => Err(error),
@@ -245,11 +245,11 @@ async fn damage_long_after_a_start_is_found_in_the_background_and_does_not_stop_
         Store::open(&environment, Engine::Journal, SKETCH.clone(), Policy::default(), Metrics::new().store.clone());
     let replica = Replica::of(disk, store.await.unwrap().open_partition(PARTITION).await.unwrap());
     tokio::time::sleep(Duration::from_mins(5)).await;
-    assert_eq!(damaged_files(&replica.state), 0);
+    assert_eq!(replica.state.damaged_files(), 0);
 
     replica.disk.remove(&Path::new(SEGMENTS_DIRECTORY).join(&files(&replica)[0])).unwrap();
     tokio::time::sleep(Duration::from_mins(2)).await;
-    assert_eq!(damaged_files(&replica.state), 1);
+    assert_eq!(replica.state.damaged_files(), 1);
     assert!(replica.state.snapshot().await.unwrap().chunks.next().await.is_err(), "it is no source for a rebuild");
     assert_eq!(environment.tasks.failed().now_or_never(), None);
 }

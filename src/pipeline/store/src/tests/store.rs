@@ -169,7 +169,7 @@ async fn the_time_of_a_scrub_excludes_its_wait_for_other_upkeep() {
         tokio::time::sleep(Duration::from_secs(5)).await;
         drop(turn);
     };
-    let ((is_copied, copying), ()) = tokio::join!(store.begin_timed_scrub(), check);
+    let ((is_copied, copying), ()) = tokio::join!(store.begin_scrub(), check);
     assert_eq!((is_copied.unwrap(), copying), (true, Duration::ZERO));
 }
 

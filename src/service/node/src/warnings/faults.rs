@@ -3,7 +3,7 @@
 use cluster::Cluster;
 use cluster::environment::WallClock;
 use hourmark_model::domain::EventTime;
-use hourmark_store::{Store, damaged_files, damaged_row_file, future_time};
+use hourmark_store::Store;
 use std::time::Duration;
 
 /// Smaller differences between two readings of the clock are not worth a warning.
@@ -65,11 +65,11 @@ fn held_expiry(clock: &WallClock, cluster: &Cluster) -> Option<String> {
 }
 
 fn log_clock_ahead(store: &Store) -> Option<String> {
-    let latest = EventTime(store.partitions().iter().filter_map(future_time).max()?);
+    let latest = EventTime(store.partitions().iter().filter_map(|state| state.future_time()).max()?);
     Some(format!(
         "its log's clock shows {latest}, which is in the future, so retained events do not expire and producers do not become \
          idle. If the node's own clock is behind, synchronize it with NTP. Otherwise the cluster corrects the log as soon as a \
-         majority of its nodes confirms the time, and all nodes are upgraded"
+         majority of its nodes confirms the time"
     ))
 }
 
@@ -88,8 +88,8 @@ pub fn no_metadata_leader(cluster: &Cluster) -> String {
 }
 
 fn damage(store: &Store) -> Vec<String> {
-    let rows = damaged_row_file(store).map(|file| format!("file {} is damaged", file.display()));
-    let damaged = store.partitions().into_iter().filter(|state| damaged_files(state) > 0);
+    let rows = store.damaged_row_file().map(|file| format!("file {} is damaged", file.display()));
+    let damaged = store.partitions().into_iter().filter(|state| state.damaged_files() > 0);
     let segments = damaged
         .map(|state| format!("partition {} has damaged segment files, which `hourmark verify` names", state.id()));
     rows.into_iter().chain(segments).map(|what| format!("{what}; see \"A file is damaged\" in the runbook")).collect()

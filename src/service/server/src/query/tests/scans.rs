@@ -180,7 +180,7 @@ async fn quarters_cover_parts_of_hours_and_hours_without_them_say_so() {
 
 #[tokio::test(start_paused = true)]
 async fn what_cannot_be_served_whole_is_rejected() {
-    let mut fake = fake();
+    let fake = fake();
     for (path, parameter) in [
         ("top?by=p101", "by"),
         ("top?by=below", "by"),
