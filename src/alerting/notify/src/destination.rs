@@ -1,7 +1,8 @@
 //! Where notifications go, and how many and how often.
 
 use crate::email::Mail;
-use crate::{address, pagerduty, webhook};
+use crate::{pagerduty, webhook};
+use hourmark_outbound_http::address;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;

@@ -2,12 +2,11 @@
 //!
 //! lettre opens its own sockets, so a simulation cannot send email.
 
-use crate::address;
 use crate::chat::Section;
 use crate::error::SendError;
-use crate::http::{CONNECT_TIMEOUT, explain_tls};
 use crate::notification::{Entry, Event};
 use cluster_base::environment::Environment;
+use hourmark_outbound_http::{CONNECT_TIMEOUT, address, explain_tls};
 use lettre::message::Mailbox;
 use lettre::message::SinglePart;
 use lettre::message::header::{HeaderName, HeaderValue};

@@ -3,7 +3,6 @@
 //! A [`Sender`] makes one attempt. Its caller keeps the outbox, retries, and repeats. Each kind of receiver has a module of pure
 //! functions that build its messages.
 
-pub mod address;
 mod alertmanager;
 mod chat;
 mod destination;
@@ -12,7 +11,6 @@ mod email;
 mod error;
 mod example;
 mod google_chat;
-pub mod http;
 mod notification;
 mod pagerduty;
 mod sender;

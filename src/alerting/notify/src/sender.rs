@@ -3,17 +3,20 @@
 use crate::destination::Destination;
 use crate::email::{Mail, Refusal};
 use crate::error::SendError;
-use crate::http::{Client, Request};
 use crate::notification::{Entry, Notification};
-use crate::{address, alertmanager, discord, google_chat, pagerduty, slack, teams, webhook};
+use crate::{alertmanager, discord, google_chat, pagerduty, slack, teams, webhook};
 use cluster_base::environment::Environment;
 use hourmark_model::domain::EventTime;
+use hourmark_outbound_http::{Client, Request, address};
 use hyper::body::Bytes;
 use hyper::{Response, StatusCode, header};
 use jiff::fmt::rfc2822::DateTimeParser;
 use std::time::Duration;
 use url::Url;
 
+/// A receiver reports a failure in a few sentences. A longer or slower body is ignored.
+const BODY_BYTES_MAX: usize = 4096;
+const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest wait that the Standard Webhooks specification recommends.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// A mail server may scan a message before it confirms it. Giving up too early would deliver it again.
@@ -31,7 +34,8 @@ pub struct Sender {
 impl Sender {
     /// Creates a sender, without any I/O.
     pub fn new(environment: &Environment) -> Sender {
-        Sender { client: Client::new(environment), environment: environment.clone() }
+        let client = Client::new(environment, None, BODY_BYTES_MAX, BODY_TIMEOUT);
+        Sender { client, environment: environment.clone() }
     }
 
     /// Makes one attempt to deliver up to [`Destination::batch_max`] notifications, oldest first.

@@ -1,7 +1,6 @@
 //! What each kind of receiver gets. The network is in memory, so no test opens a socket.
 
 use crate::destination::Destination;
-use crate::http::explain_tls;
 use crate::notification::{Event, Notification};
 use crate::sender::Sender;
 use crate::webhook::new_secret;
@@ -336,12 +335,6 @@ async fn a_notice_has_the_fields_and_the_values_of_an_incident() {
     assert_eq!([&notice["app_id"], &notice["problem"], &notice["notice"]], ["(hourmark)", "silent", "interrupted"]);
     assert!(notice["url"].as_str().unwrap().ends_with(notice["id"].as_str().unwrap()), "each notice has its own link");
     assert!(notice["summary"].as_str().unwrap().starts_with("Hourmark was unavailable from 09:50 to 10:00 UTC"));
-}
-
-#[test]
-fn the_errors_of_a_private_ca_say_what_to_do() {
-    assert!(explain_tls("invalid peer certificate: UnknownIssuer").contains("replaces the system's CAs"));
-    assert!(explain_tls("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))").contains("CA:FALSE"));
 }
 
 #[test]

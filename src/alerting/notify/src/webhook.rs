@@ -1,11 +1,11 @@
 //! Hourmark's own JSON, signed as in the [Standard Webhooks](https://www.standardwebhooks.com) specification.
 
-use crate::http::Request;
 use crate::notification::{Entry, headline};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cluster_base::environment::Environment;
 use hourmark_model::domain::EventTime;
+use hourmark_outbound_http::Request;
 use ring::hmac;
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Decides which URLs and IP addresses may receive notifications. Errors never contain the URL, which is a secret.
+//! Decides which URLs and IP addresses a node may send requests to. Errors never contain the URL, which is a secret.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use url::{Host, Url};

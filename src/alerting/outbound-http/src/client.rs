@@ -21,9 +21,6 @@ use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use url::{Position, Url};
 
-/// A receiver reports a failure in a few sentences. A longer or slower body is ignored.
-const BODY_BYTES_MAX: usize = 4096;
-const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 /// For each address of a host, so that an unreachable one leaves time for the next. Allows two lost SYN packets.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -48,7 +45,8 @@ pub struct Client {
 }
 
 impl Request {
-    pub(crate) fn post(json: Value) -> Request {
+    /// Returns a POST with this body.
+    pub fn post(json: Value) -> Request {
         Request { headers: Vec::new(), json: Some(json.to_string()) }
     }
 
@@ -74,17 +72,8 @@ impl Request {
 }
 
 impl Client {
-    pub(crate) fn new(environment: &Environment) -> Client {
-        Client::with_limits(environment, None, BODY_BYTES_MAX, BODY_TIMEOUT)
-    }
-
     /// Creates a client that trusts `ca`, or else the system's CAs. A body that exceeds either limit is returned as empty.
-    pub fn with_limits(
-        environment: &Environment,
-        ca: Option<String>,
-        body_bytes_max: usize,
-        body_timeout: Duration,
-    ) -> Client {
+    pub fn new(environment: &Environment, ca: Option<String>, body_bytes_max: usize, body_timeout: Duration) -> Client {
         Client {
             environment: environment.clone(),
             tls: Arc::default(),
@@ -173,5 +162,16 @@ async fn exchange(
         response = &mut pending => response,
         // A connection that ends passes its response or its error to the request.
         _ = connection => pending.await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_errors_of_a_private_ca_say_what_to_do() {
+        assert!(explain_tls("invalid peer certificate: UnknownIssuer").contains("replaces the system's CAs"));
+        assert!(explain_tls("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))").contains("CA:FALSE"));
     }
 }
