@@ -4,11 +4,7 @@
 //! queues. Invariant: a transition starts with an empty backlog, so each receiver gets its notifications in order, and an erasure finds
 //! all.
 
-use crate::row::{PLAIN, Row, open};
 use crate::state::{Backlog, State};
-use bytes::Bytes;
-use hourmark_model::compat::Feature;
-use hourmark_model::format::codec;
 use hourmark_notify::Notification;
 
 impl State {
@@ -45,19 +41,6 @@ impl State {
 
     /// Returns whether a notification can be added that would be lost otherwise, because its transition does not continue when repeated.
     pub(crate) fn can_postpone(&self) -> bool {
-        !self.is_commit_full()
-            || (self.supports(Feature::PostponedNotifications)
-                && self.written_bytes() - self.writes_bytes_max < self.writes_bytes_max / 2)
-    }
-}
-
-impl Row for Backlog {
-    fn encode(&self) -> Bytes {
-        codec::seal_value(PLAIN, &(&self.receivers, self.notification.encode()))
-    }
-
-    fn decode(bytes: &[u8]) -> Result<Backlog, codec::Error> {
-        let (receivers, notification): (_, Bytes) = open(PLAIN, bytes)?;
-        Ok(Backlog { receivers, notification: Notification::decode(&notification)? })
+        !self.is_commit_full() || self.written_bytes() - self.writes_bytes_max < self.writes_bytes_max / 2
     }
 }

@@ -47,7 +47,6 @@ impl State {
 
     /// Applies a declaration. New receivers get the IDs from `first_id` on.
     pub(crate) fn declare(&mut self, wanted: &Declaration, first_id: u64, now: EventTime) -> Result<(), Error> {
-        wanted.receivers.values().try_for_each(|recipient| self.require(recipient.feature()))?;
         for (name, stored) in self.receivers.rows().iter() {
             if wanted.receivers.get(name).map_or(wanted.prunes, |next| !can_become(&stored.recipient, next)) {
                 self.remove_receiver(name);

@@ -73,7 +73,7 @@ impl State {
 
     /// Records a round that began when [`State::erasures`] was `erasures`, without the names that were erased since.
     pub(crate) fn record_round(&mut self, changes: &[Change], watch: &Watch, erasures: u64, now: EventTime) {
-        // An older node leaves no trace.
+        // Without its trace, an erasure may have had any name.
         let trace = |number| self.traces.get(&trace_key(number)).cloned().unwrap_or_else(Trace::of_everything);
         let traces: Vec<Trace> = (erasures + 1..=self.erasures()).map(trace).collect();
         let is_erased = |app: &AppId| traces.iter().any(|trace| trace.series.is_none() && trace.has_app(app));

@@ -18,9 +18,6 @@ pub enum Error {
          objectives, or use a key for all apps"
     )]
     ShareUsed(usize),
-    /// Some nodes would not understand it.
-    #[error("this operation requires feature level {0}: run `hourmark status` to find the nodes that need an upgrade")]
-    FeatureLevel(u16),
     /// The metadata group has not responded.
     #[error("{0}")]
     Unavailable(String),

@@ -12,7 +12,6 @@ use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use hourmark_admin_api::{Link, ReceiverStatus, ReceiverTest};
 use hourmark_detect::{Acknowledgement, IncidentId, KeyScope, Known, LatestRound, Objective, ObjectiveTarget};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
 use hourmark_notify::{Destination, Sender};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -103,22 +102,17 @@ impl Incidents {
 
     /// Records who has taken some incidents of one page. The first one to do so stays.
     pub async fn acknowledge(&self, ids: &[IncidentId], by: String, scope: KeyScope) -> Result<(), Error> {
-        self.require(Feature::Acknowledgements)?;
         let acknowledgement = Acknowledgement { by, at: in_seconds(self.now()), scope };
         self.change(|state| state.acknowledge(ids, &acknowledgement)).await
     }
 
     /// Removes the incidents that overlap the selected hours and, with `series`, name one of those.
     pub async fn erase(&self, selection: &Selection, series: Option<&ErasedSeries>) -> Result<(), Error> {
-        if !self.is_enabled() {
-            return Ok(());
-        }
         self.change(|state| state.erase(selection, series, self.now())).await
     }
 
     /// Adds a receiver, and announces the open incidents to it.
     pub async fn add_receiver(&self, name: &str, recipient: Recipient) -> Result<ReceiverStatus, Error> {
-        self.require(recipient.feature())?;
         let receiver = Receiver::new(self.environment.entropy.next_u64(), recipient);
         let add = |state: &mut State| {
             state.begin_watch(self.now());
@@ -228,10 +222,6 @@ impl Incidents {
         self.change(|state| state.links.delete(name)).await
     }
 
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.cluster.feature_level().supports(Feature::Incidents)
-    }
-
     /// Returns whether a majority confirms that this node has the newest state. It costs an empty commit.
     pub(crate) async fn confirm_state(&self) -> bool {
         let revision = self.cluster.records().0;
@@ -257,7 +247,6 @@ impl Incidents {
         &self,
         transition: &(dyn Fn(&mut State) -> Result<(), Error> + Sync),
     ) -> Result<(), Error> {
-        self.require(Feature::Incidents)?;
         let mut pauses = Backoff::new(CONFLICT_PAUSE_MIN, CONFLICT_PAUSE_MAX);
         let mut deadline = Instant::now() + DECISION_TIMEOUT;
         let mut writes_bytes_max = WRITES_BYTES_MAX;
@@ -284,25 +273,18 @@ impl Incidents {
         Err(Error::Unavailable("this node does not have the newest incidents yet".to_owned()))
     }
 
-    fn require(&self, feature: Feature) -> Result<(), Error> {
-        if self.cluster.feature_level().supports(feature) { Ok(()) } else { Err(Error::FeatureLevel(feature.level())) }
-    }
-
     fn decoded(&self) -> Arc<Decoded> {
         let mut cache = lock(&self.cache);
         let (revision, records) = self.cluster.records();
-        let level = self.cluster.feature_level();
         if let Some(decoded) = &*cache
             && decoded.revision == revision
-            && decoded.state.level == level
         {
             return decoded.clone();
         }
-        let mut state = State::decode(&records).unwrap_or_else(|error| {
+        let state = State::decode(&records).unwrap_or_else(|error| {
             self.environment.tasks.fail(error.to_string());
             State::empty()
         });
-        state.set_level(level);
         cache.insert(Arc::new(Decoded { revision, state, known: OnceLock::new() })).clone()
     }
 }

@@ -54,7 +54,7 @@ pub fn start(incidents: Incidents, inputs: Arc<dyn RoundInputs>, metrics: Incide
     let tasks = incidents.environment.tasks.clone();
     tasks.spawn("incident supervisor", async move {
         loop {
-            if is_leader(&incidents) {
+            if incidents.cluster.leads_metadata() {
                 lead(&incidents, &inputs, &metrics).await;
                 *lock(&incidents.latest_round) = None;
                 show(&State::empty(), &metrics);
@@ -62,10 +62,6 @@ pub fn start(incidents: Incidents, inputs: Arc<dyn RoundInputs>, metrics: Incide
             sleep(POLL_INTERVAL).await;
         }
     });
-}
-
-fn is_leader(incidents: &Incidents) -> bool {
-    incidents.cluster.leads_metadata() && incidents.is_enabled()
 }
 
 async fn lead(incidents: &Incidents, inputs: &Arc<dyn RoundInputs>, metrics: &IncidentMetrics) {
@@ -78,7 +74,7 @@ async fn lead(incidents: &Incidents, inputs: &Arc<dyn RoundInputs>, metrics: &In
     let shared = Deliveries { incidents: incidents.clone(), metrics: metrics.clone(), is_evaluating, recorder };
     let mut deliveries: BTreeMap<u64, Running> = BTreeMap::new();
     let mut seen = None;
-    while is_leader(incidents) {
+    while incidents.cluster.leads_metadata() {
         let revision = incidents.cluster.records().0;
         if seen.replace(revision) != Some(revision) {
             let state = incidents.state();

@@ -17,7 +17,6 @@ mod erasure;
 mod error;
 mod examples;
 mod handle;
-mod layout;
 mod leader;
 mod mail;
 mod outbox;
@@ -27,6 +26,7 @@ mod reminders;
 mod row;
 mod settings;
 mod state;
+mod stored;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -4,7 +4,6 @@ use crate::deliveries::{Deliveries, PAUSE_MAX, PAUSE_MIN};
 use crate::state::{Failure, Receiver, State};
 use crate::timeline;
 use cluster::environment::Backoff;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::EventTime;
 use hourmark_notify::{Destination, Mail, Notification, Refusal, SendError};
 use std::collections::BTreeMap;
@@ -144,8 +143,7 @@ impl State {
         let is_new = ahead.iter().any(|(address, next)| *next > receiver.next_for(address));
         let slowest = ahead.values().copied().min().unwrap_or(0);
         let fastest = ahead.values().copied().max().unwrap_or(0);
-        // Older nodes cannot store where each address stands.
-        let start = slowest.max(fastest.saturating_sub(if self.supports(Feature::MailRetries) { LAG_MAX } else { 0 }));
+        let start = slowest.max(fastest.saturating_sub(LAG_MAX));
         ahead.retain(|_, next| *next > start);
 
         let name = name.clone();

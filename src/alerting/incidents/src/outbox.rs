@@ -3,7 +3,6 @@
 use crate::state::{Failure, Receiver, State};
 use hourmark_admin_api::ReceiverKind;
 use hourmark_detect::{Finding, FindingKind, Incident, IncidentId, Notice};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::EventTime;
 use hourmark_notify::{ALERT_LIFETIME_MS, Event, Notification, SendError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,7 +51,7 @@ impl State {
         if event == Event::Updated && receiver.recipient.kind == ReceiverKind::PagerDuty {
             return;
         }
-        if self.is_commit_full() && self.supports(Feature::PostponedNotifications) {
+        if self.is_commit_full() {
             self.postpone(receiver.id, Notification::new(event, incident.clone()));
         } else {
             self.push(name, event, incident);

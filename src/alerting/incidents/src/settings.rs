@@ -4,13 +4,10 @@ use crate::error::Error;
 use crate::state::{Apps, Mute, MuteTarget, Receiver, State};
 use crate::table::Table;
 use hourmark_detect::{Finding, Objective, ObjectiveTarget};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::EventTime;
 
 /// Each receiver has a task and a connection on the leader, and each round compares it with the open incidents.
 pub const RECEIVERS_MAX: usize = 500;
-/// An older leader puts the notifications of all receivers about one incident into one commit.
-const OLD_RECEIVERS_MAX: usize = 20;
 /// Each round compares the unannounced incidents with all mutes.
 pub const MUTES_MAX: usize = 200;
 /// The evaluator checks each of them.
@@ -29,9 +26,6 @@ impl State {
     /// Like [`State::add_receiver`], without announcing anything.
     pub(crate) fn insert_receiver(&mut self, name: &str, receiver: &Receiver) -> Result<(), Error> {
         check_room(&self.receivers, name, RECEIVERS_MAX, "receivers")?;
-        if check_room(&self.receivers, name, OLD_RECEIVERS_MAX, "receivers").is_err() {
-            self.require(Feature::ManyReceivers)?;
-        }
         match self.receivers.get(name) {
             Some(stored) if stored.recipient == receiver.recipient => {}
             Some(stored) if stored.recipient.destination.is_some() => {
@@ -57,9 +51,6 @@ impl State {
     }
 
     pub(crate) fn mute(&mut self, target: &MuteTarget, until: Option<EventTime>, now: EventTime) -> Result<(), Error> {
-        if !target.is_whole() {
-            self.require(Feature::NarrowMutes)?;
-        }
         self.expire_mutes(now);
         let key = target.key();
         check_room(&self.mutes, &key, MUTES_MAX, "mutes")?;
@@ -107,9 +98,6 @@ impl State {
     }
 
     pub(crate) fn set_objective(&mut self, objective: &Objective) -> Result<(), Error> {
-        if objective.target.environment.is_some() {
-            self.require(Feature::EnvironmentObjectives)?;
-        }
         let key = objective_key(&objective.target);
         check_room(&self.objectives, &key, OBJECTIVES_MAX, "objectives")?;
         self.objectives.put(&key, objective.clone());

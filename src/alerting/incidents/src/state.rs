@@ -1,16 +1,11 @@
-//! The decoded records.
-//!
-//! Each [`PlainRow`] is stored with postcard as it is, so its fields keep their order. The other rows are converted by `layout`.
+//! The decoded records. `stored` has their bytes.
 
-use crate::error::Error;
-use crate::row::PlainRow;
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
 use hourmark_admin_api::{ReceiverKind, Severity};
 use hourmark_detect::{Finding, Incident, Objective, Problem, Watch};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{EventTime, Hour, Route};
-use hourmark_model::format::{FEATURE_LEVEL, codec};
+use hourmark_model::format::codec;
 use hourmark_notify::{Destination, Event, Notification};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,8 +42,6 @@ pub struct State {
     pub(crate) traces: Table<Trace>,
     /// The size of the writes at which a commit is full.
     pub(crate) writes_bytes_max: usize,
-    /// The cluster's feature level.
-    pub(crate) level: u16,
 }
 
 /// An incident, and who knows of it.
@@ -176,34 +169,11 @@ impl State {
             watch: Table::decode("watch/", records)?,
             traces: Table::decode("trace/", records)?,
             writes_bytes_max: WRITES_BYTES_MAX,
-            level: FEATURE_LEVEL,
         })
     }
 
     pub(crate) fn empty() -> State {
         State::decode(&Records::new()).expect("there is nothing to decode")
-    }
-
-    /// Makes it write only what the nodes of a feature level can read.
-    pub(crate) fn set_level(&mut self, level: u16) {
-        self.level = level;
-        self.incidents.level = level;
-        self.outbox.level = level;
-    }
-
-    /// Returns whether some nodes read only version 1 of the rows.
-    pub(crate) fn is_upgrading(&self) -> bool {
-        !self.level.supports(Feature::IncidentOrigins)
-    }
-
-    /// Returns whether all nodes support a feature.
-    pub(crate) fn supports(&self, feature: Feature) -> bool {
-        self.level.supports(feature)
-    }
-
-    /// Fails unless all nodes support a feature.
-    pub(crate) fn require(&self, feature: Feature) -> Result<(), Error> {
-        if self.supports(feature) { Ok(()) } else { Err(Error::FeatureLevel(feature.level())) }
     }
 
     /// Returns the records that have changed since decoding.
@@ -261,18 +231,6 @@ impl Recipient {
     /// Returns its apps, unless [`Recipient::prefix`] describes them exactly.
     pub(crate) fn listed_apps(&self) -> &[Apps] {
         if let [Apps { is_prefix: true, .. }] = self.apps[..] { &[] } else { &self.apps }
-    }
-
-    /// Returns the newest feature that a node needs to read it.
-    pub(crate) fn feature(&self) -> Feature {
-        use ReceiverKind::{Alertmanager, Discord, Email, GoogleChat, Heartbeat, PagerDuty, Slack, Teams, Webhook};
-        let of_kind = match self.kind {
-            Webhook | Slack | PagerDuty | Alertmanager | Heartbeat => Feature::Incidents,
-            Email | Teams | Discord | GoogleChat => Feature::MoreReceivers,
-        };
-        let of_options = (self.wants_exemplars || self.policy != Policy::default()).then_some(Feature::MoreReceivers);
-        let of_apps = (!self.listed_apps().is_empty()).then_some(Feature::ManyReceivers);
-        [of_options, of_apps].into_iter().flatten().fold(of_kind, Feature::newer)
     }
 }
 
@@ -378,7 +336,3 @@ impl Mute {
         self.until.is_none_or(|until| now < until)
     }
 }
-
-impl PlainRow for Trace {}
-impl PlainRow for String {}
-impl PlainRow for u64 {}

@@ -2,7 +2,7 @@
 
 use crate::row::Row;
 use bytes::Bytes;
-use hourmark_model::format::{FEATURE_LEVEL, codec};
+use hourmark_model::format::codec;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -16,8 +16,6 @@ pub struct Table<T> {
     prefix: &'static str,
     rows: Arc<BTreeMap<String, T>>,
     pub writes: Writes,
-    /// The feature level whose nodes must be able to read the rows.
-    pub level: u16,
 }
 
 /// Changes that are not committed yet.
@@ -37,7 +35,7 @@ impl<T: Row> Table<T> {
             let Some(key) = key.strip_prefix(prefix) else { break };
             rows.insert(key.to_owned(), T::decode(bytes)?);
         }
-        Ok(Table { prefix, rows: Arc::new(rows), writes: Writes::default(), level: FEATURE_LEVEL })
+        Ok(Table { prefix, rows: Arc::new(rows), writes: Writes::default() })
     }
 
     /// Returns the current rows, to iterate over while the table changes.
@@ -47,7 +45,6 @@ impl<T: Row> Table<T> {
 
     /// Adds or replaces a row. An equal row causes no write.
     pub fn put(&mut self, key: &str, row: T) {
-        let row = row.at_level(self.level);
         if self.rows.get(key) != Some(&row) {
             self.write(key, Some(row.encode()));
             Arc::make_mut(&mut self.rows).insert(key.to_owned(), row);

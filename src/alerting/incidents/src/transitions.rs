@@ -7,7 +7,6 @@ use crate::state::{State, Tracked};
 use cluster::planted;
 use hourmark_admin_api::ReceiverKind;
 use hourmark_detect::{Change, Closure, Ending, Finding, Incident, IncidentId};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
 use hourmark_notify::Event;
 use std::collections::BTreeSet;
@@ -70,10 +69,9 @@ impl State {
         let Some(stored) = self.find_open(incident.id) else { return };
         let incident = &Incident { acknowledged: stored.incident.acknowledged, ..incident.clone() };
         self.announce_closing(incident, &stored.told, now);
-        // An older leader would repeat a closed incident forever.
         let repeating =
             self.receivers.values().filter(|receiver| receiver.recipient.kind == ReceiverKind::Alertmanager);
-        let told = repeating.map(|receiver| receiver.id).filter(|id| stored.told.contains(id) && !self.is_upgrading());
+        let told = repeating.map(|receiver| receiver.id).filter(|id| stored.told.contains(id));
         let tracked = Tracked { told: told.collect(), notified: stored.notified, ..Tracked::new(incident.clone()) };
         self.incidents.put(&incident.id.to_string(), tracked);
     }
@@ -122,7 +120,7 @@ impl State {
             Growth::Worse | Growth::Harm => stored.incident.earlier_excess,
         };
         let missed =
-            if is_news { self.holding_back(Event::Escalated).filter(|_| !is_announced) } else { stored.missed };
+            if is_news { State::holding_back(Event::Escalated).filter(|_| !is_announced) } else { stored.missed };
         let tracked = self.replace(
             Tracked { missed, ..stored },
             Incident { escalations, critical_from, earlier_excess, ..incident.clone() },
@@ -133,9 +131,9 @@ impl State {
         }
     }
 
-    /// Returns the event to announce after a mute, if all nodes can store it.
-    fn holding_back(&self, event: Event) -> Option<Event> {
-        (self.supports(Feature::PostponedNotifications) && !planted::has("forgets-muted-changes")).then_some(event)
+    /// Returns the event to announce after a mute.
+    fn holding_back(event: Event) -> Option<Event> {
+        (!planted::has("forgets-muted-changes")).then_some(event)
     }
 
     fn revise(&mut self, incident: &Incident, now: EventTime) {
@@ -150,7 +148,7 @@ impl State {
             |finding: &Finding| (finding.source().clone(), finding.origin.clone().and_then(|origin| origin.target));
         let has_new_origin = place(&stored.incident.finding) != place(&incident.finding);
         let is_missed = has_new_origin && !stored.told.is_empty() && self.is_muted(&incident.finding, now);
-        let missed = stored.missed.or(self.holding_back(Event::Updated).filter(|_| is_missed));
+        let missed = stored.missed.or(State::holding_back(Event::Updated).filter(|_| is_missed));
         // A mute may have ended during the round.
         let Incident { escalations, critical_from, earlier_excess, .. } = stored.incident;
         let incident = Incident { escalations, critical_from, earlier_excess, ..incident.clone() };

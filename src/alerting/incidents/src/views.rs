@@ -82,7 +82,6 @@ impl State {
         Known {
             incidents: self.incidents().cloned().collect(),
             objectives: self.objectives(),
-            is_upgrading: self.is_upgrading(),
             watch: self.watch(),
             has_receivers: self.receivers.values().any(Receiver::is_notified),
             is_restored: self.is_restored(now),

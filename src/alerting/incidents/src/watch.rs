@@ -15,11 +15,7 @@ impl State {
     }
 
     pub(crate) fn set_watch(&mut self, watch: Watch) {
-        if watch == Watch::default() || self.is_upgrading() {
-            self.watch.delete(KEY)
-        } else {
-            self.watch.put(KEY, watch)
-        }
+        if watch == Watch::default() { self.watch.delete(KEY) } else { self.watch.put(KEY, watch) }
     }
 
     /// Records a time if no round has, so that an outage before the first round is recognized too.

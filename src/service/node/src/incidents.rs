@@ -9,11 +9,10 @@ use hourmark_config::Config;
 use hourmark_detect::{Notice, RollupSource};
 use hourmark_incidents::{Incidents, ReadExemplars, RoundInputs};
 use hourmark_metrics::Metrics;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::Environments;
 use hourmark_query::request::Consistency;
 use hourmark_query::{AskEvaluator, Query};
-use hourmark_settings::current_settings::CurrentSettings;
+use hourmark_settings::CurrentSettings;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -58,7 +57,7 @@ impl RoundInputs for Inputs {
     }
 
     fn judges_harm(&self) -> bool {
-        self.settings.severity_by_harm(&self.settings.get().unwrap_or_default().settings) == Some(true)
+        self.settings.severity_by_harm(&self.settings.get().unwrap_or_default().settings)
     }
 
     fn environments(&self) -> Environments {
@@ -77,9 +76,6 @@ fn evaluator_of(cluster: Cluster) -> AskEvaluator {
     Arc::new(move |request| {
         let cluster = cluster.clone();
         Box::pin(async move {
-            if !cluster.feature_level().supports(Feature::EvaluatorRequests) {
-                return None;
-            }
             cluster.call_node(cluster.status().metadata_leader?, request, Instant::now() + EVALUATOR_TIMEOUT).await
         })
     })

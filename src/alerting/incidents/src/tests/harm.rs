@@ -5,7 +5,6 @@ use super::{LATER, NOW, Stored, receiver};
 use crate::views::in_seconds;
 use hourmark_admin_api::{ReceiverKind, Severity};
 use hourmark_detect::{Acknowledgement, Change, Harm, Incident, KeyScope, Objective, ObjectiveTarget, Reason};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{Minute, Route};
 use hourmark_model::format::{codec, golden};
 
@@ -64,7 +63,7 @@ fn a_key_does_not_silence_an_app_that_it_cannot_see() {
 }
 
 #[test]
-fn version_11_is_stable_notifies_nobody_of_a_recovery_and_is_not_written_during_an_upgrade() {
+fn version_11_is_stable_and_notifies_nobody_of_a_recovery() {
     let opened = judged("payments", Reason::Errors);
     let worse = Incident { announced_excess: 80.0, ..opened.clone() };
     let mut recovering = worse.clone();
@@ -72,13 +71,8 @@ fn version_11_is_stable_notifies_nobody_of_a_recovery_and_is_not_written_during_
     recovering.finding.from_buckets = true;
     let changes = [Change::Opened(opened.clone()), Change::Escalated(worse), Change::Updated(recovering)];
     let mut stored = Stored::new();
-    let mut upgrading = Stored::new();
     for change in changes.chunks(1) {
         stored.round(change, NOW);
-        upgrading.change(|state| {
-            state.set_level(Feature::IncidentContrasts.level());
-            state.apply(change, NOW);
-        });
     }
     let incident = stored.state().incident(opened.id).cloned().unwrap();
     assert_eq!(incident.finding.recovering_since, Some(Minute::at(LATER)));
@@ -86,30 +80,21 @@ fn version_11_is_stable_notifies_nobody_of_a_recovery_and_is_not_written_during_
     assert_eq!(incident.earlier_excess, Some(opened.announced_excess));
     assert_eq!(stored.pending("ops"), ["Opened payments", "Escalated payments"]);
     golden::check("incident-records-v11", &codec::seal_value(1, &stored.0));
-    assert!(upgrading.0.values().all(|value| value[0] <= 10));
 }
 
 #[test]
-fn version_10_is_stable_and_is_not_written_during_an_upgrade() {
-    let plain = judged("payments", Reason::Errors);
-    let mut incident = plain.clone();
+fn version_10_is_stable() {
+    let mut incident = judged("payments", Reason::Errors);
     incident.finding.contrast = Some(hourmark_detect::Contrast { share: 0.59, others_share: 0.01 });
     let changes = [Change::Opened(incident.clone())];
     let mut stored = Stored::new();
     stored.round(&changes, NOW);
     assert_eq!(stored.state().incident(incident.id), Some(&incident));
     golden::check("incident-records-v10", &codec::seal_value(1, &stored.0));
-
-    let mut upgrading = Stored::new();
-    upgrading.change(|state| {
-        state.set_level(Feature::SeverityByHarm.level());
-        state.apply(&changes, NOW);
-    });
-    assert_eq!(upgrading.state().incident(incident.id), Some(&plain));
 }
 
 #[test]
-fn version_9_is_stable_and_is_not_written_during_an_upgrade() {
+fn version_9_is_stable() {
     let incident = Incident { announced_share: Some(0.3), critical_from: 1, ..judged("payments", Reason::Budget) };
     let target =
         ObjectiveTarget { app: "a".to_owned(), is_prefix: false, route: None, environment: Route::new("production") };
@@ -121,12 +106,4 @@ fn version_9_is_stable_and_is_not_written_during_an_upgrade() {
     assert_eq!((stored.state().incident(incident.id), &stored.state().objectives()[0]), (Some(&incident), &objective));
     acknowledge(&mut stored, &["payments"], "pay*");
     golden::check("incident-records-v9", &codec::seal_value(1, &stored.0));
-
-    let mut upgrading = Stored::new();
-    upgrading.change(|state| {
-        state.set_level(Feature::IncidentLoads.level());
-        state.apply(&changes, NOW);
-        assert!(state.set_objective(&objective).is_err());
-    });
-    assert!(upgrading.0.values().all(|value| value[0] <= 8));
 }

@@ -4,7 +4,6 @@ use super::{NOW, Stored, opened, receiver};
 use crate::Apps;
 use crate::mail::{LAG_MAX, Progress};
 use hourmark_admin_api::ReceiverKind;
-use hourmark_model::compat::Feature;
 use hourmark_model::format::{codec, golden};
 use hourmark_notify::{Destination, Mail};
 
@@ -57,11 +56,4 @@ fn an_address_that_stays_behind_does_not_fill_the_queue() {
         (0..LAG_MAX + 5).for_each(|sequence| state.record_mail(2, &delivered(sequence, "a", Some("b is full")), NOW))
     });
     assert_eq!(status(&stored), (LAG_MAX, 5, true));
-
-    let mut upgrading = with_mail(2);
-    upgrading.change(|state| {
-        state.set_level(Feature::MoreReceivers.level());
-        state.record_mail(2, &delivered(0, "a", Some("b is full")), NOW);
-    });
-    assert!(upgrading.state().receivers["mail"].ahead.is_empty());
 }

@@ -3,9 +3,8 @@
 use super::{LATER, NOW, Stored, all_of, closed, escalated, incident, opened, receiver};
 use crate::outbox::{OUTBOX_MAX, PENDING_MIN};
 use crate::settings::RECEIVERS_MAX;
-use crate::{Apps, Declaration, Error, State};
+use crate::{Apps, Declaration, State};
 use hourmark_detect::{Acknowledgement, Watch};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::EventTime;
 
 /// Replaces `ops` by the most receivers, each with a reminder and the apps `cart` and `shop-*`.
@@ -61,12 +60,4 @@ fn receivers_that_hang_neither_fill_the_records_nor_take_the_room_of_others() {
     assert_eq!(state.outbox.len(), OUTBOX_MAX);
     state.apply(&Vec::from_iter((0..30).map(|number| opened(&format!("cart-{number}")))), NOW);
     assert_eq!(state.receivers["cart"].pending(), PENDING_MIN);
-}
-
-#[test]
-fn more_than_20_receivers_need_the_upgrade_of_all_nodes() {
-    let mut state = State::empty();
-    state.set_level(Feature::MoreReceivers.level());
-    let outcomes = Vec::from_iter((0..21).map(|id| state.add_receiver(&id.to_string(), &receiver(id, ""), NOW)));
-    assert_eq!(outcomes[19..], [Ok(()), Err(Error::FeatureLevel(Feature::ManyReceivers.level()))]);
 }

@@ -374,11 +374,11 @@ fn the_layouts_of_records_are_stable() {
 #[test]
 fn stored_variants_keep_their_numbers_and_fields() {
     #[derive(serde::Serialize)]
-    struct StoredCriterion(#[serde(with = "crate::layout::enums::CriterionV1")] Criterion);
+    struct StoredCriterion(#[serde(with = "crate::stored::enums::CriterionV1")] Criterion);
     #[derive(serde::Serialize)]
-    struct StoredProblem(#[serde(with = "crate::layout::enums::ProblemV1")] Problem);
+    struct StoredProblem(#[serde(with = "crate::stored::enums::ProblemV1")] Problem);
     #[derive(serde::Serialize)]
-    struct StoredEnding(#[serde(with = "crate::layout::enums::EndingV1")] Ending);
+    struct StoredEnding(#[serde(with = "crate::stored::enums::EndingV1")] Ending);
 
     let url = || "url".to_owned();
     let receivers = [
@@ -514,7 +514,7 @@ fn watch(app: &str) -> Watch {
 }
 
 #[test]
-fn version_2_is_stable_and_is_not_written_during_an_upgrade() {
+fn version_2_is_stable() {
     let reading =
         Reading { degree: 0.5, span_minutes: 2.0, median_ms: Some(3.0), is_given_up: true, ..Reading::default() };
     let mut full =
@@ -545,13 +545,6 @@ fn version_2_is_stable_and_is_not_written_during_an_upgrade() {
     stored.change(record);
     golden::check("incident-records-v2", &codec::seal_value(1, &stored.0));
     assert_eq!(Stored(for_backup(&stored.0).unwrap()).state().incident(full.id), Some(&full));
-
-    let mut upgrading = Stored::new();
-    upgrading.change(|state| {
-        state.set_level(10);
-        record(state);
-    });
-    assert!(upgrading.0.values().all(|value| value[0] == 1));
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! Mutes of one problem or one route.
 
 use super::{LATER, NOW, Stored, incident, notice, unchecked};
-use crate::{Apps, Error, MuteTarget, State, for_backup};
+use crate::{Apps, MuteTarget, State, for_backup};
 use hourmark_detect::{Change, Finding, Incident, Notice, Problem};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::Route;
 use hourmark_model::format::{codec, golden};
 
@@ -62,14 +61,10 @@ fn a_mute_of_silence_hides_no_notice_and_is_no_mute_of_everything() {
 }
 
 #[test]
-fn such_a_mute_has_stable_bytes_is_backed_up_and_waits_for_the_upgrade() {
+fn such_a_mute_has_stable_bytes_and_is_backed_up() {
     let narrow = target(Some(Problem::Rejecting), "GET /export");
     let mut stored = Stored::new();
-    stored.change(|state| {
-        state.set_level(Feature::IncidentContrasts.level());
-        assert!(matches!(state.mute(&narrow, None, NOW), Err(Error::FeatureLevel(_))));
-        state.mute(&Apps::all().into(), None, NOW).unwrap();
-    });
+    stored.change(|state| state.mute(&Apps::all().into(), None, NOW).unwrap());
     assert!(stored.0.iter().all(|(key, value)| !key.starts_with("mute/") || value[0] == 1));
 
     stored.change(|state| state.mute(&narrow, Some(LATER), NOW).unwrap());

@@ -22,7 +22,7 @@ const AUDITED_RECEIVERS_MAX: usize = 20;
     responses(
         (status = 200, description = "The differences", body = AlertingResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`, `too_many_items`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`too_many_items`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the change may or may not have been applied",
             body = Problem, content_type = "application/problem+json")
     )

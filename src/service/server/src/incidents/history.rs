@@ -122,7 +122,6 @@ pub async fn get_incident(
         (status = 200, description = "The closed incident", body = IncidentView),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -148,7 +147,6 @@ pub async fn close_incident(
         (status = 200, description = "The incident", body = IncidentView),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the change may or may not have been applied",
             body = Problem, content_type = "application/problem+json")
     )

@@ -34,7 +34,7 @@ pub async fn list_links(State(incidents): State<Incidents>) -> Json<LinkList> {
 #[utoipa::path(put, path = "/v1/links", tag = "incidents", request_body = Link, responses(
     (status = 200, description = "All links", body = LinkList),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`too_many_items`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`too_many_items`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
 ))]
 pub async fn set_link(

@@ -56,7 +56,7 @@ pub async fn list_mutes(State(incidents): State<Incidents>, caller: Caller) -> J
 #[utoipa::path(put, path = "/v1/mutes", tag = "incidents", request_body = NewMute, responses(
     (status = 200, description = "All mutes", body = MuteList),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`too_many_items`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`too_many_items`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
 ))]
 pub async fn set_mute(

@@ -45,7 +45,7 @@ pub async fn list_receivers(State(incidents): State<Incidents>) -> Json<Receiver
 #[utoipa::path(post, path = "/v1/receivers", tag = "incidents", request_body = NewReceiver, responses(
     (status = 201, description = "The receiver was added", body = CreatedReceiver),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`receiver_exists`, `too_many_items`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`receiver_exists`, `too_many_items`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
 ))]
 pub async fn add_receiver(

@@ -1,6 +1,7 @@
 //! The row of an objective.
 
-use crate::row::{PLAIN, Row, open};
+use super::plain::{PLAIN, open};
+use crate::row::Row;
 use bytes::Bytes;
 use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_model::format::codec;

@@ -4,11 +4,10 @@ use super::frozen::{
     IncidentV2, IncidentV4, IncidentV8, IncidentV9, IncidentV10, IncidentV11, NotificationV1, TrackedV1, TrackedV8,
 };
 use super::incident::StoredIncident;
-use crate::row::{PLAIN, Row, open};
+use super::plain::{PLAIN, open};
+use crate::row::Row;
 use crate::state::Tracked;
 use bytes::Bytes;
-use hourmark_detect::Incident;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::codec;
 use hourmark_notify::Notification;
 use serde::Serialize;
@@ -73,15 +72,6 @@ impl Row for Tracked {
         let ((TrackedV1 { incident: v1, told }, v2, v4), v8, TrackedV8 { missed, notified }) = earlier;
         Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8, v9, v10, v11 }.into(), told, missed, notified })
     }
-
-    fn at_level(self, level: u16) -> Tracked {
-        let incident = at_level(self.incident, level);
-        if level.supports(Feature::PostponedNotifications) {
-            Tracked { incident, ..self }
-        } else {
-            Tracked { told: self.told, ..Tracked::new(incident) }
-        }
-    }
 }
 
 impl Row for Notification {
@@ -123,10 +113,6 @@ impl Row for Notification {
         };
         Ok(Notification::new(event, StoredIncident { v1, v2, v4, v8, v9, v10, v11 }.into()))
     }
-
-    fn at_level(self, level: u16) -> Notification {
-        Notification { incident: at_level(self.incident, level), ..self }
-    }
 }
 
 /// Encodes a row of version 1 with as many of the parts up to version 4 as it needs.
@@ -150,17 +136,4 @@ fn decode_versions<R: DeserializeOwned>(bytes: &[u8]) -> Result<(R, IncidentV2, 
         }
         _ => Ok((open(PLAIN, bytes)?, IncidentV2::default(), IncidentV4::default())),
     }
-}
-
-/// Returns an incident as it would be read from a row of a feature level.
-fn at_level(incident: Incident, level: u16) -> Incident {
-    if level.supports(Feature::IncidentRecoveries) {
-        return incident;
-    }
-    let StoredIncident { v1, v2, v4, v8, v9, v10, v11: _ } = incident.into();
-    let (v2, v4) = if level.supports(Feature::IncidentOrigins) { (v2, v4) } else { Default::default() };
-    let v8 = if level.supports(Feature::IncidentLoads) { v8 } else { IncidentV8::default() };
-    let v9 = if level.supports(Feature::SeverityByHarm) { v9 } else { IncidentV9::default() };
-    let v10 = if level.supports(Feature::IncidentContrasts) { v10 } else { IncidentV10::default() };
-    StoredIncident { v1, v2, v4, v8, v9, v10, v11: IncidentV11::default() }.into()
 }

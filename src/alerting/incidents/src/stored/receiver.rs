@@ -1,6 +1,7 @@
 //! The stored structs of a receiver, none of which may change, and their conversions.
 
-use crate::row::{PLAIN, Row, open};
+use super::plain::{PLAIN, open};
+use crate::row::Row;
 use crate::state::{Apps, Failure, Policy, Receiver, Recipient};
 use bytes::Bytes;
 use hourmark_admin_api::{ReceiverKind, Severity};

@@ -1,7 +1,8 @@
 //! The row of a mute.
 
 use super::enums::ProblemV1;
-use crate::row::{PLAIN, Row, open};
+use super::plain::{PLAIN, open};
+use crate::row::Row;
 use crate::state::{Mute, MuteTarget};
 use bytes::Bytes;
 use hourmark_detect::Problem;

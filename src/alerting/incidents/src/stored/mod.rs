@@ -1,4 +1,4 @@
-//! How incidents, notifications and receivers are stored.
+//! How the rows are stored. It converts all versions to the current types, so no other module sees a version.
 //!
 //! Each version appends a frozen struct to an earlier version. A row has the lowest version that can store it:
 //!
@@ -30,6 +30,7 @@ mod frozen;
 mod incident;
 mod mute;
 mod objective;
+mod plain;
 mod receiver;
 mod rows;
 mod watch;

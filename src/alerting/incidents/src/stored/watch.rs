@@ -1,7 +1,8 @@
 //! The row in which the evaluator records its own work.
 
 use super::enums::StoredNotice;
-use crate::row::{PLAIN, Row, open};
+use super::plain::{PLAIN, open};
+use crate::row::Row;
 use bytes::Bytes;
 use hourmark_detect::{Lapse, Outages, Watch};
 use hourmark_model::format::codec;
