@@ -136,9 +136,7 @@ fn joined(files: &[&str], keeps: fn(&str) -> bool) -> String {
 
 /// How a policy names a text.
 fn hash_source(text: &str) -> String {
-    let digits = SecretHash::of(text.as_bytes()).to_string();
-    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).expect("a hash is written in hexadecimal");
-    format!("sha256-{}", STANDARD.encode((0..digits.len()).step_by(2).map(byte).collect::<Vec<u8>>()))
+    format!("sha256-{}", STANDARD.encode(SecretHash::of(text.as_bytes()).bytes()))
 }
 
 #[cfg(test)]

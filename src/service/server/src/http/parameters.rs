@@ -3,10 +3,12 @@
 use super::error::Problem;
 use axum::http::Uri;
 use hourmark_admin_api::ErrorCause;
-use percent_encoding::percent_decode_str;
+use percent_encoding::percent_decode;
 use serde::de::value::MapDeserializer;
 use serde::de::{self, DeserializeOwned, Deserializer, IntoDeserializer, Visitor};
-use std::borrow::Cow;
+
+/// Why [`decode`] rejects a parameter.
+pub(crate) const NOT_UTF8: &str = "is not percent-encoded UTF-8";
 
 /// Reads the parameters of a URL into a struct of optional strings. A parameter without a value counts as not given.
 ///
@@ -20,7 +22,28 @@ pub(crate) type Pair = (String, Option<String>);
 
 /// Decodes the parameters of a URL, in their order.
 pub(crate) fn pairs(uri: &Uri) -> Result<Vec<Pair>, Problem> {
-    uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()).map(parameter).collect()
+    decode(uri.query().unwrap_or_default().as_bytes()).map_err(|name| Problem::bad_parameter(&name, NOT_UTF8))
+}
+
+/// Decodes a query string or a posted form. The error is the name of a parameter that is not UTF-8.
+pub(crate) fn decode(text: &[u8]) -> Result<Vec<Pair>, String> {
+    let mut pairs = form_urlencoded::parse(text);
+    // The library replaces invalid bytes, which would turn different names into the same one.
+    if percent_decode(text).decode_utf8().is_err() {
+        let replaced =
+            pairs.find(|(name, value)| [name, value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER)));
+        return Err(replaced.unwrap_or_default().0.into_owned());
+    }
+    Ok(pairs.map(|(name, value)| (name.into_owned(), (!value.is_empty()).then(|| value.into_owned()))).collect())
+}
+
+/// Removes a parameter that may be repeated, and returns its values. It may be given up to `count_max` times.
+pub(crate) fn take_all(pairs: &mut Vec<Pair>, name: &str, count_max: usize) -> Result<Vec<String>, Problem> {
+    let taken = Vec::from_iter(pairs.extract_if(.., |(other, _)| other == name));
+    if taken.len() > count_max {
+        return Err(Problem::bad_parameter(name, format!("can be given at most {count_max} times")));
+    }
+    Ok(taken.into_iter().filter_map(|(_, value)| value).collect())
 }
 
 /// Like [`read_parameters`], for a route that also accepts `other_names`, which the caller has removed.
@@ -53,20 +76,6 @@ fn unknown(name: &str, mut valid: Vec<&str>) -> Problem {
 pub fn flag(name: &str, value: Option<&str>) -> Result<bool, Problem> {
     let Some(text) = value else { return Ok(false) };
     text.parse().map_err(|_| Problem::bad_parameter(name, format!("must be true or false, not {text:?}")))
-}
-
-fn parameter(pair: &str) -> Result<Pair, Problem> {
-    let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-    let (Some(name), Some(value)) = (decode(name), decode(value)) else {
-        return Err(Problem::bad_parameter(name, "is not percent-encoded UTF-8"));
-    };
-    Ok((name, Some(value).filter(|value| !value.is_empty())))
-}
-
-/// Decodes the encoding of forms; `None` if the result is not UTF-8.
-fn decode(text: &str) -> Option<String> {
-    let text = text.replace('+', " ");
-    percent_decode_str(&text).decode_utf8().ok().map(Cow::into_owned)
 }
 
 /// Keeps the names that serde reports, which other deserializers only put into a message.

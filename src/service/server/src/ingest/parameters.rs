@@ -1,6 +1,7 @@
 //! Reads the query parameters of a request with events.
 
-use crate::http::{Problem, flag, read_parameters};
+use crate::http::parameters::{deserialize, pairs, take_all};
+use crate::http::{Problem, flag};
 use axum::http::Uri;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_readers::NamedField;
@@ -60,22 +61,16 @@ struct RawParameters {
     filter: Option<String>,
     log_format: Option<String>,
     start: Option<String>,
-    exclude: Option<String>,
-    label: Option<String>,
 }
 
 impl Parameters {
     /// Reads the parameters. The refusal of an invalid value names its parameter.
     pub fn of(uri: &Uri) -> Result<Parameters, Problem> {
         let Some(query) = uri.query() else { return Ok(Parameters::default()) };
-        // Only `exclude` and `label` may be repeated, so each one is read on its own.
-        let (repeatable, others): (Vec<&str>, Vec<&str>) =
-            query.split('&').partition(|pair| pair.starts_with("exclude=") || pair.starts_with("label="));
-        let given = if repeatable.is_empty() {
-            read_parameters::<RawParameters>(uri)?
-        } else {
-            RawParameters::of(&others.join("&"))?
-        };
+        let mut pairs = pairs(uri)?;
+        let labels = take_all(&mut pairs, "label", LABEL_FIELDS_MAX)?;
+        let excludes = take_all(&mut pairs, "exclude", EXCLUDES_MAX)?;
+        let given: RawParameters = deserialize(pairs, &["exclude", "label"])?;
         let errors_max = given.errors_max.as_ref().map(|text| {
             let why = || format!("{text:?} is not a whole number from 0 to {REJECTIONS_LISTED_MAX}");
             let number = text.parse().ok().filter(|number| *number <= REJECTIONS_LISTED_MAX);
@@ -86,37 +81,21 @@ impl Parameters {
         let is_strict = is_strict.map_err(|_| Problem::bad_parameter("strict", "must be true or false"))?;
         let deduplicate = deduplicate(given.deduplicate.as_deref())?;
         let weight_field = field("weight_field", given.weight_field.clone())?;
-        let options = given.options(&repeatable)?;
+        let options = given.options(excludes, labels)?;
         let options = (!options.is_empty()).then(|| Box::new(options));
         Ok(Parameters { errors_max, is_strict, deduplicate, query: query.into(), options, weight_field })
     }
 }
 
 impl RawParameters {
-    /// Reads some of the pairs of a request's query string.
-    fn of(pairs: &str) -> Result<RawParameters, Problem> {
-        let uri: Uri = format!("/?{pairs}").parse().map_err(|error| Problem::bad_parameter("exclude", error))?;
-        read_parameters(&uri)
-    }
-
-    /// `repeatable`: the pairs `exclude=PATTERN` and `label=NAME=FIELD` that were taken out of the query string.
-    fn options(mut self, repeatable: &[&str]) -> Result<Options, Problem> {
-        let (excludes, labels): (Vec<&str>, Vec<&str>) =
-            repeatable.iter().copied().partition(|pair| pair.starts_with("exclude="));
-        if labels.len() > LABEL_FIELDS_MAX {
-            return Err(Problem::bad_parameter("label", format!("can be given at most {LABEL_FIELDS_MAX} times")));
-        }
-        if excludes.len() > EXCLUDES_MAX {
-            return Err(Problem::bad_parameter("exclude", format!("can be given at most {EXCLUDES_MAX} times")));
-        }
+    /// `excludes` and `labels`: the values of the two parameters that may be repeated.
+    fn options(mut self, excludes: Vec<String>, labels: Vec<String>) -> Result<Options, Problem> {
         let mut options = Options::default();
-        options.exclude.extend(parse::<RoutePattern>("exclude", self.exclude.take())?);
-        for pair in excludes {
-            options.exclude.extend(parse::<RoutePattern>("exclude", RawParameters::of(pair)?.exclude)?);
+        for pattern in excludes {
+            options.exclude.extend(parse::<RoutePattern>("exclude", Some(pattern))?);
         }
-        options.labels.extend(parse::<LabelField>("label", self.label.take())?);
-        for pair in labels {
-            options.labels.extend(parse::<LabelField>("label", RawParameters::of(pair)?.label)?);
+        for label in labels {
+            options.labels.extend(parse::<LabelField>("label", Some(label))?);
         }
         for named in NamedField::ALL {
             let name = match named {

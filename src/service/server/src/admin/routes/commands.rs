@@ -2,6 +2,7 @@
 
 use super::state::RETRY_AFTER;
 use crate::admin::commands::Outcome;
+use crate::http::parameters::pairs;
 use crate::http::{Problem, read_parameters};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use hourmark_admin_api::CommandError;
@@ -20,8 +21,7 @@ pub struct DryRun {
 
 /// Reads the query string. An empty value is refused: a variable that a script has not set must not widen what is erased.
 pub fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
-    let pairs = uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
-    match pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).find(|(_, value)| value.is_empty()) {
+    match pairs(uri)?.iter().find(|(_, value)| value.is_none()) {
         Some((name, _)) => Err(Problem::bad_parameter(name, "must not be empty")),
         None => read_parameters(uri),
     }
