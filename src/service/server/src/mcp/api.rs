@@ -1,15 +1,15 @@
 //! Reads the HTTP API within the node. The handlers get the caller's key, so they apply its scope and its limits as they always do.
 
 use super::page::quoted;
-use crate::http::Routes;
+use super::responses::{AppList, Response};
+use crate::http::{Problem, Routes};
 use axum::Router;
 use axum::body::Body;
-use axum::http::{Extensions, Request};
+use axum::http::{Extensions, Request, StatusCode};
 use hourmark_admin_api::LACKS_QUARANTINED_HEADER;
 use hourmark_auth::Account;
 use hourmark_model::domain::EventTime;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -91,19 +91,20 @@ impl Api {
         self.lacks_quarantined.load(Ordering::Relaxed)
     }
 
-    /// Returns the response of `GET /v1/{name}`.
-    pub async fn get(&self, name: &str, parameters: &Parameters) -> Result<Value, ApiError> {
-        self.request(name, parameters).await.map_err(|problem| ApiError {
-            parameter: problem["parameter"].as_str().map(str::to_owned),
-            text: format!("The query has no result: {}.", quoted(&problem["detail"])),
+    /// Requests a route, and returns its response.
+    pub async fn get<T: Response>(&self, parameters: &Parameters) -> Result<T, ApiError> {
+        self.request(T::PATH, parameters).await.map_err(|problem| ApiError {
+            parameter: problem.parameter.map(String::from),
+            text: format!("The query has no result: {}.", quoted(&problem.detail)),
         })
     }
 
     /// Fails if an app has no events at all. Most queries would return an empty list, which sounds like good news.
     pub async fn check_app(&self, app: &str) -> Result<(), String> {
-        match self.request("summary", &Parameters::default().with("app_id", app).with("last", "1h")).await {
-            Err(problem) if problem["code"] == "unknown_app" => {
-                Err(format!("No app has the name {}.{}", quoted(&app.into()), self.similar_apps(app).await))
+        match self.request::<IgnoredAny>("summary", &Parameters::default().with("app_id", app).with("last", "1h")).await
+        {
+            Err(problem) if problem.code == "unknown_app" => {
+                Err(format!("No app has the name {}.{}", quoted(app), self.similar_apps(app).await))
             }
             _ => Ok(()),
         }
@@ -111,12 +112,13 @@ impl Api {
 
     /// Returns a sentence with the names that the caller may have meant.
     async fn similar_apps(&self, wanted: &str) -> String {
-        let list = self.request("apps", &Parameters::default().with("limit", COMPARED_APPS)).await.unwrap_or_default();
-        let similarity = |app: &Value| {
-            let (name, wanted) = (app["app_id"].as_str().unwrap_or_default().to_lowercase(), wanted.to_lowercase());
+        let list = self.request::<AppList>("apps", &Parameters::default().with("limit", COMPARED_APPS)).await;
+        let similarity = |name: &str| {
+            let (name, wanted) = (name.to_lowercase(), wanted.to_lowercase());
             if name.contains(&wanted) { 1.0 } else { strsim::jaro(&name, &wanted) }
         };
-        let mut apps: Vec<_> = items(&list["apps"]).iter().map(|app| (similarity(app), &app["app_id"])).collect();
+        let names = list.iter().flat_map(|list| &list.apps).map(|app| &app.app_id);
+        let mut apps = Vec::from_iter(names.map(|name| (similarity(name), name)));
         apps.sort_by(|one, other| other.0.total_cmp(&one.0));
         let similar = apps.iter().take(SUGGESTED_APPS_MAX).filter(|(similarity, _)| *similarity >= SIMILARITY_MIN);
         match Vec::from_iter(similar.map(|(_, app)| quoted(app))).join(", ") {
@@ -125,12 +127,10 @@ impl Api {
         }
     }
 
-    /// The error is a problem document.
-    async fn request(&self, name: &str, parameters: &Parameters) -> Result<Value, Value> {
-        let failed = |why: &str| serde_json::json!({"detail": why});
-        let pairs =
-            parameters.0.iter().map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC)));
-        let uri = format!("/v1/{name}?{}", Vec::from_iter(pairs).join("&"));
+    async fn request<T: DeserializeOwned>(&self, name: &str, parameters: &Parameters) -> Result<T, Problem> {
+        let failed = |why: &str| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", why);
+        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(&parameters.0).finish();
+        let uri = format!("/v1/{name}?{query}");
         let mut request = Request::get(uri).body(Body::empty()).map_err(|_| failed("the arguments are too long"))?;
         if let Some(account) = &self.account {
             request.extensions_mut().insert(account.clone());
@@ -139,12 +139,10 @@ impl Api {
         self.lacks_quarantined.fetch_or(head.headers.contains_key(LACKS_QUARANTINED_HEADER), Ordering::Relaxed);
         // The limits of queries bound the response.
         let bytes = axum::body::to_bytes(body, usize::MAX).await.map_err(|_| failed("the response is incomplete"))?;
-        let response = serde_json::from_slice(&bytes).map_err(|_| failed("the response is not JSON"))?;
-        if head.status.is_success() { Ok(response) } else { Err(response) }
+        let unreadable = |error| failed(&format!("the response of /v1/{name} is unreadable: {error}"));
+        if !head.status.is_success() {
+            return Err(serde_json::from_slice(&bytes).unwrap_or_else(unreadable));
+        }
+        serde_json::from_slice(&bytes).map_err(unreadable)
     }
-}
-
-/// Returns the elements of an array, and none for any other value.
-pub fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
 }

@@ -2,31 +2,31 @@
 //!
 //! A deploy is judged by the hour before and the hour after it. Over a longer time, a version would be blamed for every later fault.
 
-use super::api::{Api, Parameters, items};
-use super::page::{Omitted, Outcome, Page, number, percent, quantile, quoted, statuses};
+use super::api::{Api, Parameters};
+use super::page::{Omitted, Outcome, Page, number, percent, quantile, quoted, quoted_or_empty, statuses};
 use super::problems::incident_lines;
+use super::responses::{Both, Compared, Deploy, DeployList, Response as _, Verdicts, Versions};
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR};
-use serde_json::Value;
+use hourmark_table::{Numbers, Times};
 
 const LISTED_MAX: usize = 10;
 
 pub async fn deploys(api: &Api, mut given: Parameters) -> Outcome {
     let wanted = given.take("version");
     let given = given.or_last("7d");
-    let response = api.get("deploys", &given).await?;
-    let mut page = Page::of(api.now, &response);
-    let newest_first = Vec::from_iter(items(&response["deploys"]).iter().rev());
-    match newest_first.iter().find(|deploy| wanted.as_deref().is_none_or(|version| deploy["version"] == version)) {
+    let response: DeployList = api.get(&given).await?;
+    let mut page = Page::of(api.now, &response.context());
+    let newest_first = Vec::from_iter(response.deploys.iter().rev());
+    match newest_first.iter().find(|deploy| wanted.as_deref().is_none_or(|version| deploy.version == version)) {
         Some(deploy) => judge(api, given.get("app_id").unwrap_or_default(), deploy, &mut page).await?,
         None if wanted.is_some() => _ = page.line("This version was not deployed in this range."),
         None => _ = page.line("No deploy was seen in this range. A deploy is a new value of the label version."),
     }
-    let row = |deploy: &&Value| {
-        let time = deploy["first_seen"].as_str().unwrap_or_default();
-        format!("{time},{},{}", quoted(&deploy["version"]), quoted(&deploy["previous"]))
+    let row = |deploy: &&Deploy| {
+        format!("{},{},{}", deploy.first_seen, quoted(&deploy.version), quoted_or_empty(deploy.previous.as_deref()))
     };
     let rows = Vec::from_iter(newest_first.iter().take(LISTED_MAX).map(row));
-    let omitted = match Omitted::of(&response) {
+    let omitted = match Omitted::of(response.truncated) {
         Omitted::Count(_) => Omitted::Count((newest_first.len() - rows.len()) as u64),
         some => some,
     };
@@ -34,65 +34,67 @@ pub async fn deploys(api: &Api, mut given: Parameters) -> Outcome {
     Ok(page.finish())
 }
 
-async fn judge(api: &Api, app: &str, deploy: &Value, page: &mut Page) -> Result<(), String> {
-    let version = quoted(&deploy["version"]);
-    let first_seen = deploy["first_seen"].as_str().and_then(Hour::parse_border);
-    let (Some(time), Some(new), Some(old)) = (first_seen, deploy["version"].as_str(), deploy["previous"].as_str())
-    else {
+async fn judge(api: &Api, app: &str, deploy: &Deploy, page: &mut Page) -> Result<(), String> {
+    let version = quoted(&deploy.version);
+    let (Some(time), Some(old)) = (Hour::parse_border(&deploy.first_seen), &deploy.previous) else {
         page.line(format!("Version {version} has no earlier version to be compared with."));
         return Ok(());
     };
     let until = Parameters::default().with("app_id", app).with("to", EventTime(time.0 + MS_PER_HOUR));
     let around = until.clone().with("from", EventTime(time.0.saturating_sub(MS_PER_HOUR)));
-    let comparison = api.get("compare", &around.with("version", new).with("baseline", old)).await?;
-    page.add_caveats(&comparison);
-    let [from, to] = ["from", "to"].map(|end| comparison[end].as_str().unwrap_or_default());
-    page.line(format!("Version {version} against {}, from {from} to {to}:", quoted(&deploy["previous"])));
+    let comparison: Versions = api.get(&around.with("version", &deploy.version).with("baseline", old)).await?;
+    page.add_caveats(&comparison.context());
+    let Times { from, to } = &comparison.range.times;
+    page.line(format!("Version {version} against {}, from {from} to {to}:", quoted(old)));
     if api.now.0 < time.0 + MS_PER_HOUR {
         page.line("Note: The hour after the deploy is not over yet.");
     }
 
-    let total = &comparison["total"];
-    if total["current"].is_null() || total["baseline"].is_null() {
-        page.line("One of them had no requests in that time, so they cannot be compared.");
-    } else {
-        if let (Some(old), Some(new)) = (statuses(&total["baseline"]), statuses(&total["current"])) {
+    let total = &comparison.total;
+    if let (Some(baseline), Some(current)) = (&total.baseline, &total.current) {
+        if let (Some(old), Some(new)) = (statuses(baseline), statuses(current)) {
             page.line(format!("Statuses of the old version: {old}. Of the new one: {new}. A 4xx is not an error."));
         }
         let is_changed =
-            |route: &&Value| !verdicts(route).is_empty() || route["current"].is_null() || route["baseline"].is_null();
-        let changed = items(&comparison["routes"]).iter().filter(is_changed);
-        let routes = changed.map(|route| row(&quoted(&route["route"]), route));
+            |route: &Compared| !verdicts(route).is_empty() || route.current.is_none() || route.baseline.is_none();
+        let changed = comparison.routes.iter().filter(|Both(route, _)| is_changed(route));
+        let routes = changed.map(|Both(route, name)| row(&quoted(&name.route), route));
         let rows = Vec::from_iter([row("total", total)].into_iter().chain(routes));
         let header = "Each cell is old>new. A change that is not significant can be chance. Only changed, new and removed routes are listed.\n\
                       route,count,error_%,median,p95,p99,significant_changes";
         page.list(header, &rows, Omitted::NONE, "Use `statistics` with a route and a label.");
+    } else {
+        page.line("One of them had no requests in that time, so they cannot be compared.");
     }
 
-    let incidents = api.get("incidents", &until.with("from", time)).await?;
+    let incidents = api.get(&until.with("from", time)).await?;
     let lines = incident_lines(&incidents);
     page.line(format!(
         "Incidents of this app in the hour after the deploy:{}",
         if lines.is_empty() { " none were recorded." } else { "" }
     ));
-    page.list("since,severity,state,summary", &lines, Omitted::of(&incidents), "Use `problems` with from.");
+    page.list("since,severity,state,summary", &lines, Omitted::of(incidents.truncated), "Use `problems` with from.");
     Ok(())
 }
 
-fn row(name: &str, compared: &Value) -> String {
-    let pair = |cell: fn(&Value) -> String| format!("{}>{}", cell(&compared["baseline"]), cell(&compared["current"]));
+fn row(name: &str, compared: &Compared) -> String {
+    let pair = |cell: fn(Option<&Numbers>) -> String| {
+        format!("{}>{}", cell(compared.baseline.as_ref()), cell(compared.current.as_ref()))
+    };
     let verdicts = verdicts(compared);
     let cells = [
-        pair(|side| side["count"].as_u64().unwrap_or_default().to_string()),
-        pair(|side| percent(&side["error_rate"])),
-        pair(|side| number(side["median_ms"].as_f64())),
-        pair(|side| number(quantile(side, 0.95).as_f64())),
-        pair(|side| number(quantile(side, 0.99).as_f64())),
+        pair(|side| side.map_or(0, |side| side.count).to_string()),
+        pair(|side| percent(side.and_then(|side| side.error_rate))),
+        pair(|side| number(side.map(|side| side.median_ms.as_f64()))),
+        pair(|side| number(side.and_then(|side| quantile(side, 0.95)))),
+        pair(|side| number(side.and_then(|side| quantile(side, 0.99)))),
     ];
     format!("{name},{},{}", cells.join(","), if verdicts.is_empty() { "none" } else { &verdicts })
 }
 
-fn verdicts(compared: &Value) -> String {
-    let verdict = |name: &str| Some(format!("{name} {}", compared["significant"][name].as_str()?));
-    Vec::from_iter(["errors", "median", "p95", "p99"].into_iter().filter_map(verdict)).join("; ")
+fn verdicts(compared: &Compared) -> String {
+    let Verdicts { errors, median, p95, p99 } = &compared.significant;
+    let all = [("errors", errors), ("median", median), ("p95", p95), ("p99", p99)];
+    Vec::from_iter(all.into_iter().filter_map(|(name, verdict)| Some(format!("{name} {}", verdict.as_ref()?))))
+        .join("; ")
 }

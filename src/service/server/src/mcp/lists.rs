@@ -1,8 +1,12 @@
 //! The tools `calls`, `examples` and `objectives`.
 
-use super::api::{Api, Parameters, items};
-use super::page::{self, Omitted, Outcome, Page, QUANTILES, STATISTICS, number, percent, quoted};
-use serde_json::Value;
+use super::api::{Api, Parameters};
+use super::page::{self, Omitted, Outcome, Page, QUANTILES, STATISTICS, number, percent, quoted, quoted_or_empty};
+use super::responses::{Budgets, CallList, ExemplarList, Response as _};
+use hourmark_admin_api::{AppBudget, ObjectiveDefinition};
+use hourmark_query::calls::{Calls, PerRequest};
+use hourmark_query::exemplars::ExemplarView;
+use hourmark_table::Measured;
 
 const TARGETS_MAX: usize = 20;
 const OPERATIONS_MAX: usize = 3;
@@ -23,25 +27,27 @@ pub async fn calls(api: &Api, mut given: Parameters) -> Outcome {
         true => given.with("callee", &app),
         false => given.with("app_id", &app).with("operations", OPERATIONS_MAX),
     };
-    let response = api.get("calls", &given).await?;
-    let mut page = Page::of(api.now, &response);
-    if response["unattributed_share"].as_f64().is_some_and(|share| share > 0.0) {
+    let response: CallList = api.get(&given).await?;
+    let mut page = Page::of(api.now, &response.context());
+    if response.unattributed_share.is_some_and(|share| share > 0.0) {
         page.line(format!(
             "Note: {}% of the app's calls belong to no known route.",
-            percent(&response["unattributed_share"])
+            percent(response.unattributed_share)
         ));
     }
-    let row = |name: &Value, operation: &Value, call: &Value| {
-        let [calls, ms] = ["calls_per_request", "ms_per_request"].map(|field| number(call[field].as_f64()));
-        format!("{},{},{calls},{ms},{}", quoted(name), quoted(operation), page::statistics(call))
+    let row = |name: &str, operation: Option<&str>, per_request: &PerRequest, measured: &Measured| {
+        let [calls, ms] = [per_request.calls_per_request, per_request.ms_per_request].map(number);
+        format!("{},{},{calls},{ms},{}", quoted(name), quoted_or_empty(operation), page::statistics(&measured.numbers))
     };
     let title = if lists_callers { "caller" } else { "target" };
     let mut rows = Vec::new();
-    for call in items(&response["calls"]) {
-        rows.push(row(&call[title], &Value::Null, call));
-        rows.extend(items(&call["operations"]).iter().map(|part| row(&call[title], &part["operation"], part)));
+    for Calls { dependency, measured, operations } in &response.calls {
+        let name = if lists_callers { &dependency.caller } else { &dependency.target };
+        rows.push(row(name, None, &dependency.per_request, measured));
+        let parts = operations.operations.iter();
+        rows.extend(parts.map(|part| row(name, Some(&part.operation), &part.per_request, &part.measured)));
     }
-    if response["enabled"] == false {
+    if !response.enabled {
         page.line("This cluster does not store calls.");
     } else if rows.is_empty() {
         page.line("No calls were recorded. They come from the client spans of OpenTelemetry.");
@@ -51,32 +57,26 @@ pub async fn calls(api: &Api, mut given: Parameters) -> Outcome {
          request are too low if calls were recorded in only a part of the range.\n\
          {title},operation,calls_per_request,ms_per_request,{STATISTICS}"
     );
-    page.list(header, &rows, Omitted::of(&response), "Name a route.");
+    page.list(header, &rows, Omitted::of(response.truncated), "Name a route.");
     Ok(page.finish())
 }
 
 pub async fn examples(api: &Api, given: Parameters) -> Outcome {
     let is_of_failures = given.get("kind") != Some("slowest");
     let limit = if is_of_failures { FAILURES_READ } else { EXAMPLES_MAX };
-    let response = api.get("exemplars", &given.or_last("1h").with("limit", limit)).await?;
-    let mut page = Page::of(api.now, &response);
-    if response["error_messages"] == false {
+    let response: ExemplarList = api.get(&given.or_last("1h").with("limit", limit)).await?;
+    let mut page = Page::of(api.now, &response.context());
+    if !response.error_messages {
         page.line("Note: This cluster does not store error messages.");
     }
-    let all =
-        if is_of_failures { one_of_each_error(&response) } else { items(&response["exemplars"]).iter().collect() };
-    let row = |example: &&Value| {
-        let status = example["status"].as_u64().map(|status| status.to_string()).unwrap_or_default();
-        let labels = example["labels"].as_object().into_iter().flatten();
-        let labels = labels.map(|(name, value)| format!("{name}:{}", value.as_str().unwrap_or_default()));
-        let texts = [
-            &example["route"],
-            &Vec::from_iter(labels).join(" ").into(),
-            &example["trace_id"],
-            &example["error_message"],
-        ];
-        let time = example["timestamp"].as_str().unwrap_or_default();
-        format!("{time},{},{status},{}", number(example["response_time_ms"].as_f64()), texts.map(quoted).join(","))
+    let all = if is_of_failures { one_of_each_error(&response) } else { response.exemplars.iter().collect() };
+    let row = |example: &&ExemplarView| {
+        let status = example.status.map(|status| status.to_string()).unwrap_or_default();
+        let labels = Vec::from_iter(example.labels.iter().map(|(name, value)| format!("{name}:{value}"))).join(" ");
+        let texts =
+            [example.route.as_deref(), Some(&labels), example.trace_id.as_deref(), example.error_message.as_deref()];
+        let ms = number(Some(example.response_time_ms));
+        format!("{},{ms},{status},{}", example.timestamp, texts.map(quoted_or_empty).join(","))
     };
     let rows = Vec::from_iter(all.iter().take(EXAMPLES_MAX).map(row));
     page.line(match (rows.is_empty(), is_of_failures) {
@@ -91,7 +91,7 @@ pub async fn examples(api: &Api, given: Parameters) -> Outcome {
     });
     let omitted = Omitted::Count((all.len() - rows.len()) as u64);
     page.list("time,ms,status,route,labels,trace_id,message", &rows, omitted, "Name a route.");
-    if is_of_failures && response["truncated"] == true {
+    if is_of_failures && response.truncated {
         page.line(
             "Note: Older failures were not read, and may be of other kinds. Name a route, or use an earlier range.",
         );
@@ -100,10 +100,10 @@ pub async fn examples(api: &Api, given: Parameters) -> Outcome {
 }
 
 /// Returns the newest failure of each kind in a response of `/v1/exemplars`.
-pub fn one_of_each_error(response: &Value) -> Vec<&Value> {
-    let mut kept: Vec<&Value> = Vec::new();
-    for example in items(&response["exemplars"]) {
-        if !kept.iter().any(|other| ["error_group", "status"].iter().all(|field| other[field] == example[field])) {
+pub fn one_of_each_error(response: &ExemplarList) -> Vec<&ExemplarView> {
+    let mut kept: Vec<&ExemplarView> = Vec::new();
+    for example in &response.exemplars {
+        if !kept.iter().any(|other| other.error_group == example.error_group && other.status == example.status) {
             kept.push(example);
         }
     }
@@ -111,23 +111,24 @@ pub fn one_of_each_error(response: &Value) -> Vec<&Value> {
 }
 
 pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
-    let response = api.get("objectives", &given.or_last("30d")).await?;
-    let mut page = Page::of(api.now, &response);
-    let all = items(&response["objectives"]).iter();
-    let mut budgets = Vec::from_iter(
-        all.flat_map(|objective| items(&objective["budgets"]).iter().map(move |budget| (objective, budget))),
-    );
-    let remaining = |budget: &Value| budget["remaining"].as_f64().unwrap_or(1.0);
+    let response: Budgets = api.get(&given.or_last("30d")).await?;
+    let mut page = Page::of(api.now, &response.context());
+    let all = response.0.objectives.iter();
+    let mut budgets =
+        Vec::from_iter(all.flat_map(|status| status.budgets.iter().flatten().map(|app| (&status.definition, app))));
+    let remaining = |app: &AppBudget| app.budget.remaining.unwrap_or(1.0);
     budgets.sort_by(|one, other| remaining(one.1).total_cmp(&remaining(other.1)));
-    let row = |(objective, budget): &(&Value, &Value)| {
-        let names = [&budget["app_id"], &objective["route"], &objective["environment"]].map(quoted).join(",");
-        let most = budget.get("bad_count_high").unwrap_or(&budget["bad_count"]);
-        let (target, limit) = (&objective["objective"], number(objective["below_ms"].as_f64()));
+    let row = |(definition, AppBudget { app_id, budget }): &(&ObjectiveDefinition, &AppBudget)| {
+        let names = [Some(app_id.as_str()), definition.route.as_deref(), definition.environment.as_deref()];
         format!(
-            "{names},{target},{limit},{},{},{most},{}",
-            budget["count"],
-            budget["bad_count"],
-            percent(&budget["remaining"])
+            "{},{:?},{},{},{},{},{}",
+            names.map(quoted_or_empty).join(","),
+            definition.objective,
+            number(definition.below_ms),
+            budget.count,
+            budget.bad_count,
+            budget.bad_count_high.unwrap_or(budget.bad_count),
+            percent(budget.remaining)
         )
     };
     let rows = Vec::from_iter(budgets.iter().map(row));

@@ -9,6 +9,7 @@ mod lists;
 mod page;
 mod problems;
 mod protocol;
+mod responses;
 mod statistics;
 mod tools;
 

@@ -1,7 +1,8 @@
 //! The text of a result. It has a limit, says what was cut, and keeps stored text within quotes. Pure.
 
-use hourmark_model::domain::{EventTime, Hour};
-use serde_json::Value;
+use super::responses::{Context, Range};
+use hourmark_model::domain::{EventTime, Hour, Resolution};
+use hourmark_table::{Comparison, Numbers, Times};
 use std::fmt::Write as _;
 
 /// About 2,000 tokens.
@@ -19,16 +20,11 @@ pub const STATISTICS: &str = "count,errors,error_%,average,min,median,p95,p99,ma
 /// The parameter `q` that gives the quantiles of [`STATISTICS`].
 pub const QUANTILES: &str = "0.95,0.99";
 
-/// The fields that limit what a response means, wherever in it they are true.
-const FLAGS: [(&str, &str); 3] = [
-    ("estimated", "Some numbers are estimates from sampled requests, so small differences can be chance."),
-    (
-        "from_buckets",
-        "Some numbers come from histogram buckets. Their percentiles are rough estimates, so even a large change of one \
-         may not count as significant.",
-    ),
-    ("overflowed", "There are too many routes or label values, so some requests count as \"(other)\"."),
-];
+const ESTIMATED: &str = "Some numbers are estimates from sampled requests, so small differences can be chance.";
+const FROM_BUCKETS: &str = "Some numbers come from histogram buckets. Their percentiles are rough estimates, so even a large change \
+                            of one may not count as significant.";
+const OVERFLOWED: &str = "There are too many routes or label values, so some requests count as \"(other)\".";
+const WITHOUT_OUTCOME: &str = "Some requests have no status or outcome, and error_% leaves them out.";
 
 /// The text of a result, or of an error that the assistant can act on.
 pub type Outcome = Result<String, String>;
@@ -42,39 +38,29 @@ pub struct Page {
 
 impl Page {
     /// Begins with the time, and with the range and the caveats of a response.
-    pub fn of(now: EventTime, response: &Value) -> Page {
+    pub fn of(now: EventTime, context: &Context<'_>) -> Page {
         let mut page = Page { text: format!("Now: {}Z.", &now.to_string()[..19]), cut_notes: String::new() };
-        page.text += &range(" Range:", response).unwrap_or_default();
-        page.text += &range(" Compared with:", &response["compared"]).unwrap_or_default();
+        if let Some(Range { times, compared, .. }) = context.range {
+            page.text += &range(" Range:", times);
+            page.text.extend(compared.iter().map(|times| range(" Compared with:", times)));
+        }
         page.text.push('\n');
-        page.add_caveats(response);
+        page.add_caveats(context);
         page
     }
 
     /// Adds the caveats of a response that it does not have yet.
-    pub fn add_caveats(&mut self, response: &Value) {
-        let mut caveats = Vec::from_iter(
-            FLAGS
-                .iter()
-                .filter(|(flag, _)| has_any(response, &|row| row[flag] == true))
-                .map(|(_, text)| (*text).to_owned()),
-        );
-        if has_any(response, &|row| {
-            row["outcome_count"].as_u64().is_some_and(|known| Some(known) < row["count"].as_u64())
-        }) {
-            caveats.push("Some requests have no status or outcome, and error_% leaves them out.".to_owned());
-        }
-        if let Some(window) = response["cut"]["window"].as_str().filter(|window| *window != "1m") {
-            caveats.push(format!("The range was rounded to windows of {window}."));
-        }
-        if let Some(from) = response["compared_incomplete"]["data_from"].as_str() {
-            caveats.push(format!("The earlier range is incomplete, because the data begins at {from}."));
-        }
-        for (field, what) in [("count_without_route", "a route"), ("count_without_label", "this label")] {
-            let count = response[field].as_u64().filter(|count| *count > 0);
-            caveats.extend(count.map(|count| format!("{count} requests without {what} are only in the total.")));
-        }
-        caveats.extend(response["notices"].as_array().into_iter().flatten().take(1).map(quoted));
+    pub fn add_caveats(&mut self, context: &Context<'_>) {
+        let rows = || context.rows.iter();
+        let flags = [
+            (rows().any(|row| row.estimated == Some(true)), ESTIMATED),
+            (context.from_buckets || rows().any(|row| row.from_buckets), FROM_BUCKETS),
+            (context.range.is_some_and(|range| range.overflowed == Some(true)), OVERFLOWED),
+            (rows().any(|row| row.outcome_count.is_some_and(|known| known < row.count)), WITHOUT_OUTCOME),
+        ];
+        let mut caveats =
+            Vec::from_iter(flags.into_iter().filter(|(holds, _)| *holds).map(|(_, text)| text.to_owned()));
+        caveats.extend(context.range.into_iter().flat_map(caveats_of));
         for caveat in caveats.iter().map(|caveat| format!("Note: {caveat}")) {
             if !self.text.contains(&caveat) {
                 self.line(caveat);
@@ -130,20 +116,24 @@ pub enum Omitted {
 impl Omitted {
     pub const NONE: Omitted = Omitted::Count(0);
 
-    /// Reads the field `truncated` of a response.
-    pub fn of(response: &Value) -> Omitted {
-        if response["truncated"] == true { Omitted::Some } else { Omitted::NONE }
+    /// Converts the field `truncated` of a response.
+    pub fn of(truncated: bool) -> Omitted {
+        if truncated { Omitted::Some } else { Omitted::NONE }
     }
 
     /// Returns what is left of a total.
-    pub fn beyond(total: &Value, rows: &[String]) -> Omitted {
-        Omitted::Count(total.as_u64().unwrap_or_default().saturating_sub(rows.len() as u64))
+    pub fn beyond(total: u64, rows: &[String]) -> Omitted {
+        Omitted::Count(total.saturating_sub(rows.len() as u64))
     }
 }
 
-/// Returns a text as a JSON string without invisible characters, and nothing for any other value.
-pub fn quoted(text: &Value) -> String {
-    let Some(text) = text.as_str() else { return String::new() };
+/// Like [`quoted`]. The result is empty without a text.
+pub fn quoted_or_empty(text: Option<&str>) -> String {
+    text.map(quoted).unwrap_or_default()
+}
+
+/// Returns a text as a JSON string without invisible characters.
+pub fn quoted(text: &str) -> String {
     let mut out = String::from('"');
     for letter in text.chars() {
         if out.len() >= QUOTED_BYTES_MAX {
@@ -165,7 +155,7 @@ pub fn quoted(text: &Value) -> String {
     out + "\""
 }
 
-/// Formats a number with at least three digits, and nothing for any other value.
+/// Formats a number with at least three digits. The result is empty without a number.
 pub fn number(value: Option<f64>) -> String {
     match value {
         None => String::new(),
@@ -175,78 +165,89 @@ pub fn number(value: Option<f64>) -> String {
 }
 
 /// Formats a fraction as a percentage, without its sign.
-pub fn percent(fraction: &Value) -> String {
+pub fn percent(fraction: Option<f64>) -> String {
     // Rounding must not turn "nearly all" into "all".
-    number(
-        fraction.as_f64().map(|fraction| if fraction < 1.0 { (100.0 * fraction).min(99.9) } else { 100.0 * fraction }),
-    )
+    number(fraction.map(|fraction| if fraction < 1.0 { (100.0 * fraction).min(99.9) } else { 100.0 * fraction }))
 }
 
 /// Lists the counts of a row's statuses, such as `200=95 404=5`. Client errors are not among its errors.
-pub fn statuses(row: &Value) -> Option<String> {
-    let all = row["statuses"].as_object().filter(|all| !all.is_empty())?;
+pub fn statuses(row: &Numbers) -> Option<String> {
+    let all = row.statuses.as_ref().filter(|all| !all.is_empty())?;
     Some(Vec::from_iter(all.iter().map(|(status, count)| format!("{status}={count}"))).join(" "))
 }
 
 /// Returns the cells of [`STATISTICS`].
-pub fn statistics(row: &Value) -> String {
-    let counts = [&row["count"], &row["error_count"]].map(|count| count.as_u64().map(|count| count.to_string()));
-    let [p95, p99] = [0.95, 0.99].map(|q| quantile(row, q));
-    let times = [&row["average_ms"], &row["min_ms"], &row["median_ms"], p95, p99, &row["max_ms"]];
-    let cells = counts.map(Option::unwrap_or_default).into_iter().chain([percent(&row["error_rate"])]);
-    Vec::from_iter(cells.chain(times.map(|ms| number(ms.as_f64())))).join(",")
+pub fn statistics(row: &Numbers) -> String {
+    let errors = row.error_count.map(|count| count.to_string()).unwrap_or_default();
+    let [average, min, median, max] =
+        [row.average_ms, row.min_ms, row.median_ms, row.max_ms].map(|ms| Some(ms.as_f64()));
+    let times = [average, min, median, quantile(row, 0.95), quantile(row, 0.99), max].map(number);
+    format!("{},{errors},{},{}", row.count, percent(row.error_rate), times.join(","))
 }
 
-/// Returns the value of a quantile, or null.
-pub fn quantile(row: &Value, q: f64) -> &Value {
-    let mut all = row["quantiles"].as_array().into_iter().flatten();
-    all.find(|found| found["q"] == q).map_or(&Value::Null, |found| &found["value_ms"])
+/// Returns the value of a quantile in ms, if the query has asked for it.
+pub fn quantile(row: &Numbers, q: f64) -> Option<f64> {
+    row.quantiles.iter().find(|found| found.q == q).map(|found| found.value_ms.as_f64())
 }
 
 /// Lists the significant changes of a row as factors, such as `p95 x2.10`. The query must have had [`QUANTILES`].
-pub fn changes(row: &Value) -> String {
-    let change = &row["change"];
-    if change.is_null() {
+pub fn changes(comparison: Option<&Comparison>) -> String {
+    let Some(Comparison { count, error_rate, average, median, quantiles, .. }) = comparison else {
         return "no earlier requests".to_owned();
-    }
-    let named = ["count", "error_rate", "average", "median"].map(|name| (name, &change[name]));
-    let all = named.into_iter().chain([("p95", &change["quantiles"][0]), ("p99", &change["quantiles"][1])]);
-    let significant = all.filter(|(_, change)| change["is_significant"] == true).map(|(name, change)| {
-        change["ratio"].as_f64().map_or(format!("{name} up from 0"), |ratio| format!("{name} x{}", number(Some(ratio))))
+    };
+    let all = [
+        ("count", Some(count)),
+        ("error_rate", error_rate.as_ref()),
+        ("average", Some(average)),
+        ("median", Some(median)),
+        ("p95", quantiles.first()),
+        ("p99", quantiles.get(1)),
+    ];
+    let significant = all.into_iter().filter_map(|(name, change)| {
+        let ratio = change.filter(|change| change.is_significant)?.ratio;
+        Some(if ratio.is_some() { format!("{name} x{}", number(ratio)) } else { format!("{name} up from 0") })
     });
     Some(Vec::from_iter(significant).join("; ")).filter(|text| !text.is_empty()).unwrap_or_else(|| "none".to_owned())
 }
 
-fn range(label: &str, times: &Value) -> Option<String> {
+fn range(label: &str, Times { from, to }: &Times) -> String {
     // A range without an end has the last possible time.
-    let to = Some(times["to"].as_str()?).filter(|to| Hour::parse_border(to) < Some(EventTime::end()));
-    Some(format!("{label} {} to {}.", times["from"].as_str()?, to.unwrap_or("now")))
+    let has_end = Hour::parse_border(to) < Some(EventTime::end());
+    format!("{label} {from} to {}.", if has_end { to } else { "now" })
 }
 
-/// Returns whether any object within a value meets a condition.
-fn has_any(value: &Value, holds: &dyn Fn(&Value) -> bool) -> bool {
-    match value {
-        Value::Object(fields) => holds(value) || fields.values().any(|inner| has_any(inner, holds)),
-        Value::Array(elements) => elements.iter().any(|inner| has_any(inner, holds)),
-        _ => false,
+fn caveats_of(range: &Range) -> Vec<String> {
+    let mut caveats = Vec::new();
+    if let Some(cut) = range.cut.as_ref().filter(|cut| cut.window != Resolution::Minute) {
+        let window =
+            if cut.window == Resolution::Hour { "1h".to_owned() } else { format!("{}m", cut.window.minutes()) };
+        caveats.push(format!("The range was rounded to windows of {window}."));
     }
+    if let Some(incomplete) = &range.compared_incomplete {
+        caveats.push(format!("The earlier range is incomplete, because the data begins at {}.", incomplete.data_from));
+    }
+    for (count, what) in [(range.count_without_route, "a route"), (range.count_without_label, "this label")] {
+        let count = count.filter(|count| *count > 0);
+        caveats.extend(count.map(|count| format!("{count} requests without {what} are only in the total.")));
+    }
+    caveats.extend(range.notices.first().map(|notice| quoted(notice)));
+    caveats
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use serde_json::json;
 
     #[test]
     fn invisible_characters_are_escaped() {
-        let text = json!("a \"b\"\n\u{e0041}\u{200b}\u{202e}\u{fe0f}\u{2028}\u{3164}ü語'");
-        assert_eq!(quoted(&text), r#""a \"b\"\u000a\udb40\udc41\u200b\u202e\ufe0f\u2028\u3164ü語'""#);
+        let text = "a \"b\"\n\u{e0041}\u{200b}\u{202e}\u{fe0f}\u{2028}\u{3164}ü語'";
+        assert_eq!(quoted(text), r#""a \"b\"\u000a\udb40\udc41\u200b\u202e\ufe0f\u2028\u3164ü語'""#);
     }
 
     #[test]
     fn a_range_without_an_end_ends_now() {
-        let to = |to: &str| range("Range:", &json!({"from": "2026-01-01T00:00:00Z", "to": to})).unwrap();
+        let to = |to: &str| range("Range:", &Times { from: "2026-01-01T00:00:00Z".to_owned(), to: to.to_owned() });
         assert!(to("2262-01-01T00:00:00Z").ends_with(" to now."));
         assert!(to("2026-01-02T00:00:00Z").ends_with(" to 2026-01-02T00:00:00Z."));
     }
@@ -254,12 +255,12 @@ mod tests {
     proptest! {
         #[test]
         fn any_text_stays_within_one_string(text in any::<String>()) {
-            prop_assert_eq!(serde_json::from_str::<String>(&quoted(&json!(text))).unwrap(), text);
+            prop_assert_eq!(serde_json::from_str::<String>(&quoted(&text)).unwrap(), text);
         }
 
         #[test]
         fn a_result_keeps_its_limit_and_counts_what_it_cuts(lists in prop::collection::vec((1..900usize, 1..60usize), 1..4)) {
-            let mut page = Page::of(EventTime(0), &json!({"rows": [{"from_buckets": true}]}));
+            let mut page = Page::of(EventTime(0), &Context { from_buckets: true, ..Context::default() });
             for (bytes, count) in &lists {
                 page.list("header", &vec!["#".repeat(*bytes); *count], Omitted::NONE, "Ask for less.");
             }

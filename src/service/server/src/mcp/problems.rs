@@ -1,9 +1,12 @@
 //! The tool `problems`, which passes on the detector's own sentences.
 
-use super::api::{Api, Parameters, items};
+use super::api::{Api, Parameters};
 use super::lists::one_of_each_error;
 use super::page::{Omitted, Outcome, Page, quoted};
-use serde_json::{Value, json};
+use super::responses::Response as _;
+use hourmark_admin_api::IncidentList;
+use hourmark_detect::{FindingView, IncidentView, Problem};
+use hourmark_query::attention::AttentionResponse;
 
 /// More sentences do not fit into a result.
 const PROBLEMS_MAX: usize = 30;
@@ -18,18 +21,17 @@ pub async fn problems(api: &Api, given: Parameters) -> Outcome {
 }
 
 /// Returns a line for each incident in a response of `/v1/incidents`.
-pub fn incident_lines(response: &Value) -> Vec<String> {
-    let line = |incident: &Value| {
-        let state = if incident["until"].is_null() { "open" } else { "closed" };
-        let [since, severity] = ["since", "severity"].map(|field| incident[field].as_str().unwrap_or_default());
-        format!("{since},{severity},{state},{}", quoted(&incident["summary"]))
+pub fn incident_lines(response: &IncidentList) -> Vec<String> {
+    let line = |IncidentView { finding, severity, until, .. }: &IncidentView| {
+        let state = if until.is_none() { "open" } else { "closed" };
+        format!("{},{severity},{state},{}", finding.since, quoted(&finding.summary))
     };
-    items(&response["incidents"]).iter().map(line).collect()
+    response.incidents.iter().map(line).collect()
 }
 
 /// Adds a warning if a response of `/v1/attention` lacks apps, and returns whether it does.
-fn warn_of_gap(attention: &Value, page: &mut Page) -> bool {
-    let gap = [&attention["unavailable"], &attention["unchecked"]["detail"]].into_iter().find(|why| why.is_string());
+fn warn_of_gap(attention: &AttentionResponse, page: &mut Page) -> bool {
+    let gap = attention.unavailable.as_ref().or(attention.unchecked.as_ref().map(|unchecked| &unchecked.detail));
     if let Some(why) = gap {
         page.line(format!(
             "INCOMPLETE: not all apps could be checked, so there may be further problems: {}",
@@ -45,56 +47,63 @@ async fn past(api: &Api, given: &Parameters) -> Outcome {
     if let Some(name) = given.get("app_id") {
         app = app.with("app_id", name);
     }
-    let (response, attention) = futures::join!(api.get("incidents", given), api.get("attention", &app));
+    let (response, attention) = futures::join!(api.get::<IncidentList>(given), api.get(&app));
     let response = response?;
-    let mut page = Page::of(api.now, &response);
-    warn_of_gap(&attention.unwrap_or_else(|error| json!({"unavailable": error.text})), &mut page);
+    let mut page = Page::of(api.now, &response.context());
+    let attention =
+        attention.unwrap_or_else(|error| AttentionResponse { unavailable: Some(error.text), ..Default::default() });
+    warn_of_gap(&attention, &mut page);
     let [from, to] = [("from", "7 days before the end"), ("to", "now")]
-        .map(|(name, default)| given.get(name).map_or(default.to_owned(), |time| quoted(&time.into())));
+        .map(|(name, default)| given.get(name).map_or(default.to_owned(), quoted));
     let lines = incident_lines(&response);
     page.line(format!(
         "Incidents from {from} to {to}, the newest first:{}",
         if lines.is_empty() { " none were recorded." } else { "" }
     ));
-    page.list("since,severity,state,summary", &lines, Omitted::of(&response), "Name an app, or shorten the range.");
+    page.list(
+        "since,severity,state,summary",
+        &lines,
+        Omitted::of(response.truncated),
+        "Name an app, or shorten the range.",
+    );
     Ok(page.finish())
 }
 
 async fn current(api: &Api, given: &Parameters) -> Outcome {
-    let response = api.get("attention", given).await?;
-    let mut page = Page::of(api.now, &response);
+    let response: AttentionResponse = api.get(given).await?;
+    let mut page = Page::of(api.now, &response.context());
     let has_gap = warn_of_gap(&response, &mut page);
-    let (checked, flagged) = (&response["app_count"], &response["flagged_count"]);
-    let at = response["at"].as_str().unwrap_or_default();
+    let AttentionResponse { app_count: checked, flagged_count: flagged, ref at, .. } = response;
     page.line(match given.get("app_id") {
-        _ if *checked == 0 && has_gap => "No app was checked.".to_owned(),
-        Some(_) if *checked == 0 => "This app has no recent requests.".to_owned(),
-        None if *checked == 0 => "No app has recent requests, so none was checked.".to_owned(),
+        _ if checked == 0 && has_gap => "No app was checked.".to_owned(),
+        Some(_) if checked == 0 => "This app has no recent requests.".to_owned(),
+        None if checked == 0 => "No app has recent requests, so none was checked.".to_owned(),
         _ => format!("At {at}, {flagged} of {checked} checked apps had a problem."),
     });
-    if response["all_silent"] == true {
+    if response.all_silent {
         page.line("No app is sending requests, which usually means that a shared sender or the network has failed.");
     }
 
-    let summaries =
-        |field: &str| Vec::from_iter(items(&response[field]).iter().map(|finding| quoted(&finding["summary"])));
-    let lines = summaries("apps");
+    let findings = Vec::from_iter(response.apps.iter().map(|app| &app.finding));
+    let lines = Vec::from_iter(findings.iter().map(|finding| quoted(&finding.summary)));
     page.list("Problems, the most severe first:", &lines, Omitted::beyond(flagged, &lines), "Name an app.");
-    page.list("Too recent to be confirmed:", &summaries("watching"), Omitted::NONE, "Name an app.");
+    let watched = Vec::from_iter(response.watching.iter().map(|finding| quoted(&finding.summary)));
+    page.list("Too recent to be confirmed:", &watched, Omitted::NONE, "Name an app.");
 
     // The errors of the other apps only say that a call has failed.
-    let is_origin = |finding: &&Value| finding["origin"].is_null() || finding["origin"]["app_id"] == finding["app_id"];
-    let failing = items(&response["apps"]).iter().filter(|finding| finding["problem"] == "failing");
+    let is_origin =
+        |finding: &&FindingView| finding.origin.as_ref().is_none_or(|origin| origin.app_id == finding.app_id);
+    let failing = findings.into_iter().filter(|finding| finding.problem == Problem::Failing.as_str());
     // During an outage, each query could wait for its whole timeout.
-    for finding in failing.filter(is_origin).take(if has_gap { 0 } else { ORIGINS_MAX }) {
-        let [app, since] = ["app_id", "since"].map(|field| finding[field].as_str().unwrap_or_default());
-        let selection = Parameters::default().with("app_id", app).with("from", since);
+    let origins = Vec::from_iter(failing.filter(is_origin).take(if has_gap { 0 } else { ORIGINS_MAX }));
+    for finding in origins {
+        let selection = Parameters::default().with("app_id", &finding.app_id).with("from", &finding.since);
         // The problems are worth more than their examples, so a failure here only leaves these out.
-        let found = api.get("exemplars", &selection).await.unwrap_or_default();
-        let messages = one_of_each_error(&found).into_iter().map(|example| quoted(&example["error_message"]));
-        let messages = Vec::from_iter(messages.filter(|message| !message.is_empty()).take(ERRORS_MAX));
+        let Ok(found) = api.get(&selection).await else { continue };
+        let messages = one_of_each_error(&found).into_iter().filter_map(|example| example.error_message.as_deref());
+        let messages = Vec::from_iter(messages.map(quoted).take(ERRORS_MAX));
         page.list(
-            format!("Example errors of {}:", quoted(&finding["app_id"])),
+            format!("Example errors of {}:", quoted(&finding.app_id)),
             &messages,
             Omitted::NONE,
             "Use `examples`.",

@@ -1,9 +1,10 @@
 //! The tools `statistics` and `rank`.
 
-use super::api::{Api, Parameters, items};
-use super::page::{self, Omitted, Outcome, Page, QUANTILES, STATISTICS, changes, quoted};
+use super::api::{Api, Parameters};
+use super::page::{self, Omitted, Outcome, Page, QUANTILES, STATISTICS, changes, quoted, quoted_or_empty};
+use super::responses::{Both, Ranked, Response as _, Series, Summary, Top};
 use hourmark_model::domain::{Hour, MS_PER_HOUR};
-use serde_json::Value;
+use hourmark_table::{Comparison, Numbers, Times};
 
 /// An hour by minute fits into a result. A series is never cut, because that would lose its newest rows.
 const POINTS_MAX: usize = 62;
@@ -19,19 +20,19 @@ pub async fn statistics(api: &Api, given: Parameters) -> Outcome {
     if given.get("step").is_some() {
         return series(api, given).await;
     }
-    let response = api.get("summary", &given).await?;
-    let mut page = Page::of(api.now, &response);
+    let response: Summary = api.get(&given).await?;
+    let mut page = Page::of(api.now, &response.context());
+    let Both(numbers, changed) = &response;
     page.line(STATISTICS);
-    page.line(page::statistics(&response));
-    if let Some(statuses) = page::statuses(&response) {
+    page.line(page::statistics(numbers));
+    if let Some(statuses) = page::statuses(numbers) {
         page.line(format!("Statuses: {statuses}"));
     }
     if given.get("compare").is_some() {
-        let before = &response["change"]["before"];
-        if !before.is_null() {
-            page.line(format!("In the earlier range:\n{}", page::statistics(before)));
+        if let Some(change) = &changed.change {
+            page.line(format!("In the earlier range:\n{}", page::statistics(&change.before.numbers)));
         }
-        page.line(format!("Significant changes: {}.", changes(&response)));
+        page.line(format!("Significant changes: {}.", changes(changed.change.as_ref())));
     }
     Ok(page.finish())
 }
@@ -48,21 +49,21 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
     let first =
         STEPS.iter().position(|step| *step == asked).ok_or(format!("step must be one of {}.", STEPS.join(", ")))?;
     for step in &STEPS[first..] {
-        let response = match api.get("series", &given.clone().with("step", step)).await {
+        let response: Series = match api.get(&given.clone().with("step", step)).await {
             // The range has too many steps, or is older than the minutes.
             Err(error) if error.parameter.as_deref() == Some("step") => continue,
             response => response?,
         };
-        let points = items(&response["points"]);
+        let points = &response.points;
         if points.len() > POINTS_MAX || (step.ends_with('m') && lacks_start(&response)) {
             continue;
         }
-        let mut page = Page::of(api.now, &response);
+        let mut page = Page::of(api.now, &response.context());
         if *step != asked {
             page.line(format!("Note: The step is {step}, because this range is too long or too old for {asked}."));
         }
         page.line(if points.is_empty() { "No requests match." } else { "Steps without requests are left out." });
-        let row = |point: &Value| format!("{},{}", point["from"].as_str().unwrap_or_default(), page::statistics(point));
+        let row = |Both(numbers, times): &Both<Numbers, Times>| format!("{},{}", times.from, page::statistics(numbers));
         let rows = Vec::from_iter(points.iter().map(row));
         page.list(
             format!("start,{STATISTICS}"),
@@ -76,9 +77,10 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
 }
 
 /// Returns whether the API has left out the start of a range, because it no longer has such short windows there.
-fn lacks_start(response: &Value) -> bool {
-    let start = |range: &str| response["cut"][range]["from"].as_str().and_then(Hour::parse_border);
-    start("asked").zip(start("answered")).is_some_and(|(asked, answered)| answered.0 > asked.0 + MS_PER_HOUR)
+fn lacks_start(response: &Series) -> bool {
+    let Some(cut) = &response.range.cut else { return false };
+    let [asked, answered] = [&cut.asked, &cut.answered].map(|times| Hour::parse_border(&times.from));
+    asked.zip(answered).is_some_and(|(asked, answered)| answered.0 > asked.0 + MS_PER_HOUR)
 }
 
 pub async fn rank(api: &Api, given: Parameters) -> Outcome {
@@ -92,38 +94,62 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
     if given.get("app_id").is_some() {
         given = given.or("group_by", "route");
     }
-    let response = api.get("top", &given).await?;
-    let mut page = Page::of(api.now, &response);
-    let has_change = given.get("compare").is_some();
-    let numbers = |row: &Value| match has_change {
-        true => format!("{},{}", page::statistics(row), changes(row)),
-        false => page::statistics(row),
-    };
-    let (list, total, names): (_, _, &[(&str, &str)]) = match given.get("group_by") {
-        None => ("apps", "app_count", &[("app", "app_id")]),
-        Some("route") if given.get("app_id").is_some() => ("routes", "route_count", &[("route", "route")]),
-        Some("route") => ("routes", "route_count", &[("app", "app_id"), ("route", "route")]),
-        Some(_) => ("groups", "group_count", &[("value", "value")]),
-    };
-    if response["total"].is_null() {
+    let response: Top = api.get(&given).await?;
+    let mut page = Page::of(api.now, &response.context());
+    let Some(total) = &response.total else {
         page.line("No requests match.");
         return Ok(page.finish());
+    };
+    let has_change = given.get("compare").is_some();
+    let cells = |numbers: &Numbers, change: Option<&Comparison>| match has_change {
+        true => format!("{},{}", page::statistics(numbers), changes(change)),
+        false => page::statistics(numbers),
+    };
+    let columns = format!("{STATISTICS}{}", if has_change { ",significant_changes" } else { "" });
+    page.line(format!("Total:\n{columns}\n{}", cells(total, response.change.as_ref())));
+
+    let ranking = Ranking::of(&response, &given).ok_or("The response of /v1/top lacks the requested ranking.")?;
+    let rows = Vec::from_iter(
+        ranking.rows.iter().map(|(name, numbers, change)| format!("{name},{}", cells(numbers, *change))),
+    );
+    let header = format!("Ranked by {}:\n{},{columns}", given.get("by").unwrap_or_default(), ranking.titles);
+    let advice = "Use app or contains, or raise limit if it has cut the list.";
+    page.list(header, &rows, Omitted::beyond(ranking.count, &rows), advice);
+    Ok(page.finish())
+}
+
+/// The list of a [`Top`] that was requested.
+struct Ranking<'a> {
+    /// The header of the cells that name a row.
+    titles: &'static str,
+    /// These cells, the statistics and their change.
+    rows: Vec<(String, &'a Numbers, Option<&'a Comparison>)>,
+    /// The number of rows without a limit.
+    count: u64,
+}
+
+impl<'a> Ranking<'a> {
+    fn of(top: &'a Top, given: &Parameters) -> Option<Ranking<'a>> {
+        Some(match given.get("group_by") {
+            None => Ranking::new("app", &top.apps, top.app_count, |name| quoted(&name.app_id)),
+            Some("route") if given.get("app_id").is_some() => {
+                Ranking::new("route", top.routes.as_ref()?, top.route_count?, |name| quoted(&name.route))
+            }
+            Some("route") => Ranking::new("app,route", top.routes.as_ref()?, top.route_count?, |name| {
+                format!("{},{}", quoted_or_empty(name.app_id.as_deref()), quoted(&name.route))
+            }),
+            Some(_) => Ranking::new("value", top.groups.as_ref()?, top.group_count?, |name| quoted(&name.value)),
+        })
     }
 
-    let mut whole = response["total"].clone();
-    whole["change"] = response["change"].clone();
-    let columns = format!("{STATISTICS}{}", if has_change { ",significant_changes" } else { "" });
-    page.line(format!("Total:\n{columns}\n{}", numbers(&whole)));
-    let row =
-        |row: &Value| names.iter().map(|(_, field)| quoted(&row[field]) + ",").collect::<String>() + &numbers(row);
-    let rows = Vec::from_iter(items(&response[list]).iter().map(row));
-    let titles: String = names.iter().map(|(title, _)| format!("{title},")).collect();
-    let header = format!("Ranked by {}:\n{titles}{columns}", given.get("by").unwrap_or_default());
-    page.list(
-        header,
-        &rows,
-        Omitted::beyond(&response[total], &rows),
-        "Use app or contains, or raise limit if it has cut the list.",
-    );
-    Ok(page.finish())
+    fn new<Name>(
+        titles: &'static str,
+        rows: &'a [Ranked<Name>],
+        count: u64,
+        cells: fn(&Name) -> String,
+    ) -> Ranking<'a> {
+        let rows =
+            rows.iter().map(|Both(numbers, changed)| (cells(&changed.subject), numbers, changed.change.as_ref()));
+        Ranking { titles, rows: rows.collect(), count }
+    }
 }

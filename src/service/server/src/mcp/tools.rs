@@ -153,11 +153,7 @@ impl Tool {
         for (given, value) in arguments.as_object().into_iter().flatten() {
             let Some((name, ..)) = self.all_arguments().find(|(name, ..)| name == given) else {
                 let names = Vec::from_iter(self.all_arguments().map(|(name, ..)| name)).join(", ");
-                return Err(format!(
-                    "{} has no argument {}. Its arguments are {names}.",
-                    self.name,
-                    quoted(&json!(given))
-                ));
+                return Err(format!("{} has no argument {}. Its arguments are {names}.", self.name, quoted(given)));
             };
             let text = match value {
                 Value::Null => continue,
