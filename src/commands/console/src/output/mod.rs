@@ -1,6 +1,7 @@
 //! Prints results to stdout: a table for people, JSON or CSV for programs.
 
 pub mod chart;
+mod grid;
 pub mod row;
 pub mod screen;
 pub mod statistics;
@@ -9,7 +10,6 @@ pub mod times;
 
 use super::escape::escaped;
 use super::failure::{Failure, Outcome};
-use comfy_table::{CellAlignment, presets};
 use hourmark_table::csv;
 use screen::Screen;
 use std::io::{ErrorKind, Write};
@@ -80,19 +80,13 @@ impl Table {
 
     /// Formats it for people: aligned columns, numbers to the right, control characters escaped.
     pub fn to_text(&self) -> String {
-        let mut table = comfy_table::Table::new();
-        let cells = |row: &Vec<String>| row.iter().map(|cell| escaped(cell)).collect::<Vec<_>>();
-        table.load_style(presets::NOTHING).set_header(cells(&self.header));
-        table.add_rows(self.rows.iter().map(cells));
-        for (index, column) in table.column_iter_mut().enumerate() {
-            column.set_padding((0, 2));
-            let is_numeric = self.rows.iter().all(|row| row[index].parse::<f64>().is_ok() || row[index].is_empty());
-            if is_numeric && !self.rows.is_empty() {
-                column.set_cell_alignment(CellAlignment::Right);
-            }
-        }
-        let lines: Vec<_> = table.lines().map(|line| line.trim_end().to_owned()).collect();
-        lines.join("\n") + "\n"
+        let cells = |row: &Vec<String>| row.iter().map(|cell| escaped(cell)).collect();
+        let rows = Vec::from_iter([&self.header].into_iter().chain(&self.rows).map(cells));
+        let is_numeric = |index: usize| {
+            !self.rows.is_empty()
+                && self.rows.iter().all(|row| row[index].parse::<f64>().is_ok() || row[index].is_empty())
+        };
+        grid::lines(&rows, is_numeric).iter().map(|line| format!("{}\n", line.trim_end())).collect()
     }
 
     /// Formats it for programs: RFC 4180, but with line feeds.

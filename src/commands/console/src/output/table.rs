@@ -1,13 +1,12 @@
-//! Lays out a table within the width of a screen, and leaves out the least important columns if they do not fit. Pure.
+//! Fits a table into the width of a screen, and leaves out the least important columns if they do not fit. Pure.
 
 use crate::escape::escaped;
+use crate::output::grid::{self, GAP};
 use crate::output::screen::Screen;
 use unicode_width::UnicodeWidthStr as _;
 
 /// The rank of columns that are never left out. If these columns do not fit side by side, the table continues in another block below.
 pub const NEEDED: u8 = 0;
-
-const GAP: usize = 2;
 
 /// The colour of a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,21 +144,27 @@ fn blocks<'a>(names: &Column, columns: &'a [Column], screen: &Screen) -> Vec<Vec
 fn lines(names: &Column, others: &[(&Column, usize)], screen: &Screen) -> Vec<String> {
     let first = (names, names.width().min(screen.width - width_of(others)));
     let all = [&[first][..], others].concat();
-    (0..names.cells.len()).map(|row| line(&all, row, screen)).collect()
+    let texts = |row: usize| all.iter().map(|(column, width)| screen.clip(&column.cells[row].text, *width)).collect();
+    let rows = Vec::from_iter((0..names.cells.len()).map(texts));
+    let lines = grid::lines(&rows, |index| !all[index].0.is_left);
+    let colors = |row: usize| all.iter().map(move |(column, _)| column.cells[row].tone);
+    lines.iter().enumerate().map(|(row, line)| painted(line, rows[row].iter().zip(colors(row)), screen)).collect()
 }
 
 fn width_of(columns: &[(&Column, usize)]) -> usize {
     columns.iter().map(|(_, width)| GAP + width).sum()
 }
 
-fn line(columns: &[(&Column, usize)], row: usize, screen: &Screen) -> String {
-    let cells = columns.iter().map(|(column, width)| {
-        let cell = &column.cells[row];
-        let text = screen.clip(&cell.text, *width);
-        let (padding, text) = (" ".repeat(width.saturating_sub(text.width())), cell.tone.paint(&text, screen));
-        if column.is_left { text + &padding } else { padding + &text }
-    });
-    cells.collect::<Vec<_>>().join(&" ".repeat(GAP)).trim_end().to_owned() + "\n"
+/// Colours the cells of an aligned line, and ends it. The layout would count escape sequences as text.
+fn painted<'a>(mut rest: &str, cells: impl Iterator<Item = (&'a String, Color)>, screen: &Screen) -> String {
+    let mut line = String::new();
+    for (text, color) in cells {
+        let Some((padding, after)) = rest.split_once(text.as_str()) else { break };
+        line += padding;
+        line += &color.paint(text, screen);
+        rest = after;
+    }
+    (line + rest).trim_end().to_owned() + "\n"
 }
 
 #[cfg(test)]
@@ -197,6 +202,12 @@ mod tests {
             text(&names("a"), &[column("n", 1, "12")], &screen),
             "\x1b[1mapp\x1b[0m   \x1b[1mn\x1b[0m\na    12\n"
         );
+    }
+
+    #[test]
+    fn an_empty_column_takes_only_its_gap() {
+        let columns = [column("", 1, ""), column("n", 1, "1")];
+        assert_eq!(text(&names("a"), &columns, &Screen::plain(40, true)), "app    n\na      1\n");
     }
 
     proptest! {
