@@ -101,7 +101,7 @@ def charts_are_split_and_name_their_deploys(page, url):
 
 
 def pages_work_while_label_queries_fail(page, url):
-    problem = {"code": "unavailable", "detail": "some nodes are too old for this query"}
+    problem = {"code": "overloaded", "detail": "too many queries are running"}
     about_labels = re.compile(r"/v1/(labels|deploys|compare|.*[?&](label=|group_by=(?!route)))")
     page.route(about_labels, lambda route: route.fulfill(status=503, json=problem))
     page.goto(f"{url}/#app=orders&label=version:1.9&{RANGE}")

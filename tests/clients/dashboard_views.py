@@ -47,13 +47,13 @@ def a_new_user_drops_an_old_file(page, url):
     expect(cells(page, "checkout").first).to_have_text("600")
 
 
-def an_old_link_to_changes_shows_what_got_slower(page, url):
-    page.goto(f"{url}/#view=changes&until=2025-03-10T13:00:00Z")
+def the_order_by_change_shows_what_got_slower(page, url):
+    page.goto(f"{url}/#by=p95_change&min=30&from=2025-03-03T13:00:00Z&to=2025-03-10T13:00:00Z")
     expect(page.locator("th[aria-sort=descending]")).to_have_text("p95 change")
     expect(names(page)).to_have_text(["checkout", "search", "cart"])
     expect(page.locator("td .change")).to_have_text(["↑3× higher", "same", "↓50% lower"])
     expect(page.locator("td .change")).to_have_class(["change bad", "change plain", "change good"])
-    page.goto(f"{url}/#view=changes&range=24h&until=2025-03-10T13:00:00Z")
+    page.goto(f"{url}/#by=p95_change&min=30&from=2025-03-09T13:00:00Z&to=2025-03-10T13:00:00Z")
     expect(page.locator("td .change")).to_have_text(["–"] * 3)
 
 
@@ -229,7 +229,7 @@ def quarantined_entries_are_listed(page, url):
 
 def local_data_is_labeled_until_queries_work_again(page, url):
     linearizable = re.compile(r"/v1/(top|series)\?(?!.*consistency=local)")
-    problem = {"code": "unavailable", "detail": "some nodes are too old for this query"}
+    problem = {"code": "unavailable", "detail": "no majority"}
     page.route(linearizable, lambda route: route.fulfill(status=503, json=problem))
     # A slow page pauses long between refreshes. Here every pause is too long, so only the health check can remove the banner.
     page.add_init_script("{ let calls = 0; performance.now = () => 1e6 * calls++; }")
@@ -294,7 +294,7 @@ def a_cluster_with_keys_asks_for_one(page, url):
 TESTS_BY_TAB = [
     [
         a_new_user_drops_an_old_file,
-        an_old_link_to_changes_shows_what_got_slower,
+        the_order_by_change_shows_what_got_slower,
         ranges_follow_the_time_zone_and_fall_back_to_hours,
         apps_are_sorted_and_searched_and_links_keep_that,
         the_running_minute_is_not_a_drop_in_traffic,

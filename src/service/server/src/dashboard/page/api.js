@@ -112,7 +112,7 @@ export async function get(path, params, signal) {
 }
 
 /**
- * Turns an error response into `undefined`. That includes status 403, which an old node may return for a route that it does not know.
+ * Turns an error response into `undefined`, unless it affects all requests.
  * @template T @param {Promise<T>} response
  */
 export function ifAvailable(response) {
@@ -127,11 +127,6 @@ export function getOptional(path, params, signal) {
   return ifAvailable(get(path, params, signal));
 }
 
-/** These queries are unavailable during an upgrade, which says nothing about the majority. @param {string} path @param {Params} params */
-function needsLabels(path, { label, group_by: group = "route" }) {
-  return Boolean(label) || group !== "route" || /^v1\/(labels|deploys|compare|exemplars)/.test(path);
-}
-
 /**
  * Runs a query, on local data if the cluster cannot confirm it.
  * @param {string} path
@@ -143,22 +138,19 @@ export async function query(path, params, signal) {
     try {
       return await get(path, params, signal);
     } catch (error) {
-      if (!(error instanceof ApiError && error.code === "unavailable") || needsLabels(path, params)) throw error;
+      if (!(error instanceof ApiError && error.code === "unavailable")) throw error;
       session.localSince ||= serverNow();
     }
   }
   return get(path, { ...params, consistency: "local" }, signal);
 }
 
-/** Checks with cheap queries whether linearizable reads work. @param {AbortSignal} signal */
+/** Checks with a cheap query whether linearizable reads work. @param {AbortSignal} signal */
 export function hasMajority(signal) {
-  // During an upgrade, a majority is not enough for a query over many apps.
-  return get("v1/apps", { limit: 1 }, signal)
-    .then(() => get("v1/top", { prefix: "~", limit: 1 }, signal))
-    .then(
-      () => true,
-      () => false,
-    );
+  return get("v1/top", { prefix: "~", limit: 1 }, signal).then(
+    () => true,
+    () => false,
+  );
 }
 
 /** Turns an error with this status into `undefined`. @template T @param {number} status @param {Promise<T>} response */

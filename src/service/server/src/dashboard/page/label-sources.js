@@ -1,4 +1,4 @@
-// The queries about labels, deploys and environments. They fail during an upgrade, so every view must work without their results.
+// The queries about labels, deploys and environments. Every view must work without their results.
 
 import { ifAvailable, query, serverNow } from "./api.js";
 import { DAY, HOUR, MINUTE, iso, localTime, parseLocalTime, spanOf } from "./components/format.js";

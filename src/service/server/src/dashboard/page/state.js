@@ -93,20 +93,6 @@ function isZone(zone) {
 const systemZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 export const LOCAL_ZONE = systemZone && isZone(systemZone) ? systemZone : "UTC";
 
-/** Translates the parameters of links from notifications and from earlier versions. @param {URLSearchParams} given */
-function upgradeLink(given) {
-  if (given.has("notice")) given.set("incident", given.get("notice") ?? "");
-  if (given.get("view") === "changes" && !given.has("app")) {
-    given.set("by", "p95_change");
-    given.set("range", given.get("range") === "24h" ? "24h" : "7d");
-    given.set("min", given.get("min") ?? "30");
-  }
-  const until = given.get("until") ?? "";
-  if (!isTime(until)) return;
-  given.set("from", iso(Date.parse(until) - (RANGES[given.get("range") ?? ""]?.ms ?? (given.has("app") ? DAY : HOUR))));
-  given.set("to", until);
-}
-
 /** Returns the label that filters the view. @param {State} state */
 export function filterOf({ label }) {
   const colon = label.indexOf(":");
@@ -141,7 +127,8 @@ export function prefixOf({ app, env }) {
 /** @returns {State} */
 function parseState() {
   const given = new URLSearchParams(location.hash.slice(1));
-  upgradeLink(given);
+  // Notifications name the incident of a notice in this way.
+  if (given.has("notice")) given.set("incident", given.get("notice") ?? "");
   const entries = Object.entries(VALIDATORS).map(([name, isValid]) => {
     const text = given.get(name);
     return [name, text && isValid(text) ? text : ""];

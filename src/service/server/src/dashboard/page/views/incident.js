@@ -33,9 +33,9 @@ function incidentTitle(incident) {
   return origin?.shared ? ["Incident in ", nameText(origin.target ?? "")] : [nameText(app), ` · ${phaseOf(incident).label}`];
 }
 
-/** An older node reports no severity. @param {Incident} incident */
+/** @param {Incident} incident */
 function severityNote({ app_id: app, severity, severity_reason: reason }) {
-  return severity && h("p.remark", {}, h("b", {}, "Severity for ", nameText(app), `: ${severity}.`), " ", reason);
+  return h("p.remark", {}, h("b", {}, "Severity for ", nameText(app), `: ${severity}.`), " ", reason);
 }
 
 /** @param {Story} story */
