@@ -16,6 +16,7 @@ mod delivery;
 mod distinctive;
 mod reading;
 mod source;
+mod stored;
 mod translate;
 
 pub use body_identity::Deduplication;

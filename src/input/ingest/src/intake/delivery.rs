@@ -207,11 +207,7 @@ impl<'a> Delivery<'a> {
         identified: Identified,
     ) -> Result<ControlFlow<Restored, HomeDecision>, Error> {
         let Identified { source, hashing, mut identity } = identified;
-        if let RequestKey::HomedBody { hash, .. } = identity.key
-            && self.began_in_shared_home(hash, &identity).await?
-        {
-            identity.key = RequestKey::SharedBody { hash };
-        }
+        self.follow_first_attempt(&mut identity).await?;
         let slots = self.intake.shared.log.slots();
         let home = slots[usize::from(identity.key.home())];
         let expiry = self.intake.shared.log.expiry();
@@ -263,29 +259,6 @@ impl<'a> Delivery<'a> {
             announce_to_all_partitions(&mut request, &slots, home);
         }
         Ok(ControlFlow::Continue(HomeDecision { home, identity, receipt, remaining: request, events_total }))
-    }
-
-    /// Returns whether a body had its first attempt before the cluster's upgrade. All its attempts must then use the shared home.
-    async fn began_in_shared_home(&self, hash: u64, identity: &RequestId) -> Result<bool, Error> {
-        let shared = &self.intake.shared;
-        if shared.is_handed_over.load(Ordering::Relaxed) || !shared.log.needs_handover() {
-            return Ok(false);
-        }
-        let lookup = RequestId { key: RequestKey::Handover { hash }, ..*identity };
-        let no_events = Request::default().take(shared.log.slots()[usize::from(lookup.key.home())]);
-        match WriteResult::of_handover(self.send(no_events, Some(lookup)).await?.result) {
-            WriteResult::Duplicate { .. } | WriteResult::Restored { .. } => Ok(true),
-            WriteResult::Accepted => Ok(false),
-            WriteResult::HandoverEnded => {
-                if !shared.is_handed_over.swap(true, Ordering::Relaxed) {
-                    shared.log.end_handover();
-                }
-                Ok(false)
-            }
-            WriteResult::Reused => Err(Error::SequenceReused),
-            WriteResult::Expired => Err(Error::SequenceExpired),
-            WriteResult::TableFull => Err(Error::TooManyProducers),
-        }
     }
 
     /// Reports the events that the backup has as duplicates, and delivers the others under [`RequestId::remainder`].
@@ -377,7 +350,7 @@ impl<'a> Delivery<'a> {
     }
 
     /// Hands one part to the batcher of its partition.
-    fn send(
+    pub(super) fn send(
         &self,
         part: PartitionEvents,
         identity: Option<RequestId>,
