@@ -168,12 +168,12 @@ impl RecordBatch {
     }
 
     /// Returns the offset at which the next batch begins at the earliest.
-    pub fn next_offset(&self) -> i64 {
+    pub(crate) fn next_offset(&self) -> i64 {
         self.base_offset.saturating_add(i64::from(self.last_offset_delta) + 1)
     }
 
     /// Returns whether the batch belongs to a transaction.
-    pub fn is_transactional(&self) -> bool {
+    pub(crate) fn is_transactional(&self) -> bool {
         self.attributes & TRANSACTIONAL != 0
     }
 
@@ -265,7 +265,7 @@ impl From<DecompressError> for Error {
     }
 }
 
-/// Reads a zigzag varint.
+/// Reads a zigzag varint. With `integer-encoding` instead, splitting a batch into its records takes a third longer.
 #[inline]
 fn take_varint(rest: &mut &[u8]) -> Result<i64, Malformed> {
     let mut zigzag = 0_u64;

@@ -4,6 +4,7 @@
 
 use hourmark_otlp::Encoding;
 use hourmark_readers::BYTE_ORDER_MARK;
+use integer_encoding::VarInt as _;
 
 /// Why a value is not given to the readers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -130,7 +131,5 @@ fn skip_field(bytes: &[u8]) -> Option<&[u8]> {
 }
 
 fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let last = bytes.iter().take(10).position(|byte| *byte < 0x80)?;
-    let value = bytes[..=last].iter().rev().fold(0_u64, |value, byte| (value << 7) | u64::from(byte & 0x7f));
-    Some((value, &bytes[last + 1..]))
+    u64::decode_var(bytes).map(|(value, length)| (value, &bytes[length..]))
 }
