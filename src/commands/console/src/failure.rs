@@ -172,6 +172,7 @@ mod tests {
                 detail: last.into(),
                 cause,
                 parameter: None,
+                scope: None,
             });
             let error = client::Error::Unavailable {
                 servers: "a".into(),

@@ -5,7 +5,7 @@ use super::contents::Contents;
 use super::encode::{Encoded, encode};
 use bytes::Bytes;
 use cluster_base::environment::Tasks;
-use hourmark_client::{Client, Error, Events, Receipt, Rejection};
+use hourmark_client::{Client, Error, ErrorResponse, Events, Receipt};
 use hourmark_console::body_format::BodyFormat;
 use hourmark_model::format::{Batch, Overflow};
 use hourmark_readers::Layout;
@@ -111,7 +111,7 @@ impl Sender<'_> {
     }
 
     pub async fn request(&self, sequence: u64, body: Bytes, format: BodyFormat) -> Result<Receipt, Error> {
-        self.offer(sequence, body, format).await?.map_err(|rejection| Error::Refused(rejection.response))
+        self.offer(sequence, body, format).await?.map_err(Error::Refused)
     }
 
     /// Like [`Sender::request`], with [`Client::offer`].
@@ -120,7 +120,7 @@ impl Sender<'_> {
         sequence: u64,
         body: Bytes,
         format: BodyFormat,
-    ) -> Result<Result<Receipt, Rejection>, Error> {
+    ) -> Result<Result<Receipt, Box<ErrorResponse>>, Error> {
         let media_type = match format {
             // The node must not take the literal parts of templates for IDs.
             BodyFormat::Binary if Batch::has_annotations(&body) => "application/vnd.hourmark.batch.v3; routes=named",

@@ -1,7 +1,7 @@
 //! One attempt at one server, and what its answer means.
 
 use super::download::Download;
-use super::error::{Error, ErrorResponse, Rejection};
+use super::error::{Error, ErrorResponse};
 use super::servers::without_secret;
 use super::{page, tls};
 use bytes::{Bytes, BytesMut};
@@ -198,14 +198,12 @@ impl Reply {
 
     /// The error for a status that is no success.
     pub fn refusal(&self) -> Error {
-        Error::Refused(self.rejection().response)
+        Error::Refused(self.rejection())
     }
 
-    /// Like [`Reply::refusal`], with the scope of the API key.
-    pub fn rejection(&self) -> Rejection {
-        let response = self.problem().unwrap_or_else(|| self.foreign_refusal());
-        let scope = serde_json::from_slice::<Forbidden>(&self.body).ok().map(|forbidden| forbidden.scope);
-        Rejection { response: Box::new(response), scope }
+    /// Describes a status that is no success.
+    pub fn rejection(&self) -> Box<ErrorResponse> {
+        Box::new(self.problem().unwrap_or_else(|| self.foreign_refusal()))
     }
 
     /// The refusal, if it is a node's.
@@ -218,6 +216,7 @@ impl Reply {
             detail,
             cause,
             parameter,
+            scope: serde_json::from_slice::<Forbidden>(&self.body).ok().map(|forbidden| forbidden.scope),
         })
     }
 
@@ -230,6 +229,7 @@ impl Reply {
             detail: self.foreign(),
             cause: None,
             parameter: None,
+            scope: None,
         }
     }
 

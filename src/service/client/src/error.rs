@@ -84,6 +84,8 @@ pub struct ErrorResponse {
     pub cause: Option<ErrorCause>,
     /// The parameter that is at fault, if the node names one.
     pub parameter: Option<String>,
+    /// The apps that the API key can write to, as names and prefixes that end with `*`, if the response lists them.
+    pub scope: Option<Vec<String>>,
 }
 
 impl ErrorResponse {
@@ -94,15 +96,6 @@ impl ErrorResponse {
         let why = self.detail.strip_prefix(&format!("parameter {name}: ")).unwrap_or(&self.detail);
         Some(RejectedParameter { name, why })
     }
-}
-
-/// A node's rejection of a whole request with events. This attempt stored nothing, unless the code is `partly_refused`.
-#[derive(Debug)]
-pub struct Rejection {
-    /// The error.
-    pub response: Box<ErrorResponse>,
-    /// The apps that the API key can write to, as names and prefixes that end with `*`, if the response lists them.
-    pub scope: Option<Vec<String>>,
 }
 
 /// A node's rejection of one parameter of a request.

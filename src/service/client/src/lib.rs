@@ -15,7 +15,7 @@ mod servers;
 mod tls;
 
 pub use download::Download;
-pub use error::{Error, ErrorResponse, RejectedParameter, Rejection};
+pub use error::{Error, ErrorResponse, RejectedParameter};
 pub use hourmark_admin_api::ErrorCause;
 pub use servers::without_secret;
 pub use tls::{Credentials, Encrypter};
@@ -325,15 +325,16 @@ impl Client {
     /// `give_up`: called before and after each attempt, returns when to stop trying; this may change. The first server
     /// depends on the sequence, so that parallel requests are spread over all.
     pub async fn send(&self, events: &Events<'_>, give_up: impl Fn() -> Instant) -> Result<Receipt, Error> {
-        self.offer(events, give_up).await?.map_err(|rejection| Error::Refused(rejection.response))
+        self.offer(events, give_up).await?.map_err(Error::Refused)
     }
 
     /// Like [`Client::send`], for a sender that can leave out some apps and send the rest. Returns a rejection as the inner error.
+    /// After one, this attempt has stored nothing, unless the code is `partly_refused`.
     pub async fn offer(
         &self,
         events: &Events<'_>,
         give_up: impl Fn() -> Instant,
-    ) -> Result<Result<Receipt, Rejection>, Error> {
+    ) -> Result<Result<Receipt, Box<ErrorResponse>>, Error> {
         let build = |http: &reqwest::Client, base: &str| {
             let request = http
                 .post(format!("{base}/v1/events?errors_max={}", events.errors_max))

@@ -195,6 +195,7 @@ mod tests {
                 detail: format!("parameter {name}: {why}"),
                 cause,
                 parameter: Some(name.to_owned()),
+                scope: None,
             })
         };
         assert_eq!(reworded("by", "a change needs `compare`", None).unwrap(), "--by: a change needs --compare");

@@ -9,7 +9,7 @@
 
 use bytes::Bytes;
 use hourmark_auth::Scope;
-use hourmark_client::{ErrorResponse, Rejection};
+use hourmark_client::ErrorResponse;
 use hourmark_console::body_format::BodyFormat;
 use hourmark_model::domain::{Annotation, Details, EventTime, ResponseTime};
 use hourmark_model::format::{self, Batch, BatchBuilder, Detail};
@@ -161,10 +161,10 @@ impl Split {
     }
 
     /// Plans smaller parts for the current part, which was rejected, or to skip it if it has only one app.
-    pub fn reduce(&mut self, apps: &[App], rejection: &Rejection) {
+    pub fn reduce(&mut self, apps: &[App], rejection: &ErrorResponse) {
         assert!(self.replacement.is_none(), "a request without apps cannot be reduced");
         let part = self.parts.last().expect("a part was sent");
-        let ErrorResponse { code, detail, .. } = &*rejection.response;
+        let ErrorResponse { code, detail, .. } = rejection;
         let skip = |apps, reason: &str| Some(Skipped { apps, code: code.clone(), reason: reason.to_owned() });
         let scope = rejection.scope.as_deref().and_then(|patterns| Scope::parse(patterns).ok());
         let is_outside = |index: &usize| scope.as_ref().is_some_and(|scope| !scope.has(&apps[*index].name));
@@ -196,16 +196,16 @@ mod tests {
         apps_of(&builder.finish()).unwrap()
     }
 
-    fn rejection(code: &str, scope: Option<Vec<String>>) -> Rejection {
-        let response = ErrorResponse {
+    fn rejection(code: &str, scope: Option<Vec<String>>) -> ErrorResponse {
+        ErrorResponse {
             server: String::new(),
             status: 400,
             code: code.into(),
             detail: String::new(),
             cause: None,
             parameter: None,
-        };
-        Rejection { response: Box::new(response), scope }
+            scope,
+        }
     }
 
     fn names(apps: &[App], part: &[usize]) -> String {
@@ -296,7 +296,7 @@ mod tests {
     #[test]
     fn an_error_that_concerns_every_line_skips_none() {
         for code in ["not_allowed", "unknown_key", "key_expired", "sequence_reused", "http_403", "http_413"] {
-            assert!(!may_be_caused_by_line(&rejection(code, None).response, BodyFormat::Ndjson), "{code}");
+            assert!(!may_be_caused_by_line(&rejection(code, None), BodyFormat::Ndjson), "{code}");
         }
     }
 }
