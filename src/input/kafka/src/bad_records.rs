@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The records that are kept for each reason, so that a frequent reason cannot hide a rare one.
-pub const SAMPLES_PER_REASON: usize = 10;
+pub(crate) const SAMPLES_PER_REASON: usize = 10;
 
 /// Kafka's own limit for the name of a topic.
 const TOPIC_BYTES_MAX: usize = 249;

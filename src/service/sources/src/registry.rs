@@ -189,7 +189,9 @@ mod tests {
 
     #[test]
     fn a_url_with_credentials_is_rejected_without_repeating_them() {
-        let checked = |url: &str| check(&[(REGISTRY.to_owned(), url.to_owned())].into());
+        let checked = |url: &str| {
+            check(&SourceFields { mapping: [(REGISTRY.to_owned(), url.to_owned())].into(), ..SourceFields::default() })
+        };
         assert_eq!(checked("https://localhost:8081/apis/ccompat/v7/"), Ok(()));
         for url in ["http://alice:hunter2@localhost", "http://localhost?token=hunter2", "alice:hunter2@localhost"] {
             assert!(!checked(url).unwrap_err().contains("hunter2"));

@@ -6,13 +6,14 @@ mod homes;
 mod lanes;
 mod restore;
 
+use super::source::Native;
 use super::*;
 use crate::Overloaded;
 use crate::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment, permit};
 use bytes::Bytes;
 use futures::future::join_all;
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::{Details, Event, ProducerId, ResponseTime, RouteKind, slot_of};
+use hourmark_model::domain::{Details, Event, ProducerId, ResponseTime, RouteKind, Sequence, slot_of};
 use hourmark_readers::Sink;
 use hourmark_readers::{Format, Reason};
 
@@ -22,8 +23,8 @@ struct Site {
     metrics: IngestMetrics,
 }
 
-fn numbered(producer: &str, sequence: u64) -> RequestKey {
-    RequestKey::Numbered { producer: ProducerId::new(producer).unwrap(), sequence }
+fn key_of(producer: &str, sequence: u64) -> RequestKey {
+    RequestKey::from_stored(ProducerId::new(producer).unwrap(), Sequence(sequence)).unwrap()
 }
 
 impl Site {
@@ -59,12 +60,12 @@ impl Site {
         let mut permit = self.intake.admit()?;
         permit.grow(bytes.len())?;
         let body = Body { format: Format::Lines, encoding: Encoding::Identity, bytes };
-        self.submit(body, producer.map(|(producer, sequence)| numbered(producer, sequence)), permit).await
+        self.submit(body, producer.map(|(producer, sequence)| key_of(producer, sequence)), permit).await
     }
 
     async fn submit(&self, body: Body, key: Option<RequestKey>, permit: Permit) -> Result<Receipt, Error> {
         let (Body { format, bytes, .. }, permit) = self.intake.decompress(body, permit).await?;
-        let source = Arc::new(source::Native { format, bytes, weight_field: None, route_kind: RouteKind::Raw });
+        let source = Arc::new(Native { format, bytes, weight_field: None, route_kind: RouteKind::Raw });
         self.intake.submit(Submission { source, key, is_strict: false }, permit).await
     }
 
@@ -203,7 +204,7 @@ async fn a_body_that_comes_again_in_another_format_is_no_duplicate() {
     let array = Bytes::from(format!("[{}]", line("a", NOON_MS).trim()));
     let send = async |format| {
         let body = Body { format, encoding: Encoding::Identity, bytes: array.clone() };
-        site.submit(body, Some((ProducerId::new("p").unwrap(), Sequence(1))), site.intake.admit().unwrap()).await
+        site.submit(body, Some(key_of("p", 1)), site.intake.admit().unwrap()).await
     };
     assert_eq!(send(Format::Lines).await.unwrap().rejections.count, 1);
     assert!(matches!(send(Format::Json).await, Err(Error::SequenceReused)));
@@ -473,7 +474,7 @@ async fn typed_events_are_checked_and_a_retry_has_the_time_limits_of_the_first_a
     let source = Arc::new(Typed(events));
     let rejected = [(2, Reason::TimestampInFuture), (3, Reason::BadAppId), (4, Reason::ResponseTimeOutOfRange)];
     for (minutes, counts) in [(1, (1, 0)), (5, (0, 1))] {
-        let submission = Submission { source: source.clone(), key: Some(numbered("p", 1)), is_strict: false };
+        let submission = Submission { source: source.clone(), key: Some(key_of("p", 1)), is_strict: false };
         let receipt = Site::ahead(&log, minutes).intake.submit(submission, permit()).await.unwrap();
         assert_eq!((receipt.accepted, receipt.duplicate), counts);
         assert_eq!(receipt.rejections.listed, rejected);

@@ -1,6 +1,6 @@
 use super::*;
 use hourmark_model::format::{Batch, BatchBuilder};
-use hourmark_readers::{Options, Unit};
+use hourmark_readers::{NamedField, Options, Unit};
 
 const RECORD_MS: u64 = 1_795_348_800_000;
 const OWN_MS: u64 = 1_795_348_700_000;

@@ -20,8 +20,8 @@ use cluster_base::{
 use hourmark_model::domain::Acceptance;
 use hourmark_model::format;
 use hourmark_model::format::{
-    Batch, CheckpointReader, ClockMark, Entry, EntryKind, Envelope, EventsEntry, Part, ProducerCapacity,
-    RESTORING_RESPONSE, ReplayEntry, ReplayResult, RestoreStep, RetentionMark,
+    Batch, CheckpointReader, Entry, EntryKind, Envelope, EventsEntry, Part, ProducerCapacity, RESTORING_RESPONSE,
+    ReplayEntry, ReplayResult, RestoreStep,
 };
 use std::io;
 use std::sync::Arc;

@@ -70,7 +70,7 @@ async fn a_batch_that_is_sent_again_with_other_labels_counts_once() {
             let labels = builder.label_sets().number([("environment", environment)]);
             builder.label_last(labels);
             let body = Body { format: Format::Batch, encoding: Encoding::Identity, bytes: builder.finish() };
-            site.submit(body, Some(numbered("p", 1)), permit()).await.unwrap();
+            site.submit(body, Some(key_of("p", 1)), permit()).await.unwrap();
         }
         assert_counted_once(&site, std::iter::once(name.to_owned()));
     }

@@ -168,7 +168,10 @@ async fn a_preview_shows_records_and_warns_of_what_the_topic_lacks() {
     {
         lock(&world.kafka).topic_id = 1;
         lock(&world.kafka).cleanup_policy = policy;
-        let fields = [("since".into(), since.into()), ("route_field".into(), "pth".into())].into();
+        let fields = SourceFields {
+            mapping: [("since".into(), since.into()), ("route_field".into(), "pth".into())].into(),
+            ..SourceFields::default()
+        };
         let found =
             preview(&world.writer, world.open().await.unwrap(), &fields, &[], Position::Earliest).await.unwrap();
         assert!(found.records[0].ends_with("app app-10, 10 ms, no route, no status"), "{found:?}");
@@ -182,7 +185,7 @@ async fn a_preview_of_a_replay_warns_of_an_emptied_partition() {
     let world = World::new(2);
     world.produce(0..20);
     world.partition(0, |partition| partition.log_start = 20);
-    let fields = [("since".into(), "2026-11-22T11".into())].into();
+    let fields = SourceFields { mapping: [("since".into(), "2026-11-22T11".into())].into(), ..SourceFields::default() };
     let found = preview(&world.writer, world.open().await.unwrap(), &fields, &[], Position::Earliest).await.unwrap();
     assert!(found.warnings.concat().contains("all records of partition 0"), "{found:?}");
     assert!(found.warnings.concat().contains("no topic ID"), "{found:?}");
@@ -198,7 +201,10 @@ async fn a_late_event_does_not_hide_that_a_replay_is_incomplete() {
         partition.append(0, -1, None, &[late]);
     });
     world.produce(10..20);
-    let fields = [("since".into(), "2026-11-22T10".into()), ("weight_field".into(), "wieght".into())].into();
+    let fields = SourceFields {
+        mapping: [("since".into(), "2026-11-22T10".into()), ("weight_field".into(), "wieght".into())].into(),
+        ..SourceFields::default()
+    };
     let found = preview(&world.writer, world.open().await.unwrap(), &fields, &[], Position::Earliest).await.unwrap();
     assert!(found.warnings.concat().contains("may be incomplete"), "{found:?}");
     assert_eq!(found.counts.no_weight_field, 5);
@@ -226,7 +232,10 @@ async fn a_preview_warns_of_a_label_without_values() {
     world.produce(0..10);
     lock(&world.kafka).topic_id = 1;
     lock(&world.kafka).cleanup_policy = "delete";
-    let fields = [("label.name".into(), "app_id".into()), ("label.version".into(), "verison".into())].into();
+    let fields = SourceFields {
+        mapping: [("label.name".into(), "app_id".into()), ("label.version".into(), "verison".into())].into(),
+        ..SourceFields::default()
+    };
     let found = preview(&world.writer, world.open().await.unwrap(), &fields, &[], Position::Earliest).await.unwrap();
     assert_eq!(found.warnings, ["no event in this sample has a value for --label version=verison"]);
 }
