@@ -35,12 +35,12 @@ impl Request {
     }
 
     /// The time of its oldest event.
-    pub fn oldest(&self) -> Option<EventTime> {
+    pub(crate) fn oldest(&self) -> Option<EventTime> {
         self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().min()).min()
     }
 
     /// Removes all events if a line was refused. Returns whether one was.
-    pub fn refuse_unless_whole(&mut self) -> bool {
+    pub(crate) fn refuse_unless_whole(&mut self) -> bool {
         if self.rejections.count > 0 {
             self.partitions.clear();
         }
@@ -48,14 +48,14 @@ impl Request {
     }
 
     /// Gives each of these partitions a part, without events if it has none.
-    pub fn include(&mut self, partitions: BTreeSet<PartitionId>) {
+    pub(crate) fn include(&mut self, partitions: BTreeSet<PartitionId>) {
         let included: Vec<_> = partitions.into_iter().map(|partition| self.take(partition)).collect();
         self.partitions.extend(included);
         self.partitions.sort_unstable_by_key(|part| part.partition);
     }
 
     /// Removes and returns the events of one partition; there may be none.
-    pub fn take(&mut self, partition: PartitionId) -> PartitionEvents {
+    pub(crate) fn take(&mut self, partition: PartitionId) -> PartitionEvents {
         match self.partitions.iter().position(|part| part.partition == partition) {
             Some(place) => self.partitions.remove(place),
             None => PartitionEvents { partition, events: 0, batch: Bytes::new() },

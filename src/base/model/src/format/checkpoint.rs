@@ -125,7 +125,7 @@ impl Checkpoint {
         self.encode_with(None)
     }
 
-    /// Writes it, with breakdowns if there are any. These need feature level 5.
+    /// Writes it, with breakdowns if there are any.
     pub fn encode_with(&self, breakdowns: Option<&Breakdowns>) -> Bytes {
         let Some(breakdowns) = breakdowns else {
             return codec::seal(self.with_rest(self.encode_head(VERSION), rollup::put));

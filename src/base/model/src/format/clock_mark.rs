@@ -1,8 +1,7 @@
 //! The log entry that tells a partition what time it is.
 //!
-//! The entry is the byte 7, followed by a sealed layout (CRC32C) of a [`ClockMark`] in postcard. Version 1 needs feature level 22. Version 2
-//! has the same fields, is [revocable](ClockMark::is_revocable), and needs level 23. Decision 39 explains why wrong clocks make no retry
-//! count twice.
+//! The entry is the byte 7, followed by a sealed layout (CRC32C) of a [`ClockMark`] in postcard. Version 2 has the same fields, and is
+//! [revocable](ClockMark::is_revocable). Decision 39 explains why wrong clocks make no retry count twice.
 
 use super::codec::{self, Error};
 use super::entry_kind::EntryKind;

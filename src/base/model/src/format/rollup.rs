@@ -2,10 +2,10 @@
 //!
 //! A rollup without quarters, outcomes, weights and minutes is [plain](plain). The first byte tells the other layouts from it:
 //!
-//! - A rollup with quarters, written from feature level 3 on, begins with 16 plus one bit (the lowest for the first) for each quarter that
+//! - A rollup with quarters begins with 16 plus one bit (the lowest for the first) for each quarter that
 //!   has events. Their plain rollups follow. The numbers of the hour follow from them, except a sketch that has exact values of a quarter
 //!   in it: its zeros and bins come last.
-//! - From feature level 5 on, either layout can be preceded by a byte of [flags](details). Each quarter, and then the whole rollup, is
+//! - Either layout can be preceded by a byte of [flags](details). Each quarter, and then the whole rollup, is
 //!   followed by the details that the flags announce.
 //!
 //! A stored rollup is a sealed layout (version 1, CRC32C) of: revision (varint), the rollup.

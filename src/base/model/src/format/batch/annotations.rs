@@ -2,7 +2,7 @@
 //!
 //! | field | size | meaning |
 //! |---|---|---|
-//! | columns | 1 | 1, or 3 if annotations can have links (from feature level 19 on) |
+//! | columns | 1 | 1, or 3 if annotations can have links |
 //! | messages | varint | how many follow, each with its length |
 //! | annotations | varint | how many follow |
 //! | annotation | each | twice the number of events skipped before it, plus 1 if it has a message (varint); its [`TraceId`]; the index of its message, if any (varint) |

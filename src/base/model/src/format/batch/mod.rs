@@ -2,14 +2,14 @@
 //!
 //! | field | size | meaning |
 //! |---|---|---|
-//! | version | 1 | 1; 2 if it has optional columns (from feature level 5 on); 3 if it has further columns (from level 19 on) |
+//! | version | 1 | 1; 2 if it has optional columns; 3 if it has further columns |
 //! | checksum | 4 | CRC32C of the version and of all that follows, little endian |
 //! | scale | 1 | 0..=6: values are in units of 10^scale ns; from version 2 on, plus 16 times the bits of the optional columns |
 //! | apps | varint | how many groups follow in the directory |
 //! | directory | per app | length (varint) and bytes of the app id, number of its events (varint, at least 1) |
 //! | times | per event | ms since the epoch, difference to the one before (first: to 0), zigzag varint; app by app |
 //! | values | per event | response time in units of the scale, varint; app by app |
-//! | optional columns | | [outcomes, weights and routes](details), and [labels] (from feature level 9 on) |
+//! | optional columns | | [outcomes, weights and routes](details), and [labels] |
 //! | further columns | | in version 3: [annotations] |
 //!
 //! The events of an app are in the order in which they were added. The builder lists each app once, but readers do not rely on
