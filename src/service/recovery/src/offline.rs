@@ -15,11 +15,11 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use hourmark_backup::cluster::{ClusterError, Export, ExportPage, Metadata, Source};
 use hourmark_metrics::Metrics;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::EventTime;
-use hourmark_model::format::{Baseline, FEATURE_LEVEL, PartitionHead, RecordTotals};
+use hourmark_model::features::FEATURE_LEVEL;
+use hourmark_model::format::{Baseline, PartitionHead, RecordTotals};
 use hourmark_model::segment::Bucket;
-use hourmark_settings::{ClusterSettings, current_settings};
+use hourmark_settings::{ClusterSettings, Settings, stored};
 use hourmark_store::{Engine, PartitionState, Policy, Store, salvage};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -275,7 +275,7 @@ fn newest_node<'a>(disks: &[Disk], nodes: &'a [StoppedNode]) -> Result<&'a Stopp
 fn read_metadata(stored: &offline::Metadata) -> io::Result<(Metadata, replay::Settings)> {
     let fixed = ClusterSettings::decode(&stored.settings)?;
     let changeable = stored.changeable_settings.clone();
-    let current_settings::Settings { window, minutes, .. } = match changeable.is_empty() {
+    let Settings { window, minutes, .. } = match changeable.is_empty() {
         true => Default::default(),
         false => stored::decode(&changeable).map_err(io::Error::other)?,
     };
@@ -284,7 +284,7 @@ fn read_metadata(stored: &offline::Metadata) -> io::Result<(Metadata, replay::Se
         lateness: Duration::from_millis(fixed.lateness_ms),
         window,
         // In a large cluster, one partition can have the whole disk budget, and a replay must not drop what it has stored.
-        minutes: (stored.feature_level.supports(Feature::Breakdowns)).then_some(minutes),
+        minutes: stored::has_minutes(stored.feature_level).then_some(minutes),
     };
     let metadata = metadata::describe(stored.cluster, fixed, changeable, stored.keys.clone(), &stored.sources);
     Ok((metadata.map_err(io::Error::other)?, settings))
