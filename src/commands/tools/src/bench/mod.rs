@@ -18,7 +18,6 @@ mod load;
 mod local;
 mod process;
 mod query;
-mod random;
 mod replay;
 mod report;
 mod spawn;

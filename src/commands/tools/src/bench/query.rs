@@ -3,10 +3,10 @@
 use super::drive::{Drive, TIMEOUT, Work};
 use super::latency::{Latencies, Summary};
 use super::load::{Load, bar, drain};
-use super::random::{Random, Zipf};
 use super::report::{label, latency_rows};
 use super::spawn::{Cluster, Spawn};
 use super::wire::Response;
+use super::workload::Random;
 use super::workload::{Workload, rate};
 use bytes::Bytes;
 use cluster::environment::{Entropy as _, SystemEntropy};
@@ -18,6 +18,8 @@ use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::output::{Format, Output, measures};
 use hourmark_model::domain::{Hour, parse_duration};
+use rand::distr::weighted::WeightedIndex;
+use rand::{RngExt as _, SeedableRng as _};
 use serde::Serialize;
 use std::cell::RefCell;
 use std::time::Duration;
@@ -154,17 +156,12 @@ impl Arguments {
             let message = "the cluster has no events to query; send events first, or use --spawn";
             return Err(Failure::new(Exit::NotFound, message));
         }
-        let mut random = Random::new(self.workload.seed);
-        let zipf = Zipf::new(apps.len(), self.workload.zipf);
-        let total: f64 = self.mix.0.iter().sum();
+        let mut random = Random::seed_from_u64(self.workload.seed);
+        let ranks = self.workload.ranks(apps.len());
+        let kinds = WeightedIndex::new(self.mix.0).expect("the weights were checked");
         let question = |_| {
-            let mut point = random.unit() * total;
-            let kind = self.mix.0.iter().position(|weight| {
-                point -= weight;
-                point < 0.0
-            });
-            let kind = kind.unwrap_or_default();
-            (kind, self.path(kind, &apps[zipf.draw(&mut random)], &mut random))
+            let kind = random.sample(&kinds);
+            (kind, self.path(kind, &apps[random.sample(&ranks)], &mut random))
         };
         Ok((0..self.keys).map(question).collect())
     }
@@ -172,7 +169,7 @@ impl Arguments {
     fn path(&self, kind: usize, app: &App, random: &mut Random) -> String {
         let hour = |text: &str| text.get(..13).and_then(Hour::parse).unwrap_or(Hour(0));
         let (first, last) = (hour(&app.first_hour), hour(&app.last_hour));
-        let drawn = Hour(first.0 + random.below(u64::from(last.0.saturating_sub(first.0)) + 1) as u32);
+        let drawn = Hour(random.random_range(first.0..=last.0.max(first.0)));
         let (name, consistency) = (encode(&app.app_id), self.consistency());
         match KINDS[kind] {
             "hour" => format!("/v1/apps/{name}/hours/{}?consistency={consistency}", hour_text(drawn)),

@@ -17,6 +17,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const COPIED_BYTES_MAX: usize = 4096;
 /// Limit for the head of an answer.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
+/// A node sends about ten headers, and a proxy adds some.
+const HEADERS_MAX: usize = 64;
 
 /// A connection that is kept open.
 pub struct Wire {
@@ -99,7 +101,7 @@ impl Wire {
     }
 
     async fn answer(&mut self) -> io::Result<Response> {
-        let (status, head_bytes, body_bytes) = loop {
+        let Head { status, head_bytes, body_bytes, is_closing } = loop {
             if let Some(head) = parse_head(&self.received)? {
                 break head;
             }
@@ -109,8 +111,7 @@ impl Wire {
         while self.received.len() < head_bytes + body_bytes {
             self.read().await?;
         }
-        let mut lines = self.received[..head_bytes].split(|byte| *byte == b'\n');
-        self.is_closed = lines.any(|line| line.eq_ignore_ascii_case(b"connection: close\r"));
+        self.is_closed = is_closing;
         self.received.advance(head_bytes);
         Ok(Response { status, body: self.received.split_to(body_bytes).freeze() })
     }
@@ -124,24 +125,37 @@ impl Wire {
     }
 }
 
-/// Status, length of the head and length of the body, once the whole head has arrived.
-fn parse_head(received: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
+/// What the client needs of the head of a response.
+#[derive(Debug, PartialEq)]
+struct Head {
+    status: u16,
+    head_bytes: usize,
+    body_bytes: usize,
+    is_closing: bool,
+}
+
+/// Returns the head once all of it has arrived.
+fn parse_head(received: &[u8]) -> io::Result<Option<Head>> {
     let invalid = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
-    let Some(end) = received.windows(4).position(|four| four == b"\r\n\r\n") else {
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    let mut response = httparse::Response::new(&mut headers);
+    let parsed =
+        response.parse(received).map_err(|error| invalid(&format!("the response is not HTTP/1.1: {error}")))?;
+    let httparse::Status::Complete(head_bytes) = parsed else {
         let is_endless = received.len() > HEAD_BYTES_MAX;
         return if is_endless { Err(invalid("the response headers are too long")) } else { Ok(None) };
     };
-    let head =
-        std::str::from_utf8(&received[..end]).map_err(|_| invalid("the response headers are not valid UTF-8"))?;
-    let mut lines = head.split("\r\n");
-    let status = lines.next().and_then(|line| line.strip_prefix("HTTP/1.1 ")?.get(..3)?.parse().ok());
-    let length = lines.find_map(|line| {
-        let (name, value) = line.split_once(':')?;
-        name.eq_ignore_ascii_case("content-length").then(|| value.trim().parse().ok())?
-    });
-    let status = status.ok_or_else(|| invalid("the response is not HTTP/1.1"))?;
-    let length = length.ok_or_else(|| invalid("the response has no valid Content-Length header"))?;
-    Ok(Some((status, end + 4, length)))
+    if response.version != Some(1) {
+        return Err(invalid("the response is not HTTP/1.1"));
+    }
+    let header = |name| response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
+    let length = header("content-length").and_then(|header| str::from_utf8(header.value).ok()?.parse().ok());
+    Ok(Some(Head {
+        status: response.code.expect("a complete head has a status"),
+        head_bytes,
+        body_bytes: length.ok_or_else(|| invalid("the response has no valid Content-Length header"))?,
+        is_closing: header("connection").is_some_and(|header| header.value.eq_ignore_ascii_case(b"close")),
+    }))
 }
 
 /// Extracts `host:port` from a server's URL.
@@ -165,7 +179,12 @@ mod tests {
     #[test]
     fn heads_are_read_once_they_are_whole() {
         let text = b"HTTP/1.1 200 OK\r\nContent-Length: 12\r\nx: y\r\n\r\nhello";
-        assert_eq!(parse_head(text).unwrap(), Some((200, 45, 12)));
+        assert_eq!(
+            parse_head(text).unwrap(),
+            Some(Head { status: 200, head_bytes: 45, body_bytes: 12, is_closing: false })
+        );
+        let last = b"HTTP/1.1 503 \r\nconnection: Close\r\ncontent-length: 0\r\n\r\n";
+        assert!(parse_head(last).unwrap().unwrap().is_closing);
         assert_eq!(parse_head(&text[..40]).unwrap(), None);
         assert!(parse_head(b"HTTP/1.1 200 OK\r\n\r\n").is_err());
         assert!(parse_head(b"hello\r\n\r\n").is_err());

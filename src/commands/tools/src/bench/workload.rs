@@ -1,8 +1,11 @@
 //! The flags that describe the load, and the events that follow from them.
 
-use super::random::{Random, Zipf};
 use cluster::environment::{SystemClock, WallClock};
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR, MS_PER_MINUTE, ResponseTime};
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::SliceRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use rand_distr::{Distribution, StandardNormal, Zipf};
 
 /// Events come up to so many ms after their time, as clocks differ and services send in batches.
 const JITTER_MS: u64 = 2_000;
@@ -11,7 +14,10 @@ const JITTER_MS: u64 = 2_000;
 const LATE_HOURS_MAX: u64 = 3;
 
 /// With `--routes`, one in this many requests fails.
-const FAILURE_ONE_IN: u64 = 100;
+const FAILURE_ONE_IN: u32 = 100;
+
+/// With this generator, a seed gives the same load on every machine.
+pub type Random = Xoshiro256PlusPlus;
 
 /// Describes the events to generate.
 #[derive(Debug, Clone, clap::Args)]
@@ -150,16 +156,20 @@ impl Workload {
         first..Hour(first.0 + self.hours)
     }
 
+    /// Returns the distribution of the traffic among `count` apps, at least one. It draws indexes from 0.
+    pub fn ranks(&self, count: usize) -> impl Distribution<usize> + use<> {
+        let zipf = Zipf::new(count as f64, self.zipf).expect("there are apps, and the exponent is not negative");
+        zipf.map(move |rank| (rank as usize).clamp(1, count) - 1)
+    }
+
     /// Generates `warm_up` events of the first hour, and then `count` events of all hours, in order unless shuffled. The
     /// latter do not depend on the former.
     pub fn events(&self, warm_up: u64, count: u64) -> impl Iterator<Item = Event> + use<> {
-        let (mut random, mut random_before) = (Random::new(self.seed), Random::new(!self.seed));
+        let (mut random, mut random_before) = (Random::seed_from_u64(self.seed), Random::seed_from_u64(!self.seed));
         // Shuffled, so that an app's share does not depend on its name.
         let mut apps: Vec<u32> = (0..self.apps).collect();
-        for place in (1..apps.len()).rev() {
-            apps.swap(place, random.below(place as u64 + 1) as usize);
-        }
-        let zipf = Zipf::new(apps.len(), self.zipf);
+        apps.shuffle(&mut random);
+        let ranks = self.ranks(apps.len());
         let (start, span) = if self.live {
             (WallClock::new(SystemClock).now_ms().saturating_sub(MS_PER_MINUTE), MS_PER_MINUTE)
         } else {
@@ -171,17 +181,18 @@ impl Workload {
                 Some(index) => (&mut random, index as f64 / count as f64),
                 None => (&mut random_before, index as f64 / warm_up as f64 / f64::from(workload.hours)),
             };
-            let progress = if workload.shuffle { random.unit() } else { in_order };
-            let jitter = random.below(JITTER_MS);
-            let is_late = random.unit() < workload.late;
-            let delay = if is_late { random.below(LATE_HOURS_MAX * MS_PER_HOUR) } else { jitter };
+            let progress = if workload.shuffle { random.random() } else { in_order };
+            let jitter = random.random_range(0..JITTER_MS);
+            let is_late = random.random_bool(workload.late);
+            let delay = if is_late { random.random_range(0..LATE_HOURS_MAX * MS_PER_HOUR) } else { jitter };
             let time = EventTime((start + (progress * span as f64) as u64).saturating_sub(delay).max(start));
-            let hundredths = workload.median_ms * 100.0 * (workload.sigma * random.normal()).exp();
+            let hundredths =
+                workload.median_ms * 100.0 * (workload.sigma * random.sample::<f64, _>(StandardNormal)).exp();
             let value = ResponseTime((hundredths.min(1e13) as u64 * 10_000).min(ResponseTime::MAX.0));
-            let app = apps[zipf.draw(random)];
+            let app = apps[ranks.sample(random)];
             let request = (workload.routes > 0).then(|| Request {
-                route: random.below(u64::from(workload.routes)) as u16,
-                has_failed: random.below(FAILURE_ONE_IN) == 0,
+                route: random.random_range(0..workload.routes),
+                has_failed: random.random_ratio(1, FAILURE_ONE_IN),
             });
             Event { app, time, value, request }
         })
@@ -231,6 +242,18 @@ mod tests {
         let requests = events.iter().map(|event| event.request.unwrap());
         assert_eq!(requests.clone().map(|request| request.route).max(), Some(2));
         assert!((50..200).contains(&requests.filter(|request| request.has_failed).count()));
+    }
+
+    #[test]
+    fn the_traffic_of_an_app_falls_with_its_rank() {
+        for (exponent, expected) in [("0", [3_667; 3]), ("1", [2_000, 3_000, 6_000]), ("100", [0, 0, 11_000])] {
+            let mut counts = [0_u32; 3];
+            workload(&["--apps", "3", "--zipf", exponent])
+                .events(0, 11_000)
+                .for_each(|event| counts[event.app as usize] += 1);
+            counts.sort_unstable();
+            assert!(counts.iter().zip(expected).all(|(count, expected)| count.abs_diff(expected) < 250), "{counts:?}");
+        }
     }
 
     #[test]

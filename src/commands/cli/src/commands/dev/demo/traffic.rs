@@ -2,6 +2,9 @@
 
 use super::shop::{Route, SERVICES, Service, WORKER};
 use hourmark_model::domain::{Details, Event, EventTime, Outcome, OutcomeKind, ResponseTime, Weight};
+use rand::rngs::Xoshiro256PlusPlus as Random;
+use rand::{RngExt as _, SeedableRng as _};
+use rand_distr::StandardNormal;
 use std::f64::consts::TAU;
 use std::num::NonZeroU16;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
@@ -88,9 +91,9 @@ impl Traffic {
         let load = load(second);
         let services = if self.has_requests(second) { SERVICES } else { &[] };
         services.iter().zip(0..).flat_map(move |(service, number)| {
-            let mut random = Random::new(second, number);
+            let mut random = random_at(second, number);
             let drift = drift(second, number);
-            let count = (service.night_rate / 60.0 * load * (1.0 + 0.08 * drift) + random.uniform()) as u32;
+            let count = (service.night_rate / 60.0 * load * (1.0 + 0.08 * drift) + random.random::<f64>()) as u32;
             // A busy service is a little slower.
             let slowdown = 0.85 + 0.1 * load + 0.05 * drift;
             (0..count).map(move |turn| {
@@ -125,13 +128,13 @@ impl Traffic {
         slowdown: f64,
         random: &mut Random,
     ) -> Event<'static> {
-        let route = pick(service.routes, random.uniform());
+        let route = pick(service.routes, random.random());
         let (status, median_ms) = response(route, self.fault(instance, route, second), random);
-        let tail = if random.uniform() < 0.012 { 2.0 + 4.0 * random.uniform() } else { 1.0 };
-        let ms = median_ms * slowdown * tail * (0.35 * random.normal()).exp();
+        let tail = if random.random_bool(0.012) { random.random_range(2.0..6.0) } else { 1.0 };
+        let ms = median_ms * slowdown * tail * (0.35 * random.sample::<f64, _>(StandardNormal)).exp();
         Event::new(
             service.name,
-            EventTime(second * 1000 + (random.uniform() * 1000.0) as u64),
+            EventTime(second * 1000 + random.random_range(0..1000)),
             // Steps of 10 µs keep batches small.
             ResponseTime((ms * 100.0) as u64 * 10_000),
             Details {
@@ -179,20 +182,20 @@ pub fn annotation(event: &Event<'_>) -> Option<(String, String)> {
 /// Returns the status of a request, and the median response time of requests like it.
 fn response(route: &Route, fault: Option<Fault>, random: &mut Random) -> (u16, f64) {
     let median_ms = match fault {
-        Some(Fault::Failing(share)) if random.uniform() < share => {
-            return (if random.uniform() < 0.8 { 503 } else { 500 }, 4.0);
+        Some(Fault::Failing(share)) if random.random_bool(share) => {
+            return (if random.random_bool(0.8) { 503 } else { 500 }, 4.0);
         }
-        Some(Fault::Dependent(share)) if random.uniform() < share => return (502, route.median_ms / 4.0),
+        Some(Fault::Dependent(share)) if random.random_bool(share) => return (502, route.median_ms / 4.0),
         Some(Fault::Slow(factor)) => route.median_ms * factor,
         _ => route.median_ms,
     };
     let (client_status, client_share) = route.client_error;
-    if random.uniform() < 0.001 {
+    if random.random_bool(0.001) {
         (500, median_ms)
-    } else if random.uniform() < client_share {
+    } else if random.random_bool(client_share) {
         (client_status, median_ms / 3.0)
-    } else if random.uniform() < route.cached {
-        (if random.uniform() < 0.25 { 304 } else { route.status }, median_ms / 15.0)
+    } else if random.random_bool(route.cached) {
+        (if random.random_bool(0.25) { 304 } else { route.status }, median_ms / 15.0)
     } else {
         (route.status, median_ms)
     }
@@ -218,29 +221,14 @@ fn load(second: u64) -> f64 {
 /// Returns a number from -1 to 1 that wanders slowly, so that no two services or days look alike.
 fn drift(second: u64, service: u64) -> f64 {
     const STEP: u64 = 40 * MINUTE;
-    let at = |step| Random::new(step, service).uniform() * 2.0 - 1.0;
+    let at = |step| random_at(step, service).random_range(-1.0..1.0_f64);
     let progress = (second % STEP) as f64 / STEP as f64;
     at(second / STEP) * (1.0 - progress) + at(second / STEP + 1) * progress
 }
 
-/// A seeded sequence of random numbers.
-struct Random(u64);
-
-impl Random {
-    fn new(time: u64, service: u64) -> Random {
-        Random(xxh3_64_with_seed(&time.to_le_bytes(), service))
-    }
-
-    /// Returns a number from 0 up to, but not including, 1.
-    fn uniform(&mut self) -> f64 {
-        self.0 = self.0.wrapping_add(1);
-        (xxh3_64_with_seed(&self.0.to_le_bytes(), 0) >> 11) as f64 / (1u64 << 53) as f64
-    }
-
-    /// Returns a number that is close to normally distributed, with mean 0 and variance 1.
-    fn normal(&mut self) -> f64 {
-        (self.uniform() + self.uniform() + self.uniform() + self.uniform() - 2.0) * 3f64.sqrt()
-    }
+/// Returns the random numbers of a service at a time.
+fn random_at(time: u64, service: u64) -> Random {
+    Random::seed_from_u64(xxh3_64_with_seed(&time.to_le_bytes(), service))
 }
 
 #[cfg(test)]
