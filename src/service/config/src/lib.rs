@@ -338,3 +338,5 @@ pub fn documentation() -> String {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod tests_of_releases;
