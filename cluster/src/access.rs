@@ -1,4 +1,4 @@
-//! The interface for access control: keys, join tokens and the audit log. All changes need [`ClusterFeature::Protection`].
+//! The interface for access control: keys, join tokens and the audit log.
 
 use crate::membership::command::{Command, Outcome};
 use crate::membership::machine;
@@ -8,7 +8,7 @@ use crate::node::Node;
 use crate::partition::AppendError;
 use crate::transport::Roster as _;
 use bytes::Bytes;
-use cluster_base::{ClusterFeature, GroupId, NodeId, SecretHash};
+use cluster_base::{GroupId, NodeId, SecretHash};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -88,10 +88,6 @@ impl Access {
     }
 
     async fn decide(&self, command: &Command, deadline: Instant) -> Result<Outcome, AppendError> {
-        assert!(
-            ClusterFeature::Protection.is_supported_at(self.node.state().features.level),
-            "old nodes cannot read {command:?}"
-        );
         let appended = self.node.append(GroupId::METADATA, machine::encode_command(command), deadline).await?;
         machine::decode_outcome(&appended.answer).map_err(|_| AppendError::Unavailable)
     }

@@ -3,7 +3,7 @@
 mod health;
 
 use crate::access::Access;
-use crate::config::{Config, FIRST_LEVEL};
+use crate::config::Config;
 use crate::control::removal;
 use crate::control::replication::{self, FactorChange, Replication};
 use crate::error::Error;
@@ -19,7 +19,7 @@ use bytes::Bytes;
 use cluster_base::environment::Environment;
 use cluster_base::history::{self, Observation};
 use cluster_base::label::GroupLabel;
-use cluster_base::{ClusterFeature, ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId, Term};
+use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId, Term};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -78,14 +78,13 @@ impl Cluster {
     }
 
     /// Replaces revision `base` of the changeable settings, and returns the revision that has the new settings. Returns `None` if another
-    /// change has set different settings in the meantime. The feature level must have been raised (asserted).
+    /// change has set different settings in the meantime.
     pub async fn change_settings(
         &self,
         base: u64,
         settings: Bytes,
         deadline: Instant,
     ) -> Result<Option<u64>, AppendError> {
-        assert!(self.feature_level() > FIRST_LEVEL, "old nodes cannot read a change of settings");
         let command = machine::encode_command(&Command::ChangeSettings { base, settings });
         let appended = self.node.append(GroupId::METADATA, command, deadline).await?;
         let Ok(Outcome::Revision(revision)) = machine::decode_outcome(&appended.answer) else { return Ok(None) };
@@ -352,14 +351,13 @@ impl Cluster {
         self.node.state().cluster.as_ref().map_or(0, |cluster| cluster.replication_factor)
     }
 
-    /// Replaces the replication factor `from`. The feature level and the new factor must be valid (asserted).
+    /// Replaces the replication factor `from`. The new factor must be valid (asserted).
     pub async fn change_replication_factor(
         &self,
         from: u8,
         to: u8,
         deadline: Instant,
     ) -> Result<FactorChange, AppendError> {
-        assert!(ClusterFeature::Zones.is_supported_at(self.feature_level()), "old nodes cannot read the change");
         assert!((1..=cluster_base::REPLICATION_FACTOR_MAX).contains(&to), "the factor is within its limits");
         replication::change_factor(&self.node, from, to, deadline).await
     }

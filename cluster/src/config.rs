@@ -32,6 +32,8 @@ impl Default for Build {
 pub struct Config {
     /// This node's program.
     pub build: Build,
+    /// The lowest feature level at which this node opens partitions. Default: the first level.
+    pub feature_level_min: u16,
     /// The node's name, for people. Default `node`.
     pub node_name: String,
     /// Whether a node that has run before keeps its previous name instead of using `node_name`.
@@ -119,6 +121,7 @@ impl Default for Config {
     fn default() -> Self {
         Config {
             build: Build::default(),
+            feature_level_min: FIRST_LEVEL,
             node_name: "node".to_owned(),
             keeps_name: false,
             http_address: String::new(),

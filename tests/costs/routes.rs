@@ -10,7 +10,6 @@ use futures::future::BoxFuture;
 use hourmark_aggregate::checkpoint_entry::{self, Format};
 use hourmark_aggregate::{Watermark, WindowTable};
 use hourmark_metrics::Metrics;
-use hourmark_model::compat::FEATURE_LEVEL;
 use hourmark_model::domain::Annotation;
 use hourmark_model::domain::{
     Acceptance, Details, Event, EventTime, Hour, Minute, Outcome, ResponseTime, SketchConfig, Weight,
@@ -105,7 +104,6 @@ fn entry(round: u64, events: Events) -> EventsEntry {
 fn checkpoint(entry: &EventsEntry, round: u64) -> Bytes {
     let (mut table, config) = (WindowTable::default(), SketchConfig::default());
     table.set_minutes_from(Some(Hour(0)));
-    table.set_feature_level(FEATURE_LEVEL);
     assert_eq!(table.fold(entry, &Acceptance::All, &mut Watermark::new(0, 3_600_000), &config), Ok(()));
     let head = Checkpoint {
         base: (2 * round).checked_sub(2),
@@ -116,13 +114,7 @@ fn checkpoint(entry: &EventsEntry, round: u64) -> Bytes {
     checkpoint_entry::encode(
         &head,
         &table,
-        Format {
-            limits: None,
-            expired_exemplars: None,
-            has_runs: true,
-            compresses_exemplars: true,
-            bytes_max: usize::MAX,
-        },
+        Format { limits: None, expired_exemplars: None, bytes_max: usize::MAX },
         &config,
     )
     .1
@@ -154,7 +146,6 @@ fn with_log(rounds: u64, events: Events, work: impl AsyncFnOnce(&PartitionState,
             Metrics::new().store.clone(),
         );
         let store = opened.await.expect("the disk is empty");
-        hourmark_store::set_feature_level(&store, FEATURE_LEVEL);
         let state = store.open_partition(PartitionId(0)).await;
         work(&state.expect("the store is empty"), &log).await;
     });

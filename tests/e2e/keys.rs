@@ -222,7 +222,7 @@ fn keys_hold_on_every_node_at_once_and_after_a_restart() {
     let mut cluster = three();
     let nodes = &mut cluster.nodes;
     eventually("the feature level", || {
-        (nodes[0].get("/v1/cluster")?.body["feature_level"] == hourmark_model::format::FEATURE_LEVEL).then_some(())
+        (nodes[0].get("/v1/cluster")?.body["feature_level"] == hourmark_model::features::FEATURE_LEVEL).then_some(())
     });
     let admin = create(&nodes[0], "", "ops --can admin");
     let brief = create(&nodes[1], &admin, "brief --can read --expires 1s");

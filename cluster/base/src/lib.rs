@@ -9,7 +9,6 @@
 
 mod address;
 mod advice;
-mod compat;
 pub mod environment;
 pub mod history;
 mod ids;
@@ -23,7 +22,6 @@ pub mod tls_client;
 
 pub use address::{host_of, ip_of, is_loopback};
 pub use advice::LOST_MAJORITY_ADVICE;
-pub use compat::ClusterFeature;
 pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
 pub use limits::{LIVE_BYTES_MAX, PAYLOAD_BYTES_MAX, REPLICATION_FACTOR_MAX};
 pub use node_state::NodeState;

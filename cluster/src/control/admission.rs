@@ -1,6 +1,7 @@
 //! Admits a new node to the cluster, or responds with the reason for the rejection.
 
 use crate::config::FIRST_LEVEL;
+use crate::control::level;
 use crate::envelope;
 use crate::membership::command::{Command, NodeAddress};
 use crate::membership::join::{JoinRequest, JoinResponse};
@@ -9,7 +10,7 @@ use crate::membership::protection::{AuditRecord, JoinToken, invitation};
 use crate::membership::state::State;
 use crate::node::Node;
 use crate::tls::Certificate;
-use cluster_base::{ClusterFeature, GroupId, SecretHash};
+use cluster_base::{GroupId, SecretHash};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -53,8 +54,8 @@ pub async fn answer(
     };
     let deadline = Instant::now() + DECISION_TIMEOUT;
     let command = match name.clone() {
-        // The first node is still creating the cluster.
-        _ if state.cluster.is_none() => return JoinResponse::NotNow,
+        // The first node is still creating the cluster, or older nodes cannot read the commands below.
+        _ if state.cluster.is_none() || !level::is_sufficient(node) => return JoinResponse::NotNow,
         Some(_) if !state.protection.is_encrypted() => return JoinResponse::NotEncrypted,
         Some(name) if is_taken(&name) => return JoinResponse::NameTaken,
         // The holder of this certificate could act as the old member anyway, so requiring a token would protect nothing.
@@ -73,7 +74,7 @@ pub async fn answer(
         None => Command::AddNode { entry, node: new.clone() },
     };
     let id = match decide(node, &command, deadline).await {
-        JoinResponse::Entered(id) if ClusterFeature::Protection.is_supported_at(level) => id,
+        JoinResponse::Entered(id) => id,
         JoinResponse::Refused if name.is_some() => return JoinResponse::NeedsToken,
         answer => return answer,
     };

@@ -5,7 +5,7 @@ use crate::membership::command::{Command, Outcome};
 use crate::membership::join::{self, JoinRequest, JoinResponse};
 use crate::membership::state::State;
 use crate::node::Node;
-use cluster_base::{ClusterFeature, GroupId};
+use cluster_base::GroupId;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,13 +57,11 @@ pub async fn announce(node: Arc<Node>) {
     }
 }
 
-/// Updates this node's zone in the metadata whenever the metadata is wrong, once all nodes support zones.
+/// Updates this node's zone in the metadata whenever the metadata is wrong.
 pub async fn announce_zone(node: Arc<Node>) {
     let mut states = node.machine.watch();
     let zone = node.host().zone().map(str::to_owned);
-    let is_due = |state: &Arc<State>| {
-        ClusterFeature::Zones.is_supported_at(state.features.level) && state.zones.0.get(&node.id()) != zone.as_ref()
-    };
+    let is_due = |state: &Arc<State>| state.zones.0.get(&node.id()) != zone.as_ref();
     while states.wait_for(is_due).await.is_ok() {
         controller::propose_until_decided(&node, &Command::SetZone { id: node.id(), zone: zone.clone() }).await;
         match &zone {

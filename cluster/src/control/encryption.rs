@@ -14,7 +14,7 @@ use crate::tls::Tls;
 use crate::transport::try_certificates;
 use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
-use cluster_base::{ClusterFeature, GroupId, NodeId, NodeState, SecretHash};
+use cluster_base::{GroupId, NodeId, NodeState, SecretHash};
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,8 +32,7 @@ pub async fn run(node: Arc<Node>) {
     loop {
         let state = node.state();
         node.trust.set_may_be_behind(may_be_behind(&node, &state));
-        let is_due =
-            !state.protection.is_encrypted() && ClusterFeature::Protection.is_supported_at(state.features.level);
+        let is_due = !state.protection.is_encrypted() && state.features.level >= node.config().feature_level_min;
         if is_due && node.leaderships.of(GroupId::METADATA).is_some() {
             match certified(&node, &state).await {
                 Ok(certified) => {

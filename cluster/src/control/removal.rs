@@ -9,7 +9,7 @@ use crate::membership::state::State;
 use crate::node::Node;
 use crate::partition::AppendError;
 use cluster_base::label::GroupLabel;
-use cluster_base::{ClusterFeature, GroupId, NodeId, NodeState, planted};
+use cluster_base::{GroupId, NodeId, NodeState, planted};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -41,11 +41,7 @@ pub async fn remove(node: &Node, id: NodeId, deadline: Instant) -> Result<bool, 
             return Ok(true);
         }
         if groups_that_need(node, &state, id, drained.elapsed()).is_empty() {
-            let command = if ClusterFeature::DrainedRemovals.is_supported_at(state.features.level) {
-                Command::RemoveDrained { id, base: state.placement_version }
-            } else {
-                Command::RemoveNode { id }
-            };
+            let command = Command::RemoveDrained { id, base: state.placement_version };
             if decide(node, &command, deadline).await? {
                 return Ok(true);
             }

@@ -7,7 +7,6 @@ use super::{controller, removal};
 use crate::membership::command::Command;
 use crate::membership::silence::Silence;
 use crate::node::Node;
-use cluster_base::ClusterFeature;
 use cluster_base::GroupId;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -20,9 +19,7 @@ pub async fn run(node: Arc<Node>) {
         node.next_tick(node.config().report_interval).await;
         let state = node.state();
         silence.update(Instant::now(), node.replaced().into_iter());
-        if node.leaderships.of(GroupId::METADATA).is_none()
-            || !ClusterFeature::DrainedRemovals.is_supported_at(state.features.level)
-        {
+        if node.leaderships.of(GroupId::METADATA).is_none() {
             continue;
         }
         let due = silence.longer_than(after, Instant::now());

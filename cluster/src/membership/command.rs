@@ -58,14 +58,14 @@ pub enum Command {
         /// The node's new state, which must not be [`NodeState::Left`].
         to: NodeState,
     },
-    /// Raises the feature level. Needs level 2 of all members.
+    /// Raises the feature level.
     RaiseLevel {
         /// The new level.
         level: u16,
         /// The members that have reported support for the level. The command has no effect if the cluster has other members by now.
         members: BTreeSet<NodeId>,
     },
-    /// Changes the product's settings that are not fixed. Needs level 2.
+    /// Changes the product's settings that are not fixed.
     ChangeSettings {
         /// The revision to replace. The command has no effect if the revision has changed.
         base: u64,
@@ -112,26 +112,26 @@ pub enum Command {
     },
     /// Adds a record to the audit log, or adds the outcome to an existing record.
     Audit(AuditRecord),
-    /// Changes the product's sources. Needs level 6.
+    /// Changes the product's sources.
     ChangeSources {
         /// The revision to replace. The command has no effect if the revision has changed.
         base: u64,
         /// The new sources, which are opaque to the cluster.
         sources: Confidential,
     },
-    /// Records that a backup is complete. Has no effect if a later backup is known. Needs level 7.
+    /// Records that a backup is complete. Has no effect if a later backup is known.
     RecordBackup {
         /// When the backup began, in ms since 1970.
         began_ms: u64,
     },
-    /// Like [`Command::RemoveNode`], but has no effect if the node may have been given replicas again. Needs level 8.
+    /// Like [`Command::RemoveNode`], but has no effect if the node may have been given replicas again.
     RemoveDrained {
         /// The node.
         id: NodeId,
         /// The version of the placement under which no group needed the node.
         base: u64,
     },
-    /// Changes the product's records. Needs level 10.
+    /// Changes the product's records.
     ChangeRecords {
         /// A random number, by which a retry is recognized.
         id: u64,
@@ -140,14 +140,14 @@ pub enum Command {
         /// Keys and their new values. `None` deletes the record.
         changes: Vec<(String, Option<Confidential>)>,
     },
-    /// Sets the zone of a node. Needs level 19.
+    /// Sets the zone of a node.
     SetZone {
         /// The node.
         id: NodeId,
         /// The new zone. `None` removes the node's zone.
         zone: Option<String>,
     },
-    /// Changes how many replicas a partition should have. Needs level 19.
+    /// Changes how many replicas a partition should have.
     SetReplicationFactor {
         /// The factor to replace. The command has no effect if the factor has changed.
         from: u8,

@@ -12,9 +12,12 @@ use super::records::Records;
 use super::zones::Zones;
 use crate::config::{FIRST_LEVEL, PARTITIONS_MAX};
 use bytes::Bytes;
-use cluster_base::{ClusterFeature, ClusterId, NodeId, NodeState, PartitionId, SecretHash};
+use cluster_base::{ClusterId, NodeId, NodeState, PartitionId, SecretHash};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// From this feature level on, a member has no known address once another member has moved there. Older logs are replayed without that rule.
+const ADDRESS_SWAPS_LEVEL: u16 = 22;
 
 /// Number of slots that keys are hashed into. Each slot belongs to a partition; a key's slot never changes.
 pub const SLOTS: usize = 1024;
@@ -282,8 +285,7 @@ impl State {
         };
         // A new node replaces the member whose address it takes, but a member that moves does not. The member that had the address has
         // moved too, so its address is now unknown.
-        if ClusterFeature::AddressSwaps.is_supported_at(self.features.level) && known.address.cluster != address.cluster
-        {
+        if self.features.level >= ADDRESS_SWAPS_LEVEL && known.address.cluster != address.cluster {
             for other in self.nodes.values_mut().filter(|other| other.address.cluster == address.cluster) {
                 other.address.cluster.clear();
             }

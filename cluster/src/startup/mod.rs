@@ -143,7 +143,6 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     level::check_own(&node).map_err(Error::Refused)?;
     clock::start(&node).await;
     node.spawn("level", level::run(node.clone()));
-    node.spawn("zone", announce::announce_zone(node.clone()));
     if let Some(tls) = &config.tls {
         node.spawn("renewals", encryption::check_renewals(node.clone(), tls.clone()));
         node.spawn("encryption", encryption::run(node.clone()));
@@ -152,6 +151,13 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     node.spawn("report", controller::report(node.clone()));
     // Opening all partitions may take long. This task starts first, because it lets the open partitions stand for election.
     node.spawn("space", space::run(node.clone()));
+    node.spawn("announce", announce::announce(node.clone()));
+    unless_stopped(&node, async {
+        level::require_minimum(&node).await;
+        Ok(())
+    })
+    .await?;
+    node.spawn("zone", announce::announce_zone(node.clone()));
     let opening = unless_stopped(&node, hosting::open_all(&node, own.is_founding)).await?;
     // From now on, an empty log means that the node has lost its log.
     if !own.has_taken_part {
@@ -167,7 +173,6 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     }
     node.spawn("succession", succession::run(node.clone()));
     node.spawn("hosting", hosting::run(node.clone(), opening));
-    node.spawn("announce", announce::announce(node.clone()));
     Ok(node)
 }
 

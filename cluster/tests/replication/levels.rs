@@ -42,6 +42,36 @@ fn the_level_rises_with_the_last_node_and_keeps_older_ones_out() {
 }
 
 #[test]
+fn the_minimum_level_waits_for_a_running_old_node_but_not_for_an_absent_one() {
+    let (mut places, mut nodes) = three_nodes();
+    nodes[0].append(2, 7).unwrap();
+    let old = nodes.pop().unwrap();
+    nodes.drain(..).for_each(|node| node.shut_down());
+    for place in &mut places[..2] {
+        place.configure = |config| (config.build.feature_level, config.feature_level_min) = (4, 3);
+    }
+    let (upgraded, last) = places.split_at_mut(2);
+    let nodes: Vec<_> = std::thread::scope(|scope| {
+        let starting: Vec<_> = upgraded.iter_mut().map(|place| scope.spawn(|| place.start())).collect();
+        eventually("the old node has heard of both upgrades", || {
+            let builds = old.cluster.status().nodes.into_iter().filter_map(|node| node.build);
+            (builds.filter(|build| build.feature_level == 4).count() == 2).then_some(()).ok_or(())
+        });
+        assert_eq!(old.cluster.feature_level(), 1);
+        assert!(starting.iter().all(|start| !start.is_finished()), "a node serves below its minimum");
+        old.kill();
+        starting.into_iter().map(|start| start.join().unwrap()).collect()
+    });
+    assert!(nodes.iter().all(|node| node.cluster.feature_level() == 3), "the absent node may lack level 4");
+    nodes[0].append(2, 8).unwrap();
+
+    last[0].configure = |config| config.build.feature_level = 4;
+    let returned = last[0].start();
+    eventually("the level rises", || (returned.cluster.feature_level() == 4).then_some(()).ok_or(()));
+    agree(&[&nodes[0], &nodes[1], &returned]);
+}
+
+#[test]
 fn an_old_node_gets_no_snapshot_that_it_cannot_read_until_it_is_upgraded() {
     let upgrade = |config: &mut cluster::Config| {
         config.build.feature_level = 3;

@@ -109,7 +109,7 @@ impl OnCall {
             match self.actor.client.send(&host, "POST", "/v1/receivers", &headers, body.to_string()).await {
                 // An earlier attempt may have succeeded without a response.
                 Ok(response) if response.status == 201 || response.body["code"] == "receiver_exists" => return Ok(()),
-                Ok(response) if !may_try_again(response.status) && response.body["code"] != "feature_level" => {
+                Ok(response) if !may_try_again(response.status) => {
                     let detail = format!("POST /v1/receivers returned {} {}", response.status, response.body);
                     return Err(Violation::new("receipts-stable", detail));
                 }

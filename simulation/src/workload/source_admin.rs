@@ -21,7 +21,7 @@ const POLLS_MAX: u64 = 64;
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(250);
 
 /// A broker may be down, and a node may not have learned of the source or of the feature level yet.
-const RETRIED_CODES: [&str; 3] = ["kafka_failed", "no_such_source", "feature_level"];
+const RETRIED_CODES: [&str; 2] = ["kafka_failed", "no_such_source"];
 
 struct Admin {
     actor: Actor,

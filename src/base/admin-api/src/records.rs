@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 /// How a source would read a sample of its topic.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SourcePreview {
-    /// The layout that was detected, in words. Null until all nodes are upgraded.
+    /// The layout that was detected, in words. Null if none was detected.
     pub layout: Option<String>,
     /// Up to five events or rejections, in words.
     pub records: Vec<String>,

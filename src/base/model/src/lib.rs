@@ -1,6 +1,6 @@
 //! Hourmark's data model.
 //!
-//! - [`compat`]: the features that older nodes lack.
+//! - [`features`]: the features that older nodes lack.
 //! - [`domain`]: apps, event time, hours, rollups, sketches and producers.
 //! - [`format`](mod@format): the byte layouts of log entries, batches, checkpoints and stored rollups, and the types that reads return.
 //! - [`segment`]: the encoding of rollups by route and minute.
@@ -8,8 +8,8 @@
 //!
 //! Everything here is pure: no I/O, no tasks and no clock, except that [`zone`] reads the machine's time zone database.
 
-pub mod compat;
 pub mod domain;
+pub mod features;
 pub mod format;
 pub mod segment;
 pub mod zone;

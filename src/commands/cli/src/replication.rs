@@ -7,7 +7,6 @@ use hourmark_client::{Client, Error, Method};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::{self, Format, Table, json};
 use hourmark_console::process::tell;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -18,10 +17,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub async fn change(client: &Client, factor: u8, confirmation: &Confirmation, format: Format) -> Outcome {
     let timeout = confirmation.timeout.duration;
     let view = cluster_view::fetch(client, timeout).await?;
-    if !view.feature_level.supports(Feature::Zones) {
-        let message = "some nodes are too old to change the replication factor: run `hourmark status` to find them, and upgrade them";
-        return Err(Failure::new(Exit::Failed, message));
-    }
     let current = view.settings.replication_factor;
     let nodes = view.nodes.iter().filter(|node| node.standing == NodeState::Active).count();
     if usize::from(factor) > nodes {
@@ -67,11 +62,8 @@ pub async fn change(client: &Client, factor: u8, confirmation: &Confirmation, fo
     })
 }
 
-/// Returns the zones. A cluster below their feature level has none, and may not know the route.
-pub async fn zones(client: &Client, view: &ClusterView, timeout: Duration) -> Result<Vec<ZoneStatus>, Error> {
-    if !view.feature_level.supports(Feature::Zones) {
-        return Ok(Vec::new());
-    }
+/// Returns the zones.
+pub async fn zones(client: &Client, timeout: Duration) -> Result<Vec<ZoneStatus>, Error> {
     Ok(client.ask::<Replication>(PATH, timeout).await?.zones)
 }
 

@@ -2,14 +2,13 @@
 
 use crate::cluster_view::{self, ClusterView};
 use hourmark_client::{Client, Error};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_query::events::RetainedEvents;
 use indicatif::HumanBytes;
 use std::time::Duration;
 
-/// Returns how far back they reach; `None` if the cluster is too old for them, or if a partition has no leader to say it.
+/// Returns how far back they reach; `None` if a partition has no leader to say it.
 pub async fn fetch(client: &Client, view: &ClusterView, timeout: Duration) -> Result<Option<RetainedEvents>, Error> {
-    if !view.feature_level.supports(Feature::SingleEvents) || cluster_view::led(view) < view.partitions.len() {
+    if cluster_view::led(view) < view.partitions.len() {
         return Ok(None);
     }
     client.ask("/v1/events/retention", timeout).await.map(Some)

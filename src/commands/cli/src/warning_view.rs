@@ -4,7 +4,6 @@ use crate::cluster_view::{self, ClusterView, NodeNames, NodeView};
 use futures::future::join_all;
 use hourmark_admin_api::{METADATA_UNAVAILABLE, NodeState, NodeWarnings};
 use hourmark_client::Client;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -23,10 +22,10 @@ pub struct Warning {
     pub is_metadata_outage: bool,
 }
 
-/// Asks each running node that is new enough.
+/// Asks each running node.
 pub async fn fetch(client: &Client, view: &ClusterView) -> Vec<Warning> {
     let names = &NodeNames::of(view);
-    let asked = view.nodes.iter().filter(|node| node.alive && node.feature_level.supports(Feature::NodeWarnings));
+    let asked = view.nodes.iter().filter(|node| node.alive);
     let responses = asked.map(|node| async move {
         let of_node = client.of_node(&node.http_addr, &view.security).ok()?;
         // `status` reports a node that does not respond as a problem of its own.

@@ -113,11 +113,6 @@ impl Query {
         selection: &ExemplarSelection,
         consistency: &Consistency,
     ) -> Result<(ExemplarList, Option<AsOf>), Error> {
-        if self.conditions().event_settings().is_none() {
-            return Err(Error::Unavailable(
-                "some nodes are too old to keep exemplars: run `hourmark status` to find them".to_owned(),
-            ));
-        }
         let source = self.source(&selection.app, consistency).await?;
         self.admit(consistency, source.deadline).await?;
         if source.is_local {

@@ -471,7 +471,7 @@ impl Partitions for Fake {
         }
         match leaders {
             Leaders::Respond | Leaders::RespondAfter(_) => {
-                let response = self.leader().serve(partition, &request, hourmark_model::format::FEATURE_LEVEL).await;
+                let response = self.leader().serve(partition, &request, hourmark_model::features::FEATURE_LEVEL).await;
                 self.state().response_bytes.push(response.len());
                 Ok(response)
             }

@@ -7,7 +7,6 @@ use cluster::environment::{Environment, Tasks};
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{AppendError, EventLog, Lane};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use hourmark_model::format::{RESTORING_MESSAGE, RESTORING_RESPONSE};
 use hourmark_settings::{CurrentSettings, Settings};
@@ -41,7 +40,7 @@ impl EventLog for ClusterAppend {
     }
 
     fn needs_handover(&self) -> bool {
-        !ClusterSettings::founding_level(&self.cluster.settings()).supports(Feature::OwnBodyHomes)
+        self.settings.origin().had_shared_home
             && !self.settings.get().is_some_and(|current| current.settings.is_handed_over)
     }
 

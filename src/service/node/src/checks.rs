@@ -3,22 +3,22 @@
 //! A check can take longer than any request, so checks are numbered and callers poll. All who ask during one check share the next one.
 //!
 //! Between nodes, the request and the response are sealed layouts (version 139, CRC32C) of an optional number and a [`Verdict`] in
-//! postcard. Below feature level 21, they have version 132, and the response is a [`FileCheck`].
+//! postcard.
 
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use hourmark_admin_api::{FileCheck, ReplicaCheck};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_store::{Error, Store, check_row_files, damaged_row_file, events};
+use hourmark_store::{Error, Store, events};
 use std::io;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 const LAYOUT: &str = "check of replicas";
+const VERSION: u8 = NodeRequest::WholeReplicas as u8;
 
 /// How long a request waits for the result. This is less than the timeout of one call attempt.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a replica is read if an import or a snapshot keeps changing it.
 const ATTEMPTS_MAX: usize = 3;
 
-/// The start of a problem that affects no rollup. Releases before 0.5.0 recognize it by these words, so they must never change.
+/// The start of a problem that affects no rollup.
 const ONLY_EVENTS: &str = "retained events are damaged";
 
 /// The checks of this node. Cheap to clone.
@@ -81,23 +81,20 @@ impl Checks {
     }
 
     /// Responds to another node.
-    pub async fn serve(&self, kind: NodeRequest, request: &[u8]) -> Bytes {
-        let Ok(number) = codec::open(LAYOUT, kind as u8, request).and_then(Reader::last_value) else {
+    pub async fn serve(&self, request: &[u8]) -> Bytes {
+        let Ok(number) = codec::open(LAYOUT, VERSION, request).and_then(Reader::last_value) else {
             return Bytes::new();
         };
         let check = self.poll(number).await;
-        if kind == NodeRequest::Check {
-            return codec::seal_value(kind as u8, &check);
-        }
         let verdict: Verdict = (check.number, check.replicas.map(|_| self.0.borrow().whole.clone()));
-        codec::seal_value(kind as u8, &verdict)
+        codec::seal_value(VERSION, &verdict)
     }
 
     async fn run(self, cluster: Cluster, store: Store) {
         let mut requests = self.0.subscribe();
         while requests.wait_for(|progress| progress.requested > progress.begun).await.is_ok() {
             self.0.send_modify(|progress| progress.begun += 1);
-            let unchecked = check_row_files(&store).await.err();
+            let unchecked = store.check_row_files().await.err();
             let mut replicas = Vec::new();
             let mut whole = Vec::new();
             for partition in cluster.partitions() {
@@ -120,33 +117,17 @@ impl Checks {
 }
 
 /// Has another node read its files, and returns whether its rollups of a partition are whole. Returns `None` if the node does not
-/// respond, or is too old for the request.
+/// respond.
 pub async fn is_whole_at(cluster: &Cluster, node: NodeId, partition: PartitionId) -> Option<bool> {
-    let kind = if cluster.feature_level().supports(Feature::WholeReplicas) {
-        NodeRequest::WholeReplicas
-    } else {
-        NodeRequest::Check
-    };
     let mut number: Option<u64> = None;
     loop {
-        let request = codec::seal_value(kind as u8, &number);
+        let request = codec::seal_value(VERSION, &number);
         let response = cluster.call(partition, Target::Node(node), request, Instant::now() + CALL_TIMEOUT).await;
-        match decode_verdict(kind, &response.ok()?)? {
+        match codec::open(LAYOUT, VERSION, &response.ok()?).and_then(Reader::last_value::<Verdict>).ok()? {
             (_, Some(whole)) => return Some(whole.contains(&partition)),
             (running, None) => number = Some(running),
         }
     }
-}
-
-fn decode_verdict(kind: NodeRequest, response: &[u8]) -> Option<Verdict> {
-    let reader = codec::open(LAYOUT, kind as u8, response).ok()?;
-    if kind == NodeRequest::WholeReplicas {
-        return reader.last_value().ok();
-    }
-    // The older response does not say how serious a problem is, so each one counts.
-    let FileCheck { number, replicas } = reader.last_value().ok()?;
-    let whole = |check: ReplicaCheck| check.problem.is_none().then_some(PartitionId(check.partition));
-    Some((number, replicas.map(|all| all.into_iter().filter_map(whole).collect())))
 }
 
 /// Judges a replica whose rollups have passed their check. `unchecked`: why the files of the row store could not be checked.
@@ -173,7 +154,7 @@ async fn check(
     unchecked: Option<&io::Error>,
 ) -> Option<Finding> {
     // Reading the damaged page would stop the node.
-    if let Some(file) = damaged_row_file(store).filter(|_| cluster.replica(partition).is_some()) {
+    if let Some(file) = store.damaged_row_file().filter(|_| cluster.replica(partition).is_some()) {
         return Some(Finding::Problem(format!(
             "file {} is damaged; see \"A file is damaged\" in the runbook",
             file.display()

@@ -10,6 +10,7 @@ pub fn cluster_config(config: &Config, http_address: &str, tls: Option<Tls>) -> 
     let is_named = !config.node_name.is_empty();
     cluster::Config {
         build: cluster::Build { version: env!("CARGO_PKG_VERSION").to_owned(), feature_level },
+        feature_level_min: hourmark_model::features::FEATURE_LEVEL_MIN,
         node_name: if is_named { config.node_name.clone() } else { config.first_name() },
         keeps_name: !is_named,
         http_address: http_address.to_owned(),
@@ -24,7 +25,7 @@ pub fn cluster_config(config: &Config, http_address: &str, tls: Option<Tls>) -> 
         wait_for_all: config.wait_for_all.unwrap_or_default(),
         partitions: config.partitions,
         replication_factor: u8::try_from(config.replication_factor).unwrap_or(u8::MAX),
-        settings: ClusterSettings::of(config).encode_at(feature_level),
+        settings: ClusterSettings::of(config).encode(feature_level),
         replace_after: config.replace_after,
         heartbeat_interval: config.heartbeat_interval,
         election_timeout_min: config.election_timeout_min,

@@ -14,7 +14,6 @@ use cluster::{Cluster, Host, KeySource, NodeId, Offset, PartitionId, StateMachin
 use hourmark_config::Config;
 use hourmark_incidents::Incidents;
 use hourmark_metrics::{Metrics, StoreMetrics};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::NodeRequest;
 use hourmark_query::{PartitionReader, Query};
 use hourmark_recovery::Replicas;

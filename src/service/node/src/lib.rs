@@ -42,7 +42,7 @@ mod warnings;
 
 pub use certificates::ReadFile;
 pub use hourmark_recovery::AcceptedLoss;
-pub use hourmark_settings::current_settings::restored_retention;
+pub use hourmark_settings::stored::restored_retention;
 pub use notice::{LOADING_FILE, NOTICE_FILE};
 
 use admin::NodeSource;
@@ -72,7 +72,7 @@ use hourmark_server::access::{KeyGate, Policy};
 use hourmark_server::admin::{CommandSender, Starting};
 use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
-use hourmark_settings::current_settings::CurrentSettings;
+use hourmark_settings::CurrentSettings;
 use hourmark_settings::{ClusterSettings, feature_level};
 use hourmark_store::{Engine, Store};
 use kafka::{Kafka, OpenError};

@@ -12,13 +12,12 @@ use hourmark_admin_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_config::OtlpConfig;
 use hourmark_kafka::values::SpanRules;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::HistogramPeriod;
 use hourmark_query::{Conditions as _, Query};
 use hourmark_server::admin::OtlpAdmin;
 use hourmark_server::http::Problem;
 use hourmark_server::ingest::otlp::{Flaw, Host, Rules};
-use hourmark_settings::current_settings::{CurrentSettings, Settings};
+use hourmark_settings::{CurrentSettings, Settings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,11 +101,6 @@ impl OtlpAdmin for Otlp {
     }
 
     async fn change(&self, change: &OtlpChange) -> Result<OtlpResponse, Problem> {
-        let feature = match change {
-            _ if !change.histograms.is_empty() => Feature::Histograms,
-            _ if !change.exclude.targets.is_empty() => Feature::ExcludedTargets,
-            _ => Feature::OtlpSettings,
-        };
         let (switches, warnings) = self.check_switches(&change.histograms).await?;
         let edit = |settings: Settings| {
             let mut otlp =
@@ -114,7 +108,7 @@ impl OtlpAdmin for Otlp {
             switches.iter().try_for_each(|switch| switch.apply(&mut otlp.histograms).map(drop))?;
             Ok(Settings { otlp: Arc::new(otlp), ..settings })
         };
-        let (settings, pending_nodes) = setting_changes::change(&self.cluster, &self.settings, feature, edit).await?;
+        let (settings, pending_nodes) = setting_changes::change(&self.cluster, &self.settings, edit).await?;
         Ok(OtlpResponse { pending_nodes, warnings, ..OtlpResponse::from(&*settings.otlp) })
     }
 

@@ -8,7 +8,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Cluster, GroupId};
 use hourmark_admin_api::{ReplicaPosition, ReplicaPositions};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::{NodeRequest, codec};
 use hourmark_server::admin::PositionSource;
 use std::time::Duration;
@@ -26,11 +25,7 @@ pub struct Positions(pub Cluster);
 impl PositionSource for Positions {
     async fn positions(&self) -> ReplicaPositions {
         let cluster = &self.0;
-        let mut by_node = if cluster.feature_level().supports(Feature::ReplicaPositions) {
-            peers::ask_holders(cluster, NodeRequest::Positions, Instant::now() + CALL_TIMEOUT).await
-        } else {
-            Default::default()
-        };
+        let mut by_node = peers::ask_holders(cluster, NodeRequest::Positions, Instant::now() + CALL_TIMEOUT).await;
         by_node.entry(cluster.node_id()).or_insert_with(|| own(cluster));
         let replicas = by_node.into_iter().flat_map(|(node, positions)| {
             let replica = move |(partition, term, applied_offset)| ReplicaPosition {

@@ -4,7 +4,6 @@ use super::peers;
 use bytes::Bytes;
 use cluster::Cluster;
 use cluster::environment::lock;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec;
 use hourmark_server::ingest::otlp::Flaw;
@@ -28,8 +27,6 @@ const APPS_MAX: usize = 10_000;
 #[derive(Clone)]
 pub struct Senders<Note = ()> {
     request: NodeRequest,
-    /// The feature that adds the request.
-    feature: Feature,
     seen: Arc<Mutex<BTreeMap<String, (Instant, Note)>>>,
 }
 
@@ -38,17 +35,17 @@ pub type HistogramNote = (u64, Option<Flaw>);
 
 impl Senders {
     pub fn of_metrics() -> Senders {
-        Senders { request: NodeRequest::MetricSenders, feature: Feature::MetricSenders, seen: Arc::default() }
+        Senders { request: NodeRequest::MetricSenders, seen: Arc::default() }
     }
 
     pub fn of_spans() -> Senders {
-        Senders { request: NodeRequest::SpanSenders, feature: Feature::SpanSenders, seen: Arc::default() }
+        Senders { request: NodeRequest::SpanSenders, seen: Arc::default() }
     }
 }
 
 impl Senders<HistogramNote> {
     pub fn of_histograms() -> Senders<HistogramNote> {
-        Senders { request: NodeRequest::HistogramSenders, feature: Feature::Histograms, seen: Arc::default() }
+        Senders { request: NodeRequest::HistogramSenders, seen: Arc::default() }
     }
 }
 
@@ -73,10 +70,8 @@ impl<Note: Copy + Ord + Serialize + DeserializeOwned> Senders<Note> {
     /// Returns the apps of this node, and of the nodes with a replica that respond before the deadline. The greatest note of an app wins.
     pub async fn of_cluster(&self, cluster: &Cluster, deadline: Instant) -> BTreeMap<String, Note> {
         let mut apps = self.recent();
-        if cluster.feature_level().supports(self.feature) {
-            let responses = peers::ask_holders::<Vec<(String, Note)>>(cluster, self.request, deadline).await;
-            apps.extend(responses.into_values().flatten());
-        }
+        let responses = peers::ask_holders::<Vec<(String, Note)>>(cluster, self.request, deadline).await;
+        apps.extend(responses.into_values().flatten());
         apps.sort_unstable();
         let mut greatest = BTreeMap::new();
         greatest.extend(apps);

@@ -4,14 +4,12 @@ use super::commands::{APPEND_TIMEOUT, REPLICAS_TIMEOUT, not_appended};
 use super::retained;
 use async_trait::async_trait;
 use cluster::Cluster;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{EventTime, Expiry};
 use hourmark_model::format::RetentionMark;
 use hourmark_query::Conditions as _;
 use hourmark_server::admin::{CommandError, SettingsEdit, SettingsStore, SettingsView};
 use hourmark_server::http::Problem;
-use hourmark_settings::current_settings::{self, CurrentSettings, Revision, Settings};
-use hourmark_settings::feature_level;
+use hourmark_settings::{CurrentSettings, Revision, Settings, stored};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -19,14 +17,12 @@ use tokio::time::{Instant, sleep};
 /// The pause in which this node learns of newer settings.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Applies an edit that needs a feature. Returns the new settings, and the nodes that have not confirmed them after a short wait.
+/// Applies an edit. Returns the new settings, and the nodes that have not confirmed them after a short wait.
 pub async fn change(
     cluster: &Cluster,
     current: &CurrentSettings,
-    feature: Feature,
     edit: impl Fn(Settings) -> Result<Settings, Problem>,
 ) -> Result<(Settings, Vec<u64>), Problem> {
-    feature_level::check(cluster, feature)?;
     let changed = compare_and_set(cluster, current, None, edit).await?;
     let pending = cluster.pending_for_settings(changed.revision, Instant::now() + REPLICAS_TIMEOUT).await;
     Ok((changed.after, pending.iter().map(|id| id.0).collect()))
@@ -47,7 +43,6 @@ impl SettingsStore for StoredSettings {
     }
 
     async fn change(&self, edit: &SettingsEdit, base: Option<u64>) -> Result<SettingsView, CommandError> {
-        feature_level::check(&self.cluster, edit.feature())?;
         let apply = |settings| Ok::<_, CommandError>(edited(settings, edit));
         let Changed { revision, before, after } = compare_and_set(&self.cluster, &self.current, base, apply).await?;
 
@@ -65,11 +60,11 @@ impl StoredSettings {
         SettingsView {
             expiry: Expiry { revision, retention: settings.retention.clone(), now: now.hour() },
             window: settings.window,
-            minutes: self.current.supports(Feature::Breakdowns).then_some(settings.minutes),
-            labels: self.current.supports(Feature::Labels).then_some(settings.labels),
-            events: self.current.with_defaults(settings.events),
-            severity_by_harm: self.current.severity_by_harm(settings),
-            environments: self.current.environments(settings),
+            minutes: Some(settings.minutes),
+            labels: Some(settings.labels),
+            events: Some(self.current.with_defaults(settings.events)),
+            severity_by_harm: Some(self.current.severity_by_harm(settings)),
+            environments: Some(settings.environments.clone()),
         }
     }
 }
@@ -109,7 +104,7 @@ async fn compare_and_set<E: From<CommandError>>(
         if base <= Some(expiry.revision) {
             let after = edit(Settings::clone(&before))?;
             let replaced = base.unwrap_or(expiry.revision);
-            let changed = cluster.change_settings(replaced, current_settings::encode(&after), deadline).await;
+            let changed = cluster.change_settings(replaced, stored::encode(&after), deadline).await;
             match changed.map_err(not_appended)? {
                 Some(revision) => return Ok(Changed { revision, before, after }),
                 None if base.is_some() => break,

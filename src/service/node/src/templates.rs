@@ -4,11 +4,10 @@ use super::setting_changes;
 use async_trait::async_trait;
 use cluster::Cluster;
 use hourmark_admin_api::{TemplatesChange, TemplatesResponse};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::RouteTemplates;
 use hourmark_server::admin::{TemplateStore, template_endpoints};
 use hourmark_server::http::{Endpoints, Problem};
-use hourmark_settings::current_settings::{CurrentSettings, Settings};
+use hourmark_settings::{CurrentSettings, Settings};
 use std::sync::Arc;
 
 /// Returns the routes that list and change the templates.
@@ -33,8 +32,7 @@ impl TemplateStore for Templates {
                 .map_err(|why| Problem::bad_parameter("add", why))?;
             Ok(Settings { templates, ..settings })
         };
-        let (settings, pending_nodes) =
-            setting_changes::change(&self.cluster, &self.settings, Feature::Templates, edit).await?;
+        let (settings, pending_nodes) = setting_changes::change(&self.cluster, &self.settings, edit).await?;
         Ok(TemplatesResponse { templates: settings.templates.into(), pending_nodes })
     }
 }

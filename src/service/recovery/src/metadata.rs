@@ -9,7 +9,7 @@ use hourmark_auth::key::{self, KEYS_MAX, Key, Keys};
 use hourmark_backup::cluster::{ClusterError, Metadata, Plan};
 use hourmark_model::format::{self, SourceDefinitions};
 use hourmark_settings::ClusterSettings;
-use hourmark_settings::current_settings;
+use hourmark_settings::stored;
 use tokio::time::Instant;
 
 /// The part of a key's name that leaves room for a suffix within the limit of 64 characters.
@@ -54,7 +54,7 @@ impl Changes {
         let (revision, current) = cluster.changeable_settings();
         let mut settings = None;
         if !restored.settings.is_empty() && restored.settings != current {
-            current_settings::decode(&restored.settings).map_err(unreadable)?;
+            stored::decode(&restored.settings).map_err(unreadable)?;
             settings = Some((revision, restored.settings.clone()));
         }
 

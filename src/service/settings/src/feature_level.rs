@@ -1,13 +1,11 @@
 //! Checks the cluster's feature level, and delays the startup of a node while that level is about to be raised.
 //!
-//! Without [`Feature::Breakdowns`], writes lose their routes and outcomes, and their hour gets no minutes. That is unavoidable while a node
-//! runs an older version, but must not happen in the first moments of a new cluster, or after the last node of an upgrade has started.
+//! A cluster must not lack the newest features in its first moments, or after the last node of an upgrade has started.
 
 use cluster::Cluster;
 use cluster::label::NodeLabel;
 use hourmark_admin_api::CommandError;
-use hourmark_model::compat::Feature;
-use hourmark_model::format::FEATURE_LEVEL;
+use hourmark_model::features::{FEATURE_LEVEL, Feature};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

@@ -15,8 +15,8 @@ pub struct ClusterSettings {
     pub lateness_ms: u64,
 }
 
-/// Version of the encoding: a version byte, then the settings in postcard. From feature level 19 on, the level of the node that
-/// created the cluster follows, which older versions ignore.
+/// Version of the encoding: a version byte, then the settings and the feature level of the node that created the cluster, in postcard.
+/// The first releases did not store that level.
 const VERSION: u8 = 1;
 
 impl ClusterSettings {
@@ -26,18 +26,13 @@ impl ClusterSettings {
         ClusterSettings { relative_accuracy: config.relative_accuracy, lateness_ms }
     }
 
-    /// Encodes the settings.
-    pub fn encode(&self) -> Bytes {
-        postcard::to_extend(self, vec![VERSION]).expect("a Vec takes any number of bytes").into()
-    }
-
     /// Encodes the settings for a node of this feature level that creates a cluster.
-    pub fn encode_at(&self, level: u16) -> Bytes {
-        postcard::to_extend(&level, self.encode().to_vec()).expect("a Vec takes any number of bytes").into()
+    pub fn encode(&self, level: u16) -> Bytes {
+        postcard::to_extend(&(self, level), vec![VERSION]).expect("a Vec takes any number of bytes").into()
     }
 
     /// Returns the feature level at which a cluster with these settings was created, if they have it.
-    pub fn founding_level(bytes: &[u8]) -> Option<u16> {
+    pub(crate) fn founding_level(bytes: &[u8]) -> Option<u16> {
         postcard::from_bytes::<(u8, ClusterSettings, u16)>(bytes).ok().map(|(.., level)| level)
     }
 
@@ -68,16 +63,12 @@ mod tests {
     #[test]
     fn layout_never_changes() {
         let settings = ClusterSettings { relative_accuracy: 0.01, lateness_ms: 3_600_000 };
-        hourmark_model::format::golden::check("cluster-settings-v1", &settings.encode());
-        assert_eq!(
-            ClusterSettings::decode(&hourmark_model::format::golden::read("cluster-settings-v1")).unwrap(),
-            settings
-        );
-        assert_eq!(ClusterSettings::decode(&settings.encode_at(13)).unwrap(), settings);
-        assert_eq!(
-            [settings.encode(), settings.encode_at(13)].map(|bytes| ClusterSettings::founding_level(&bytes)),
-            [None, Some(13)]
-        );
+        let without_level = hourmark_model::format::golden::read("cluster-settings-v1");
+        assert_eq!(settings.encode(13), [&without_level[..], &[13]].concat());
+        for (bytes, level) in [(&without_level[..], None), (&settings.encode(13)[..], Some(13))] {
+            assert_eq!(ClusterSettings::decode(bytes).unwrap(), settings);
+            assert_eq!(ClusterSettings::founding_level(bytes), level);
+        }
         assert!(ClusterSettings::decode(&[2, 0]).is_err());
         assert!(ClusterSettings::decode(&[]).is_err());
     }

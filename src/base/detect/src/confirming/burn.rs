@@ -77,8 +77,7 @@ impl Reader<'_> {
         let mut burns = Burns::new();
         for objective in &self.known.objectives {
             let written = objective.target.route.clone();
-            // Version 1 of the records identifies an objective by the stored name of its route.
-            let replaced = written.as_ref().and_then(Route::without_ids).filter(|_| !self.known.is_upgrading);
+            let replaced = written.as_ref().and_then(Route::without_ids);
             if replaced.is_some() {
                 burns.extend(self.burns_of(apps, objective, replaced).await);
             }
@@ -190,11 +189,6 @@ impl Reader<'_> {
 
     /// Returns whether a burn is a slow burn. The last days are read only if the last hours look suspicious.
     async fn has_burned_for_days(&self, app: &AppId, burn: &Burn) -> Result<bool, Error> {
-        // Version 1 of the records would store a slow burn as a fast burn.
-        if self.known.is_upgrading {
-            return Ok(false);
-        }
-
         // The last hour and the hours before it must both burn. Otherwise an outage would be reported as a slow burn before it counts as a
         // fast burn.
         let earlier_hours = burn.parts[Window::SixHours as usize];

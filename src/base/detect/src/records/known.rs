@@ -17,8 +17,6 @@ pub struct Known {
     pub incidents: Vec<Incident>,
     /// All objectives.
     pub objectives: Vec<Objective>,
-    /// Whether the cluster still has nodes that read only version 1 of the records, which has no readings, notices, origins or pages.
-    pub is_upgrading: bool,
     /// What the last round has recorded.
     pub watch: Watch,
     /// Whether anyone gets notifications.

@@ -59,15 +59,11 @@ impl Evaluator {
         if is_idle {
             round.watch.checked = None;
         }
-        if !known.is_upgrading {
-            forgotten::refresh(&mut round.watch.forgotten, source, at, &round.unchecked).await;
-        }
+        forgotten::refresh(&mut round.watch.forgotten, source, at, &round.unchecked).await;
         round.changes.extend(changes(report, known, at));
         self.settle(&mut round.changes, known, at);
         telemetry::group(&mut round.changes, known, at);
-        if !known.is_upgrading {
-            pages::assign(&mut round.changes, known, at);
-        }
+        pages::assign(&mut round.changes, known, at);
         Ok(round)
     }
 
@@ -93,10 +89,6 @@ impl Evaluator {
 impl Round {
     /// Returns a round whose only result is that some apps could not be checked.
     pub fn of_notices(notices: Vec<Notice>, at: EventTime, known: &Known) -> Round {
-        // An older leader would not record its rounds, which would look like an outage.
-        if known.is_upgrading {
-            return Round::default();
-        }
         let is_off = notices.contains(&Notice::MinutesOff);
         let mut watch = known.watch.after(at, [notices, known.node_notices.clone()].concat());
         if known.is_restored {
@@ -173,7 +165,7 @@ fn progress(recorded: &Incident, mut incident: Incident, at: EventTime) -> Optio
 }
 
 /// Returns the recorded incident, updated with what the check has learned by following it.
-fn refreshed(recorded: &Incident, followed: &Incident, known: &Known) -> Incident {
+fn refreshed(recorded: &Incident, followed: &Incident) -> Incident {
     let Finding { origin, load, harm, cause, .. } = followed.finding.clone();
     let mut finding = Finding { origin, load, harm, ..recorded.finding.clone() };
     // A higher severity is announced, and must not blame what no longer explains the problem.
@@ -181,9 +173,7 @@ fn refreshed(recorded: &Incident, followed: &Incident, known: &Known) -> Inciden
     if has_other_harm {
         finding.cause = cause;
     }
-    // Without a stored peak, the numbers of the recovery would replace those of the problem.
-    if !known.is_upgrading && (followed.closure.is_some() || has_other_harm || followed.finding.has_news_for(&finding))
-    {
+    if followed.closure.is_some() || has_other_harm || followed.finding.has_news_for(&finding) {
         finding.copy_readings(&followed.finding);
     }
     Incident { finding, ..followed.clone() }

@@ -149,16 +149,11 @@ pub async fn run(
     let watched = check.describe_unconfirmed(&listed).await;
     let mut new_calls = cache.calls.advance(reader, screen, apps, &listed, check.limit(ROUTINE_WORK_MAX)).await;
 
-    // Older nodes can store neither origins nor notices.
-    if purpose == Purpose::Request || !known.is_upgrading {
-        let new = findings.iter_mut().chain(&mut new_calls).collect();
-        let open = if purpose == Purpose::Round { followed.as_mut_slice() } else { &mut [] };
-        reader.trace(new, open, &mut cache.tracing, check.limit(FINDING_WORK_MAX)).await;
-    }
+    let new = findings.iter_mut().chain(&mut new_calls).collect();
+    let open = if purpose == Purpose::Round { followed.as_mut_slice() } else { &mut [] };
+    reader.trace(new, open, &mut cache.tracing, check.limit(FINDING_WORK_MAX)).await;
     if purpose == Purpose::Round {
-        if !known.is_upgrading {
-            reader.notice_common_silence(apps, &mut findings).await;
-        }
+        reader.notice_common_silence(apps, &mut findings).await;
         check.name_remedies(&mut followed).await;
     }
 

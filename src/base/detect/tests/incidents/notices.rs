@@ -206,16 +206,6 @@ fn a_minority_of_silent_apps_pages_for_each_without_delay() {
 }
 
 #[test]
-fn a_cluster_with_older_nodes_records_no_notices() {
-    let mut fleet = Fleet::new(0);
-    fleet.known.is_upgrading = true;
-    fleet.run_without_leader(200);
-    fleet.run(20, NONE);
-    assert!(fleet.known.incidents.iter().all(|incident| incident.finding.notice().is_none()));
-    assert_eq!(fleet.pages().len(), 10);
-}
-
-#[test]
 fn late_exports_of_histograms_open_nothing_and_missing_ones_do() {
     let mut false_alarms_without_waiting = 0;
     for (second_of_minute, delay) in [(0, 47), (7, 38), (13, 59), (13, 100)] {

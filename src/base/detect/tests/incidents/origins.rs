@@ -115,10 +115,3 @@ fn a_second_fault_of_the_same_kind_opens_exactly_one_more_page() {
         assert_eq!((has_origin, pages.len()), (true, count), "{origin}: {:?}", system.pages());
     }
 }
-
-#[test]
-fn no_origin_is_recorded_during_an_upgrade() {
-    let mut system = System::new(CHAIN);
-    system.shop.known.is_upgrading = true;
-    assert_eq!(system.live(3, &[("frontend", Fails)]).pages(), [": frontend", ": gateway"]);
-}

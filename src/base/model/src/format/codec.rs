@@ -232,12 +232,17 @@ impl<'a> Reader<'a> {
         Ok(u128::from_le_bytes(bytes.try_into().expect("sixteen bytes were taken")))
     }
 
+    /// The next value in postcard.
+    pub fn value<T: DeserializeOwned>(&mut self) -> Result<T, Error> {
+        let (value, rest) = postcard::take_from_bytes(self.rest).map_err(|_| self.invalid("content"))?;
+        self.rest = rest;
+        Ok(value)
+    }
+
     /// All that is left, as one value in postcard.
-    pub fn last_value<T: DeserializeOwned>(self) -> Result<T, Error> {
-        match postcard::take_from_bytes(self.rest) {
-            Ok((value, [])) => Ok(value),
-            _ => Err(self.invalid("content")),
-        }
+    pub fn last_value<T: DeserializeOwned>(mut self) -> Result<T, Error> {
+        let value = self.value()?;
+        if self.rest.is_empty() { Ok(value) } else { Err(self.invalid("content")) }
     }
 
     /// Checks that everything has been read.

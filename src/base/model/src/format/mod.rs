@@ -30,7 +30,6 @@ mod token;
 pub mod topic_positions;
 mod write_id;
 
-pub use crate::compat::FEATURE_LEVEL;
 pub use backup::{
     Baseline, PartitionHead, Period, RECORD_REQUESTS_MAX, Record, RecordTotals, RememberedRequest, RequestsRecord,
     RollupsRecord,

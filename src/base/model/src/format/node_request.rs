@@ -1,7 +1,8 @@
 //! The requests that one node sends to another, apart from those of Raft and of the membership. The module that serves a request
 //! defines its layout.
 
-/// What a request between nodes is about. The number is the first byte of the request and of its response, and must never change.
+/// What a request between nodes is about. The number is the first byte of the request and of its response, and must never change. 132 is
+/// no longer used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum NodeRequest {
@@ -15,8 +16,6 @@ pub enum NodeRequest {
     KafkaAddress = 130,
     /// A part of a backup or a restore.
     Backup = 131,
-    /// A check of a node's files.
-    Check = 132,
     /// The apps that have sent OTLP metrics to a node.
     MetricSenders = 133,
     /// A copy of retained events, for a repair.
@@ -48,7 +47,6 @@ impl NodeRequest {
             129 => Some(NodeRequest::Sources),
             130 => Some(NodeRequest::KafkaAddress),
             131 => Some(NodeRequest::Backup),
-            132 => Some(NodeRequest::Check),
             133 => Some(NodeRequest::MetricSenders),
             134 => Some(NodeRequest::RetainedEvents),
             135 => Some(NodeRequest::DiskShortage),
@@ -71,7 +69,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=142).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=131 | 133..=142).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

@@ -200,14 +200,6 @@ impl Requests {
                 return ClusterError::ExportLost(response.detail);
             }
             client::Error::Refused(response) if response.status == 409 => Failure::new(Exit::Failed, response.detail),
-            client::Error::Refused(response) if response.code == "not_found" => Failure::new(
-                Exit::Failed,
-                format!(
-                    "{} runs a version of Hourmark that is too old for backups; upgrade all nodes, or back up a stopped \
-                     node with `hourmark backup --from-data-dir`",
-                    response.server
-                ),
-            ),
             other => Failure::from(other),
         };
         *lock(&self.exit) = failure.exit;

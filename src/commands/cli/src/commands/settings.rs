@@ -204,31 +204,13 @@ impl Arguments {
     /// Applies the flags to the settings; `None` if no flag changes a setting.
     fn changed(&self, mut settings: Settings) -> Result<Option<Settings>, Failure> {
         let has_minutes = self.minute_retention.is_some() || self.minute_disk_max.is_some();
-        if has_minutes && settings.minute_retention.is_none() {
-            return Err(too_old_for("minutes"));
-        }
         let has_labels = self.instance_retention.is_some() || self.split_environments.is_some();
-        if has_labels && settings.instance_retention.is_none() {
-            return Err(too_old_for("labels"));
-        }
-        if self.calls.is_some() && settings.calls.is_none() {
-            return Err(too_old_for("calls"));
-        }
-        if self.severity_by_harm.is_some() && settings.severity_by_harm.is_none() {
-            return Err(too_old_for("the harm of incidents"));
-        }
         if !self.environment.is_empty() {
-            let current = settings.environments.as_mut().ok_or_else(|| too_old_for("the tiers of environments"))?;
+            let current = settings.environments.get_or_insert_default();
             self.environment.iter().for_each(|rule| rule.apply(current));
         }
         let has_exemplars = self.error_messages.is_some() || self.exemplar_disk_max.is_some();
-        if has_exemplars && settings.exemplar_disk_max.is_none() {
-            return Err(too_old_for("exemplars"));
-        }
         let has_events = self.event_retention.is_some() || self.event_disk_max.is_some();
-        if has_events && settings.event_retention.is_none() {
-            return Err(too_old_for("events"));
-        }
         match (self.retention.clone(), self.prefix.clone()) {
             (None, None)
                 if self.window.is_none()
@@ -268,11 +250,6 @@ impl Arguments {
         }
         Ok(Some(settings))
     }
-}
-
-fn too_old_for(what: &str) -> Failure {
-    let advice = "run `hourmark status` to find them, and upgrade them";
-    Failure::new(Exit::Failed, format!("some nodes are too old to store {what}: {advice}"))
 }
 
 /// Says what a change deletes besides events; `None` if nothing.

@@ -14,7 +14,6 @@ use hourmark_console::output;
 use hourmark_console::output::{Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::format_bytes;
 use hourmark_query::events::RetainedEvents;
 use serde::Serialize;
@@ -82,8 +81,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
         tokio::time::sleep(ELECTION_TIMEOUT / 10).await;
     };
     let format = arguments.output.format();
-    let (own_views, sources, notifications) =
-        join3(own_views(&client, &view), sources(&client, &view), notifications(&client, &view)).await;
+    let (own_views, sources, notifications) = join3(
+        own_views(&client, &view),
+        client.ask::<SourceStatuses>("/v1/cluster/sources", NODE_TIMEOUT),
+        client.ask("/v1/notifications", NODE_TIMEOUT),
+    )
+    .await;
+    let sources = sources.map(|all| all.sources);
     let warnings = warning_view::fetch(&client, &view).await;
     let is_led = warning_view::is_led(&view, &warnings);
     let mut status = Status::new(&view, &own_views, &warnings).with_sources(sources).with_notifications(notifications);
@@ -91,7 +95,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if let Err(error) = status.add_records(&client, &view, &own_views).await {
         status.problems.push(format!("cannot get the counts of Kafka records: {error}"));
     }
-    match replication::zones(&client, &view, NODE_TIMEOUT).await {
+    match replication::zones(&client, NODE_TIMEOUT).await {
         Ok(zones) => (status.cluster_warnings, status.zones) = (replication::warnings(&zones, &view), zones),
         Err(error) => status.cluster_warnings.push(format!("cannot get the zones: {error}")),
     }
@@ -99,7 +103,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Ok(events) => status.retained_events = events,
         Err(error) => status.cluster_warnings.push(format!("cannot get the state of retained events: {error}")),
     }
-    if is_led && view.feature_level.supports(Feature::NodeWarnings) {
+    if is_led {
         // A key that may see the nodes need not be allowed to read the settings.
         status.environments = tiers::fetch(&client, NODE_TIMEOUT).await.ok();
     }
@@ -119,7 +123,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     }
     let (all, led) = (view.partitions.len(), cluster_view::led(&view));
     if is_led {
-        if format == Format::Table && view.nodes.iter().all(|node| node.feature_level.supports(Feature::NodeWarnings)) {
+        if format == Format::Table {
             output::print(&crate::environments::suggestion(&client, NODE_TIMEOUT).await.unwrap_or_default())?;
         }
         return match arguments.check && !status.problems.is_empty() {
@@ -168,25 +172,6 @@ async fn unready_nodes(client: &Client, view: &ClusterView, own_views: &BTreeMap
         }
     });
     join_all(checks).await.into_iter().flatten().collect()
-}
-
-/// Returns the state of the sources. A cluster below their feature level has none, and may not know the route.
-async fn sources(client: &Client, view: &ClusterView) -> Result<Vec<SourceStatus>, hourmark_client::Error> {
-    if !view.feature_level.supports(Feature::Kafka) {
-        return Ok(Vec::new());
-    }
-    Ok(client.ask::<SourceStatuses>("/v1/cluster/sources", NODE_TIMEOUT).await?.sources)
-}
-
-/// Returns the state of notifications, or `None` if the cluster is below their feature level.
-async fn notifications(
-    client: &Client,
-    view: &ClusterView,
-) -> Result<Option<NotificationHealth>, hourmark_client::Error> {
-    if !view.feature_level.supports(Feature::Incidents) {
-        return Ok(None);
-    }
-    client.ask("/v1/notifications", NODE_TIMEOUT).await.map(Some)
 }
 
 /// Describes what makes the cluster less tolerant of failures than it should be.
@@ -349,9 +334,9 @@ impl Status {
         self
     }
 
-    fn with_notifications(mut self, health: Result<Option<NotificationHealth>, hourmark_client::Error>) -> Status {
+    fn with_notifications(mut self, health: Result<NotificationHealth, hourmark_client::Error>) -> Status {
         match health {
-            Ok(health) => self.notifications = health,
+            Ok(health) => self.notifications = Some(health),
             Err(error) => self.notification_warnings.push(format!("cannot get the state of notifications: {error}")),
         }
         self.notification_warnings.extend(self.notifications.iter().flat_map(receiver_view::warnings));

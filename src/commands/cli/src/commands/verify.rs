@@ -15,7 +15,6 @@ use hourmark_console::output;
 use hourmark_console::output::{Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::format::RESTORING_MESSAGE;
 use serde::Serialize;
 use serde::de::IgnoredAny;
@@ -137,7 +136,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
-        if view.feature_level.supports(Feature::Backups) && is_restoring(&client).await {
+        if is_restoring(&client).await {
             return Err(Failure::new(Exit::Failed, RESTORING_MESSAGE));
         }
         comparison.problems = findings.problems;

@@ -56,7 +56,7 @@ pub struct App {
     pub first_hour: String,
     /// The last hour with events.
     pub last_hour: String,
-    /// The partition that has its events. An older node does not say.
+    /// The partition that has its events.
     #[serde(default)]
     pub partition: Option<u16>,
     /// The ID of the node that leads this partition.

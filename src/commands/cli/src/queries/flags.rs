@@ -159,7 +159,7 @@ impl Range {
         self.date.is_some() || self.hour.is_some()
     }
 
-    /// Translates `--date` and `--hour`, so that they also work with older nodes.
+    /// Translates `--date` and `--hour` into a range.
     fn ends_of_date(&self) -> Option<[String; 2]> {
         self.has_date().then(|| self.date.unwrap_or_default().ends(self.hour, self.today()))
     }

@@ -14,8 +14,8 @@ use crate::actors::arguments::Arguments;
 use bytes::Bytes;
 use cluster_base::history::{self, Observation};
 use cluster_base::{Committed, HISTORY, Offset, Payload};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::features::Feature;
 use hourmark_model::format;
 use hourmark_model::format::{
     CheckpointReader, Command, Consumed, Entry, EntryKind, EventsEntry, Quarantined, ReplayEntry, RestoreAction,
@@ -180,7 +180,7 @@ impl Filling {
         };
         if arguments.poisoned.contains(&offset) {
             let count = events.events();
-            let can_replay = arguments.partition.feature_level().supports(Feature::Replays);
+            let can_replay = Feature::Replays.is_supported_at(arguments.partition.feature_level());
             let payload = if can_replay { deduplicated(offset, events, arguments)? } else { payload };
             self.quarantine(offset, count, "the aggregator crashed repeatedly on this entry", payload);
             return Ok(());

@@ -79,7 +79,7 @@ impl RollupSource for Scans {
     }
 
     fn has_calls(&self) -> bool {
-        self.query.conditions().event_settings().and_then(|events| events.calls) == Some(true)
+        self.query.conditions().event_settings().calls == Some(true)
     }
 
     async fn edges(&self, hours: Range<Hour>) -> Result<Vec<Edge>, hourmark_detect::Error> {

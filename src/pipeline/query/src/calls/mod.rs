@@ -77,10 +77,7 @@ impl Query {
         selection: &CallSelection,
         consistency: &Consistency,
     ) -> Result<(CallsResponse, Vec<AsOf>), Error> {
-        let too_old = || {
-            Error::Unavailable("some nodes are too old to store calls: run `hourmark status` to find them".to_owned())
-        };
-        let enabled = self.conditions().event_settings().and_then(|events| events.calls).ok_or_else(too_old)?;
+        let enabled = self.conditions().event_settings().calls == Some(true);
         let period = selection.range.period(window);
         let periods = Spans(vec![period.clone()]);
         let (listing, as_of) = self.list_calls(selection, &periods, consistency).await?;

@@ -129,7 +129,7 @@ impl Query {
 
     /// Returns how far back the events of all partitions reach.
     pub async fn retained_events(&self) -> Result<RetainedEvents, Error> {
-        if !self.conditions().event_settings().is_some_and(|settings| settings.retains_events()) {
+        if !self.conditions().event_settings().retains_events() {
             return Ok(RetainedEvents::default());
         }
         match self.open_lanes(&Start::From(EventStart::Latest), None).await {
@@ -144,12 +144,6 @@ impl Query {
 
     /// Finds the position in each partition, without fetching any entry.
     async fn open_lanes(&self, start: &Start, until: Option<&Cursor>) -> Result<Vec<Lane>, PageError> {
-        if self.conditions().event_settings().is_none_or(|settings| settings.retention.is_none()) {
-            return Err(Error::Unavailable(
-                "some nodes are too old to keep events: run `hourmark status` to find them".to_owned(),
-            )
-            .into());
-        }
         let open = async |partition| {
             let position_in = |cursor: &Cursor| {
                 let offset =

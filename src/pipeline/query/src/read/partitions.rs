@@ -48,9 +48,9 @@ pub trait Conditions: Send + Sync + 'static {
         0
     }
 
-    /// What the cluster keeps of single events; `None` until all nodes understand exemplars.
-    fn event_settings(&self) -> Option<EventSettings> {
-        None
+    /// What the cluster keeps of single events.
+    fn event_settings(&self) -> EventSettings {
+        EventSettings::default()
     }
 
     /// The hours that the retention keeps of each app now.

@@ -13,8 +13,8 @@ use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::state::{HourRow, Version};
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::{Hour, Quantile};
+use hourmark_model::features::Feature;
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::SeriesSelection;
 use std::collections::BTreeMap;
@@ -59,7 +59,7 @@ impl PartitionReader {
         feature_level: u16,
         deadline: Instant,
     ) -> Result<LeaderResponse, ReadError> {
-        let extent = Extent::of_request(&query).filter(|_| feature_level.supports(Feature::Replays));
+        let extent = Extent::of_request(&query).filter(|_| Feature::Replays.is_supported_at(feature_level));
         let read = std::pin::pin!(self.dispatch(partition, query, deadline));
         let Some(extent) = extent else { return read.await };
         let is_known = |response: &LeaderResponse| match response {

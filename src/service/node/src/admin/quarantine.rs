@@ -5,7 +5,7 @@
 use crate::commands::{APPEND_TIMEOUT, not_appended};
 use cluster::environment::Tasks;
 use cluster::{Cluster, Offset};
-use hourmark_model::compat::Feature;
+use hourmark_model::features::Feature;
 use hourmark_model::format::{Batch, Error, EventsEntry, Quarantined, ReplayEntry, ReplayResult};
 use hourmark_server::admin::{CommandError, Release, ReleaseError};
 use hourmark_settings::feature_level;

@@ -3,7 +3,6 @@
 use super::{Otlp, STEP_TIMEOUT};
 use crate::setting_changes;
 use hourmark_admin_api::{HistogramSender, HistogramSwitch};
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{EventTime, HistogramPeriod, Minute};
 use hourmark_query::Conditions as _;
 use hourmark_query::error::Error;
@@ -14,7 +13,7 @@ use hourmark_query::scan::accumulator::Reduction;
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_server::http::Problem;
 use hourmark_server::ingest::otlp::Host as _;
-use hourmark_settings::current_settings::Settings;
+use hourmark_settings::Settings;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -41,7 +40,7 @@ impl Switch<'_> {
 
     fn filter(&self) -> AppFilter {
         let prefix = self.apps.strip_suffix('*');
-        AppFilter { text: prefix.unwrap_or(self.apps).to_owned(), is_prefix: prefix.is_some(), part: String::new() }
+        AppFilter::new(prefix.unwrap_or(self.apps).to_owned(), prefix.is_some())
     }
 }
 
@@ -108,7 +107,7 @@ impl Otlp {
             otlp.histograms = widened(&otlp.histograms, wider);
             Ok(settings)
         };
-        let changed = setting_changes::change(&self.cluster, &self.settings, Feature::Histograms, edit).await;
+        let changed = setting_changes::change(&self.cluster, &self.settings, edit).await;
         // An exporter retries only a few statuses, and a conflict is not one of them.
         changed.map(drop).map_err(|problem| Problem::unavailable(problem.detail, RETRY_AFTER))
     }

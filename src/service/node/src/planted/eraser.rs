@@ -40,7 +40,7 @@ impl CommandSender for Forgetful {
         selection: &Selection,
         series: Option<&ErasedSeries>,
         counted: &Token,
-    ) -> Result<Option<ErasedDetails>, CommandError> {
+    ) -> Result<ErasedDetails, CommandError> {
         self.0.count_details(selection, series, counted).await
     }
 

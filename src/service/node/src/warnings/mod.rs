@@ -19,7 +19,6 @@ use hourmark_auth::KnownApps;
 use hourmark_auth::key::{self, Keys};
 use hourmark_detect::{Limit, Notice};
 use hourmark_metrics::Metrics;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::{NodeRequest, codec};
 use hourmark_query::Query;
@@ -210,10 +209,8 @@ impl WarningSource for Warnings {
 
     async fn all(&self) -> Vec<NodeWarning> {
         // A node without a replica accepts writes too.
-        let mut others: BTreeMap<NodeId, Report> = BTreeMap::new();
-        if self.cluster.feature_level().supports(Feature::NodeWarnings) {
-            others = peers::ask_all(&self.cluster, NodeRequest::Warnings, Instant::now() + CALL_TIMEOUT).await;
-        }
+        let mut others: BTreeMap<NodeId, Report> =
+            peers::ask_all(&self.cluster, NodeRequest::Warnings, Instant::now() + CALL_TIMEOUT).await;
         others.remove(&self.cluster.node_id());
         let own = self.own().into_iter().map(|NodeWarning { code, detail, node }| (code, detail, node));
         let distinct: BTreeSet<_> = others.into_values().flat_map(|report| report.warnings).chain(own).collect();
@@ -253,9 +250,6 @@ fn lacks_room(voters: &[NodeId], full: &BTreeSet<NodeId>, is_alive: impl Fn(Node
 }
 
 async fn reports(cluster: &Cluster) -> BTreeMap<NodeId, Report> {
-    if !cluster.feature_level().supports(Feature::NodeWarnings) {
-        return BTreeMap::new();
-    }
     peers::ask_holders(cluster, NodeRequest::Warnings, Instant::now() + CALL_TIMEOUT).await
 }
 

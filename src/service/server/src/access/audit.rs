@@ -127,11 +127,11 @@ impl Stage {
 }
 
 impl Entry {
-    /// While some node is too old for the audit, the line in this node's log is all there is.
+    /// While this node starts, the line in this node's log is all there is.
     async fn store(&self, record: AuditRecord, within: Duration) -> Result<(), AppendError> {
         let AuditRecord { who, from, what, outcome, .. } = &record;
         tracing::info!(who, from, what, outcome, "audit");
-        let Ok(cluster) = self.gate.updated_cluster() else { return Ok(()) };
+        let Ok(cluster) = self.gate.cluster() else { return Ok(()) };
         cluster.access().record(record, Instant::now() + within).await
     }
 }

@@ -11,7 +11,6 @@ use hourmark_auth::account::{Account, InProgress};
 use hourmark_auth::key::Permission;
 use hourmark_auth::keyring::{Keyring, Table};
 use hourmark_metrics::{AccessMetrics, Overload, RecentSenders, Resource};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::EventTime;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -132,15 +131,6 @@ impl KeyGate {
 
     pub(super) fn cluster(&self) -> Result<&Cluster, Problem> {
         self.0.cluster.get().ok_or_else(starting)
-    }
-
-    /// The cluster, if all its nodes know keys, tokens and the audit.
-    pub(super) fn updated_cluster(&self) -> Result<&Cluster, Problem> {
-        let cluster = self.cluster()?;
-        let detail = "some nodes are too old for this operation: run `hourmark status` to find them, and upgrade or \
-                      remove them";
-        let refusal = || Problem::new(StatusCode::CONFLICT, "feature_level", detail);
-        (cluster.feature_level().supports(Feature::Protection)).then_some(cluster).ok_or_else(refusal)
     }
 
     /// The key with this hash, if it meets the need; `None` for anybody in an open cluster.

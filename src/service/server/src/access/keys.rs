@@ -14,7 +14,6 @@ use hourmark_auth::key;
 use hourmark_auth::key::{KEY_PREFIX, KEYS_MAX, Key, Keys, Permission, check_name};
 use hourmark_auth::quota::Quota;
 use hourmark_auth::scope::Scope;
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use hourmark_model::domain::parse_duration;
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -57,7 +56,7 @@ pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysRe
 #[utoipa::path(post, path = "/v1/keys", tag = "access", request_body = KeyRequest, responses(
     (status = 200, description = "The key was created", body = KeyChange),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`key_exists`, `no_admin_key`, `too_many_keys`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`key_exists`, `no_admin_key`, `too_many_keys`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "`unavailable`: the key may or may not have been created", body = Problem, content_type = "application/problem+json")
 ))]
 pub(super) async fn create_key(
@@ -79,11 +78,6 @@ pub(super) async fn create_key(
     };
     let name = &request.name;
     let key = new_key(&request, hash, gate.environment().clock.now_ms())?;
-    if !gate.updated_cluster()?.feature_level().supports(Feature::Acknowledgements)
-        && request.can.contains(&Permission::Respond)
-    {
-        return Err(hourmark_incidents::Error::FeatureLevel(Feature::Acknowledgements.level()).into());
-    }
     audit.begin(&format!("create key {name}: {}", described(&key)), false).await?;
     let changed = change(&gate, |keys| add(keys, name, &key)).await?;
     Ok(Json(KeyChange { secret, ..changed }))
@@ -105,7 +99,7 @@ struct Removal {
         (status = 200, description = "The key was removed", body = KeyChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`no_such_key`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`last_admin_key`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`last_admin_key`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the key may or may not have been removed", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -118,7 +112,6 @@ pub(super) async fn remove_key(
     let Path(name) = path.map_err(|_| Problem::unreadable_path("name"))?;
     check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
     let opens = flag("open", read_parameters::<Removal>(&uri)?.open.as_deref())?;
-    gate.updated_cluster()?;
     audit.begin(&format!("remove key {name}"), false).await?;
     let now_ms = gate.environment().clock.now_ms();
     change(&gate, |keys| remove(keys, &name, opens, now_ms)).await.map(Json)
@@ -227,7 +220,7 @@ fn remove(keys: &mut Keys, name: &str, opens: bool, now_ms: u64) -> Result<(), P
 
 /// Edits the newest keys, and waits a little for all nodes to have them.
 async fn change(gate: &KeyGate, edit: impl Fn(&mut Keys) -> Result<(), Problem>) -> Result<KeyChange, Problem> {
-    let (access, deadline) = (gate.updated_cluster()?.access(), Instant::now() + DECISION_TIMEOUT);
+    let (access, deadline) = (gate.cluster()?.access(), Instant::now() + DECISION_TIMEOUT);
     loop {
         let table = gate.table()?;
         let mut keys = table.stored.clone();

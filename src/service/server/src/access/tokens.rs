@@ -21,7 +21,7 @@ const TOKEN_PREFIX: &str = "hm_join_";
 #[utoipa::path(post, path = "/v1/join-tokens", tag = "access", request_body = JoinTokenRequest, responses(
     (status = 200, description = "The token", body = JoinTokenResponse),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`not_encrypted`, `too_many_tokens`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`not_encrypted`, `too_many_tokens`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
 ))]
 pub(super) async fn create_join_token(
@@ -35,7 +35,7 @@ pub(super) async fn create_join_token(
     if uses == 0 {
         return Err(Problem::bad_parameter("uses", "must be at least 1"));
     }
-    let access = gate.updated_cluster()?.access();
+    let access = gate.cluster()?.access();
     if !access.is_encrypted() {
         let detail = "join tokens require TLS between nodes: first start all nodes with --cluster-ca and a certificate";
         return Err(Problem::new(StatusCode::CONFLICT, "not_encrypted", detail));
@@ -55,14 +55,13 @@ pub(super) async fn create_join_token(
 /// Nodes that have already joined stay in the cluster.
 #[utoipa::path(delete, path = "/v1/join-tokens", tag = "access", responses(
     (status = 200, description = "All join tokens were revoked", body = TokensRevoked),
-    (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
 ))]
 pub(super) async fn revoke_join_tokens(
     State(gate): State<KeyGate>,
     audit: Audit,
 ) -> Result<Json<TokensRevoked>, Problem> {
-    let access = gate.updated_cluster()?.access();
+    let access = gate.cluster()?.access();
     audit.begin("revoke all join tokens", false).await?;
     let revoked = access.revoke_tokens(Instant::now() + DECISION_TIMEOUT).await.map_err(undecided)?;
     Ok(Json(TokensRevoked { revoked: revoked as u64 }))

@@ -19,13 +19,13 @@ pub trait CommandSender: Send + Sync + 'static {
         key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError>;
 
-    /// Counts what the outcome of a dry run leaves out. `counted` is the token of that outcome. Returns `None` until all nodes can count.
+    /// Counts what the outcome of a dry run leaves out. `counted` is the token of that outcome.
     async fn count_details(
         &self,
         selection: &Selection,
         series: Option<&ErasedSeries>,
         counted: &Token,
-    ) -> Result<Option<ErasedDetails>, CommandError>;
+    ) -> Result<ErasedDetails, CommandError>;
 
     /// Returns how many incidents an erasure would remove, as far as this node knows.
     fn count_incidents(&self, selection: &Selection, series: Option<&ErasedSeries>) -> u64;

@@ -2,7 +2,6 @@
 
 use async_trait::async_trait;
 use hourmark_admin_api::CommandError;
-use hourmark_model::compat::Feature;
 use hourmark_model::domain::{
     Environments, EventRetention, EventSettings, Expiry, LabelSettings, MinuteRetention, Retention, Window,
 };
@@ -18,7 +17,7 @@ pub trait SettingsStore: Send + Sync + 'static {
     async fn change(&self, edit: &SettingsEdit, base: Option<u64>) -> Result<SettingsView, CommandError>;
 }
 
-/// One revision of the settings. A part is `None` until all nodes support it.
+/// One revision of the settings. A part is `None` if a response leaves it out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingsView {
     /// The retention at the current hour, with the number of the revision.
@@ -57,20 +56,6 @@ pub struct SettingsEdit {
 }
 
 impl SettingsEdit {
-    /// Returns the newest feature that the edit needs. The fields are listed, so that a new one does not compile until it has a feature.
-    pub fn feature(&self) -> Feature {
-        let SettingsEdit { retention: _, window, minutes, labels, events, severity_by_harm, environments } = self;
-        match window {
-            _ if environments.is_some() => Feature::EnvironmentTiers,
-            _ if severity_by_harm.is_some() => Feature::SeverityByHarm,
-            _ if !events.is_empty() => Feature::SingleEvents,
-            _ if !labels.is_empty() => Feature::Labels,
-            _ if !minutes.is_empty() => Feature::Breakdowns,
-            Some(Window::Quarter) => Feature::Scans,
-            Some(Window::Hour) | None => Feature::Commands,
-        }
-    }
-
     /// Returns the settings after the edit, with the old revision. Of the optional parts, it has only those that the edit changes,
     /// because an older client rejects the fields of the others.
     pub fn applied_to(&self, current: SettingsView) -> SettingsView {

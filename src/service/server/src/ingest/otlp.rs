@@ -35,9 +35,6 @@ const APP_HEADER: &str = "Hourmark-App";
 /// The header that says whether spans have weights.
 const WEIGHTS_HEADER: &str = "Hourmark-Weights";
 
-/// When to retry a request that needs an upgrade of the cluster.
-const RETRY_AFTER_UPGRADE: Duration = Duration::from_secs(5);
-
 /// What receiving OTLP needs from the rest of the node. `src/service/node` implements it.
 #[async_trait]
 pub trait Host: Send + Sync + 'static {
@@ -200,7 +197,7 @@ async fn accept(receiver: &Receiver, transport: Transport, request: Request) -> 
     let Received { rules, encoding, compression, message, permit } = receive(receiver, transport, request).await?;
     hourmark_otlp::export(&receiver.intake, &receiver.namespaces, rules, encoding, compression, message, permit)
         .await
-        .map_err(rejection)
+        .map_err(errors::rejection)
 }
 
 /// Returns `None` if the export has no point of a switched app.
@@ -218,7 +215,7 @@ async fn accept_metrics(
         let survey = catching_panics(|| histograms::survey(&message, encoding, &rules))?;
         Ok((rules, message, survey))
     };
-    let ((rules, message, mut survey), permit) = intake.prepare(permit, read).await.map_err(rejection)?;
+    let ((rules, message, mut survey), permit) = intake.prepare(permit, read).await.map_err(errors::rejection)?;
     let is_allowed = |app: &String| key.check_app(app).is_ok();
     host.note_metrics(std::mem::take(&mut survey.senders).into_iter().filter(is_allowed).collect());
     let senders = std::mem::take(&mut survey.histogram_senders);
@@ -228,10 +225,14 @@ async fn accept_metrics(
     }
     if !survey.widened.is_empty() {
         // A key must not change the bounds of an app that it cannot write.
-        survey.counted_apps.iter().try_for_each(|app| key.check_app(app)).map_err(|denied| rejection(denied.into()))?;
+        survey
+            .counted_apps
+            .iter()
+            .try_for_each(|app| key.check_app(app))
+            .map_err(|denied| errors::rejection(denied.into()))?;
         host.widen_buckets(&survey.widened).await?;
     }
-    histograms::export(intake, rules, encoding, message, survey, permit).await.map(Some).map_err(rejection)
+    histograms::export(intake, rules, encoding, message, survey, permit).await.map(Some).map_err(errors::rejection)
 }
 
 async fn receive(receiver: &Receiver, transport: Transport, request: Request) -> Result<Received, Problem> {
@@ -250,7 +251,7 @@ async fn receive(receiver: &Receiver, transport: Transport, request: Request) ->
             (encoding, compression_name(&head.headers, header::CONTENT_ENCODING.as_str()), body)
         }
         Transport::Grpc => {
-            let message = grpc::unframe(&body).map_err(|error| rejection(Error::Unread(error.to_string())))?;
+            let message = grpc::unframe(&body).map_err(|error| errors::rejection(Error::Unread(error.to_string())))?;
             // Otherwise the compressed bytes would outlive their reservation.
             drop(body);
             let name =
@@ -282,17 +283,6 @@ fn weights(headers: &HeaderMap) -> Result<Option<bool>, Problem> {
     let Some(value) = headers.get(WEIGHTS_HEADER) else { return Ok(None) };
     let parsed = value.to_str().ok().and_then(|text| text.to_ascii_lowercase().parse().ok());
     parsed.map(Some).ok_or_else(|| Problem::bad_parameter(WEIGHTS_HEADER, "must be true or false"))
-}
-
-/// Like [`errors::rejection`], except that an exporter should keep its spans during an upgrade.
-fn rejection(error: Error) -> Problem {
-    // The decoder reports nothing as unsupported, so that error is about weights or deduplication.
-    if !matches!(error, Error::Unsupported(_)) {
-        return errors::rejection(error);
-    }
-    let detail = "some nodes are too old for these spans, and nothing was stored: run `hourmark status` to find the \
-                  nodes that need an upgrade";
-    Problem::unavailable(detail, RETRY_AFTER_UPGRADE)
 }
 
 /// Replaces the advice for Hourmark's own clients. `items` is what an export consists of.

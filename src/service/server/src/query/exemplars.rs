@@ -90,10 +90,7 @@ pub async fn exemplars(Limited(query): Limited, caller: Caller, uri: Uri, header
             times: Times::from(&selection.period),
             exemplars: list.exemplars.iter().map(view).collect(),
             truncated: list.is_truncated,
-            error_messages: query
-                .conditions()
-                .event_settings()
-                .is_some_and(|events| events.error_messages == Some(true)),
+            error_messages: query.conditions().event_settings().error_messages == Some(true),
             as_of: None,
         });
         exchange.respond(body, as_of.as_ref())

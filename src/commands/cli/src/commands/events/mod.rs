@@ -220,7 +220,6 @@ impl Arguments {
                     response.detail
                 )
             }
-            _ if response.status == 405 => format!("{} is too old to keep events: upgrade all nodes", response.server),
             _ => return failure(error),
         };
         Failure::new(Exit::Failed, message)

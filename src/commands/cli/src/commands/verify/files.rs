@@ -66,7 +66,7 @@ async fn check_node(
             Some(FileCheck { replicas: Some(replicas), .. }) => return Ok(replicas),
             Some(running) => check = running.number.to_string(),
             None => {
-                tell(format_args!("{} is too old to check its files, so only its digests are compared", node.name));
+                tell(format_args!("{} has not checked its files, so only its digests are compared", node.name));
                 return Ok(Vec::new());
             }
         }

@@ -90,7 +90,7 @@ struct AppsParameters {
     responses(
         (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`cannot_count`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -128,7 +128,7 @@ async fn erase_app(
     responses(
         (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`cannot_count`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -166,7 +166,7 @@ async fn erase_apps(
     responses(
         (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`cannot_count`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -211,7 +211,8 @@ async fn erase(
 ) -> Result<EraseResponse, Problem> {
     let incidents = sender.count_incidents(&selection, series.as_ref());
     let outcome = sender.give(command(selection.clone(), dry_run), series.clone(), key).await?;
-    let details = if dry_run { sender.count_details(&selection, series.as_ref(), &outcome.token).await? } else { None };
+    let details =
+        if dry_run { Some(sender.count_details(&selection, series.as_ref(), &outcome.token).await?) } else { None };
     Ok(EraseResponse { incidents: Some(incidents), details, ..response(outcome, dry_run) })
 }
 

@@ -55,7 +55,7 @@ async fn otlp_settings(State(admin): State<Arc<dyn OtlpAdmin>>) -> Json<OtlpResp
 #[utoipa::path(post, path = "/v1/otlp/settings", tag = "otlp", request_body = OtlpChange, responses(
     (status = 200, description = "The settings after the change", body = OtlpResponse),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`feature_level`, `settings_changed`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`settings_changed`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "`unavailable`: the settings may or may not have changed", body = Problem, content_type = "application/problem+json")
 ))]
 async fn change_otlp_settings(

@@ -9,7 +9,6 @@ use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use cluster::{FactorChange, REPLICATION_FACTOR_MAX};
 use hourmark_admin_api::{Replication, ZoneStatus};
-use hourmark_model::compat::{Feature, FeatureLevel as _};
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
@@ -48,7 +47,7 @@ pub(super) async fn replication(State(admin): State<Admin>) -> Json<Replication>
     responses(
         (status = 200, description = "The factor has changed", body = Replication),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`fewer_replicas`: a lower factor needs `force`; `nodes_down`: it also needs all nodes that have replicas; `feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`fewer_replicas`: a lower factor needs `force`; `nodes_down`: it also needs all nodes that have replicas", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the cluster has no majority, or another change came first", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -71,10 +70,6 @@ pub(super) async fn change_replication(
         )
     })?;
     let (status, from) = (admin.source.status(), admin.source.settings().replication_factor);
-    if !status.feature_level.supports(Feature::Zones) {
-        let detail = "some nodes are too old for this change: run `hourmark status` to find them, and upgrade them";
-        return Err(Problem::new(StatusCode::CONFLICT, "feature_level", detail));
-    }
     if to < from && !force {
         let detail = format!("lowering the factor from {from} to {to} deletes replicas; add force=true to confirm");
         return Err(Problem::new(StatusCode::CONFLICT, "fewer_replicas", detail));

@@ -51,11 +51,11 @@ struct Parameters {
 /// `environments` needs `environments=true`.
 #[utoipa::path(get, path = "/v1/settings", tag = "erase",
     params(
-        ("minutes" = Option<bool>, Query, description = "Include the settings for minutes. They are still omitted until all nodes are upgraded"),
-        ("labels" = Option<bool>, Query, description = "Include the settings for labels. They are still omitted until all nodes are upgraded"),
-        ("exemplars" = Option<bool>, Query, description = "Include the settings for exemplars, calls and retained events. They are still omitted until all nodes are upgraded"),
-        ("incidents" = Option<bool>, Query, description = "Include the setting for incidents. It is still omitted until all nodes are upgraded"),
-        ("environments" = Option<bool>, Query, description = "Include the tiers of environments. They are still omitted until all nodes are upgraded")
+        ("minutes" = Option<bool>, Query, description = "Include the settings for minutes"),
+        ("labels" = Option<bool>, Query, description = "Include the settings for labels"),
+        ("exemplars" = Option<bool>, Query, description = "Include the settings for exemplars, calls and retained events"),
+        ("incidents" = Option<bool>, Query, description = "Include the setting for incidents"),
+        ("environments" = Option<bool>, Query, description = "Include the tiers of environments")
     ),
     responses(
         (status = 200, description = "The settings that this node knows", body = Settings),
@@ -94,7 +94,7 @@ pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Jso
     responses(
         (status = 200, description = "All partitions have applied the settings", body = SettingsChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`feature_level`, `settings_changed`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`settings_changed`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the settings may or may not have changed", body = Problem, content_type = "application/problem+json")
     )
 )]

@@ -47,7 +47,7 @@ async fn list_templates(State(store): State<Arc<dyn TemplateStore>>) -> Json<Tem
 #[utoipa::path(post, path = "/v1/templates", tag = "templates", request_body = TemplatesChange, responses(
     (status = 200, description = "The templates after the change", body = TemplatesResponse),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`feature_level`, `settings_changed`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`settings_changed`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "`unavailable`: the templates may or may not have changed", body = Problem, content_type = "application/problem+json")
 ))]
 async fn change_templates(
