@@ -111,11 +111,7 @@ fn changes(mut report: Report, known: &Known, at: EventTime) -> Vec<Change> {
     let recorded: BTreeMap<_, _> = known.incidents.iter().map(|incident| (incident.id, incident)).collect();
     let mut followed: BTreeMap<_, Vec<Incident>> = BTreeMap::new();
     for incident in &report.followed {
-        followed.entry(incident.finding.subject()).or_default().push(refreshed(
-            recorded[&incident.id],
-            incident,
-            known,
-        ));
+        followed.entry(incident.finding.subject()).or_default().push(refreshed(recorded[&incident.id], incident));
     }
     let closed = followed.values().flatten().filter(|incident| incident.closure.is_some());
     let mut changes: Vec<Change> = closed.cloned().map(Change::Closed).collect();
