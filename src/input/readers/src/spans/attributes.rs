@@ -138,23 +138,10 @@ impl<'a> AttributeSink<'a> for Attributes<'a> {
 }
 
 impl<'a> Attributes<'a> {
-    /// Returns false for a key that the setters ignore, so that a reader need not decode its value.
-    #[inline]
-    pub(crate) fn may_read(key: &[u8]) -> bool {
-        Key::of(key).is_some()
-    }
-
     /// Reads an attribute that is a string or a boolean, or the text of a number.
     pub fn set_text(&mut self, key: &str, value: &'a str) {
         if let Some(key) = Key::of(key.as_bytes()) {
             self.text(key, value);
-        }
-    }
-
-    /// Reads an attribute that is an integer.
-    pub(crate) fn set_number(&mut self, key: &str, value: u64) {
-        if let Some(key) = Key::of(key.as_bytes()) {
-            self.number(key, value);
         }
     }
 

@@ -194,7 +194,7 @@ mod tests {
         ] {
             let mut attributes = Attributes::default();
             for (key, value) in given.split(' ').filter_map(|pair| pair.split_once('=')) {
-                assert!(Attributes::may_read(key.as_bytes()), "{key}");
+                assert!(crate::spans::Key::of(key.as_bytes()).is_some(), "{key}");
                 attributes.set_text(key, value);
             }
             let Request { method, route, status, has_failed, .. } = attributes.request("name");

@@ -56,7 +56,7 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
         (!entries.is_empty()).then_some((words, entries))
     })?;
     let (fields, form) = most_common(&entries)?;
-    if let Some(why) = question(&entries, fields, form, &options) {
+    if let Some(why) = question(&entries, fields, form, options) {
         return Some(Err(unclear(if matches!(form.name, APACHE | NGINX) { ANY } else { form.name }, &why)));
     }
     Some(build(words, &entries, fields, form, options).map_err(|why| unclear(form.name, &why)))
