@@ -26,7 +26,6 @@ use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess,
 use hourmark_readers::Encoding as Compression;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 use utoipa::{OpenApi, ToSchema};
 
 /// The header with the [`AppTemplate`].
