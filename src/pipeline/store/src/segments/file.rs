@@ -74,6 +74,9 @@ pub struct Files {
     /// The damage that reads have found, by the number of the file.
     damage: Arc<Mutex<BTreeMap<u64, String>>>,
     totals: Arc<Totals>,
+    /// Whether new files have uncompressed exemplars, like the files of releases before 0.7.0.
+    #[cfg(test)]
+    pub writes_plain_pages: Arc<AtomicBool>,
 }
 
 /// Begins the pages of a bucket.
@@ -130,6 +133,8 @@ impl Files {
                 next_number,
                 damage: Arc::default(),
                 totals: Arc::default(),
+                #[cfg(test)]
+                writes_plain_pages: Arc::default(),
             },
             numbers,
         ))
@@ -217,7 +222,10 @@ impl Files {
 
     /// Begins a file.
     pub fn writer(&self, bucket: Bucket) -> SegmentWriter {
-        SegmentWriter { files: self.clone(), bucket, pages: page_writer(bucket), index: Vec::new(), file: None }
+        let pages = page_writer(bucket);
+        #[cfg(test)]
+        let pages = if self.writes_plain_pages.load(Ordering::Relaxed) { PageWriter::default() } else { pages };
+        SegmentWriter { files: self.clone(), bucket, pages, index: Vec::new(), file: None }
     }
 
     /// Writes the pages of a run as a file, and syncs the file, but not its name.

@@ -11,20 +11,24 @@ use hourmark_model::domain::{EventTime, Exemplar, ExemplarKind, Hour, Outcome, R
 use hourmark_model::segment::{self, Bucket, Chunk, PageWriter, SeriesKey};
 use hourmark_scan::{ExemplarList, ExemplarSelection, OpenExemplars, RouteFilter};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 
 const ROUNDS: u32 = 4;
 
-/// Returns a world whose log has compressed pages from this round on. The second replica has flushed all rounds but the last.
+/// Returns a world whose log and files have compressed pages from this round on. The second replica has flushed all rounds but the last.
 async fn upgraded_in(upgrade: u32) -> World {
     let mut world = World::new();
+    let writes_plain_pages = world.replicas[1].state.shared.files.writes_plain_pages.clone();
     for round in 0..ROUNDS {
         world.replicas[1].state.flush().await.unwrap();
+        writes_plain_pages.store(round < upgrade, Ordering::Relaxed);
         let event =
             |number: u32| ((number % 2) as u8, 1 + (number % 3) as u8, number % 119, u64::from(number * 7 + round));
         let added: Vec<Event> = (0..600).map(event).collect();
         world.checkpoint(None, &added, NO_LIMITS);
         add_exemplars(&mut world, &added, if round < upgrade { PageWriter::default } else { PageWriter::compressing });
     }
+    writes_plain_pages.store(false, Ordering::Relaxed);
     world
 }
 
