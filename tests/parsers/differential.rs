@@ -228,7 +228,7 @@ fn without_annotations(bytes: &[u8]) -> Vec<u8> {
     if !Batch::has_annotations(bytes) {
         return bytes.to_vec();
     }
-    let mut batch = Batch::decode(bytes).unwrap();
+    let mut batch = Batch::decode(bytes).expect("a request has valid batches");
     batch.restrict_annotations(AnnotationPolicy::Nothing);
     batch.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, |_, _| true).remove(0).2.into()
 }
