@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades three nodes of an earlier release one by one under load, and tries to downgrade one. Needs what run.py needs.
+"""Upgrades three nodes of 0.7.0 or later one by one under load, and tries to downgrade one. Needs what run.py needs.
 
     HOURMARK_BINARY=NEW tests/chaos/rolling.py OLD [--seconds 4] [--producers 3]
 
@@ -7,16 +7,15 @@ The cluster is open, listens beyond loopback in a network of its own, and has cl
 first upgraded node must stop with the advice and leave its directory unchanged, and the old build must start it again.
 
 Every acknowledged event must count once, no write may wait longer than an election, and every node of the mixed cluster must serve
-queries. Nothing may be erased while a node of 0.1.0 is a member. All events have a route and a status, which must count once all nodes
-are upgraded. Afterwards, the old build must neither start on its directory nor join, if the feature level has risen.
+queries. All events have a route and a status, which must count too. Afterwards, the old build must neither start on its directory nor join,
+if the feature level has risen.
 
-If the old build stores routes, a second load sends routes, statuses, current minutes and late events. Each mix of versions then runs with
-leaders of both versions, and a node of each version restarts. After each mix and at the end, every count, error count and sum by route
-and minute must equal an independent computation on every node, and both builds must be able to take a backup.
+A second load sends routes, statuses, current minutes and late events. Each mix of versions runs with leaders of both versions, and a node
+of each version restarts. After each mix and at the end, every count, error count and sum by route and minute must equal an independent
+computation on every node, and both builds must be able to take a backup.
 """
 import argparse
 import concurrent.futures
-import contextlib
 import itertools
 import json
 import os
@@ -33,7 +32,7 @@ import run
 from support import harness, route_oracle
 
 APPS = [f"app-{number}" for number in range(50)]
-WAIT_MAX = 3.5  # 0.1.0 waits three seconds for a leader that is gone.
+WAIT_MAX = 3.5  # In seconds. It allows for an election.
 HOURS = 100  # The load covers this many hours, up to now.
 UPGRADE_STEP = {"HOURMARK_INSECURE": "true"}
 
@@ -69,13 +68,11 @@ def acknowledged(waits: list[list[float]]) -> int:
     return sum(map(len, waits))
 
 
-def check_queries(cluster: harness.Cluster, waits: list[list[float]], has_rankings: bool) -> None:
+def check_queries(cluster: harness.Cluster, waits: list[list[float]]) -> None:
     """Checks that each node's results have all acknowledged events, and at most one more request of each producer."""
     counts = {f"/v1/apps/{app}/summary": lambda result: [result["count"]] for app in APPS[:9]}
-    if has_rankings:
-        # The relative range begins within an hour, where an upgraded node must not ask an old one for minutes.
-        counts["/v1/top?last=5d&prefix=app-&limit=100"] = lambda result: [app["count"] for app in result["apps"]]
-        counts[f"/v1/series?last=5d&app_id={APPS[0]}"] = lambda result: [sum(point["count"] for point in result["points"])]
+    counts["/v1/top?last=5d&prefix=app-&limit=100"] = lambda result: [app["count"] for app in result["apps"]]
+    counts[f"/v1/series?last=5d&app_id={APPS[0]}"] = lambda result: [sum(point["count"] for point in result["points"])]
     for url, (path, read) in itertools.product(cluster.urls, counts.items()):
         before, deadline = acknowledged(waits), time.monotonic() + WAIT_MAX
         while (response := harness.get(url + path))[0] == 503 and time.monotonic() < deadline:
@@ -85,29 +82,28 @@ def check_queries(cluster: harness.Cluster, waits: list[list[float]], has_rankin
         assert found and before <= min(found) and max(found) <= acknowledged(waits) + len(waits), (url, path, before, found)
 
 
-def check_breakdowns(cluster: harness.Cluster, described: range, had_minutes: bool) -> None:
-    """Checks routes, errors and minutes. `described`: how many events of each app may have kept their route and status."""
+def check_breakdowns(cluster: harness.Cluster, count: int) -> None:
+    """Checks routes, errors and minutes. `count`: how many events each app has."""
     for app in APPS:
         top = cluster.result(f"/v1/top?app_id={app}&group_by=route&last=5d")
         routes = {route["route"]: route for route in top["routes"]}
         assert sorted(routes) == ["/cart/{id}", "/fail"], top
         total, failed, succeeded = top["total"], routes["/fail"], routes["/cart/{id}"]
         assert total["outcome_count"] == failed["count"] + succeeded["count"] == total["count"] - top["count_without_route"], top
-        assert total["outcome_count"] in described, (described, top)
+        assert total["outcome_count"] == count, (count, top)
         assert (total["error_count"], failed["error_count"], succeeded["error_count"]) == (failed["count"], failed["count"], 0), top
 
     def minutes(app: str, hour: int) -> tuple[int, dict]:
         start, end = (time.strftime("%Y-%m-%dT%H", time.gmtime(number * 3600)) for number in (hour, hour + 1))
         return cluster.ask(f"/v1/series?app_id={app}&step=1m&from={start}&to={end}")
 
-    # Hours without earlier events have minutes. An hour with events of a build without minutes has none.
     now = int(time.time() // 3600)
     for sequence, (app, hour) in enumerate([(APPS[1], now - HOURS - 10), ("new", now)]):
         post(cluster.urls[sequence], body([app], hour * 3_600_000 + 60_000, True), "after", sequence)
         status, series = minutes(app, hour)
         assert status == 200, series
         assert [(point["from"][14:16], point["count"], point["error_count"]) for point in series["points"]] == [("01", 1, 1)], series
-    assert minutes(APPS[1], now - 2)[0] == (200 if had_minutes else 400)
+    assert minutes(APPS[1], now - 2)[0] == 200
 
 
 def erase(binary: str, url: str, app: str) -> subprocess.CompletedProcess:
@@ -184,39 +180,28 @@ def check_backups(cluster: harness.Cluster, binaries: list[str]) -> None:
                 assert done.returncode == 0, done
 
 
-def update(cluster: harness.Cluster, options: argparse.Namespace, waits: list[list[float]], routed: route_oracle.Load | None) -> range:
-    """Returns the requests, counted over all producers, during which the cluster began to store routes."""
-    old_level = cluster.result("/v1/cluster").get("feature_level", 1)
-    is_first_release, has_backups = old_level <= 1, old_level >= harness.LEVEL_BACKUPS
+def update(cluster: harness.Cluster, options: argparse.Namespace, waits: list[list[float]], routed: route_oracle.Load) -> None:
     skip_upgrade_step(cluster, options)
     # The old nodes get the variable too when they restart, and must ignore it.
     os.environ.update(UPGRADE_STEP)
     for node in cluster.nodes:
-        with routed or contextlib.nullcontext():
+        with routed:
             time.sleep(options.seconds)
-            check_queries(cluster, waits, not is_first_release)
-            before = acknowledged(waits)
-            if is_first_release and node is not cluster.nodes[0]:
-                refused = erase(options.new, cluster.urls[0], APPS[0])
-                assert "feature_level" in refused.stderr, refused
-            if routed:
-                # With the default, the upgraded node would flush only when it stops.
-                node.extra += ["--write-out-interval", "2s"]
+            check_queries(cluster, waits)
+            # With the default, the upgraded node would flush only when it stops.
+            node.extra += ["--write-out-interval", "2s"]
             restart(cluster, node, options.new)
             view = cluster.ask("/v1/cluster")[1]
             print("level", view["feature_level"], "with", [(node["version"], node.get("feature_level")) for node in view["nodes"]])
             if node is cluster.nodes[-1]:
                 cluster.wait_highest_level()
-                after = acknowledged(waits) + len(waits)
                 time.sleep(options.seconds)
-                check_queries(cluster, waits, True)
-            elif routed:
+                check_queries(cluster, waits)
+            else:
                 run_mixed(cluster, node, options)
-        for url in cluster.urls if routed else []:
+        for url in cluster.urls:
             routed.check(url)
-        if has_backups:
-            check_backups(cluster, [options.old, options.new])
-    return range(0, 1) if routed else range(before, after + 1)
+        check_backups(cluster, [options.old, options.new])
 
 
 def go_back(cluster: harness.Cluster, old: str) -> None:
@@ -230,7 +215,7 @@ def go_back(cluster: harness.Cluster, old: str) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("old", help="the binary of the earlier release")
+    parser.add_argument("old", help="the binary of the earlier release, at least 0.7.0")
     parser.add_argument("--seconds", type=float, default=4, help="of load before and after each node's upgrade")
     parser.add_argument("--producers", type=int, default=3)
     options = parser.parse_args()
@@ -242,18 +227,17 @@ def main() -> None:
     harness.BINARY = old
     with tempfile.TemporaryDirectory() as name, harness.Cluster(directory=name, extra=["--partitions", "3"]) as cluster:
         old_level = cluster.wait_highest_level()
-        routed = route_oracle.Load(cluster.urls, seed=0) if old_level >= harness.LEVEL_BREAKDOWNS else None
+        routed = route_oracle.Load(cluster.urls, seed=0)
         assert post(cluster.urls[0], retried, "retried", 0)["accepted"] == len(APPS)
         with concurrent.futures.ThreadPoolExecutor(options.producers) as pool:
             producers = [pool.submit(produce, cluster.urls, f"p{number}", stopped, own) for number, own in enumerate(by_producer)]
             try:
-                switch = update(cluster, options, by_producer, routed)
+                update(cluster, options, by_producer, routed)
             finally:
                 stopped.set()
         for producer in producers:
             producer.result()
         waits = [wait for own in by_producer for wait in own]
-        # The first attempt may have lost its routes, and this one keeps them. It is still the same request.
         assert post(cluster.urls[0], retried, "retried", 0)["duplicate"] == len(APPS)
         if cluster.wait_highest_level() > old_level:
             go_back(cluster, old)
@@ -264,14 +248,13 @@ def main() -> None:
             print(f"both builds have feature level {old_level}, so no downgrade is tried")
         counts = {cluster.ask(f"/v1/apps/{app}/summary")[1]["count"] for app in APPS}
         assert counts == {len(waits)}, (counts, len(waits))
-        check_breakdowns(cluster, range(len(waits) - switch[-1], len(waits) - switch[0] + 1), routed is not None)
+        check_breakdowns(cluster, len(waits))
         erased = erase(new, cluster.urls[0], APPS[0])
         assert f"erased {len(waits)} events" in erased.stderr.replace(",", ""), erased
         cluster.digests_agree()
-        if routed:
-            for url, consistency in itertools.product(cluster.urls, ("linearizable", "local")):
-                routed.check(url, consistency)
-            print(f"{routed.events} events in {len(routed.minutes)} minutes of routes are exact on every node")
+        for url, consistency in itertools.product(cluster.urls, ("linearizable", "local")):
+            routed.check(url, consistency)
+        print(f"{routed.events} events in {len(routed.minutes)} minutes of routes are exact on every node")
         subprocess.run([new, "verify", "--server", cluster.urls[0]], check=True, stdout=subprocess.DEVNULL)
         print(f"{len(waits) * len(APPS)} events count once; the longest wait of a write was {max(waits):.2f} s")
         assert max(waits) < WAIT_MAX

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Updates a cluster with history from an earlier build, node by node, and cuts its power while it rewrites its rows.
+"""Updates a cluster with history from an earlier build, and cuts its power while it rewrites its rows.
 
     tests/chaos/upgrade.py --before OTHER_BINARY [--rows 1M] [--nodes 3] [--cuts 6]
 
-The earlier build stores the history. Then each node is stopped and started with this build, while a client writes. Until all nodes have
+The earlier build stores the history. Then all nodes are stopped and started with this build, while a client writes. Until all nodes have
 packed their rollups, summaries of the whole history are asked for and compared; `--cuts` times a node that has begun to pack is killed
 or loses power, in turn. In the end all events must be there and all replicas equal, and the earlier build must refuse the directory
 and leave it alone. Needs what run.py and ../benches/history.py need.
@@ -81,8 +81,10 @@ def main() -> None:
         harness.BINARY = binary
         for machine in cluster.nodes:
             machine.kill(signal.SIGTERM)
-            numbers = {"disk_mb_before": round(store_mb(f"{machine.mount_point}/data"))}
+        numbers = {"disk_mb_before": round(store_mb(f"{first.mount_point}/data"))}
+        for machine in cluster.nodes:
             machine.start()
+        for machine in cluster.nodes:
             wait_ready(cluster, machine)
         numbers |= rewrite(cluster, history, options.cuts)
         load.stop()
