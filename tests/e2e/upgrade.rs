@@ -1,5 +1,6 @@
 //! Data directories of earlier releases, with their responses. The scripts in `tests/golden` made them.
 
+mod clusters;
 mod release_0_6;
 mod release_0_7;
 
