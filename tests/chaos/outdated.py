@@ -67,9 +67,13 @@ def old_cluster(old: str) -> Iterator[tuple[harness.Cluster, Load]]:
 def assert_stops(node: harness.Node, old: str, situation: str) -> None:
     start(node, old)
     code = node.process.wait(HANG_GUARD_SECONDS)
-    advice = pathlib.Path(node.log.name).read_text().splitlines()[-1]
+    log = pathlib.Path(node.log.name).read_text()
+    advice = log.splitlines()[-1]
     print(f"{situation}, the old build exits with code {code}: {advice}")
-    assert code > 0 and any(word in advice for word in ("upgrade", "newer", "version")), advice
+    assert code > 0 and "an entry of the log cannot be read" not in log, log
+    # The first release knows no feature levels, and can only say that it cannot decode the metadata.
+    is_first = subprocess.run([old, "--version"], check=True, capture_output=True, text=True).stdout.split()[1] == "0.1.0"
+    assert is_first or any(word in advice for word in ("upgrade", "newer", "version")), advice
 
 
 def return_to_upgraded_cluster(old: str) -> None:

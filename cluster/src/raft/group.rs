@@ -102,6 +102,7 @@ impl Group {
             catch_ups: CatchUps::default(),
             log: log.clone(),
             levels: context.levels.clone(),
+            feature_level_min: context.config.feature_level_min,
             is_holding_snapshot: Arc::default(),
             narrow_links: context.narrow_links.clone(),
             snapshot_turns: context.snapshot_turns.clone(),

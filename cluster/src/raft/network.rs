@@ -76,6 +76,8 @@ pub struct Network {
     /// The group's log on this node.
     pub log: GroupLog,
     pub levels: FeatureLevels,
+    /// See [`crate::Config::feature_level_min`].
+    pub feature_level_min: u16,
     pub snapshot_turns: SnapshotTurns,
     pub narrow_links: NarrowLinks,
     /// Whether the last snapshot was held back because its receiver is too old. This keeps the warning from being repeated at each attempt.
@@ -159,6 +161,12 @@ impl Client {
         let (append, body) = wire::split_append(request);
         let header = envelope::encode(&append);
         if !self.is_heartbeat {
+            // The first release skips the entries that it cannot read. The metadata must still reach an old node, and then stops it.
+            let is_too_old = (self.network.levels)(self.target) < self.network.feature_level_min;
+            if is_too_old && self.network.group != GroupId::METADATA {
+                let error = unreachable(&io::Error::other("the follower has not reported the minimum feature level"));
+                return std::future::ready(Err(error)).boxed();
+            }
             return self.send_entries(header, body);
         }
         let pending = self.send(Lane::Control, message::HEARTBEAT, header, body, self.network.stall_timeout);

@@ -3,7 +3,7 @@
 pub mod offline;
 mod rejoin;
 
-use crate::config::Config;
+use crate::config::{Config, FIRST_LEVEL};
 use crate::control::{
     announce, clock, controller, encryption, founders, heartbeats, hosting, level, space, succession,
 };
@@ -388,7 +388,7 @@ async fn assemble(
         log,
         transport,
         committed_elsewhere: raft::CommittedElsewhere::default(),
-        levels: feature_levels(machine.clone(), reports.clone()),
+        levels: feature_levels(machine.clone(), reports.clone(), config.feature_level_min),
         narrow_links: raft::NarrowLinks::default(),
         snapshot_turns: raft::SnapshotTurns::default(),
         awaits_founders: Arc::new(AtomicBool::new(own.awaits_founders)),
@@ -400,9 +400,13 @@ async fn assemble(
     Ok((node, requests))
 }
 
-/// Returns a lookup of each node's feature level. A node supports the level that it has reported, and at least the cluster's level.
-fn feature_levels(machine: Arc<Machine>, reports: Arc<Reports>) -> raft::FeatureLevels {
-    Arc::new(move |node| reports.build(node).map_or(0, |build| build.feature_level).max(machine.state().features.level))
+/// Returns a lookup of each node's feature level. A node supports the level that it has reported, and at least the cluster's level, unless
+/// that is the minimum, which a cluster reaches without its absent members.
+fn feature_levels(machine: Arc<Machine>, reports: Arc<Reports>, minimum: u16) -> raft::FeatureLevels {
+    Arc::new(move |node| {
+        let of_cluster = Some(machine.state().features.level).filter(|level| *level > minimum);
+        reports.build(node).map(|build| build.feature_level).max(of_cluster).unwrap_or(FIRST_LEVEL)
+    })
 }
 
 /// Opens the metadata group, and waits until this node knows its cluster.
