@@ -7,11 +7,11 @@ use crate::charset::text;
 use crate::json::has_escapes;
 use crate::labels::{LABELS_FIELD, RawLabels};
 use crate::left_out::LeftOut;
-use crate::outcome::{self, Evidence, Status, Statuses, has_error};
+use crate::outcome::{self, Evidence, Protocol, Status, Statuses, has_error};
 use hourmark_model::domain::{Details, EventTime, Outcome, ResponseTime, RouteKind, Weight};
 use std::borrow::Cow;
 
-/// An optional field. The first eight variants are the fields of the native format. The others are tool-specific ways to say the same.
+/// An optional field. Those that are not [native](OptionalField::native) are tool-specific ways to say the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OptionalField {
     Route,
@@ -74,12 +74,19 @@ impl OptionalField {
     pub fn native(weight_field: Option<&str>) -> impl Iterator<Item = (&str, OptionalField)> {
         let fixed =
             [("route", Self::Route), ("method", Self::Method), ("status", Self::Status), ("error", Self::Error)];
-        let annotations = [(TRACE_ID_FIELD, Self::TraceId), (MESSAGE_FIELD, Self::ErrorMessage)].into_iter();
+        let rarer = [
+            (TRACE_ID_FIELD, Self::TraceId),
+            (MESSAGE_FIELD, Self::ErrorMessage),
+            ("success", Self::Success),
+            ("err", Self::OtherError),
+            ("exception", Self::OtherError),
+            ("grpc_status", Self::GrpcStatus),
+        ];
         let others = fixed
             .into_iter()
             .chain(weight_field.map(|name| (name, Self::Weight)))
             .chain([(LABELS_FIELD, Self::Labels)]);
-        others.chain(annotations.filter(move |(name, _)| Some(*name) != weight_field))
+        others.chain(rarer.into_iter().filter(move |(name, _)| Some(*name) != weight_field))
     }
 
     /// Returns what it contributes to the annotation of an event.
@@ -140,7 +147,20 @@ impl<'a> Optional<'a> {
     /// Returns the details of the event with this time and response time. `record` is its number within the request.
     #[inline]
     pub fn details(&self, record: u64, time: EventTime, response_time: ResponseTime) -> Details<'_> {
-        self.details_with(self.evidence.outcome(Statuses::Native), record, time, response_time)
+        self.details_with(self.outcome(Statuses::Native), record, time, response_time)
+    }
+
+    /// Returns the outcome in a format with such statuses.
+    #[inline(always)]
+    pub fn outcome(&self, statuses: Statuses) -> Outcome {
+        let is_zero = statuses == Statuses::Native && self.status() == Some(outcome::NO_RESPONSE);
+        let is_http = is_zero && self.protocol() == Some(Protocol::Http);
+        self.evidence.outcome(if is_http { Statuses::Http } else { statuses })
+    }
+
+    /// Returns the protocol that the method and the route show.
+    pub fn protocol(&self) -> Option<Protocol> {
+        Protocol::of(&self.method, &self.route)
     }
 
     /// Like [`Optional::details`] for a format that reads statuses in another way.
@@ -223,7 +243,9 @@ impl<'a> Optional<'a> {
             OptionalField::Request => self.set_request(value),
             // A request without a host still counts. It gets the app `-`, as in text logs.
             OptionalField::OtherApp if value.is_empty() => self.other_app = Some("-"),
-            OptionalField::OtherApp => self.other_app = if let Cow::Borrowed(app) = value { Some(app) } else { None },
+            OptionalField::OtherApp => {
+                self.other_app = if let Cow::Borrowed(app) = value { Some(resource_name(app)) } else { None }
+            }
             OptionalField::Thread => {
                 self.thread = if let Cow::Borrowed(name) = value { Some(name.as_bytes()) } else { None }
             }
@@ -376,10 +398,16 @@ impl<'a> Optional<'a> {
             OptionalField::Method => self.method = Cow::Borrowed(""),
             OptionalField::Status => self.evidence.status = Status::Missing,
             OptionalField::Error => (self.evidence.has_error, self.evidence.is_error_empty) = (None, false),
+            OptionalField::Success => self.evidence.has_succeeded = None,
             OptionalField::Weight => self.weight = None,
             _ => {}
         }
     }
+}
+
+/// Returns the last part of the ID of an Azure resource, and any other text unchanged.
+fn resource_name(text: &str) -> &str {
+    text.strip_prefix("/subscriptions/").and_then(|id| id.rsplit('/').next()).unwrap_or(text)
 }
 
 /// Returns how many requests a weight stands for. A weight below 1 is read as the probability of sampling, so 0.1 means 10 requests.

@@ -49,6 +49,35 @@ const GRPC_CODES: [(&str, bool); 17] = [
     ("unauthenticated", false),
 ];
 
+/// The usual reason phrases of HTTP, as Go's `http.StatusText` writes them, and whether they mean a failure.
+const REASON_PHRASES: [(&str, bool); 25] = [
+    ("Created", false),
+    ("Accepted", false),
+    ("No Content", false),
+    ("Partial Content", false),
+    ("Moved Permanently", false),
+    ("Found", false),
+    ("See Other", false),
+    ("Not Modified", false),
+    ("Temporary Redirect", false),
+    ("Permanent Redirect", false),
+    ("Bad Request", false),
+    ("Unauthorized", false),
+    ("Forbidden", false),
+    ("Not Found", false),
+    ("Method Not Allowed", false),
+    ("Request Timeout", false),
+    ("Conflict", false),
+    ("Gone", false),
+    ("Unprocessable Entity", false),
+    ("Too Many Requests", false),
+    ("Internal Server Error", true),
+    ("Not Implemented", true),
+    ("Bad Gateway", true),
+    ("Service Unavailable", true),
+    ("Gateway Timeout", true),
+];
+
 /// The status codes of a span in the order of their numbers, and whether they mean a failure.
 const SPAN_CODES: [(&str, bool); 3] = [("unset", false), ("ok", false), ("error", true)];
 
@@ -78,13 +107,20 @@ pub enum Status {
 /// What the numbers in a status field are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Statuses {
-    /// The native format defines every number below 500 as a success, and ignores words.
+    /// Numbers up to 16 are gRPC codes, and all others are HTTP statuses. Status 0 depends on the [`Protocol`].
     Native,
     Http,
     /// A client's gRPC codes, of which only 0 is a success.
     GrpcClient,
     /// Nothing shows what numbers below 100 mean.
     Unknown,
+}
+
+/// What a native event with status 0 was: in HTTP it has got no response, and in gRPC it has succeeded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Protocol {
+    Http,
+    Grpc,
 }
 
 /// The statuses that a user counts as failures, such as `429,499` or `4xx`.
@@ -132,7 +168,9 @@ impl Status {
             _ if is_any(text, &FAILURES) => Status::Word(Some(true)),
             _ if is_any(text, &SUCCESSES) => Status::Word(Some(false)),
             _ if is_any(text, &UNCLEAR) => Status::Word(None),
-            _ => Status::Word(span_has_failed(text).or_else(|| grpc_has_failed(text))),
+            _ => Status::Word(
+                span_has_failed(text).or_else(|| grpc_has_failed(text)).or_else(|| phrase_has_failed(text)),
+            ),
         }
     }
 
@@ -145,12 +183,35 @@ impl Status {
     #[inline(always)]
     pub fn has_failed(self, statuses: Statuses) -> Option<bool> {
         match (self, statuses) {
-            (Status::Missing, _) | (Status::Word(_), Statuses::Native) => None,
+            (Status::Missing, _) => None,
             (Status::Word(has_failed), _) => has_failed,
             (Status::Number(code), Statuses::GrpcClient) => Some(code != 0),
+            (Status::Number(code @ ..=16), Statuses::Native) => grpc_number_has_failed(code),
             (Status::Number(NO_RESPONSE), Statuses::Http) => Some(true),
             (Status::Number(..100), Statuses::Http | Statuses::Unknown) => None,
             (Status::Number(status), _) => Some(status >= 500),
+        }
+    }
+}
+
+impl Protocol {
+    /// Returns what the method and the route of a request show. The result does not depend on the IDs and the query in a path.
+    #[cold]
+    pub fn of(method: &str, route: &str) -> Option<Protocol> {
+        const METHODS: [&str; 9] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS", "CONNECT", "TRACE"];
+        let route = route.split('?').next().unwrap_or_default();
+        let prefix = route.split_once(' ').filter(|(first, _)| is_any(first.as_bytes(), &METHODS));
+        let (method, path) = prefix.unwrap_or((method, route));
+        // gRPC's paths are `/package.Service/Method`, and the package is optional.
+        let parts = path.strip_prefix('/').unwrap_or(path).split_once('/').filter(|(_, name)| !name.contains('/'));
+        let service = parts.map_or("", |(service, _)| service);
+        let is_name = |text: &str| text.starts_with(|first: char| first.is_ascii_uppercase());
+        match () {
+            () if service.rsplit_once('.').is_some_and(|(_, name)| is_name(name)) => Some(Protocol::Grpc),
+            () if is_any(method.as_bytes(), &METHODS) => Some(Protocol::Http),
+            () if !method.is_empty() => Some(Protocol::Grpc),
+            () if is_name(service) && !service.contains(|letter: char| letter.is_ascii_digit()) => None,
+            () => ["/", "http://", "https://"].iter().any(|start| path.starts_with(start)).then_some(Protocol::Http),
         }
     }
 }
@@ -265,6 +326,15 @@ pub fn envoy_was_cut_off(flags: &[u8]) -> bool {
 /// Returns whether HAProxy's termination state says that the server or the proxy has aborted the transfer of the data.
 pub fn haproxy_was_cut_off(state: &[u8]) -> bool {
     matches!(state, [b'S' | b's' | b'P' | b'R' | b'I' | b'D', b'D', _, _])
+}
+
+/// Reads a reason phrase: `Bad Gateway`, `BAD_GATEWAY` or `BadGateway`.
+fn phrase_has_failed(text: &[u8]) -> Option<bool> {
+    fn letters(text: &[u8]) -> impl Iterator<Item = u8> {
+        text.iter().filter(|byte| !matches!(byte, b' ' | b'_')).map(u8::to_ascii_lowercase)
+    }
+    let found = REASON_PHRASES.iter().find(|(phrase, _)| letters(phrase.as_bytes()).eq(letters(text)));
+    found.map(|(_, has_failed)| *has_failed)
 }
 
 /// Finds a code by its number, or by its name in any case.

@@ -14,6 +14,7 @@ mod keys;
 mod labels;
 mod nesting;
 mod request;
+mod series;
 mod work;
 
 pub use attributes::Attributes;
@@ -23,6 +24,7 @@ pub use keys::{AttributeSink, Key, may_have_active_jobs, may_have_pages, may_nam
 pub use labels::{StandardLabels, bounded_label};
 pub use nesting::{MarkId, Marks, Nesting};
 pub use request::Request;
+pub use series::Series;
 pub use work::{is_job, not_work};
 pub(crate) use work::{is_queue_poll, is_setup};
 

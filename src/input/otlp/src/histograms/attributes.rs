@@ -1,45 +1,50 @@
-//! Reads the attributes of a histogram point as those of a span, together with the labels that Prometheus clients usually have.
+//! What a point says about its requests, by the rules for spans and files.
 
 use super::point::Point;
-use hourmark_readers::spans::Attributes;
+use crate::rules::Rules;
+use hourmark_model::domain::{Outcome, RouteKind};
+use hourmark_readers::spans::Series;
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 
-/// The usual labels, and the attributes that they stand for. Of two labels for one attribute, the later one wins.
-const LABELS: [(&str, &str); 11] = [
-    ("path", "url.path"),
-    ("handler", "http.route"),
-    ("route", "http.route"),
-    ("http_route", "http.route"),
-    ("method", "http.request.method"),
-    ("http_request_method", "http.request.method"),
-    ("status", STATUS),
-    ("code", STATUS),
-    ("status_code", STATUS),
-    ("http_response_status_code", STATUS),
-    ("error_type", "error.type"),
-];
+/// What all requests of a point share.
+pub struct Meaning<'p> {
+    pub method: &'p str,
+    pub route: Cow<'p, str>,
+    pub route_kind: RouteKind,
+    pub outcome: Outcome,
+}
 
-const STATUS: &str = "http.response.status_code";
+/// What the points of an app show in one export. Nodes send it to each other with postcard.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Shown {
+    /// Whether any point shows neither success nor failure.
+    pub has_unknown_outcome: bool,
+    /// Whether any point has a route.
+    pub has_route: bool,
+}
 
-/// Go's Prometheus client writes these in lower case.
-const METHODS: [&str; 9] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT", "TRACE"];
+impl Shown {
+    pub(super) fn add(&mut self, point: &Point<'_>) {
+        let series = point.series();
+        self.has_unknown_outcome |= series.outcome == Outcome::UNKNOWN;
+        self.has_route = self.has_route || !series.route().is_empty();
+    }
+}
 
-pub fn attributes_of<'p>(point: &'p Point<'_>) -> Attributes<'p> {
-    let value_of = |name: &str| point.attributes.iter().find(|(key, _)| key == name).map(|(_, value)| &**value);
-    let mut attributes = Attributes::default();
-    // Micrometer has some of these labels too, and the rules for spans know it.
-    if value_of("uri").and(value_of("outcome")).is_none() {
-        for (name, value) in LABELS.iter().filter_map(|(label, name)| Some((*name, value_of(label)?))) {
-            let method = METHODS.into_iter().find(|method| method.eq_ignore_ascii_case(value));
-            attributes.set_text(name, method.filter(|_| name.ends_with("method")).unwrap_or(value));
-            if name == STATUS && value.eq_ignore_ascii_case("5xx") {
-                attributes.set_failed();
-            }
+impl Point<'_> {
+    pub fn series(&self) -> Series<'_> {
+        Series::read(self.attributes.iter().map(|(key, value)| (&**key, &**value)))
+    }
+
+    /// Returns `None` if its requests are excluded.
+    pub fn meaning(&self, rules: &Rules) -> Option<Meaning<'_>> {
+        let series = self.series();
+        let (request, route) = (series.attributes.request(series.span_name()), series.route());
+        if rules.excludes(&request, (request.route_kind, &route), &series.attributes, &mut String::new()) {
+            return None;
         }
+        let outcome = rules.error_statuses.apply(request.status, series.outcome);
+        Some(Meaning { method: request.method, route, route_kind: request.route_kind, outcome })
     }
-    // A label cannot be left out, so these values stand for no error.
-    let means_nothing = |key: &str, value: &str| key == "error" && ["", "none", "None", "0"].contains(&value);
-    for (key, value) in point.attributes.iter().filter(|(key, value)| !means_nothing(key, value)) {
-        attributes.set_text(key, value);
-    }
-    attributes
 }

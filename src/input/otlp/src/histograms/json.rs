@@ -28,15 +28,23 @@ pub fn for_each_resource<'a>(
 
 pub fn for_each_histogram<'a>(scopes: &'a str, visit: &mut dyn FnMut(Histogram<'a>)) {
     elements(scopes, &mut |scope| {
-        elements(fields(scope, ["metrics"])[0], &mut |metric| {
-            let [name, unit, explicit, exponential] =
-                fields(metric, ["name", "unit", "histogram", "exponentialHistogram"]);
-            let is_exponential = exponential.starts_with('{');
-            let histogram = if is_exponential { exponential } else { explicit };
+        let [scope, metrics] = fields(scope, ["scope", "metrics"]);
+        elements(metrics, &mut |metric| {
+            let [name, unit, explicit, exponential, summary] =
+                fields(metric, ["name", "unit", "histogram", "exponentialHistogram", "summary"]);
+            let [is_exponential, is_summary] = [exponential, summary].map(|object| object.starts_with('{'));
+            let histogram = if is_exponential {
+                exponential
+            } else if is_summary {
+                summary
+            } else {
+                explicit
+            };
             if let Some([points, temporality]) = checked_fields(histogram, ["dataPoints", "aggregationTemporality"]) {
                 let is_delta = matches!(&*scalar(temporality), "1" | "AGGREGATION_TEMPORALITY_DELTA");
                 let [name, unit] = [name, unit].map(text);
-                visit(Histogram { name, unit, is_delta, is_exponential, points: Encoded::Json(points) });
+                let points = Encoded::Json(points);
+                visit(Histogram { scope: scope.as_bytes(), name, unit, is_delta, is_exponential, is_summary, points });
             }
         });
     });

@@ -1,24 +1,32 @@
-//! Turns the request histograms of switched apps into ordinary events, one for each request.
+//! Turns the request histograms of switched apps into events. Equal events share a row, so the cost depends on the buckets.
 //!
 //! ```text
-//!  body ─▶ survey ─────────────▶ the node widens ─▶ export ─▶ Intake::submit
-//!          counts the requests   the stored bounds  makes the events
+//!  body ─▶ survey ───────────▶ the node widens ─▶ collected ─────▶ division ─────▶ export ─▶ Intake
+//!          checks the points   the stored bounds  keeps the points  rows and pieces  makes the events
 //! ```
 //!
-//! Both steps walk the body with `resources`. `protobuf` and `json` decode its points, `point` checks them, and `values` chooses the
-//! response times.
+//! `survey` and `collected` walk the body with `resources`. `protobuf` and `json` decode its points, `point` checks them, and `values`
+//! chooses the response times.
 
 mod attributes;
+#[cfg(test)]
+mod cases;
+mod collected;
+#[cfg(test)]
+mod costs;
+mod division;
 mod export;
 mod json;
 mod point;
 mod protobuf;
 mod resources;
+mod scopes;
 mod survey;
 #[cfg(test)]
 mod tests;
 mod values;
 
+pub use attributes::Shown;
 pub use export::export;
 pub use point::Flaw;
 pub use survey::{Survey, survey};

@@ -1,7 +1,7 @@
 //! A histogram and its points as the decoders report them, and the checks that turn a point into a [`Distribution`].
 
 use super::values::{Bucket, Distribution};
-use hourmark_model::domain::{BucketBounds, EventTime, Minute, NS_PER_MS, ResponseTime};
+use hourmark_model::domain::{BucketBounds, EventTime, MS_PER_HOUR, Minute, NS_PER_MS, ResponseTime};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::ops::{Range, RangeInclusive};
@@ -15,6 +15,9 @@ pub const LIST_MAX: usize = 256;
 /// More than a million requests a second, for one route and status of one process.
 const REQUESTS_MAX: u64 = 100_000_000;
 
+/// A Collector forgets a series after an hour without a scrape, and then sends its whole history again in one longer point.
+const INTERVAL_NS_MAX: u64 = MS_PER_HOUR * NS_PER_MS;
+
 /// The scales that OpenTelemetry's SDKs may use.
 const SCALES: RangeInclusive<i32> = -10..=20;
 
@@ -23,6 +26,9 @@ const RACING_REQUESTS_MAX: u64 = 16;
 
 /// The relative error that converting a unit or an index may add to the edge of a bucket.
 const EDGE_SLACK: f64 = 1e-9;
+
+/// Micrometer puts all values below a timer's minimum, by default 1 ms, among the zeros, and does not always send that threshold.
+const UNSTATED_ZERO_NS_MAX: f64 = 1e6;
 
 /// The flag of a point that only marks its series as stale.
 const NO_RECORDED_VALUE: u64 = 1;
@@ -62,6 +68,12 @@ pub enum Flaw {
     /// No requests can have such numbers.
     #[error("a point is malformed, or its count, sum, times and buckets contradict each other")]
     Invalid,
+    /// Its requests may have counted already. Only a cluster with repetitions may send this variant.
+    #[error(
+        "a point covers more than an hour, as when a Collector repeats history after failed scrapes: export \
+         at least once a minute, and let each delta begin where the last one ended"
+    )]
+    LongInterval,
 }
 
 /// A part of a body that has not been decoded.
@@ -71,12 +83,15 @@ pub enum Encoded<'a> {
     Json(&'a str),
 }
 
-/// A metric that is a histogram.
+/// A metric that is a histogram, or a summary in place of one.
 pub struct Histogram<'a> {
+    /// Identifies the instrumentation within its resource.
+    pub scope: &'a [u8],
     pub name: Cow<'a, str>,
     pub unit: Cow<'a, str>,
     pub is_delta: bool,
     pub is_exponential: bool,
+    pub is_summary: bool,
     pub points: Encoded<'a>,
 }
 
@@ -133,6 +148,9 @@ impl Point<'_> {
         if self.start_ns == 0 {
             return Err(Flaw::NoStartTime);
         }
+        if self.end_ns.saturating_sub(self.start_ns) > INTERVAL_NS_MAX {
+            return Err(Flaw::LongInterval);
+        }
         if self.count > REQUESTS_MAX || self.counts.len().max(self.bounds.len()) > BUCKETS_MAX {
             return Err(Flaw::TooLarge);
         }
@@ -169,6 +187,7 @@ impl Point<'_> {
         exemplars.sort_unstable();
 
         let bounds = if max_ns.is_some() { bounds } else { bounds.without_max() };
+        let bounds = if min_ns.is_some() { bounds } else { bounds.without_min() };
         let [has_min, has_max] = [min_ns, max_ns].map(|extreme| extreme.is_some());
         Ok((Distribution { buckets, count, sum_ns, has_min, has_max, exemplars }, bounds))
     }
@@ -182,6 +201,7 @@ impl Point<'_> {
         }
         let width = positive.windows(2).map(|pair| pair[1] / pair[0]).fold(1.0, f64::max);
         let bounds = BucketBounds::new(width, as_ms(*first), as_ms(*last)).ok_or(Flaw::TooWide)?;
+        let bounds = bounds.with_edges_ns(Some(positive.iter().map(|end| end.round() as u64)));
         let start_of = |place: usize| place.checked_sub(1).map_or(f64::NEG_INFINITY, |before| ends[before]);
         let filled = self.counts.iter().enumerate().filter(|(_, count)| **count > 0);
         let buckets =
@@ -195,8 +215,14 @@ impl Point<'_> {
             return Err(Flaw::Invalid);
         }
         let step = f64::from(-layout.scale).exp2();
-        let bounds = BucketBounds::new(step.exp2(), as_ms(zero_ns), f64::INFINITY).ok_or(Flaw::TooWide)?;
         let start_of = |place: usize| ((f64::from(layout.offset) + place as f64) * step).exp2() * unit_ns;
+        let zero_ns = if zero_ns == 0.0 && layout.zero_count > 0 && self.min != Some(0.0) {
+            let first_filled = self.counts.iter().position(|count| *count > 0);
+            first_filled.map_or(f64::INFINITY, start_of).min(UNSTATED_ZERO_NS_MAX)
+        } else {
+            zero_ns
+        };
+        let bounds = BucketBounds::new(step.exp2(), as_ms(zero_ns), f64::INFINITY).ok_or(Flaw::TooWide)?;
         let zeros = (layout.zero_count > 0).then(|| bucket(f64::NEG_INFINITY, zero_ns, layout.zero_count));
         let filled = self.counts.iter().enumerate().filter(|(_, count)| **count > 0);
         let others = filled.map(|(place, count)| bucket(start_of(place).max(zero_ns), start_of(place + 1), *count));

@@ -10,12 +10,14 @@ use crate::wire::{Fields, Value};
 
 const REQUEST_RESOURCE_METRICS: u64 = 1;
 const RESOURCE_METRICS_SCOPES: u64 = 2;
+const SCOPE_IDENTITY: u64 = 1;
 const SCOPE_METRICS: u64 = 2;
 
 const METRIC_NAME: u64 = 1;
 const METRIC_UNIT: u64 = 3;
 const METRIC_HISTOGRAM: u64 = 9;
 const METRIC_EXPONENTIAL_HISTOGRAM: u64 = 10;
+const METRIC_SUMMARY: u64 = 11;
 const HISTOGRAM_POINTS: u64 = 1;
 const HISTOGRAM_TEMPORALITY: u64 = 2;
 const TEMPORALITY_DELTA: u64 = 1;
@@ -67,9 +69,10 @@ pub fn for_each_resource<'a>(
 pub fn for_each_histogram<'a>(message: &'a [u8], visit: &mut dyn FnMut(Histogram<'a>)) -> Result<(), Malformed> {
     let mut scopes = Fields(message);
     while let Some(scope) = scopes.find(RESOURCE_METRICS_SCOPES)? {
+        let identity = Fields(scope).find(SCOPE_IDENTITY)?.unwrap_or_default();
         let mut metrics = Fields(scope);
         while let Some(metric) = metrics.find(SCOPE_METRICS)? {
-            read_histogram(metric)?.into_iter().for_each(&mut *visit);
+            read_histogram(identity, metric)?.into_iter().for_each(&mut *visit);
         }
     }
     Ok(())
@@ -88,26 +91,54 @@ pub fn for_each_point<'a>(
     Ok(())
 }
 
-fn read_histogram(metric: &[u8]) -> Result<Option<Histogram<'_>>, Malformed> {
+/// Calls `visit` with the times and the count of each point of a summary.
+pub fn for_each_summary_point<'a>(
+    summary: &'a [u8],
+    visit: &mut dyn FnMut(Option<Point<'a>>),
+) -> Result<(), Malformed> {
+    let mut points = Fields(summary);
+    while let Some(message) = points.find(HISTOGRAM_POINTS)? {
+        let (mut point, mut fields) = (Point::default(), Fields(message));
+        while let Some(field) = fields.read()? {
+            match field {
+                (POINT_START, Value::Fixed64(ns)) => point.start_ns = ns,
+                (POINT_END, Value::Fixed64(ns)) => point.end_ns = ns,
+                (POINT_COUNT, Value::Fixed64(count)) => point.count = count,
+                _ => {}
+            }
+        }
+        visit(Some(point));
+    }
+    Ok(())
+}
+
+/// A malformed histogram may have points.
+pub fn has_points(histogram: &[u8]) -> bool {
+    !matches!(Fields(histogram).find(HISTOGRAM_POINTS), Ok(None))
+}
+
+fn read_histogram<'a>(scope: &'a [u8], metric: &'a [u8]) -> Result<Option<Histogram<'a>>, Malformed> {
     let (mut name, mut unit, mut found) = (&[][..], &[][..], None);
     let mut fields = Fields(metric);
     while let Some(field) = fields.read()? {
         match field {
             (METRIC_NAME, Value::Bytes(text)) => name = text,
             (METRIC_UNIT, Value::Bytes(text)) => unit = text,
-            (METRIC_HISTOGRAM, Value::Bytes(message)) => found = Some((message, false)),
-            (METRIC_EXPONENTIAL_HISTOGRAM, Value::Bytes(message)) => found = Some((message, true)),
+            (kind @ (METRIC_HISTOGRAM | METRIC_EXPONENTIAL_HISTOGRAM | METRIC_SUMMARY), Value::Bytes(message)) => {
+                found = Some((message, kind));
+            }
             _ => {}
         }
     }
-    let Some((message, is_exponential)) = found else { return Ok(None) };
+    let Some((message, kind)) = found else { return Ok(None) };
+    let [is_exponential, is_summary] = [METRIC_EXPONENTIAL_HISTOGRAM, METRIC_SUMMARY].map(|known| kind == known);
     let mut is_delta = false;
     let mut fields = Fields(message);
     while let Some(field) = fields.read()? {
         is_delta |= matches!(field, (HISTOGRAM_TEMPORALITY, Value::Varint(TEMPORALITY_DELTA)));
     }
     let [name, unit] = [name, unit].map(String::from_utf8_lossy);
-    Ok(Some(Histogram { name, unit, is_delta, is_exponential, points: Encoded::Protobuf(message) }))
+    Ok(Some(Histogram { scope, name, unit, is_delta, is_exponential, is_summary, points: Encoded::Protobuf(message) }))
 }
 
 fn read_point(message: &[u8], mut exponential: Option<Exponential>) -> Result<Point<'_>, Malformed> {

@@ -1,6 +1,7 @@
 //! Walks the resources of an `ExportMetricsServiceRequest`, and chooses the one histogram of each that describes its requests.
 
 use super::point::{Encoded, Flaw, Histogram, Point};
+use super::scopes::without_repeats;
 use super::values::Distribution;
 use super::{json, protobuf};
 use crate::protocol::{Encoding, Malformed};
@@ -18,6 +19,9 @@ const NAMES: [&str; 6] = [
     "http_request_duration_seconds",
 ];
 
+/// A resource has one for each instrumentation, or for each batch that a Collector has joined.
+const HISTOGRAMS_MAX: usize = 16_384;
+
 /// The units in UCUM and in words, with their nanoseconds.
 const UNITS: [(&str, &str, f64); 4] =
     [("s", "seconds", 1e9), ("ms", "milliseconds", 1e6), ("us", "microseconds", 1e3), ("ns", "nanoseconds", 1.0)];
@@ -28,7 +32,7 @@ pub struct Sender<'r, 'a> {
     /// The name under which its events are stored.
     pub app: String,
     pub periods: Vec<&'r HistogramPeriod>,
-    /// Its histograms of requests. They have the same name, and come from different scopes.
+    /// Its histograms of requests. They have the same name, come from different scopes, and have different requests.
     pub histograms: Vec<Histogram<'a>>,
 }
 
@@ -58,11 +62,13 @@ fn choose<'a>(metrics: Encoded<'a>, preferred: Option<&str>) -> Result<Vec<Histo
     let (mut chosen, mut best) = (Vec::new(), usize::MAX);
     let mut consider = |histogram: Histogram<'a>| {
         let Some(rank) = preferred.into_iter().chain(NAMES).position(|name| name == histogram.name) else { return };
+        // Any histogram is better than a summary.
+        let rank = if histogram.is_summary { rank + NAMES.len() + 1 } else { rank };
         if rank < best {
             chosen.clear();
             best = rank;
         }
-        if rank == best {
+        if rank == best && chosen.len() <= HISTOGRAMS_MAX && histogram.has_points() {
             chosen.push(histogram);
         }
     };
@@ -70,18 +76,24 @@ fn choose<'a>(metrics: Encoded<'a>, preferred: Option<&str>) -> Result<Vec<Histo
         Encoded::Protobuf(message) => protobuf::for_each_histogram(message, &mut consider)?,
         Encoded::Json(scopes) => json::for_each_histogram(scopes, &mut consider),
     }
-    Ok(chosen)
+    if chosen.len() > HISTOGRAMS_MAX {
+        return Err(Malformed::TooManyHistograms);
+    }
+    without_repeats(chosen)
 }
 
 impl<'a> Histogram<'a> {
     /// Calls `visit` for each point that has requests, with `None` for a point that cannot be decoded.
     pub fn for_each_point(&self, visit: &mut dyn FnMut(Option<&Point<'a>>)) -> Result<(), Malformed> {
         let mut unless_empty = |point: Option<Point<'a>>| {
-            if !point.as_ref().is_some_and(Point::is_empty) {
+            if !point.as_ref().is_some_and(|point| point.is_empty() || !point.series().is_request()) {
                 visit(point.as_ref());
             }
         };
         match self.points {
+            Encoded::Protobuf(message) if self.is_summary => {
+                protobuf::for_each_summary_point(message, &mut unless_empty)?
+            }
             Encoded::Protobuf(message) => protobuf::for_each_point(message, self.is_exponential, &mut unless_empty)?,
             Encoded::Json(list) => json::for_each_point(list, self.is_exponential, &mut unless_empty),
         }
@@ -90,10 +102,20 @@ impl<'a> Histogram<'a> {
 
     /// Checks one of its points.
     pub fn distribution(&self, point: &Point<'_>) -> Result<(Distribution, BucketBounds), Flaw> {
+        if self.is_summary {
+            return Err(Flaw::NoBuckets);
+        }
         if !self.is_delta {
             return Err(Flaw::Cumulative);
         }
         point.distribution(self.unit_ns().ok_or(Flaw::UnknownUnit)?)
+    }
+
+    fn has_points(&self) -> bool {
+        match self.points {
+            Encoded::Protobuf(message) => protobuf::has_points(message),
+            Encoded::Json(list) => list.contains('{'),
+        }
     }
 
     /// Prometheus clients put the unit at the end of the name.

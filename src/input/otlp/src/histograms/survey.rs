@@ -1,5 +1,7 @@
 //! The first pass over an export of metrics. It finds out what the export would store, without making any event.
 
+use super::attributes::Shown;
+use super::collected::memory_bytes;
 use super::point::{Flaw, Histogram};
 use super::resources::{Sender, for_each_sender};
 use crate::namespaces::SERVICES_MAX;
@@ -8,16 +10,9 @@ use crate::rules::Rules;
 use hourmark_ingest::Error;
 use hourmark_model::domain::{HistogramPeriod, Minute};
 use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroU16;
 
-/// Up to this many requests in an export get an event each. The detector treats weighted events as a small sample.
-const UNWEIGHTED_REQUESTS_MAX: u64 = 200_000;
-
-/// A larger export is merged into about this many events, which fit into one batch with weights.
-const WEIGHTED_EVENTS: u64 = 50_000;
-
-/// Each bucket with requests takes an event. A Collector's batch of 8,192 points stays far below this.
-const EVENTS_MAX: u64 = 1_000_000;
+/// The most buckets with requests in an export. A Collector's default batch has 8,192 points, and an SDK's point at most 160 buckets.
+const BUCKETS_MAX: usize = 1_500_000;
 
 /// What an export of metrics has.
 #[derive(Debug, Default)]
@@ -26,6 +21,8 @@ pub struct Survey {
     pub senders: BTreeSet<String>,
     /// Those with requests in a histogram, and the first reason why a point cannot count.
     pub histogram_senders: BTreeMap<String, Option<Flaw>>,
+    /// What the points of each of them show.
+    pub shown: BTreeMap<String, Shown>,
     /// The apps that get events.
     pub counted_apps: BTreeSet<String>,
     /// The periods whose bounds do not hold for these events, with the bounds that do. They must be stored before the events.
@@ -34,19 +31,10 @@ pub struct Survey {
     pub(super) rejected: u64,
     /// Why the first of them was rejected.
     pub(super) rejection: String,
-    /// For each point that counts, its requests and [its extra values](super::values::Distribution::extra_values).
-    sizes: Vec<(u64, u64)>,
-    /// The events that the points need even with weights.
-    events_min: u64,
-}
-
-/// How the requests of an export are divided into events.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Division {
-    /// A point has about this many events at most.
-    point_events_max: u64,
-    /// The export has no more events than this.
-    pub events: u64,
+    /// The buckets with requests in the points that count.
+    buckets: usize,
+    /// The memory that these points take once they are collected.
+    memory_bytes: usize,
 }
 
 /// Surveys an uncompressed `ExportMetricsServiceRequest`. Its cost depends only on the size of the body.
@@ -65,48 +53,35 @@ pub fn survey(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Survey, 
 impl Survey {
     /// Returns whether any point belongs to an app and a time that are switched to histograms.
     pub fn has_switched_points(&self) -> bool {
-        self.rejected > 0 || !self.sizes.is_empty()
+        self.rejected > 0 || self.buckets > 0
     }
 
-    /// Returns the finest division that stays within the limits. The largest points get weights first.
-    pub(super) fn division(&self) -> Result<Division, Error> {
-        let with_max = |point_events_max| {
-            let division = Division { point_events_max, events: 0 };
-            let events_of = |(requests, extra): &(u64, u64)| {
-                (requests / u64::from(division.weight(*requests).get()) + extra).min(*requests)
-            };
-            Division { events: self.sizes.iter().map(events_of).sum(), ..division }
-        };
-        let mut division = with_max(u64::MAX);
-        if division.events > UNWEIGHTED_REQUESTS_MAX {
-            let (mut fitting, mut too_many) = (1, WEIGHTED_EVENTS);
-            while too_many - fitting > 1 {
-                let middle = fitting.midpoint(too_many);
-                if with_max(middle).events <= WEIGHTED_EVENTS { fitting = middle } else { too_many = middle }
-            }
-            division = with_max(fitting);
-        }
-        if division.events.max(self.events_min) > EVENTS_MAX {
+    /// Returns the memory that the points need while they are stored. Fails if they are too many.
+    pub(super) fn memory_bytes(&self) -> Result<usize, Error> {
+        if self.buckets > BUCKETS_MAX {
             let advice = "send fewer points at a time (send_batch_max_size in a Collector)";
-            return Err(Error::Unread(format!("its histograms would become more than {EVENTS_MAX} events: {advice}")));
+            return Err(Error::Unread(format!("it has more than {BUCKETS_MAX} buckets with requests: {advice}")));
         }
-        Ok(division)
+        Ok(self.memory_bytes)
     }
 
     fn add(&mut self, sender: &Sender<'_, '_>, histogram: &Histogram<'_>) -> Result<(), Malformed> {
         let mut first_flaw = None;
+        let mut shown = self.shown.get(&sender.app).copied().unwrap_or_default();
         histogram.for_each_point(&mut |point| {
+            point.into_iter().for_each(|point| shown.add(point));
             let checked = point.ok_or(Flaw::Invalid).and_then(|point| histogram.distribution(point));
             first_flaw = Some(first_flaw.flatten().or(checked.as_ref().err().copied()));
             let minutes = point.map_or(Minute(0)..Minute(u32::MAX), |point| point.minutes());
             match checked {
                 Ok((distribution, bounds)) => {
                     let mut periods = sender.periods.iter().filter(|period| period.overlaps(&minutes)).peekable();
-                    if periods.peek().is_some() {
-                        self.count(&sender.app, distribution.count, distribution.extra_values());
+                    if let Some(point) = point.filter(|_| periods.peek().is_some()) {
+                        self.memory_bytes += memory_bytes(&sender.app, point, &distribution);
+                        self.count(&sender.app, distribution.buckets.len());
                     }
-                    for period in periods.filter(|period| period.bounds.union(bounds) != period.bounds) {
-                        self.widen(HistogramPeriod { bounds: period.bounds.union(bounds), ..(*period).clone() });
+                    for period in periods.filter(|period| period.bounds.union(&bounds) != period.bounds) {
+                        self.widen(HistogramPeriod { bounds: period.bounds.union(&bounds), ..(*period).clone() });
                     }
                 }
                 Err(flaw) => {
@@ -121,24 +96,22 @@ impl Survey {
         if let Some(flaw) = first_flaw.filter(|_| self.histogram_senders.len() < SERVICES_MAX) {
             let known = self.histogram_senders.entry(sender.app.clone()).or_default();
             *known = known.or(flaw);
+            self.shown.insert(sender.app.clone(), shown);
         }
         Ok(())
     }
 
-    fn count(&mut self, app: &str, requests: u64, extra_values: u64) {
-        // Beyond the limit, the export is rejected, and its further points must not take memory.
-        if self.events_min <= EVENTS_MAX {
-            self.events_min += requests.min(extra_values);
-            self.sizes.push((requests, extra_values));
-            if !self.counted_apps.contains(app) {
-                self.counted_apps.insert(app.to_owned());
-            }
+    fn count(&mut self, app: &str, buckets: usize) {
+        self.buckets += buckets;
+        // Beyond the limit, the export is rejected, and its further apps must not take memory.
+        if self.buckets <= BUCKETS_MAX && !self.counted_apps.contains(app) {
+            self.counted_apps.insert(app.to_owned());
         }
     }
 
     fn widen(&mut self, period: HistogramPeriod) {
         match self.widened.iter_mut().find(|known| (&known.apps, known.from) == (&period.apps, period.from)) {
-            Some(known) => known.bounds = known.bounds.union(period.bounds),
+            Some(known) => known.bounds = known.bounds.union(&period.bounds),
             None => self.widened.push(period),
         }
     }
@@ -148,13 +121,5 @@ impl Survey {
             self.rejection = explain();
         }
         self.rejected += 1;
-    }
-}
-
-impl Division {
-    /// Returns the largest weight for the events of a point.
-    pub fn weight(self, requests: u64) -> NonZeroU16 {
-        let weight = u16::try_from(requests.div_ceil(self.point_events_max)).unwrap_or(u16::MAX);
-        NonZeroU16::new(weight).expect("a point has requests")
     }
 }

@@ -1,6 +1,7 @@
 //! The conversion of points, and the limits of an export. `tests/e2e/histograms.rs` has the recordings of real senders.
 
-use super::export::read_histograms;
+use super::collected::collect;
+use super::export::Piece;
 use super::point::{Exemplar, Exponential, Flaw, Point};
 use super::survey::survey;
 use super::values::Value;
@@ -87,12 +88,31 @@ fn requests() -> impl Strategy<Value = Vec<u64>> {
 }
 
 fn each_request(values: &[Value]) -> Vec<u64> {
-    values.iter().flat_map(|value| std::iter::repeat_n(value.time.0, value.weight.get().into())).collect()
+    values.iter().flat_map(|value| std::iter::repeat_n(value.time.0, value.count.get() as usize)).collect()
 }
 
 fn sorted(mut values: Vec<u64>) -> Vec<u64> {
     values.sort_unstable();
     values
+}
+
+#[test]
+fn a_limit_on_an_edge_of_the_buckets_is_exact() {
+    let requests: Vec<u64> = (0..12_000).map(|number| 20_000_000 + number * number * 2).collect();
+    let sender = Sender { scale: None, has_min: false, has_max: false, exemplars: 0 };
+    let ((values, bounds), sketch) = (sender.convert(&requests, 1), SketchConfig::default());
+    let mut rollup = Rollup::default();
+    rollup.record_with(Outcome::UNKNOWN, each_request(&values).into_iter().map(ResponseTime), 0, &sketch);
+    rollup.mark_buckets(&bounds.into());
+    let truth = requests.partition_point(|ns| *ns < 250_000_000) as u64;
+    let on_edge = rollup.below(ResponseTime(250_000_000), &sketch);
+    assert_eq!([on_edge.low, on_edge.count, on_edge.high], [truth; 3]);
+    let beside = rollup.below(ResponseTime(200_000_000), &sketch);
+    assert!(beside.low < beside.high);
+
+    let other = BucketBounds::new(2.0, 100.0, 200.0).unwrap().with_edges_ns(Some([100_000_000, 200_000_000]));
+    rollup.mark_buckets(&other.into());
+    assert!(rollup.below(ResponseTime(250_000_000), &sketch).low < truth, "the other sender lacks this edge");
 }
 
 proptest! {
@@ -103,7 +123,7 @@ proptest! {
         let (values, _) = sender.convert(&requests, weight);
         for (place, ns) in requests.iter().enumerate().take(sender.exemplars) {
             let found: Vec<_> = values.iter().filter(|value| value.exemplar == Some(place)).collect();
-            prop_assert_eq!(found.iter().map(|value| (value.time.0, value.weight.get())).collect::<Vec<_>>(), [(*ns, 1)]);
+            prop_assert_eq!(found.iter().map(|value| (value.time.0, value.count.get())).collect::<Vec<_>>(), [(*ns, 1)]);
         }
         let (made, real) = (sorted(each_request(&values)), sorted(requests));
         prop_assert_eq!(made.len(), real.len());
@@ -129,7 +149,7 @@ proptest! {
             let stored = converted.as_ref().map_or(requests.clone(), |(values, _)| each_request(values));
             let mut rollup = Rollup::default();
             rollup.record_with(Outcome::new(Some(200), None), stored.into_iter().map(ResponseTime), 0, &sketch);
-            converted.into_iter().for_each(|(_, bounds)| rollup.mark_buckets(bounds));
+            converted.into_iter().for_each(|(_, bounds)| rollup.mark_buckets(&bounds.into()));
             total.merge_whole(&rollup, &sketch);
         }
         let total = total.only(OutcomeKind::Ok).unwrap();
@@ -145,7 +165,10 @@ proptest! {
         }
         for limit_ns in [limit_ns, 5_000_000, 250_000_000, 10_000_000_000] {
             let (truth, found) = (real.partition_point(|ns| *ns < limit_ns) as u64, total.below(ResponseTime(limit_ns), &sketch));
-            prop_assert!(found.low <= truth.min(found.count) && truth.max(found.count) <= found.high, "{truth} {found:?}");
+            // A bucket cannot tell a request at its end from a faster one.
+            let is_edge = total.buckets().is_some_and(|buckets| buckets.has_edge(ResponseTime(limit_ns)));
+            let most = if is_edge { real.partition_point(|ns| *ns <= limit_ns) as u64 } else { truth };
+            prop_assert!(found.low <= most.min(found.count) && truth.max(found.count) <= found.high, "{truth} {found:?}");
         }
     }
 
@@ -174,6 +197,7 @@ fn an_absurd_point_is_rejected_with_its_reason() {
     let with_scale = |scale, offset| Some(Exponential { scale, offset, ..Exponential::default() });
     for (point, flaw) in [
         (Point { start_ns: 0, ..valid.clone() }, Flaw::NoStartTime),
+        (Point { start_ns: START_NS - 60 * MINUTE_NS, ..valid.clone() }, Flaw::LongInterval),
         (Point { end_ns: 1, ..valid.clone() }, Flaw::Invalid),
         (Point { count: u64::MAX, ..valid.clone() }, Flaw::TooLarge),
         (Point { counts: vec![u64::MAX; 15], ..valid.clone() }, Flaw::Invalid),
@@ -203,7 +227,7 @@ fn one_very_slow_request_does_not_make_the_others_slow() {
 }
 
 /// Returns rules under which `shop` is switched from `from` on.
-fn switched(from: Minute) -> Rules {
+pub(super) fn switched(from: Minute) -> Rules {
     let period =
         HistogramPeriod { apps: "shop".to_owned(), from, to: None, metric: None, bounds: BucketBounds::NARROWEST };
     Rules {
@@ -232,22 +256,25 @@ fn export_of(points: &[(u64, serde_json::Value)]) -> Vec<u8> {
 }
 
 /// Returns the route, the status, the failure and the weight of each event, and the size of their batch.
-fn events_of(body: &[u8], rules: &Rules) -> (Vec<(String, u64)>, usize) {
-    let division = survey(body, Encoding::Json, rules).unwrap().division().unwrap();
+pub(super) fn events_of(body: &[u8], rules: &Rules) -> (Vec<(String, u64)>, usize) {
+    let whole = Piece::whole(&Arc::new(collect(body, Encoding::Json, rules).unwrap())).unwrap();
     let mut builder = BatchBuilder::default();
     let mut sink = Sink::unlimited(&mut builder);
-    assert_eq!(read_histograms(body, Encoding::Json, rules, division, &mut sink), Ok(0));
+    assert_eq!(whole.write(&mut sink), 0);
     let (batches, _) = sink.finish();
     let batch = Batch::decode(&batches[0].2).unwrap();
     let mut events = Vec::new();
     batch.for_each_app_with_details(|_, _, details| {
         events.extend(details.iter().map(|detail| {
             let route = (detail.route as usize).checked_sub(1).map_or("", |index| batch.routes()[index]);
-            let (status, kind) = (detail.outcome.status().unwrap_or(0), detail.outcome.kind().unwrap());
-            (format!("{route}|{status}|{kind:?}"), u64::from(detail.weight.get()))
+            let (status, kind) = (detail.outcome.status().unwrap_or(0), detail.outcome.kind());
+            (
+                format!("{route}|{status}|{}", kind.map_or("Unknown".to_owned(), |kind| format!("{kind:?}"))),
+                u64::from(detail.weight.get()),
+            )
         }));
     });
-    assert!(events.len() as u64 <= division.events);
+    assert!(events.len() as u64 <= whole.rows);
     (events, batches[0].2.len())
 }
 
@@ -274,7 +301,7 @@ fn the_labels_of_prometheus_clients_and_micrometer_give_the_route_and_the_outcom
         "GET /a/{id}|503|Error",
         "GET /e|200|Ok",
         "POST /b|0|Error",
-        "|0|Ok",
+        "|0|Unknown",
     ];
     assert_eq!(names, expected);
 }
@@ -292,7 +319,7 @@ fn only_the_part_of_a_point_after_the_switch_counts() {
 }
 
 #[test]
-fn a_large_export_gets_weights_for_its_largest_points_and_fits_into_a_batch() {
+fn without_repetitions_a_large_export_gets_weights_for_its_largest_points_and_fits_into_a_batch() {
     let point = |count, route| (count, json!({"handler": route, "code": "200"}));
     let (events, bytes) =
         events_of(&export_of(&[point(100_000_000, "/large"), point(900, "/small")]), &switched(START));
@@ -304,6 +331,6 @@ fn a_large_export_gets_weights_for_its_largest_points_and_fits_into_a_batch() {
     assert_eq!(events.len(), 200_000);
 
     let absurd = export_of(&vec![point(100_000_000, "/large"); 700]);
-    let error = survey(&absurd, Encoding::Json, &switched(START)).unwrap().division().unwrap_err();
+    let error = Piece::whole(&Arc::new(collect(&absurd, Encoding::Json, &switched(START)).unwrap())).err().unwrap();
     assert!(error.to_string().contains("send fewer points"), "{error}");
 }

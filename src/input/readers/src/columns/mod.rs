@@ -1,5 +1,6 @@
 //! Chooses the fields of an event: the fields that the user names, the fields of a known tool, or a guess from their names and values.
 
+mod ends;
 mod labels;
 mod optional;
 pub mod tools;
@@ -12,6 +13,7 @@ use crate::optional::OptionalField;
 use crate::options::{LabelField, Options};
 use crate::outcome::Statuses;
 use hourmark_model::domain::LabelName;
+pub use optional::EXACT_NAMES;
 use std::net::IpAddr;
 use tools::{
     APP_NAMES, CLIENT_NAMES, MESSAGE_NAMES, Numbers, ROUTE_NAMES, STATUS_NAMES, TIME_NAMES, TOOLS, Tool, VALUE_NAMES,
@@ -156,6 +158,10 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     chosen[VALUE] = chosen[VALUE].or(tool.and_then(|tool| of_tool(tool.value))).or_else(|| fields.value(&chosen));
     let vague = fields.vague_value(&chosen).filter(|_| chosen[VALUE].is_none());
     chosen[VALUE] = chosen[VALUE].or(vague);
+    let start_and_end = fields.start_and_end(&chosen).filter(|_| tool.is_none() && outer[TIME].is_none());
+    if let Some([start, end]) = start_and_end {
+        (chosen[TIME], chosen[CLOCK], chosen[VALUE]) = (Some(start), None, Some(end));
+    }
     if options.fixed_app.is_none() && outer[APP].is_none() {
         let of_tool = tool.and_then(|tool| tool.app.iter().find_map(|name| of_tool(name)));
         chosen[APP] = chosen[APP].or(of_tool).or_else(|| fields.app(&chosen));
@@ -165,9 +171,10 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     // Find the unit of the response time. None is needed if the field is an end time, or if its values have their own units.
     let unit_of_tool = tool.filter(|tool| tool.value == columns[value].name).and_then(|tool| tool.unit);
     let unit = options.unit.or(unit_of_tool).or(fields.keys[value].unit);
-    let is_value_end = tool.is_some_and(|tool| {
-        tool.numbers == Numbers::EndTimes && [chosen[TIME], chosen[VALUE]] == [tool.time, tool.value].map(of_tool)
-    });
+    let is_value_end = start_and_end.is_some()
+        || tool.is_some_and(|tool| {
+            tool.numbers == Numbers::EndTimes && [chosen[TIME], chosen[VALUE]] == [tool.time, tool.value].map(of_tool)
+        });
     if unit.is_none() && !is_value_end && !has_unit(&columns[value].sample) {
         return Err(unknown_unit(&fit_name(&columns[value].name), &columns[value].sample, options.voice));
     }
@@ -266,7 +273,7 @@ pub fn role_of(name: &str) -> Option<Role> {
     let Key { whole, last, unit } = Key::of(name);
     let is_any = |names: &[&str]| names.contains(&whole.as_str()) || names.contains(&last.as_str());
     let is_duration = is_any(VALUE_NAMES) || (unit.is_some() && VALUE_WORDS.iter().any(|word| whole.contains(word)));
-    let is_status = is_any(STATUS_NAMES) || is_any(&["code", "downstreamstatus"]);
+    let is_status = is_any(STATUS_NAMES) || is_any(tools::VAGUE_STATUS_NAMES);
     let roles = [
         (Role::Route, is_any(ROUTE_NAMES)),
         (Role::Status, is_status),
@@ -513,7 +520,9 @@ impl Fields<'_> {
                 }
                 _ => {
                     role_of(name) != Some(Role::Status)
-                        && (has_unit(sample) || sample.replace(',', "").trim().parse::<f64>().is_ok())
+                        && (has_unit(sample)
+                            || self.is_end(column)
+                            || sample.replace(',', "").trim().parse::<f64>().is_ok())
                 }
             }
         })

@@ -4,7 +4,8 @@ use super::{Choice, Chosen, Fields, fit_name};
 use crate::annotation::{MESSAGE_FIELD, TRACE_ID_FIELD};
 use crate::cells::record::{KindField, VALUE};
 use crate::columns::tools::{
-    GRPC_NAMES, LEVEL_NAMES, LOGGER_NAMES, MESSAGE_NAMES, METHOD_NAMES, ROUTE_NAMES, STATUS_NAMES, Tool, WEIGHT_NAMES,
+    GRPC_NAMES, LEVEL_NAMES, LOGGER_NAMES, MESSAGE_NAMES, METHOD_NAMES, ROUTE_NAMES, STATUS_NAMES, TEMPLATE_NAMES,
+    Tool, WEIGHT_NAMES,
 };
 use crate::named_field::NamedField;
 use crate::optional::OptionalField::{
@@ -17,7 +18,7 @@ use crate::outcome::span_has_failed;
 use crate::spans::Kind;
 
 /// These fields are also read if only later records have them.
-const EXACT_NAMES: [(OptionalField, &str); 9] = [
+pub const EXACT_NAMES: [(OptionalField, &str); 9] = [
     (Route, "route"),
     (Method, "method"),
     (Status, "status"),
@@ -174,6 +175,7 @@ impl Fields<'_> {
         ]);
         found.extend(exact);
         found.push((Request, self.common(chosen, ROUTE_NAMES, |text| path_after_host(text).is_some())));
+        found.push((Request, self.common(chosen, TEMPLATE_NAMES, is_request)));
         // The first rows of a table may all be messages.
         found.push((
             Request,

@@ -131,9 +131,11 @@ const fn cloudflare(value: &'static str, unit: Option<Unit>) -> Tool<'static> {
 
 /// The classic tables of Application Insights. Those of a workspace have other names.
 const fn insights(signs: &'static [&'static str], value: &'static str, unit: Option<Unit>) -> Tool<'static> {
-    tool(INSIGHTS, signs, &["cloud_RoleName"], ["", value], unit)
-        .kind("itemType", KindField::Table)
-        .with(&[(Request, "name"), (Weight, "itemCount")])
+    tool(INSIGHTS, signs, &["cloud_RoleName"], ["", value], unit).kind("itemType", KindField::Table).with(&[
+        (Request, "name"),
+        (Weight, "itemCount"),
+        (OtherApp, "appName"),
+    ])
 }
 
 const SERILOG: &str = "a Serilog log";
@@ -232,7 +234,7 @@ pub const TOOLS: &[Tool<'static>] = &[
     insights(&["itemCount", "name", "success"], "", None),
     tool(INSIGHTS, &["ItemCount", "ResultCode"], &["AppRoleName"], ["", "DurationMs"], MS)
         .kind("Type", KindField::Table)
-        .with(&[(Request, "Name"), (Weight, "ItemCount"), (Success, "Success")]),
+        .with(&[(Request, "Name"), (Weight, "ItemCount"), (Success, "Success"), (OtherApp, "_ResourceId")]),
     tool(
         "the console exporter of OpenTelemetry",
         &["context.span_id", "kind"],
@@ -286,6 +288,9 @@ pub const ROUTE_NAMES: &[&str] = &[
     "path",
 ];
 
+/// Names of a field that has the framework's template for the route, in the same form as [`ROUTE_NAMES`].
+pub const TEMPLATE_NAMES: &[&str] = &["httproute", "route", "handler", "urlrule"];
+
 /// Names of the method's field, in the same form as [`ROUTE_NAMES`].
 pub const METHOD_NAMES: &[&str] = &[
     "method",
@@ -315,6 +320,9 @@ pub const STATUS_NAMES: &[&str] = &[
     "edgeresponsestatus",
     "httprequeststatus",
 ];
+
+/// Names that mean the status only beside other fields of a request.
+pub const VAGUE_STATUS_NAMES: &[&str] = &["code", "downstreamstatus"];
 
 /// Names of the field with the client's address.
 pub const CLIENT_NAMES: &[&str] =

@@ -77,7 +77,7 @@ fn has_message(attributes: &Attributes<'_>) -> bool {
 
 /// Over HTTP/2, a WebSocket is a `CONNECT` that succeeds with status 200 instead of 101 (RFC 8441).
 fn is_tunnel(attributes: &Attributes<'_>) -> bool {
-    attributes.method == "CONNECT" && matches!(attributes.status, Some(200..300))
+    attributes.method.eq_ignore_ascii_case("CONNECT") && matches!(attributes.status, Some(200..300))
 }
 
 /// Phoenix LiveView handles an event in one server span, and then renders the page in a second span, such as `ShopWeb.CartLive.render`. A
