@@ -64,6 +64,8 @@ fn check(found: &Value, requests: &[&Value], [has_min, has_max]: [bool; 2]) -> f
         json!([true, times.len(), errors, statuses])
     );
     assert!((number(&found["sum_ms"]) - times.iter().sum::<f64>()).abs() < 0.01, "{found}");
+    assert!((has_min || found["min_unknown"] == true) && (has_max || found["max_unknown"] == true), "{found}");
+    assert!(!has_min || !has_max || (found["min_unknown"].is_null() && found["max_unknown"].is_null()), "{found}");
     assert!(!has_min || (number(&found["min_ms"]) - times[0]).abs() < 0.001, "{found}");
     assert!(!has_max || (number(&found["max_ms"]) - times[times.len() - 1]).abs() < 0.001, "{found}");
     let errors = found["quantiles"].as_array().unwrap().iter().map(|estimate| {
@@ -177,6 +179,8 @@ fn a_switch_that_would_silence_an_app_or_count_it_twice_is_refused_with_advice()
         assert!(refusal(&format!("otlp histograms --app {name}")).contains(advice));
         nodes[0].run(0, &format!("otlp histograms --app {name} --from {FROM} --force"));
         assert!(send(&nodes[0], name, "metrics").contains(advice));
+        let listed = nodes[0].query("/v1/otlp/metrics-only");
+        assert!(listed["rejected"][name]["advice"].to_string().contains(advice), "{listed}");
     }
     assert_eq!(nodes[0].query("/v1/apps")["apps"], json!([]));
 
@@ -185,4 +189,27 @@ fn a_switch_that_would_silence_an_app_or_count_it_twice_is_refused_with_advice()
     nodes[1].run(0, "otlp histograms --app sh* --from 2023-11-15");
     assert!(refusal("otlp histograms --app sh* --off --from 2023-11-16").contains("switched back from"));
     assert!(refusal("otlp histograms --app shop --off").contains("no setting"));
+}
+
+#[test]
+fn a_switch_says_which_apps_would_lose_their_errors_or_their_requests() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let export = lines("cases/histogram-without-a-status.none.json").unwrap().concat();
+    let post =
+        || request(&node.http, "POST", "/v1/metrics", &[("Content-Type", "application/json")], export.as_bytes());
+    eventually("the export is answered", || post().filter(|answer| answer.status == 200));
+    let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
+    let event = json!({"app_id": "shop-traced", "timestamp": now_ms as u64, "response_time_ms": 12});
+    node.post_surely("spans", 1, &format!("{event}\n"));
+
+    eventually("the switch names both apps", || {
+        let output = hourmark(&["otlp", "histograms", "--app", "shop*", "--server", &node.http]);
+        let told = String::from_utf8(output.stderr).unwrap();
+        assert!(told.contains(r#"the errors of "shop" will be unknown"#) && !told.contains("no routes"), "{told}");
+        told.contains(r#"no request histogram of "shop-traced""#).then_some(())
+    });
+    let listed = node.query("/v1/otlp/metrics-only")["histograms"]["shop"].take();
+    assert!(listed["outcome_advice"].as_str().unwrap().contains("label `status`"), "{listed}");
 }

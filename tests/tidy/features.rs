@@ -4,7 +4,8 @@ use hourmark_model::features::FEATURE_LEVEL_MIN;
 use hourmark_model::features::Feature::{self, *};
 
 /// Older nodes rely on these levels.
-const PINNED: &[(u16, &[Feature])] = &[(24, &[Replays])];
+const PINNED: &[(u16, &[Feature])] =
+    &[(24, &[Replays, IncidentHistory, RejectedSenders, HistogramContents, BucketEdges, Repetitions])];
 
 #[test]
 fn every_feature_keeps_its_level() {

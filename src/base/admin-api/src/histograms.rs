@@ -48,13 +48,52 @@ pub struct HistogramPeriodView {
     pub width: f64,
 }
 
+/// The latest rejection of an app's histogram points. The requests in these points are missing from its results.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RejectedPoints {
+    /// When it happened, in RFC 3339.
+    pub time: String,
+    /// The label `instance` of the sender. Null if it has none.
+    pub instance: Option<String>,
+    /// Why, and what to change, in English. The wording may change.
+    pub advice: String,
+}
+
+impl RejectedPoints {
+    /// Returns the warning for people.
+    pub fn warning(&self, app: &str) -> String {
+        let from = self.instance.as_ref().map(|name| format!(" from the instance {name:?}")).unwrap_or_default();
+        format!(
+            "the counts of {app:?} are too low: histogram points{from} were rejected at {}, because {}",
+            self.time, self.advice
+        )
+    }
+}
+
+impl HistogramSender {
+    /// Returns the warning for people, if its app has no events or no outcomes.
+    pub fn warning(&self, app: &str) -> Option<String> {
+        if let Some(advice) = self.outcome_advice.as_ref().filter(|_| self.switched) {
+            return Some(format!("the errors of {app:?} are unknown. {advice}"));
+        }
+        let first = self.advice.as_ref().map(|advice| format!(". {advice}")).unwrap_or_default();
+        (!self.switched).then(|| {
+            format!("{app:?} sends request histograms that are not counted{first}. To count them, run `hourmark otlp histograms --app APP`")
+        })
+    }
+}
+
 /// What is known about the request histograms that an app has recently sent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HistogramSender {
     /// Whether the app is switched to histograms.
     pub switched: bool,
     /// Why its points cannot count, and what to change, in English. Null if they can. The wording may change.
     pub advice: Option<String>,
+    /// Present if its points can count, but show neither success nor failure. It says what to change, in English.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub outcome_advice: Option<String>,
 }
 
 impl HistogramSwitch {

@@ -1,6 +1,6 @@
 //! The requests and the responses below `/v1/otlp`.
 
-use crate::histograms::{HistogramPeriodView, HistogramSender, HistogramSwitch};
+use crate::histograms::{HistogramPeriodView, HistogramSender, HistogramSwitch, RejectedPoints};
 use hourmark_auth::Scope;
 use hourmark_model::domain::{OtlpSettings, ROUTE_BYTES_MAX, Route, SamplingRate};
 use serde::{Deserialize, Serialize};
@@ -64,16 +64,19 @@ pub struct OtlpResponse {
 }
 
 /// The services that have sent telemetry in the last 10 minutes, but have no events.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MetricsOnlyResponse {
     /// The apps of those that have sent only metrics, sorted. At most 100 are listed.
     pub apps: Vec<String>,
     /// The same for those that have sent spans, none of which was a request.
     pub apps_with_spans: Vec<String>,
-    /// Those of both lists that send request histograms, and the switched apps whose points are rejected. Present only if
-    /// there are any.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    /// Those of both lists that send request histograms, and the switched apps whose points are rejected or have no
+    /// status. Present only if there are any.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub histograms: BTreeMap<String, HistogramSender>,
+    /// The switched apps of which any points were rejected in that time, also if other points count. Present only if there are any.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub rejected: BTreeMap<String, RejectedPoints>,
 }
 
 impl OtlpChange {

@@ -35,6 +35,26 @@ features! {
     ///
     /// Until then, an entry is quarantined with its duplicates.
     Replays = 24,
+    /// The time from which incidents are on record, and what people have done about each incident.
+    ///
+    /// Until then, every past time range of incidents has a gap, and an incident has only its current acknowledgement.
+    IncidentHistory = 24,
+    /// Nodes tell each other whose histogram points they have rejected.
+    ///
+    /// Until then, a node lists only its own rejections.
+    RejectedSenders = 24,
+    /// Nodes tell each other whether the request histograms of an app show outcomes and routes.
+    ///
+    /// Until then, a switch warns only about the histograms that its own node has received.
+    HistogramContents = 24,
+    /// Version 13 of the settings, which has the edges of histograms' buckets, and says whether they have a minimum.
+    ///
+    /// Until then, no limit is known to be an edge, and no minimum to be reported.
+    BucketEdges = 24,
+    /// Batches with repetitions, and exports of histograms that are stored in pieces.
+    ///
+    /// Until then, each request of a histogram is a row, and a large export gets weights or is rejected.
+    Repetitions = 24,
 }
 
 impl Feature {

@@ -3,7 +3,7 @@
 use super::brokers;
 use super::checks::{Checks, is_whole_at};
 use super::rehearsal::Rehearsals;
-use super::senders::{HistogramNote, Senders};
+use super::senders::{ContentNote, HistogramNote, RejectionNote, Senders};
 use super::shortage::Shortage;
 use super::warnings::{DiskOutlook, Warnings};
 use super::{outcomes, retained};
@@ -56,6 +56,8 @@ pub struct ProductHost {
     pub metric_senders: Senders,
     pub span_senders: Senders,
     pub histogram_senders: Senders<HistogramNote>,
+    pub histogram_contents: Senders<ContentNote>,
+    pub rejected_senders: Senders<RejectionNote>,
 }
 
 impl ProductHost {
@@ -91,6 +93,8 @@ impl ProductHost {
             metric_senders: Senders::of_metrics(),
             span_senders: Senders::of_spans(),
             histogram_senders: Senders::of_histograms(),
+            histogram_contents: Senders::of_contents(),
+            rejected_senders: Senders::of_rejections(),
         }
     }
 
@@ -247,6 +251,8 @@ impl Host for ProductHost {
             Some(NodeRequest::MetricSenders) => self.metric_senders.serve(),
             Some(NodeRequest::SpanSenders) => self.span_senders.serve(),
             Some(NodeRequest::HistogramSenders) => self.histogram_senders.serve(),
+            Some(NodeRequest::HistogramContents) => self.histogram_contents.serve(),
+            Some(NodeRequest::RejectedSenders) => self.rejected_senders.serve(),
             Some(NodeRequest::RetainedEvents) => match self.store.get() {
                 Some(store) => retained::serve(store, &self.environment.tasks, partition, &request).await,
                 None => Bytes::new(),

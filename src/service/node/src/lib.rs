@@ -14,6 +14,8 @@ mod checks;
 mod clock_marks;
 mod commands;
 mod configuration;
+mod confirmation;
+mod erased_periods;
 mod erasing;
 mod exposure;
 mod freshness;
@@ -227,6 +229,7 @@ impl Node {
         let tls = tls(Files::of_cluster(config, &read_file), environment, &metrics).await?;
         let (cluster, settings, store) = join(config, environment, &http_address, tls, &host).await?;
         let current = CurrentSettings::new(&cluster, environment);
+        let settings_check = confirmation::SettingsCheck::start(environment, &cluster);
 
         // From here on, partitions that this node leads are aggregated, and their logs are purged.
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
@@ -253,11 +256,15 @@ impl Node {
             metric_senders: host.metric_senders.clone(),
             span_senders: host.span_senders.clone(),
             histogram_senders: host.histogram_senders.clone(),
+            histogram_contents: host.histogram_contents.clone(),
+            rejected_senders: host.rejected_senders.clone(),
+            uncounted: Default::default(),
             widening: Default::default(),
             apps: apps.clone(),
             query: query.clone(),
         });
-        let log = append(ClusterAppend::new(environment, &cluster, &current, apps.clone()), environment);
+        let log =
+            append(ClusterAppend::new(environment, &cluster, &current, settings_check.clone(), apps), environment);
         let intake = intake::start(
             environment,
             log.clone(),
@@ -273,7 +280,7 @@ impl Node {
 
         // Operators can now back up, check and inspect this node.
         host.serve_backups(hourmark_recovery::Replicas::start(environment, &cluster, &store, &aggregation));
-        let warnings = Warnings::start(environment, &cluster, &store, &query, apps, &host.disk, &metrics);
+        let warnings = Warnings::start(environment, &cluster, &store, &query, otlp.clone(), &host.disk, &metrics);
         host.serve_warnings(warnings.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
@@ -281,6 +288,7 @@ impl Node {
             store: store.clone(),
             checks: start_checks(environment, &cluster, &store, &host),
             settings,
+            settings_check,
             exposure: Exposure::announce(config, &gate, &cluster, &metrics.access),
             notices,
             environment: environment.clone(),

@@ -1,25 +1,28 @@
 //! Connects the routes of OTLP with the cluster's settings and apps.
 
 mod histograms;
+mod losses;
+mod uncounted;
 
-use super::senders::{HistogramNote, Senders};
-use super::setting_changes;
+use super::senders::{ContentNote, HistogramNote, RejectionNote, Senders};
+use super::{confirmation, setting_changes};
 use async_trait::async_trait;
 use cluster::Cluster;
-use futures::future::join3;
+use futures::future::join4;
 use futures::{StreamExt as _, stream};
 use hourmark_admin_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_config::OtlpConfig;
 use hourmark_kafka::values::SpanRules;
 use hourmark_model::domain::HistogramPeriod;
+use hourmark_model::features::Feature;
 use hourmark_query::{Conditions as _, Query};
 use hourmark_server::admin::OtlpAdmin;
 use hourmark_server::http::Problem;
-use hourmark_server::ingest::otlp::{Flaw, Host, Rules};
+use hourmark_server::ingest::otlp::{Flaw, Host, RejectedSender, Rules, Shown};
 use hourmark_settings::{CurrentSettings, Settings};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -40,6 +43,10 @@ pub struct Otlp {
     pub metric_senders: Senders,
     pub span_senders: Senders,
     pub histogram_senders: Senders<HistogramNote>,
+    pub histogram_contents: Senders<ContentNote>,
+    pub rejected_senders: Senders<RejectionNote>,
+    /// The warnings about the apps that send request histograms to this node, and have no events.
+    pub uncounted: Mutex<Vec<String>>,
     /// Held while the bounds of buckets are widened. After a switch, all senders need that at the same time.
     pub widening: tokio::sync::Mutex<()>,
     pub apps: KnownApps,
@@ -72,6 +79,7 @@ impl Host for Otlp {
         Rules {
             cluster: settings.otlp.clone(),
             splits_environments: settings.labels.split_environments,
+            has_repetitions: Feature::Repetitions.is_supported_at(self.cluster.feature_level()),
             ..self.rules.clone()
         }
     }
@@ -82,7 +90,21 @@ impl Host for Otlp {
 
     fn note_histograms(&self, apps: BTreeMap<String, Option<Flaw>>) {
         let now = self.settings.now().0;
-        self.histogram_senders.note(apps.iter().map(|(app, flaw)| (app.as_str(), (now, *flaw))));
+        // Older nodes could not decode a list with this flaw.
+        let is_known =
+            |flaw| flaw != Flaw::LongInterval || Feature::Repetitions.is_supported_at(self.cluster.feature_level());
+        let sendable = |flaw| if is_known(flaw) { flaw } else { Flaw::Invalid };
+        self.histogram_senders.note(apps.iter().map(|(app, flaw)| (app.as_str(), (now, flaw.map(sendable)))));
+    }
+
+    fn note_shown(&self, apps: BTreeMap<String, Shown>) {
+        let now = self.settings.now().0;
+        self.histogram_contents.note(apps.iter().map(|(app, shown)| (app.as_str(), (now, *shown))));
+    }
+
+    fn note_rejections(&self, apps: BTreeMap<String, RejectedSender>) {
+        let now = self.settings.now().0;
+        self.rejected_senders.note(apps.iter().map(|(app, sender)| (app.as_str(), (now, sender.clone()))));
     }
 
     async fn widen_buckets(&self, periods: &[HistogramPeriod]) -> Result<(), Problem> {
@@ -109,22 +131,28 @@ impl OtlpAdmin for Otlp {
             Ok(Settings { otlp: Arc::new(otlp), ..settings })
         };
         let (settings, pending_nodes) = setting_changes::change(&self.cluster, &self.settings, edit).await?;
+        if !pending_nodes.is_empty() {
+            // Such a node may be cut off, and would still discard exports by the old settings.
+            sleep(confirmation::EXPIRES_WITHIN).await;
+        }
         Ok(OtlpResponse { pending_nodes, warnings, ..OtlpResponse::from(&*settings.otlp) })
     }
 
     async fn metrics_only(&self, key: &RequestQuota) -> MetricsOnlyResponse {
-        let (mut apps, apps_with_spans, mut histograms) = join3(
+        let (mut apps, apps_with_spans, mut histograms, rejected) = join4(
             self.without_events(&self.metric_senders, key),
             self.without_events(&self.span_senders, key),
             self.recent_histograms(),
+            self.rejected_points(key),
         )
         .await;
         apps.retain(|app| !apps_with_spans.contains(app));
         let is_listed = |app: &String| apps.contains(app) || apps_with_spans.contains(app);
         histograms.retain(|app, sender| {
-            key.check_app(app).is_ok() && (is_listed(app) || (sender.switched && sender.advice.is_some()))
+            let has_advice = sender.advice.is_some() || sender.outcome_advice.is_some();
+            key.check_app(app).is_ok() && (is_listed(app) || (sender.switched && has_advice))
         });
-        MetricsOnlyResponse { apps, apps_with_spans, histograms }
+        MetricsOnlyResponse { apps, apps_with_spans, histograms, rejected }
     }
 }
 
@@ -132,9 +160,13 @@ impl Otlp {
     async fn without_events(&self, senders: &Senders, key: &RequestQuota) -> Vec<String> {
         let mut apps = senders.of_cluster(&self.cluster, Instant::now() + STEP_TIMEOUT).await;
         apps.retain(|app, ()| key.check_app(app).is_ok());
+        self.unknown(apps.into_keys().collect()).await
+    }
+
+    /// Returns the first of these apps that certainly have no events.
+    async fn unknown(&self, apps: Vec<String>) -> Vec<String> {
         let if_unknown = |app: String| async { (self.query.has_app(&app).await == Ok(false)).then_some(app) };
-        let unknown =
-            stream::iter(apps.into_keys()).map(if_unknown).buffered(LOOKUPS_AT_ONCE).filter_map(std::future::ready);
+        let unknown = stream::iter(apps).map(if_unknown).buffered(LOOKUPS_AT_ONCE).filter_map(std::future::ready);
         unknown.take(LISTED_APPS_MAX).take_until(sleep(STEP_TIMEOUT)).collect().await
     }
 }

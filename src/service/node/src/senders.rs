@@ -6,7 +6,7 @@ use cluster::Cluster;
 use cluster::environment::lock;
 use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec;
-use hourmark_server::ingest::otlp::Flaw;
+use hourmark_server::ingest::otlp::{Flaw, RejectedSender, Shown};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -33,6 +33,12 @@ pub struct Senders<Note = ()> {
 /// When an app has sent request histograms, in ms since the Unix epoch, and why they cannot count.
 pub type HistogramNote = (u64, Option<Flaw>);
 
+/// When points of a switched app were last rejected, in ms since the Unix epoch, and whose. Points that count do not replace it.
+pub type RejectionNote = (u64, RejectedSender);
+
+/// When an app has sent request histograms, in ms since the Unix epoch, and what they show.
+pub type ContentNote = (u64, Shown);
+
 impl Senders {
     pub fn of_metrics() -> Senders {
         Senders { request: NodeRequest::MetricSenders, seen: Arc::default() }
@@ -49,7 +55,19 @@ impl Senders<HistogramNote> {
     }
 }
 
-impl<Note: Copy + Ord + Serialize + DeserializeOwned> Senders<Note> {
+impl Senders<ContentNote> {
+    pub fn of_contents() -> Senders<ContentNote> {
+        Senders { request: NodeRequest::HistogramContents, seen: Arc::default() }
+    }
+}
+
+impl Senders<RejectionNote> {
+    pub fn of_rejections() -> Senders<RejectionNote> {
+        Senders { request: NodeRequest::RejectedSenders, seen: Arc::default() }
+    }
+}
+
+impl<Note: Clone + Ord + Serialize + DeserializeOwned> Senders<Note> {
     pub fn note<'a>(&self, apps: impl ExactSizeIterator<Item = (&'a str, Note)>) {
         let mut seen = lock(&self.seen);
         if seen.len() + apps.len() > APPS_MAX {
@@ -78,9 +96,45 @@ impl<Note: Copy + Ord + Serialize + DeserializeOwned> Senders<Note> {
         greatest
     }
 
-    fn recent(&self) -> Vec<(String, Note)> {
+    /// Returns the apps of this node, by name.
+    pub fn recent(&self) -> Vec<(String, Note)> {
         let mut seen = lock(&self.seen);
         seen.retain(|_, (time, _)| time.elapsed() < REMEMBERED_FOR);
-        seen.iter().map(|(app, (_, note))| (app.clone(), *note)).collect()
+        seen.iter().map(|(app, (_, note))| (app.clone(), note.clone())).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::format::golden;
+
+    fn note() -> RejectionNote {
+        (1_799_000_000_000, RejectedSender { instance: Some("pod-2".to_owned()), flaw: Flaw::Cumulative })
+    }
+
+    #[tokio::test]
+    async fn the_layout_of_rejections_never_changes() {
+        let senders = Senders::of_rejections();
+        senders.note([("shop", note())].into_iter());
+        golden::check("rejected-senders", &senders.serve());
+    }
+
+    #[tokio::test]
+    async fn the_layout_of_contents_never_changes() {
+        let senders = Senders::of_contents();
+        senders
+            .note([("shop", (1_799_000_000_000, Shown { has_unknown_outcome: true, has_route: false }))].into_iter());
+        golden::check("histogram-contents", &senders.serve());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn rejections_are_bounded_and_forgotten() {
+        let senders = Senders::of_rejections();
+        let apps = Vec::from_iter((0..=APPS_MAX).map(|number| number.to_string()));
+        senders.note(apps.iter().map(|app| (app.as_str(), note())));
+        assert_eq!(senders.recent().len(), APPS_MAX);
+        tokio::time::advance(REMEMBERED_FOR).await;
+        assert_eq!(senders.recent(), []);
     }
 }

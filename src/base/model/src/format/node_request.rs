@@ -36,6 +36,10 @@ pub enum NodeRequest {
     Positions = 141,
     /// The apps that have sent request histograms to a node.
     HistogramSenders = 142,
+    /// The switched apps of which a node has rejected points.
+    RejectedSenders = 143,
+    /// Whether the request histograms that a node has received show outcomes and routes.
+    HistogramContents = 144,
 }
 
 impl NodeRequest {
@@ -57,6 +61,8 @@ impl NodeRequest {
             140 => Some(NodeRequest::Warnings),
             141 => Some(NodeRequest::Positions),
             142 => Some(NodeRequest::HistogramSenders),
+            143 => Some(NodeRequest::RejectedSenders),
+            144 => Some(NodeRequest::HistogramContents),
             _ => None,
         }
     }
@@ -69,7 +75,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=131 | 133..=142).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=131 | 133..=144).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

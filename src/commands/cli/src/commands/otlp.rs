@@ -53,8 +53,8 @@ enum Action {
     },
     /// Count the HTTP requests of some apps from their histograms instead of their spans
     ///
-    /// The apps are switched at a whole minute, by event time. Their spans still give calls. Counts, errors and averages
-    /// stay exact, and percentiles become estimates within the buckets.
+    /// The apps are switched at a whole minute, by event time. Their spans still give calls. Counts and averages stay
+    /// exact, and so do errors if the histogram has a status. Percentiles become estimates within the buckets.
     Histograms(Histograms),
     /// List the exclusions, the sampling rates and the apps with histograms
     List(Common),

@@ -1,7 +1,10 @@
 //! Checks that apps can be switched to histograms, and keeps the bounds of their buckets in the settings.
 
+use super::losses::OUTCOME_ADVICE;
 use super::{Otlp, STEP_TIMEOUT};
+use crate::senders::HistogramNote;
 use crate::setting_changes;
+use futures::future::join;
 use hourmark_admin_api::{HistogramSender, HistogramSwitch};
 use hourmark_model::domain::{EventTime, HistogramPeriod, Minute};
 use hourmark_query::Conditions as _;
@@ -54,7 +57,7 @@ impl Otlp {
         if requested.is_empty() {
             return Ok((switches, warnings));
         }
-        let senders = self.recent_histograms().await;
+        let (senders, contents) = join(self.recent_histograms(), self.recent_contents()).await;
         let now = self.settings.now();
         let soonest = Minute(Minute::at(EventTime(now.0 + NOTICE_MS - 1)).0 + 1);
         let mut periods = self.rules().cluster.histograms.clone();
@@ -75,8 +78,15 @@ impl Otlp {
                     added.start
                 )));
             }
-            if requested.enabled && !requested.force {
-                warnings.extend(check_senders(&switch, &senders)?);
+            if requested.enabled {
+                let silence = check_senders(&switch, &senders)?;
+                // The notes are about the usual metrics, so they say nothing about another one.
+                match silence.is_some() || requested.metric.is_some() {
+                    true => warnings.extend(silence),
+                    false => {
+                        warnings.extend(self.losses(&switch.filter(), &contents, |app| senders.contains_key(app)).await)
+                    }
+                }
             }
             switches.push(switch);
         }
@@ -85,12 +95,24 @@ impl Otlp {
 
     /// Returns the apps that have sent request histograms to any node.
     pub(super) async fn recent_histograms(&self) -> BTreeMap<String, HistogramSender> {
-        let senders = self.histogram_senders.of_cluster(&self.cluster, Instant::now() + STEP_TIMEOUT).await;
+        let senders = self.histogram_senders.of_cluster(&self.cluster, Instant::now() + STEP_TIMEOUT);
+        let (senders, contents) = join(senders, self.recent_contents()).await;
+        let mut senders = self.described(senders);
+        for (app, sender) in senders.iter_mut().filter(|(_, sender)| sender.advice.is_none()) {
+            let lacks_outcomes = contents.get(app).is_some_and(|shown| shown.has_unknown_outcome);
+            sender.outcome_advice =
+                lacks_outcomes.then(|| format!("Its histogram points have no status: {OUTCOME_ADVICE}"));
+        }
+        senders
+    }
+
+    /// Adds to the notes what the settings say.
+    pub(super) fn described(&self, senders: BTreeMap<String, HistogramNote>) -> BTreeMap<String, HistogramSender> {
         let settings = self.rules().cluster;
         let described = senders.into_iter().map(|(app, (_, flaw))| {
             let switched = settings.histograms_of(&app).any(|period| period.to.is_none());
             let advice = flaw.map(|flaw| format!("Its request histogram cannot be counted, because {flaw}"));
-            (app, HistogramSender { switched, advice })
+            (app, HistogramSender { switched, advice, outcome_advice: None })
         });
         described.collect()
     }
@@ -126,7 +148,7 @@ impl Otlp {
     }
 }
 
-/// Fails if the points of an app would be rejected. Returns a warning if none of the apps has sent any.
+/// Fails if the points of an app would be rejected, unless the switch is forced. Returns a warning if none of the apps has sent any.
 fn check_senders(switch: &Switch<'_>, senders: &BTreeMap<String, HistogramSender>) -> Result<Option<String>, Problem> {
     let filter = switch.filter();
     let mut own = senders.iter().filter(|(app, _)| filter.has(app)).peekable();
@@ -138,7 +160,7 @@ fn check_senders(switch: &Switch<'_>, senders: &BTreeMap<String, HistogramSender
     });
     // The advice is about the usual metrics, so it says nothing about another one.
     let flawed = own.find_map(|(app, sender)| Some((app, sender.advice.as_ref()?)));
-    match flawed.filter(|_| switch.requested.metric.is_none()) {
+    match flawed.filter(|_| switch.requested.metric.is_none() && !switch.requested.force) {
         Some((app, advice)) => {
             Err(rejection(format!("{app:?} would lose its requests. {advice}. To switch anyway, use --force")))
         }
@@ -150,7 +172,7 @@ fn check_senders(switch: &Switch<'_>, senders: &BTreeMap<String, HistogramSender
 fn widened(periods: &[HistogramPeriod], wider: &[HistogramPeriod]) -> Vec<HistogramPeriod> {
     let widen = |period: &HistogramPeriod| {
         let bounds = HistogramPeriod::bounds_in(wider.iter().filter(|one| one.apps == period.apps), &period.minutes());
-        HistogramPeriod { bounds: period.bounds.union(bounds.unwrap_or(period.bounds)), ..period.clone() }
+        HistogramPeriod { bounds: period.bounds.union(bounds.as_ref().unwrap_or(&period.bounds)), ..period.clone() }
     };
     periods.iter().map(widen).collect()
 }

@@ -16,16 +16,18 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
 use axum::routing::post;
 use bytes::Bytes;
+use hourmark_auth::RequestQuota;
 use hourmark_ingest::intake::catching_panics;
-use hourmark_ingest::{Error, Intake, Permit, decompress};
+use hourmark_ingest::{Confirmation, Error, Intake, Permit, decompress};
 use hourmark_metrics::OtlpMetrics;
 use hourmark_model::domain::HistogramPeriod;
-pub use hourmark_otlp::Rules;
-pub use hourmark_otlp::histograms::Flaw;
+pub use hourmark_otlp::histograms::{Flaw, Shown};
 use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess, Signal, grpc, histograms};
+pub use hourmark_otlp::{RejectedSender, Rules};
 use hourmark_readers::Encoding as Compression;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tokio::time::Instant;
 use utoipa::{OpenApi, ToSchema};
 
 /// The header with the [`AppTemplate`].
@@ -45,6 +47,12 @@ pub trait Host: Send + Sync + 'static {
 
     /// Notes that these apps have sent request histograms, and why those of each cannot count.
     fn note_histograms(&self, apps: BTreeMap<String, Option<Flaw>>);
+
+    /// Notes what the request histograms of these apps show.
+    fn note_shown(&self, apps: BTreeMap<String, Shown>);
+
+    /// Notes that points of these switched apps were rejected.
+    fn note_rejections(&self, apps: BTreeMap<String, RejectedSender>);
 
     /// Stores wider bounds for these periods, and waits a little for all nodes to know them.
     async fn widen_buckets(&self, periods: &[HistogramPeriod]) -> Result<(), Problem>;
@@ -104,7 +112,7 @@ struct OtlpMessage {}
 #[utoipa::path(post, path = "/v1/traces", tag = "otlp", request_body = OtlpMessage,
     params(
         ("Hourmark-App" = Option<String>, Header, min_length = 1, max_length = 256, example = "{service.name}", description = "A template for app names, with resource attributes in braces"),
-        ("Hourmark-Weights" = Option<bool>, Header, description = "Whether the sampling threshold in `tracestate` becomes a weight. The default is the setting `otlp_weights`")
+        ("Hourmark-Weights" = Option<bool>, Header, description = "Whether the sampling threshold in `tracestate` becomes a weight. By default it does unless a caller may have chosen it; see the setting `otlp_weights`")
     ),
     responses(
         (status = 200, description = "All valid spans are stored durably. `partialSuccess` counts the others",
@@ -119,6 +127,7 @@ async fn export_traces(
     request: Request,
 ) -> Result<Response, Problem> {
     let transport = transport(&request)?;
+    confirm_settings(&receiver.intake, &key).await?;
     let outcome = accept(&receiver, transport, request).await.map_err(|problem| advise_exporter(problem, "spans"));
     errors::count_request(&receiver.intake, &key, outcome.as_ref().err());
     let Exported { response, ignored, mut apps_without_requests, is_paced } = outcome?;
@@ -152,6 +161,7 @@ async fn export_metrics(
     request: Request,
 ) -> Result<Response, Problem> {
     let transport = transport(&request)?;
+    confirm_settings(&receiver.intake, &key).await?;
     // Without switched apps, all metrics are discarded anyway, so their sender need not hear of an error.
     let may_count = !receiver.host.rules().cluster.histograms.is_empty();
     match accept_metrics(&receiver, transport, request).await.transpose() {
@@ -192,6 +202,16 @@ fn transport(request: &Request) -> Result<Transport, Problem> {
     })
 }
 
+/// Waits until the rules are known to be current. They can discard an export, which no other node would then see.
+async fn confirm_settings(intake: &Intake, key: &RequestQuota) -> Result<(), Problem> {
+    // An exporter's timeout includes its retries, so it must have time left for another node.
+    let deadline = Instant::now() + intake.settings().deadline / 2;
+    let Err(error) = intake.confirm_settings(Confirmation::ByMajority, deadline).await else { return Ok(()) };
+    let problem = advise_exporter(errors::rejection(error), "items");
+    errors::count_request(intake, key, Some(&problem));
+    Err(problem)
+}
+
 async fn accept(receiver: &Receiver, transport: Transport, request: Request) -> Result<Exported, Problem> {
     let Received { rules, encoding, compression, message, permit } = receive(receiver, transport, request).await?;
     hourmark_otlp::export(&receiver.intake, &receiver.namespaces, rules, encoding, compression, message, permit)
@@ -212,13 +232,17 @@ async fn accept_metrics(
     let read = move |permit: &mut Permit| {
         let message = decompress(message, compression, bytes_max, permit)?;
         let survey = catching_panics(|| histograms::survey(&message, encoding, &rules))?;
-        Ok((rules, message, survey))
+        let rejected = catching_panics(|| Ok(hourmark_otlp::rejected_senders(&message, encoding, &rules, &survey)))?;
+        Ok((rules, message, survey, rejected))
     };
-    let ((rules, message, mut survey), permit) = intake.prepare(permit, read).await.map_err(errors::rejection)?;
+    let ((rules, message, mut survey, rejected), permit) =
+        intake.prepare(permit, read).await.map_err(errors::rejection)?;
     let is_allowed = |app: &String| key.check_app(app).is_ok();
     host.note_metrics(std::mem::take(&mut survey.senders).into_iter().filter(is_allowed).collect());
     let senders = std::mem::take(&mut survey.histogram_senders);
     host.note_histograms(senders.into_iter().filter(|(app, _)| is_allowed(app)).collect());
+    host.note_shown(std::mem::take(&mut survey.shown).into_iter().filter(|(app, _)| is_allowed(app)).collect());
+    host.note_rejections(rejected.into_iter().filter(|(app, _)| is_allowed(app)).collect());
     if !survey.has_switched_points() {
         return Ok(None);
     }
@@ -286,7 +310,9 @@ fn weights(headers: &HeaderMap) -> Result<Option<bool>, Problem> {
 
 /// Replaces the advice for Hourmark's own clients. `items` is what an export consists of.
 fn advise_exporter(problem: Problem, items: &str) -> Problem {
-    let smaller = format!("send fewer {items} at a time (send_batch_max_size in a Collector), or raise body_bytes_max");
+    // No setting raises the limit of a batch.
+    let or_raise = if problem.detail.contains("for one partition") { "" } else { ", or raise body_bytes_max" };
+    let smaller = format!("send fewer {items} at a time (send_batch_max_size in a Collector){or_raise}");
     let detail = problem.detail.replace(errors::RETRY_IS_SAFE, "it is safe to send the same body again");
     Problem { detail: detail.replace(errors::SPLIT_THE_BODY, &smaller).into(), ..problem }
 }

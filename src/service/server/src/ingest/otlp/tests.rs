@@ -43,6 +43,10 @@ impl Host for Rules {
 
     fn note_histograms(&self, _: BTreeMap<String, Option<Flaw>>) {}
 
+    fn note_shown(&self, _: BTreeMap<String, Shown>) {}
+
+    fn note_rejections(&self, _: BTreeMap<String, RejectedSender>) {}
+
     async fn widen_buckets(&self, _: &[HistogramPeriod]) -> Result<(), Problem> {
         Ok(())
     }
@@ -316,6 +320,18 @@ fn only_errors_that_can_pass_get_a_delay() {
 }
 
 #[tokio::test]
+async fn a_retry_with_other_weights_counts_once() {
+    for (first, second, weight) in [(Some(false), None, 1), (None, Some(false), 4)] {
+        let log = Arc::default();
+        for weights in [first, second] {
+            let node = Node::with(&log, Rules { weights, ..Rules::default() });
+            assert_eq!(node.export(request("ot=th:c")).await.status, 200);
+        }
+        assert_eq!(log.details(), [("work".to_owned(), None, weight)]);
+    }
+}
+
+#[tokio::test]
 async fn a_trusted_threshold_wins_over_the_declared_rate() {
     let sampling_rates = [("*".to_owned(), SamplingRate::new(0.1).unwrap())].into();
     let cluster = Arc::new(OtlpSettings { sampling_rates, ..OtlpSettings::default() });
@@ -353,4 +369,18 @@ async fn only_the_small_exports_of_many_periodic_senders_wait_and_they_share_an_
     let together = futures::future::join_all((50..70).map(|number| has_waited(number, 1, true))).await;
     assert_eq!((together, log.appends() - appends), (vec![true; 20], alone));
     assert_eq!(log.events().into_values().collect::<Vec<_>>(), [63]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_export_is_acknowledged_or_discarded_on_settings_that_no_majority_has_confirmed() {
+    let (log, node) = start();
+    for confirmation in [Confirmation::Outdated, Confirmation::Missing, Confirmation::ByReachableNodes] {
+        log.confirmation.send_replace(confirmation);
+        for (path, body) in [("/v1/traces", request("")), ("/v1/metrics", Vec::new())] {
+            let seen = node.post(path, &[PROTOBUF], body).await;
+            assert_eq!(seen.status, 503, "{path} with {confirmation:?}");
+            assert!(String::from_utf8_lossy(&seen.body).contains("cannot confirm that its settings are current"));
+        }
+    }
+    assert_eq!((log.appends(), node.metrics.otlp.metrics_discarded.get()), (0, 0));
 }
