@@ -51,12 +51,12 @@ def open_page(page, link):
 def response_times_from_buckets_are_marked_and_exact_numbers_are_not(page, url):
     send_traffic(page, url)
     open_page(page, f"{url}/#app=metered&{RANGE}")
-    expect(page.locator(".tile .value")).to_have_text(["40 ms", *["≈40 ms"] * 5, re.compile(r"^\d"), "0%"])
-    expect(page.get_by_text("exact only if the sender exports them")).to_be_visible()
+    expect(page.locator(".tile .value")).to_have_text([*["40 ms"] * 3, *["≈40 ms"] * 3, re.compile(r"^\d"), "0%"])
+    expect(page.get_by_text(NOTE).first).to_be_visible()
     expect(page.get_by_text("The charts include response times that are estimated")).to_be_visible()
     expect(chart(page, "Response time")).to_have_attribute("aria-valuetext", re.compile("p99 ≈40 ms, p95 ≈40 ms, median ≈40 ms"))
     expect(table(page, "Routes").locator("td")).to_contain_text(["100", *["≈40 ms"] * 3, "≈2×"])
-    expect(table(page, "By hour").locator("tbody tr").last.locator("td")).to_have_text(["100", "40 ms", *["≈40 ms"] * 3, "0%"])
+    expect(table(page, "By hour").locator("tbody tr").last.locator("td")).to_have_text(["100", "40 ms", "40 ms", "≈40 ms", "40 ms", "0%"])
     expect(table(page, "Version comparison").locator("tbody td").last).to_have_text("≈40 ms → ≈40 ms")
     for name in "Routes", "By hour", "Version comparison":
         expect(page.locator(".card", has=table(page, name))).to_contain_text(NOTE)
@@ -66,6 +66,22 @@ def response_times_from_buckets_are_marked_and_exact_numbers_are_not(page, url):
     expect(chart(page, "Rate")).not_to_have_attribute("aria-valuetext", re.compile("≈"))
     page.get_by_role("link", name="Slowest requests").click()
     expect(page.get_by_role("list", name="Slowest requests").get_by_role("listitem").first).to_contain_text("≈40 msfrom buckets")
+
+
+def the_version_card_shows_the_verdict_of_the_node_and_the_average(page, url):
+    hourmark(url, "otlp", "histograms", "--app", "deployed", "--from", iso(START - 2 * HOUR))
+    start = START - 2 * HOUR
+    # All requests stay in one bucket, so only the exact average shows the slowdown.
+    for minute, (version, ms) in enumerate([("1", 27), ("2", 48), ("3", 48)]):
+        send_histogram(page, url, "deployed", start + minute * MINUTE, ms, version)
+    link = f"{url}/#app=deployed&from={iso(start)}&to={iso(start + 10 * MINUTE)}"
+    open_page(page, f"{link}&version=2&baseline=1")
+    expect(page.get_by_text("2 is worse than 1 on 1 route.")).to_be_visible()
+    total = table(page, "Version comparison").get_by_role("row", name="All requests").locator("td")
+    expect(total.nth(2)).to_have_text("worse 27 ms → 48 ms")
+    expect(total.last).to_have_attribute("title", "Undecided: the histogram buckets are too coarse")
+    open_page(page, f"{link}&version=3&baseline=2")
+    expect(page.get_by_text("the histogram buckets are too coarse to rule out a difference between 3 and 2.")).to_be_visible()
 
 
 def other_apps_have_no_marks(page, url):
@@ -136,6 +152,7 @@ def many_services_and_odd_names_get_their_next_step(page, url):
 TESTS = [
     response_times_from_buckets_are_marked_and_exact_numbers_are_not,
     other_apps_have_no_marks,
+    the_version_card_shows_the_verdict_of_the_node_and_the_average,
     only_a_budget_with_a_time_limit_is_an_estimate,
     an_incident_says_that_it_is_from_buckets,
     the_advice_of_the_node_is_shown_and_its_command_switches_the_app,

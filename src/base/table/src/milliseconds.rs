@@ -17,6 +17,12 @@ pub enum Milliseconds {
     Near(f64),
 }
 
+impl Default for Milliseconds {
+    fn default() -> Milliseconds {
+        Milliseconds::Exact(0)
+    }
+}
+
 impl Milliseconds {
     /// Returns the nearest double.
     pub fn as_f64(self) -> f64 {

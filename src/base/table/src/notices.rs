@@ -41,7 +41,7 @@ fn catch_all_route(app: &str, total: &Numbers, routes: &[(&str, &Numbers)]) -> O
 }
 
 fn long_requests(app: &str, total: &Numbers, routes: &[(&str, &Numbers)]) -> Option<String> {
-    let max_ms = total.max_ms.as_f64();
+    let max_ms = total.known_max_ms()?.as_f64();
     if max_ms < LONG_MS || total.median_ms.as_f64() > SHORT_MEDIAN_MS {
         return None;
     }

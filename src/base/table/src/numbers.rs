@@ -2,7 +2,7 @@
 
 use super::milliseconds::Milliseconds;
 use crate::cell::{Cell, Value};
-use hourmark_model::domain::{Estimate, Quantile, ResponseTime, Rollup, SketchConfig, table_quantiles};
+use hourmark_model::domain::{BucketBounds, Estimate, Quantile, ResponseTime, Rollup, SketchConfig, table_quantiles};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -15,13 +15,13 @@ pub struct Numbers {
     pub count: u64,
     /// The exact number of events that arrived after their hour was sealed.
     pub late: u64,
-    /// The exact sum divided by the exact count.
+    /// The exact sum divided by the exact count, without the failures that have no duration.
     #[schema(value_type = f64, example = 18.4)]
     pub average_ms: Milliseconds,
-    /// The exact minimum.
+    /// The exact minimum, without the failures that have no duration. See also `min_unknown`.
     #[schema(value_type = f64, example = 0.9)]
     pub min_ms: Milliseconds,
-    /// The exact maximum.
+    /// The exact maximum, unless `max_unknown` is present.
     #[schema(value_type = f64, example = 812.003)]
     pub max_ms: Milliseconds,
     /// The median, which is the 0.5 quantile.
@@ -41,7 +41,8 @@ pub struct Numbers {
     /// `error_count` divided by `outcome_count`, or null if no event has an outcome.
     #[schema(example = 0.0025)]
     pub error_rate: Option<f64>,
-    /// The number of events that have an outcome, which means a `status` or an `error` field. Null if there are none.
+    /// The number of events that have an outcome, or null if there are none. In an app that marks only its failures, all events
+    /// have one.
     #[schema(example = 1200)]
     pub outcome_count: Option<u64>,
     /// The number of events with each status, or null if no event has an outcome.
@@ -57,10 +58,15 @@ pub struct Numbers {
     #[schema(nullable = false)]
     pub sample_count: Option<u64>,
     /// Present and true if events that were generated from histograms may have contributed. The counts, the sum and the
-    /// average are still exact. The bounds include the width of the buckets, which `relative_accuracy` does not. The minimum
-    /// and the maximum are exact only if the sender exports them.
+    /// average are still exact. The bounds include the width of the buckets, which `relative_accuracy` does not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_buckets: bool,
+    /// Present and true if a histogram has not reported its minimum. `min_ms` is then only a guess: do not show it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub min_unknown: bool,
+    /// The same for the maximum and `max_ms`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub max_unknown: bool,
 }
 
 /// A quantile: the value at the zero-based rank `q * (count - 1)` in sorted order, interpolated between the adjacent
@@ -93,14 +99,24 @@ impl Numbers {
         Numbers::estimated_by(table_quantiles, rollup, quantiles, sketch)
     }
 
+    /// Returns the minimum if it is that of a real request.
+    pub fn known_min_ms(&self) -> Option<Milliseconds> {
+        (!self.min_unknown).then_some(self.min_ms)
+    }
+
+    /// Returns the maximum if it is that of a real request.
+    pub fn known_max_ms(&self) -> Option<Milliseconds> {
+        (!self.max_unknown).then_some(self.max_ms)
+    }
+
     /// Returns its first cells, up to the quantiles.
     pub fn leading_cells(&self) -> Vec<Cell<'static>> {
         let fixed = [
             Cell::new("count", Value::Count(self.count)),
             Cell::new("late", Value::Count(self.late)),
             Cell::new("average_ms", Value::Ms(self.average_ms)),
-            Cell::new("min_ms", Value::Ms(self.min_ms)),
-            Cell::new("max_ms", Value::Ms(self.max_ms)),
+            Cell::nullable("min_ms", self.known_min_ms(), Value::Ms),
+            Cell::nullable("max_ms", self.known_max_ms(), Value::Ms),
             Cell::new("median_ms", Value::Ms(self.median_ms)),
             Cell::new("sum_ms", Value::Ms(self.sum_ms)),
         ];
@@ -135,7 +151,7 @@ impl Numbers {
         let with_median: Vec<Quantile> = std::iter::once(Quantile::MEDIAN).chain(quantiles.iter().copied()).collect();
         let estimates = estimate(rollup, &with_median, sketch);
         // An estimate that was limited to the smallest or largest value has its digits.
-        let extremes = [rollup.min(), rollup.max()];
+        let extremes = [rollup.timed_min(sketch), rollup.max()];
         let written = |ms: f64, exact: Option<ResponseTime>| {
             let exact = exact.or_else(|| extremes.into_iter().find(|extreme| extreme.as_ms() == ms));
             exact.map_or(Milliseconds::Near(ms), Milliseconds::from)
@@ -146,7 +162,7 @@ impl Numbers {
             low_ms: written(estimate.low_ms, estimate.exact),
             high_ms: written(estimate.high_ms, estimate.exact),
         });
-        let (sum_ns, count) = (rollup.sum_ns(), u128::from(rollup.count()));
+        let (sum_ns, count) = (rollup.sum_ns(), u128::from(rollup.timed_count()));
         let error_count = rollup.error_count();
         Numbers {
             count: rollup.count(),
@@ -155,7 +171,7 @@ impl Numbers {
                 true => Milliseconds::Exact(sum_ns / count),
                 false => Milliseconds::Near(rollup.average_ms()),
             },
-            min_ms: rollup.min().into(),
+            min_ms: extremes[0].into(),
             max_ms: rollup.max().into(),
             median_ms: written(estimates[0].value_ms, estimates[0].exact),
             sum_ms: Milliseconds::Exact(sum_ns),
@@ -168,6 +184,8 @@ impl Numbers {
             estimated: rollup.is_estimated().then_some(true),
             sample_count: rollup.is_estimated().then(|| rollup.events()),
             from_buckets: rollup.buckets().is_some(),
+            min_unknown: rollup.buckets().is_some_and(BucketBounds::lacks_min),
+            max_unknown: rollup.buckets().is_some_and(BucketBounds::lacks_max),
         }
     }
 }

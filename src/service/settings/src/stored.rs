@@ -5,20 +5,24 @@
 
 use crate::changeable::Settings;
 use bytes::Bytes;
-use hourmark_model::domain::Retention;
+use hourmark_model::domain::{BucketBounds, Retention};
+use hourmark_model::features::{FEATURE_LEVEL, Feature};
 use hourmark_model::format::{self, codec};
 use std::sync::Arc;
 
 const LAYOUT: &str = "settings";
-const VERSION: u8 = 12;
+const VERSION: u8 = 13;
+
+/// What 0.7.0 reads.
+const VERSION_WITHOUT_EDGES: u8 = 12;
 
 /// Feature levels of earlier releases.
 const FIRST_WITH_MINUTES: u16 = 5;
 const RELEASE_0_3: u16 = 19;
 const RELEASE_0_5: u16 = 21;
 
-/// Writes the settings.
-pub fn encode(settings: &Settings) -> Bytes {
+/// Writes the settings for a cluster with this feature level.
+pub fn encode(settings: &Settings, level: u16) -> Bytes {
     let Settings {
         retention,
         window,
@@ -33,7 +37,12 @@ pub fn encode(settings: &Settings) -> Bytes {
     } = settings;
     let first = (retention, window, minutes, templates, labels, &**otlp, events, is_handed_over);
     let later = (events.retention, &otlp.excluded_targets, severity_by_harm, environments, &otlp.histograms);
-    codec::seal_value(VERSION, &(first, later))
+    if !Feature::BucketEdges.is_supported_at(level) {
+        return codec::seal_value(VERSION_WITHOUT_EDGES, &(first, later));
+    }
+    let edges =
+        Vec::from_iter(otlp.histograms.iter().map(|period| (period.bounds.edges_ns(), period.bounds.lacks_min())));
+    codec::seal_value(VERSION, &(first, later, edges))
 }
 
 /// Reads the settings of any version.
@@ -54,7 +63,21 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
             9 => Arc::make_mut(&mut read.otlp).excluded_targets = reader.value()?,
             10 => read.severity_by_harm = reader.value()?,
             11 => read.environments = reader.value()?,
-            _ => Arc::make_mut(&mut read.otlp).histograms = reader.value()?,
+            12 => {
+                let periods = &mut Arc::make_mut(&mut read.otlp).histograms;
+                *periods = reader.value()?;
+                // Such a period has had no histogram yet, so it can still learn its edges.
+                let unused = BucketBounds::NARROWEST.with_edges_ns(Some([])).without_min();
+                for period in periods.iter_mut().filter(|period| period.bounds == unused) {
+                    period.bounds = BucketBounds::NARROWEST;
+                }
+            }
+            _ => {
+                let edges: Vec<(Option<Vec<u64>>, bool)> = reader.value()?;
+                for (period, (edges, lacks_min)) in Arc::make_mut(&mut read.otlp).histograms.iter_mut().zip(edges) {
+                    period.bounds = period.bounds.clone().with_edges_ns(edges).with_lack_of_min(lacks_min);
+                }
+            }
         }
     }
     reader.end()?;
@@ -66,7 +89,7 @@ pub fn restored_retention(settings: &mut Bytes, replacement: Option<Retention>) 
     let mut restored = if settings.is_empty() { Settings::default() } else { decode(settings)? };
     if let Some(replacement) = replacement {
         restored.retention = replacement;
-        *settings = encode(&restored);
+        *settings = encode(&restored, FEATURE_LEVEL);
     }
     Ok(restored.retention)
 }
@@ -102,8 +125,8 @@ impl Origin {
 mod tests {
     use super::*;
     use hourmark_model::domain::{
-        BucketBounds, Environments, EventSettings, HistogramPeriod, LabelSettings, Minute, MinuteRetention,
-        OtlpSettings, RouteTemplates, SamplingRate, Tier, Window,
+        Environments, EventSettings, HistogramPeriod, LabelSettings, Minute, MinuteRetention, OtlpSettings,
+        RouteTemplates, SamplingRate, Tier, Window,
     };
     use hourmark_model::format::golden;
 
@@ -129,10 +152,14 @@ mod tests {
             from: Minute(29_984_880),
             to: Some(Minute(29_984_940)),
             metric: Some("request_seconds".to_owned()),
-            bounds: BucketBounds::new(2.5, 5.0, 10_000.0).unwrap().without_max(),
+            bounds: BucketBounds::new(2.5, 5.0, 10_000.0).unwrap().without_max().without_min(),
         };
+        let bounds = period.bounds.clone().with_edges_ns(Some([5_000_000, 10_000_000])).with_lack_of_min(false);
+        let with_edges = vec![HistogramPeriod { bounds, ..period.clone() }];
+        let with_edges = Arc::new(OtlpSettings { histograms: with_edges, ..OtlpSettings::default() });
         let with_histograms = Arc::new(OtlpSettings { histograms: vec![period], ..(*with_targets).clone() });
         for (name, settings) in [
+            ("changeable-settings-v13", Settings { otlp: with_edges, ..hours.clone() }),
             ("changeable-settings-v12", Settings { otlp: with_histograms, ..hours.clone() }),
             ("changeable-settings-v11", Settings { environments, ..hours.clone() }),
             ("changeable-settings-v1", hours.clone()),
@@ -164,10 +191,12 @@ mod tests {
                 },
             ),
         ] {
-            if name.ends_with(&format!("-v{VERSION}")) {
-                golden::check(name, &encode(&settings));
+            for (version, level) in [(VERSION_WITHOUT_EDGES, 23), (VERSION, FEATURE_LEVEL)] {
+                if name.ends_with(&format!("-v{version}")) {
+                    golden::check(name, &encode(&settings, level));
+                }
             }
-            assert_eq!(decode(&encode(&settings)).as_ref(), Ok(&settings));
+            assert_eq!(decode(&encode(&settings, FEATURE_LEVEL)).as_ref(), Ok(&settings));
             assert_eq!(decode(&golden::read(name)), Ok(settings));
         }
     }

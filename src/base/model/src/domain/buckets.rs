@@ -3,8 +3,10 @@
 //! The event and the request lie in the same bucket. Both limits below grow with the event's value, so they also hold for the value of a
 //! rank, and therefore for quantiles.
 
+use super::ResponseTime;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU16;
+use std::sync::Arc;
 
 /// The width is rounded up to this many hundredths, so that it rarely changes.
 const WIDTH_STEP: f64 = 5.0;
@@ -12,8 +14,11 @@ const WIDTH_STEP: f64 = 5.0;
 /// A floor or a ceiling that is higher than any response time.
 const UNLIMITED: u16 = u16::MAX;
 
-/// The coarsest buckets of some histograms. It is stored with postcard, and is small because each rollup has room for one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// Bounds the size of the settings, which have the edges of each period. Default buckets have 11 to 15 edges.
+const EDGES_MAX: usize = 64;
+
+/// The coarsest buckets of some histograms. It is stored with postcard, apart from its edges and what it says about the minimum.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketBounds {
     /// The largest ratio between the edges of a bucket, apart from the first and the last one.
     width_hundredths: NonZeroU16,
@@ -23,6 +28,12 @@ pub struct BucketBounds {
     ceiling_ms: u16,
     /// Whether the largest event may be smaller than the slowest request.
     lacks_max: bool,
+    /// Whether the smallest event may differ from the fastest request.
+    #[serde(skip, default = "may_lack_min")]
+    lacks_min: bool,
+    /// The times at which a bucket ends in all of the histograms, ascending, in ns. `None` before any histogram has arrived.
+    #[serde(skip, default = "no_edges")]
+    edges_ns: Option<Arc<[u64]>>,
 }
 
 impl BucketBounds {
@@ -35,6 +46,8 @@ impl BucketBounds {
         floor_ms: 0,
         ceiling_ms: UNLIMITED,
         lacks_max: false,
+        lacks_min: false,
+        edges_ns: None,
     };
 
     /// Rounds outward. `ceiling_ms` is infinite if all buckets have an end. Returns `None` if the width is too large.
@@ -51,6 +64,8 @@ impl BucketBounds {
                 UNLIMITED
             },
             lacks_max: false,
+            lacks_min: false,
+            edges_ns: no_edges(),
         };
         (width <= BucketBounds::WIDTH_MAX).then_some(bounds)
     }
@@ -60,32 +75,71 @@ impl BucketBounds {
         BucketBounds { lacks_max: true, ..self }
     }
 
+    /// Returns the bounds for a histogram with these buckets that does not report its minimum.
+    pub fn without_min(self) -> BucketBounds {
+        self.with_lack_of_min(true)
+    }
+
+    /// Returns the bounds with this result of [`BucketBounds::lacks_min`].
+    pub fn with_lack_of_min(self, lacks_min: bool) -> BucketBounds {
+        BucketBounds { lacks_min, ..self }
+    }
+
+    /// Returns the bounds for histograms whose buckets end at these ascending times. `None` stands for no histogram yet.
+    pub fn with_edges_ns(self, edges: Option<impl IntoIterator<Item = u64>>) -> BucketBounds {
+        BucketBounds { edges_ns: edges.map(|edges| edges.into_iter().take(EDGES_MAX).collect()), ..self }
+    }
+
+    /// Returns what [`BucketBounds::with_edges_ns`] has set.
+    pub fn edges_ns(&self) -> Option<&[u64]> {
+        self.edges_ns.as_deref()
+    }
+
+    /// Returns whether a bucket ends at this time in all of the histograms. An event then lies on the same side of it as its request.
+    pub fn has_edge(&self, time: ResponseTime) -> bool {
+        self.edges_ns().is_some_and(|edges| edges.binary_search(&time.0).is_ok())
+    }
+
     /// Returns the bounds that hold for the events of both.
-    pub fn union(self, other: BucketBounds) -> BucketBounds {
+    pub fn union(&self, other: &BucketBounds) -> BucketBounds {
+        let edges_ns = match (&self.edges_ns, &other.edges_ns) {
+            (Some(own), Some(others)) if own != others => {
+                Some(own.iter().copied().filter(|edge| other.has_edge(ResponseTime(*edge))).collect())
+            }
+            (own, others) => own.as_ref().or(others.as_ref()).cloned(),
+        };
         BucketBounds {
             width_hundredths: self.width_hundredths.max(other.width_hundredths),
             floor_ms: self.floor_ms.max(other.floor_ms),
             ceiling_ms: self.ceiling_ms.min(other.ceiling_ms),
             lacks_max: self.lacks_max || other.lacks_max,
+            lacks_min: self.lacks_min || other.lacks_min,
+            edges_ns,
         }
     }
 
     /// Returns the largest ratio between the edges of an inner bucket.
-    pub fn width(self) -> f64 {
+    pub fn width(&self) -> f64 {
         f64::from(self.width_hundredths.get()) / 100.0
     }
 
-    pub(super) fn lacks_max(self) -> bool {
+    /// Returns whether any of the histograms has not reported its minimum.
+    pub fn lacks_min(&self) -> bool {
+        self.lacks_min
+    }
+
+    /// Returns whether any of the histograms has not reported its maximum.
+    pub fn lacks_max(&self) -> bool {
         self.lacks_max
     }
 
     /// Returns the least time that the request of an event can have taken.
-    pub(super) fn least_ms(self, event_ms: f64) -> f64 {
+    pub(super) fn least_ms(&self, event_ms: f64) -> f64 {
         if event_ms <= as_ms(self.floor_ms) { 0.0 } else { (event_ms / self.width()).min(as_ms(self.ceiling_ms)) }
     }
 
     /// Returns the most time that the request of an event can have taken. It may be infinite.
-    pub(super) fn most_ms(self, event_ms: f64) -> f64 {
+    pub(super) fn most_ms(&self, event_ms: f64) -> f64 {
         if event_ms > as_ms(self.ceiling_ms) {
             return f64::INFINITY;
         }
@@ -94,13 +148,22 @@ impl BucketBounds {
 
     /// Returns two times for a limit. The requests of the events below the first one are certainly below the limit. Those of the events
     /// above the second one are certainly not.
-    pub(super) fn around_ms(self, limit_ms: f64) -> [f64; 2] {
+    pub(super) fn around_ms(&self, limit_ms: f64) -> [f64; 2] {
         let [floor, ceiling] = [self.floor_ms, self.ceiling_ms].map(as_ms);
         [
             if limit_ms <= floor { 0.0 } else { (limit_ms / self.width()).min(ceiling) },
             if limit_ms > ceiling { f64::INFINITY } else { (limit_ms * self.width()).max(floor) },
         ]
     }
+}
+
+fn no_edges() -> Option<Arc<[u64]>> {
+    Some(Arc::default())
+}
+
+/// A layout that does not say has no minimum that can be trusted.
+fn may_lack_min() -> bool {
+    true
 }
 
 fn as_ms(stored: u16) -> f64 {

@@ -3,7 +3,7 @@
 use super::table::{Cell, Color, Column, NEEDED};
 use crate::output::row::Row;
 use crate::percentile::parse_percentile;
-use hourmark_table::{Change, Direction, Measured, SloState};
+use hourmark_table::{Measured, SloState, Verdict};
 
 /// One number of a rollup. Columns are in the order of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
@@ -102,10 +102,10 @@ impl Statistic {
             Statistic::ErrorRate => numbers.error_rate,
             Statistic::Sum => Some(numbers.sum_ms.as_f64()),
             Statistic::Average => Some(numbers.average_ms.as_f64()),
-            Statistic::Min => Some(numbers.min_ms.as_f64()),
+            Statistic::Min => Some(numbers.known_min_ms()?.as_f64()),
             Statistic::Median => Some(numbers.median_ms.as_f64()),
             Statistic::Quantile(q) => Some(numbers.quantiles.iter().find(|one| one.q == q)?.value_ms.as_f64()),
-            Statistic::Max => Some(numbers.max_ms.as_f64()),
+            Statistic::Max => Some(numbers.known_max_ms()?.as_f64()),
             Statistic::Below => Some(row.below.as_ref()?.share),
             Statistic::Budget => Some(row.slo.as_ref()?.spent),
             Statistic::Apdex => Some(row.apdex.as_ref()?.value),
@@ -160,10 +160,30 @@ impl Statistic {
         Column::right(title, rank, rows.iter().map(|row| self.cell(Some(&row.measured), decimals)))
     }
 
-    /// How it has changed in a row that is compared. It is the `same` if the difference is within the bounds of the estimates, and has
-    /// a color only if it is significant.
+    /// Returns the verdict on its change in a row; `None` if the row is not compared, or the statistic is not judged.
+    pub fn verdict(self, row: &Row) -> Option<Verdict> {
+        let change = row.context.change.as_ref()?;
+        match self {
+            Statistic::Average => change.average.verdict,
+            Statistic::Median => change.median.verdict,
+            Statistic::Quantile(q) => {
+                let place = row.measured.numbers.quantiles.iter().position(|one| one.q == q)?;
+                change.quantiles.get(place)?.verdict
+            }
+            Statistic::Below => change.below.as_ref()?.verdict,
+            Statistic::Apdex => change.apdex.as_ref()?.verdict,
+            Statistic::Errors | Statistic::ErrorRate => change.error_rate.as_ref()?.verdict,
+            // Both slow and failed requests spend the budget.
+            Statistic::Budget => change.below.iter().chain(&change.error_rate).filter_map(|part| part.verdict).min(),
+            Statistic::Count | Statistic::Late | Statistic::Sum | Statistic::Min | Statistic::Max => None,
+        }
+    }
+
+    /// How it has changed in a row that is compared. Its verdict gives the color, or the word `same`. An estimate from histogram buckets
+    /// begins with `≈`.
     pub fn change(self, row: &Row) -> Cell {
         let Some(change) = &row.context.change else { return "new".to_owned().into() };
+        let verdict = self.verdict(row);
         let row = &row.measured;
         let (Some(now), Some(before)) = (self.of(row), self.of(&change.before)) else { return String::new().into() };
         let before = match (self, change.count.ratio) {
@@ -173,42 +193,38 @@ impl Statistic {
             }
             _ => before,
         };
-        let estimated = match self {
-            Statistic::Median => Some(&change.median),
-            Statistic::Quantile(q) => {
-                row.numbers.quantiles.iter().position(|one| one.q == q).and_then(|at| change.quantiles.get(at))
-            }
-            Statistic::Below => change.below.as_ref(),
-            Statistic::Apdex => change.apdex.as_ref(),
-            _ => None,
-        };
-        // Failures spend the budget too, so the change of `below` does not decide it.
-        let budgets = row.slo.as_ref().zip(change.before.slo.as_ref()).filter(|_| self == Statistic::Budget);
-        let overlaps =
-            budgets.is_some_and(|(one, other)| one.spent_low <= other.spent_high && other.spent_low <= one.spent_high);
+        let is_estimate = (row.numbers.from_buckets || change.before.numbers.from_buckets) && self >= Statistic::Min;
         let is_equal = (now - before).abs() <= before * 1e-12;
-        if is_equal || overlaps || estimated.is_some_and(|change| change.direction == Direction::WithinBounds) {
+        let is_same = match verdict {
+            // The number of errors changes with the traffic, even if their rate is the same.
+            Some(verdict) => verdict == Verdict::Same && (is_equal || self != Statistic::Errors),
+            None => is_equal && !is_estimate,
+        };
+        if is_same {
             return "same".to_owned().into();
         }
+        let mark = if is_estimate { "≈" } else { "" };
         let text = match (now / before - 1.0) * 100.0 {
+            _ if is_equal => format!("{mark}+0.0%"),
             percent if percent.is_infinite() => "from 0".to_owned(),
-            percent if percent.abs() < 10.0 => format!("{percent:+.1}%"),
-            percent => format!("{percent:+.0}%"),
+            percent if percent.abs() < 10.0 => format!("{mark}{percent:+.1}%"),
+            percent => format!("{mark}{percent:+.0}%"),
         };
-        let is_significant = |test: Option<&Change>| test.is_some_and(|test| test.is_significant);
-        let is_colored = match self {
-            Statistic::Average => is_significant(Some(&change.average)),
-            Statistic::Errors | Statistic::ErrorRate => is_significant(change.error_rate.as_ref()),
-            Statistic::Budget => is_significant(change.below.as_ref()) || is_significant(change.error_rate.as_ref()),
-            _ => is_significant(estimated),
-        };
-        let tone = match self {
-            _ if !is_colored => Color::Plain,
-            _ if (now > before) == matches!(self, Statistic::Below | Statistic::Apdex) => Color::Good,
-            _ => Color::Bad,
+        let has_improved = (now > before) == matches!(self, Statistic::Below | Statistic::Apdex);
+        let tone = match verdict {
+            Some(Verdict::Worse) if !has_improved => Color::Bad,
+            Some(Verdict::Better) if has_improved => Color::Good,
+            _ => Color::Plain,
         };
         Cell { text, tone }
     }
+}
+
+/// Returns the column that says why changes are undecided, if any of these verdicts is.
+pub fn undecided_column(verdicts: impl Iterator<Item = Option<Verdict>>) -> Option<Column> {
+    let cells: Vec<_> =
+        verdicts.map(|verdict| verdict.and_then(Verdict::doubt).unwrap_or_default().to_owned()).collect();
+    cells.iter().any(|cell| !cell.is_empty()).then(|| Column::left("undecided", 1, cells.into_iter()))
 }
 
 /// Returns the column of the counts by status, if any row has them. It is the first to be left out.
@@ -247,20 +263,26 @@ mod tests {
     }
 
     #[test]
-    fn a_change_compares_equal_spans_and_has_a_color_only_if_it_is_significant() {
+    fn a_change_compares_equal_spans_and_shows_the_verdict_of_the_node() {
         let numbers = |count: u64, ms: f64| {
             serde_json::json!({"count": count, "average_ms": ms, "min_ms": ms, "max_ms": ms, "median_ms": ms, "sum_ms": ms,
                 "late": 0, "quantiles": [], "relative_accuracy": 0.01})
         };
-        for is_significant in [false, true] {
+        for (verdict, from_buckets, text) in [
+            ("worse", false, "+200%"),
+            ("undecided_chance", false, "+200%"),
+            ("undecided_buckets", true, "≈+200%"),
+            ("same", false, "same"),
+        ] {
             let mut row = numbers(80, 30.0);
+            row["from_buckets"] = from_buckets.into();
             row["change"] = serde_json::json!({"before": numbers(120, 10.0), "quantiles": [],
                 "count": {"ratio": 1.0, "direction": "within_bounds"}, "average": {"direction": "higher"},
-                "median": {"direction": "higher", "is_significant": is_significant}});
+                "median": {"direction": "within_bounds", "verdict": verdict}});
             let row: Row = serde_json::from_str(&row.to_string()).unwrap();
             assert_eq!(Statistic::Count.change(&row).text, "same");
             let median = Statistic::Median.change(&row);
-            assert_eq!((median.text.as_str(), matches!(median.tone, Color::Bad)), ("+200%", is_significant));
+            assert_eq!((median.text.as_str(), matches!(median.tone, Color::Bad)), (text, verdict == "worse"));
         }
     }
 

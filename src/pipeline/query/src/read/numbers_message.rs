@@ -93,6 +93,8 @@ pub fn decode(bytes: &[u8], quantiles: &[Quantile], sketch: &SketchConfig) -> Op
         sample_count: wire.sample_count,
         // Leaders do not measure the apps that have histograms.
         from_buckets: false,
+        min_unknown: false,
+        max_unknown: false,
     })
 }
 

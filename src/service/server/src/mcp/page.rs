@@ -2,7 +2,7 @@
 
 use super::responses::{Context, Range};
 use hourmark_model::domain::{EventTime, Hour, Resolution};
-use hourmark_table::{Comparison, Numbers, Times};
+use hourmark_table::{Comparison, Measured, Milliseconds, Numbers, Times, Verdict};
 use std::fmt::Write as _;
 
 /// About 2,000 tokens.
@@ -14,15 +14,12 @@ const CUT_NOTES_BYTES: usize = 600;
 /// A longer text is shortened. The longest sentences of the detector fit.
 const QUOTED_BYTES_MAX: usize = 700;
 
-/// The header of [`statistics`].
-pub const STATISTICS: &str = "count,errors,error_%,average,min,median,p95,p99,max";
-
-/// The parameter `q` that gives the quantiles of [`STATISTICS`].
-pub const QUANTILES: &str = "0.95,0.99";
+/// Takes the place of a sentence that says "none".
+const NOTHING_VISIBLE: &str = "Nothing was found, but that does not mean that there was nothing: see the notes above.";
 
 const ESTIMATED: &str = "Some numbers are estimates from sampled requests, so small differences can be chance.";
-const FROM_BUCKETS: &str = "Some numbers come from histogram buckets. Their percentiles are rough estimates, so even a large change \
-                            of one may not count as significant.";
+const FROM_BUCKETS: &str = "Some numbers come from histogram buckets. Their percentiles are rough estimates, and are judged \
+                            by the counts of the buckets.";
 const OVERFLOWED: &str = "There are too many routes or label values, so some requests count as \"(other)\".";
 const WITHOUT_OUTCOME: &str = "Some requests have no status or outcome, and error_% leaves them out.";
 
@@ -34,12 +31,15 @@ pub struct Page {
     text: String,
     /// These follow the text, whatever else is cut.
     cut_notes: String,
+    /// Whether a note says that something cannot be seen.
+    has_gaps: bool,
 }
 
 impl Page {
     /// Begins with the time, and with the range and the caveats of a response.
     pub fn of(now: EventTime, context: &Context<'_>) -> Page {
-        let mut page = Page { text: format!("Now: {}Z.", &now.to_string()[..19]), cut_notes: String::new() };
+        let mut page =
+            Page { text: format!("Now: {}Z.", &now.to_string()[..19]), cut_notes: String::new(), has_gaps: false };
         if let Some(Range { times, compared, .. }) = context.range {
             page.text += &range(" Range:", times);
             page.text.extend(compared.iter().map(|times| range(" Compared with:", times)));
@@ -61,11 +61,18 @@ impl Page {
         let mut caveats =
             Vec::from_iter(flags.into_iter().filter(|(holds, _)| *holds).map(|(_, text)| text.to_owned()));
         caveats.extend(context.range.into_iter().flat_map(caveats_of));
+        caveats.extend(context.gaps.iter().map(|gap| gap.detail.clone()));
+        self.has_gaps |= !context.gaps.is_empty();
         for caveat in caveats.iter().map(|caveat| format!("Note: {caveat}")) {
             if !self.text.contains(&caveat) {
                 self.line(caveat);
             }
         }
+    }
+
+    /// Adds a sentence that says "none", unless a gap may hide the answer.
+    pub fn none(&mut self, sentence: &str) {
+        self.line(if self.has_gaps { NOTHING_VISIBLE } else { sentence });
     }
 
     /// Adds a line if it fits, and returns whether it does.
@@ -176,13 +183,39 @@ pub fn statuses(row: &Numbers) -> Option<String> {
     Some(Vec::from_iter(all.iter().map(|(status, count)| format!("{status}={count}"))).join(" "))
 }
 
-/// Returns the cells of [`STATISTICS`].
-pub fn statistics(row: &Numbers) -> String {
-    let errors = row.error_count.map(|count| count.to_string()).unwrap_or_default();
-    let [average, min, median, max] =
-        [row.average_ms, row.min_ms, row.median_ms, row.max_ms].map(|ms| Some(ms.as_f64()));
-    let times = [average, min, median, quantile(row, 0.95), quantile(row, 0.99), max].map(number);
-    format!("{},{errors},{},{}", row.count, percent(row.error_rate), times.join(","))
+/// Returns the titles of the [`statistics`] of any row of a response, each after a prefix.
+pub fn titles(prefix: &str, row: &Measured) -> String {
+    Vec::from_iter(cells(row).iter().map(|(title, _)| format!("{prefix}{title}"))).join(",")
+}
+
+/// Returns the statistics of a row, with all quantiles and the limit that the query has asked for.
+pub fn statistics(row: &Measured) -> String {
+    Vec::from_iter(cells(row).into_iter().map(|(_, cell)| cell)).join(",")
+}
+
+fn cells(Measured { numbers: row, below, .. }: &Measured) -> Vec<(String, String)> {
+    let time = |title: &str, ms: Option<Milliseconds>| (title.to_owned(), number(ms.map(|ms| ms.as_f64())));
+    let mut cells = vec![
+        ("count".to_owned(), row.count.to_string()),
+        ("errors".to_owned(), row.error_count.map(|count| count.to_string()).unwrap_or_default()),
+        ("error_%".to_owned(), percent(row.error_rate)),
+        time("average", Some(row.average_ms)),
+        time("min", row.known_min_ms()),
+        time("median", Some(row.median_ms)),
+    ];
+    cells.extend(row.quantiles.iter().map(|found| time(&percentile(found.q), Some(found.value_ms))));
+    cells.push(time("max", row.known_max_ms()));
+    if let Some(below) = below {
+        let [share, low, high] = [below.share, below.share_low, below.share_high].map(|share| percent(Some(share)));
+        let bounds = if low == high { String::new() } else { format!(" ({low} to {high})") };
+        cells.push((format!("below_{}ms_%", below.limit_ms), share + &bounds));
+    }
+    cells
+}
+
+/// Names a quantile, such as `p99.9`.
+fn percentile(q: f64) -> String {
+    format!("p{}", (q * 1e12).round() / 1e10)
 }
 
 /// Returns the value of a quantile in ms, if the query has asked for it.
@@ -190,24 +223,42 @@ pub fn quantile(row: &Numbers, q: f64) -> Option<f64> {
     row.quantiles.iter().find(|found| found.q == q).map(|found| found.value_ms.as_f64())
 }
 
-/// Lists the significant changes of a row as factors, such as `p95 x2.10`. The query must have had [`QUANTILES`].
+/// Lists the significant changes of a row as factors, such as `p95 x2.10`.
 pub fn changes(comparison: Option<&Comparison>) -> String {
-    let Some(Comparison { count, error_rate, average, median, quantiles, .. }) = comparison else {
+    let Some(Comparison { before, count, error_rate, average, median, quantiles, below, verdict, .. }) = comparison
+    else {
         return "no earlier requests".to_owned();
     };
-    let all = [
+    let percentiles = Vec::from_iter(before.numbers.quantiles.iter().map(|found| percentile(found.q)));
+    let mut all = vec![
         ("count", Some(count)),
         ("error_rate", error_rate.as_ref()),
         ("average", Some(average)),
         ("median", Some(median)),
-        ("p95", quantiles.first()),
-        ("p99", quantiles.get(1)),
     ];
-    let significant = all.into_iter().filter_map(|(name, change)| {
-        let ratio = change.filter(|change| change.is_significant)?.ratio;
+    all.extend(percentiles.iter().map(String::as_str).zip(quantiles.iter().map(Some)));
+    all.push(("below", below.as_ref()));
+    let significant = all.iter().copied().filter_map(|(name, change)| {
+        let ratio = change.filter(|change| change.verdict.map_or(change.is_significant, Verdict::is_difference))?.ratio;
         Some(if ratio.is_some() { format!("{name} x{}", number(ratio)) } else { format!("{name} up from 0") })
     });
-    Some(Vec::from_iter(significant).join("; ")).filter(|text| !text.is_empty()).unwrap_or_else(|| "none".to_owned())
+    let verdicts = all.iter().copied().filter_map(|(name, change)| Some((name, change?.verdict?)));
+    verdict_list(significant.collect(), verdicts, *verdict)
+}
+
+/// Joins the `differences` of a row with the statistics that its buckets leave undecided. Only a row that is the same has `none`.
+pub fn verdict_list<'a>(
+    mut differences: Vec<String>,
+    verdicts: impl Iterator<Item = (&'a str, Verdict)>,
+    overall: Option<Verdict>,
+) -> String {
+    let coarse = Vec::from_iter(verdicts.filter_map(|(name, one)| (one == Verdict::UndecidedBuckets).then_some(name)));
+    if !coarse.is_empty() {
+        differences.push(format!("{} undecided (coarse buckets)", coarse.join(" and ")));
+    } else if let Some(doubt) = overall.and_then(Verdict::doubt) {
+        differences.push(format!("undecided ({doubt})"));
+    }
+    if differences.is_empty() { "none".to_owned() } else { differences.join("; ") }
 }
 
 fn range(label: &str, Times { from, to }: &Times) -> String {

@@ -3,7 +3,7 @@
 import { ifAvailable, query, serverNow } from "./api.js";
 import { h } from "./components/dom.js";
 import { DAY, duration, iso, spanOf, whole } from "./components/format.js";
-import { BUCKETS_NOTE, errorRateText, latencyAmount } from "./components/statistics.js";
+import { BUCKETS_NOTE, errorRateText, extremeAmount, latencyAmount } from "./components/statistics.js";
 import { amount, card, head, icon, placeholder, table } from "./components/widgets.js";
 import { iconLink } from "./controls.js";
 import { csvButton, fetchCsv } from "./download.js";
@@ -16,9 +16,9 @@ const HOURS_SHOWN = 6;
 const HOUR_COLUMNS = [
   ["Count", hour => `${hour.estimated ? "≈" : ""}${whole(hour.count)}`],
   ["Average", hour => amount(duration(hour.average_ms))],
-  ["Min", hour => latencyAmount(hour, hour.min_ms)],
+  ["Min", hour => extremeAmount(hour, "min")],
   ["Median", hour => latencyAmount(hour, hour.median_ms)],
-  ["Max", hour => latencyAmount(hour, hour.max_ms)],
+  ["Max", hour => extremeAmount(hour, "max")],
   ["Errors", hour => h(`span.errors.${hour.error_rate ? "" : "plain"}`, {}, errorRateText(hour))],
 ];
 

@@ -16,6 +16,9 @@ interface Statistics {
   min_ms: number;
   median_ms: number;
   max_ms: number;
+  /** A histogram has not reported that extreme. */
+  min_unknown?: boolean;
+  max_unknown?: boolean;
   quantiles: { q: number; value_ms: number }[];
   error_count: number | null;
   error_rate: number | null;
@@ -25,12 +28,15 @@ interface Statistics {
   from_buckets?: boolean;
   histogram?: Bucket[];
   below?: { limit_ms: number };
-  slo?: { objective: number; state: "met" | "missed" | "within_bounds"; budget: number; spent: number };
+  slo?: { objective: number; state: BudgetState; budget: number; spent: number; spent_low: number; spent_high: number };
 }
+type Verdict = "worse" | "better" | "undecided_buckets" | "undecided_few_requests" | "undecided_chance" | "same";
 interface Change {
   ratio: number | null;
   direction: "higher" | "lower" | "within_bounds";
   is_significant?: boolean;
+  /** Absent for the count. */
+  verdict?: Verdict;
 }
 interface Comparison {
   before: Statistics;
@@ -102,10 +108,11 @@ interface VersionRow {
   route?: string;
   current: Statistics | null;
   baseline: Statistics | null;
-  significant: Record<"errors" | "median" | "p95" | "p99", "worse" | "better" | null>;
+  verdicts: Record<"overall" | "errors" | "average" | "median" | "p95" | "p99", Verdict | null> | null;
 }
 interface CompareResponse {
   side_by_side?: boolean;
+  verdict: Verdict | null;
   total: VersionRow;
   routes: VersionRow[];
 }
@@ -148,6 +155,7 @@ interface Incident extends Finding {
   page?: string;
   recovered_after?: Finding["deploy"];
   notified?: { at: string; event: string }[];
+  actions?: { at: string; action: string; by?: string }[];
   until: string | null;
   ending: string | null;
 }
@@ -161,7 +169,13 @@ interface Mute {
 interface MuteList {
   mutes: Mute[];
 }
+/** What a list cannot show. */
+interface Gap {
+  reason: string;
+  detail: string;
+}
 interface IncidentList {
+  gaps?: Gap[];
   incidents: Incident[];
   truncated: boolean;
 }
@@ -174,7 +188,7 @@ interface ObjectiveTarget {
 interface ObjectiveStatus extends ObjectiveTarget {
   objective: number;
   below_ms: number | null;
-  budget: { days: number; count: number; bad_count: number; remaining: number | null; from_buckets?: boolean } | null;
+  budget: (Budget & { days: number }) | null;
 }
 interface ObjectiveList {
   objectives: ObjectiveStatus[];
@@ -184,9 +198,13 @@ interface Budget {
   app_id?: string;
   count: number;
   bad_count: number;
+  bad_count_low?: number;
+  bad_count_high?: number;
   remaining: number | null;
-  from_buckets?: boolean;
+  state?: BudgetState;
+  without_outcome?: number;
 }
+type BudgetState = "met" | "missed" | "within_bounds";
 interface BudgetedObjective extends ObjectiveStatus {
   budgets: Budget[];
 }
@@ -205,6 +223,7 @@ interface Exemplar {
   labels: Record<string, string>;
 }
 interface ExemplarList {
+  gaps?: Gap[];
   exemplars: Exemplar[];
   error_messages: boolean;
 }
@@ -224,6 +243,7 @@ interface Calls extends CallStatistics {
   more_operations?: boolean;
 }
 interface CallList extends RangeResponse {
+  gaps?: Gap[];
   calls: Calls[];
   truncated: boolean;
   enabled: boolean;
@@ -254,7 +274,7 @@ interface AttentionResponse {
 interface MetricsOnly {
   apps: string[];
   apps_with_spans?: string[];
-  histograms?: Record<string, { switched: boolean; advice: string | null }>;
+  histograms?: Record<string, { switched: boolean; advice: string | null; outcome_advice?: string }>;
 }
 interface IngestResponse {
   accepted: number;

@@ -23,15 +23,17 @@ const RATE_DROP_RATIO = 0.5;
 /** Explains the mark of `bucketMark`. */
 export const BUCKETS_NOTE = "Response times with ≈ are estimated from histogram buckets.";
 
-/**
- * Returns the mark for a percentile, a minimum or a maximum. A response does not say whether the sender has exported the real extremes.
- * @param {Statistics} statistics
- */
+/** Returns the mark for a percentile. @param {Statistics} statistics */
 export function bucketMark(statistics) {
   return statistics.from_buckets ? "≈" : "";
 }
 
-/** Shows a percentile, the minimum or the maximum of `statistics`. @param {Statistics} statistics @param {number} ms @returns {Child} */
+/** Shows the minimum or the maximum, if it is that of a real request. @param {Statistics} statistics @param {"min" | "max"} which */
+export function extremeAmount(statistics, which) {
+  return statistics[`${which}_unknown`] ? "–" : amount(duration(statistics[`${which}_ms`]));
+}
+
+/** Shows a percentile of `statistics`. @param {Statistics} statistics @param {number} ms @returns {Child} */
 export function latencyAmount(statistics, ms) {
   return [bucketMark(statistics), amount(duration(ms))];
 }
@@ -41,9 +43,24 @@ export function involvesBuckets(statistics) {
   return Boolean(statistics.from_buckets || statistics.change?.before.from_buckets);
 }
 
+/** @type {Record<Verdict, string>} */
+export const VERDICT_TITLES = {
+  worse: "Worse, beyond chance",
+  better: "Better, beyond chance",
+  undecided_buckets: "Undecided: the histogram buckets are too coarse",
+  undecided_few_requests: "Undecided: there are too few requests",
+  undecided_chance: "Undecided: could be chance",
+  same: "A large change is ruled out",
+};
+
+/** @param {Verdict | null | undefined} verdict */
+export function isDifference(verdict) {
+  return verdict === "worse" || verdict === "better";
+}
+
 /** @param {Change | undefined} change of a statistic for which lower is better @returns {Tone} */
 export function changeTone(change) {
-  if (!change?.is_significant) return "plain";
+  if (!change || !(change.verdict ? isDifference(change.verdict) : change.is_significant)) return "plain";
   if (change.ratio === null || change.ratio >= NOTABLE_RATIO) return "bad";
   return change.ratio <= 1 / NOTABLE_RATIO ? "good" : "plain";
 }
@@ -51,14 +68,12 @@ export function changeTone(change) {
 /** @param {Change | undefined} change @param {Tone} tone @param {string} mark precedes the size of the change */
 export function changeBadge(change, tone = changeTone(change), mark = "") {
   if (!change) return h("span.change.plain", { title: "Nothing to compare with in the earlier period" }, "–");
-  const isWithinBounds = change.direction === "within_bounds";
-  const chance = change.is_significant ? "Statistically significant" : "Could be chance";
-  const title = isWithinBounds ? "Within the error bounds of the estimates" : chance;
-  const ratio = change.ratio ?? 1;
-  // The bounds of a histogram's buckets can hold a doubling, which must not be called "same".
-  const isLarge = mark && Math.max(ratio, 1 / ratio) >= NOTABLE_RATIO;
-  if (isWithinBounds && !isLarge) return h("span.change.plain", { title }, mark, "same");
-  const isHigher = isWithinBounds ? ratio > 1 : change.direction === "higher";
+  const title = change.verdict ? VERDICT_TITLES[change.verdict] : "Statistically significant";
+  if (change.verdict === "same") return h("span.change.plain", { title }, mark, "same");
+  // A value that stays at zero has no ratio.
+  const ratio = change.ratio ?? (change.direction === "higher" ? Infinity : 1);
+  if (ratio === 1) return h("span.change.plain", { title }, mark, "±0%");
+  const isHigher = ratio > 1;
   return h(
     `span.change.${tone}`,
     { title },
@@ -110,7 +125,7 @@ export function incompleteNote(response) {
 export function bucketsRemark(statistics) {
   if (!statistics || !involvesBuckets(statistics)) return undefined;
   const text = statistics.from_buckets
-    ? `${BUCKETS_NOTE} The minimum and the maximum are exact only if the sender exports them.`
+    ? BUCKETS_NOTE
     : "Changes with ≈ compare with response times that are estimated from histogram buckets.";
   return h("p.remark", {}, text);
 }
@@ -137,8 +152,8 @@ export function statisticTiles(statistics, rate, versus) {
     "dl.tiles.four",
     {},
     tile("Average", amount(duration(statistics.average_ms)), `${durationText(statistics.sum_ms)} in total`),
-    tile("Minimum", latencyAmount(statistics, statistics.min_ms), "fastest request"),
-    tile("Maximum", latencyAmount(statistics, statistics.max_ms), "slowest request"),
+    tile("Minimum", extremeAmount(statistics, "min"), statistics.min_unknown ? "not in the histograms" : "fastest request"),
+    tile("Maximum", extremeAmount(statistics, "max"), statistics.max_unknown ? "not in the histograms" : "slowest request"),
     Object.entries(PERCENTILES).map(([name, { of }]) =>
       tile(name === "median" ? "Median" : name, latencyAmount(statistics, of(statistics)), note(name)),
     ),
@@ -152,7 +167,7 @@ export function statisticTiles(statistics, rate, versus) {
       errorRateText(statistics),
       errors === null
         ? "not reported"
-        : [change?.error_rate?.is_significant && errorRateBadge(statistics), h("span.wide", {}, `${compact(errors)} failed`), rejections],
+        : [isDifference(change?.error_rate?.verdict) && errorRateBadge(statistics), h("span.wide", {}, `${compact(errors)} failed`), rejections],
     ),
   );
 }

@@ -10,7 +10,7 @@ import { h } from "../components/dom.js";
 import { durationText, spanOf } from "../components/format.js";
 import { statusCards } from "../components/outcomes.js";
 import { splitCharts } from "../components/split.js";
-import { bucketMark, bucketsRemark, incompleteNote, statisticTiles } from "../components/statistics.js";
+import { bucketsRemark, incompleteNote, statisticTiles } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { card, nameText, pageHeading, placeholder } from "../components/widgets.js";
 import { chartOptions, coverage, crumb, scaleToggle, scopeHeading, timeControls } from "../controls.js";
@@ -71,7 +71,7 @@ function timeCharts(state, { series, curves }, options) {
 
 /** @param {SummaryResponse | undefined} summary @param {Timeline | undefined} timeline @param {ChartOptions} options */
 function distributionCards(summary, timeline, options) {
-  const largest = summary && h("span.unit.wider", {}, `max ${bucketMark(summary)}${durationText(summary.max_ms)}`);
+  const largest = summary && !summary.max_unknown && h("span.unit.wider", {}, `max ${durationText(summary.max_ms)}`);
   return h(
     "div.charts.distribution",
     {},
@@ -83,7 +83,7 @@ function distributionCards(summary, timeline, options) {
 
 /** A missed objective shows while the tab is closed. @param {State} state @param {Partial<DetailData>} data @returns {DetailTab} */
 function objectivesTab(state, { objectives, totals, labels }) {
-  const missed = objectivesInView(state, objectives).filter(({ budget }) => (budget?.remaining ?? 0) < 0).length;
+  const missed = objectivesInView(state, objectives).filter(({ budget }) => budget?.state === "missed").length;
   return {
     name: "objectives",
     label: ["Objectives", missed > 0 && [" ", h("span.chip.bad", {}, `${missed} missed`)]],
