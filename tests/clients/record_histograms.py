@@ -90,9 +90,9 @@ def python(directory: Path, endpoint: str, **changes: object) -> contextlib.Abst
     return histogram_shop.service(directory, PORT, [*INSTRUMENTED_PYTHON, SOURCES / "measured_shop.py"], settings | changes)
 
 
-def node(directory: Path, endpoint: str) -> contextlib.AbstractContextManager[None]:
+def node(directory: Path, endpoint: str, interval: dict[str, int] = FREQUENT_EXPORTS) -> contextlib.AbstractContextManager[None]:
     *command, _ = opentelemetry_sdks.install("node", TOOLS)
-    settings = histogram_shop.sdk_settings(endpoint) | FREQUENT_EXPORTS | opentelemetry_sdks.NO_CLOUD_DETECTORS
+    settings = histogram_shop.sdk_settings(endpoint) | interval | opentelemetry_sdks.NO_CLOUD_DETECTORS
     settings |= {
         "NODE_PATH": TOOLS / "opentelemetry/node_modules",
         "OTEL_EXPORTER_OTLP_PROTOCOL": "http/json",
@@ -103,12 +103,12 @@ def node(directory: Path, endpoint: str) -> contextlib.AbstractContextManager[No
     return histogram_shop.service(directory, PORT, [*command, SOURCES / "shop.cjs"], settings)
 
 
-def spring(directory: Path, endpoint: str, *options: str) -> contextlib.AbstractContextManager[None]:
+def spring(directory: Path, endpoint: str, *options: str, step: str = "2s") -> contextlib.AbstractContextManager[None]:
     libraries = directory / "libraries"
     copy = ["dependency:copy-dependencies", f"-DoutputDirectory={libraries}"]
     subprocess.run(["mvn", "--quiet", "--batch-mode", "--file", SOURCES / "pom.xml", *copy], check=True)
     subprocess.run(["javac", "-cp", f"{libraries}/*", "-d", directory, SOURCES / "Shop.java"], check=True)
-    properties = histogram_shop.guides_block("Spring Boot", {"http://127.0.0.1:3600": endpoint, "step=15s": "step=2s"})
+    properties = histogram_shop.guides_block("Spring Boot", {"http://127.0.0.1:3600": endpoint, "step=15s": f"step={step}"})
     (directory / "application.properties").write_text(properties)
     # The other metrics describe the machine, and would be most of the recording.
     only_requests = ["-Dmanagement.metrics.enable.all=false", "-Dmanagement.metrics.enable.http=true"]

@@ -18,6 +18,9 @@ import org.springframework.http.ResponseEntity;
 import org.springframework.web.bind.annotation.RequestHeader;
 import org.springframework.web.bind.annotation.RequestMapping;
 import org.springframework.web.bind.annotation.RestController;
+import org.springframework.web.servlet.function.RouterFunction;
+import org.springframework.web.servlet.function.RouterFunctions;
+import org.springframework.web.servlet.function.ServerResponse;
 
 /** The shop with Spring Boot. Writes each value that Micrometer records to the file that MEASUREMENTS names. */
 @SpringBootApplication
@@ -31,6 +34,16 @@ public class Shop {
     ResponseEntity<Void> respond(@RequestHeader("Sleep-Ms") long sleepMs, @RequestHeader("Status") int status) throws InterruptedException {
         Thread.sleep(sleepMs);
         return ResponseEntity.status(status).build();
+    }
+
+    /** More routes than Spring records by default. */
+    @Bean
+    RouterFunction<ServerResponse> reports() {
+        RouterFunctions.Builder routes = RouterFunctions.route();
+        for (int number = 0; number < 150; number++) {
+            routes.GET("/reports/r" + number, request -> ServerResponse.status(Integer.parseInt(request.headers().firstHeader("Status"))).build());
+        }
+        return routes.build();
     }
 
     /** Micrometer gives each value to all registries, so this one sees the same values as the exporter. */
