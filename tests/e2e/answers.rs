@@ -85,6 +85,11 @@ fn in_hours(range: &Range<i64>) -> Range<i64> {
     up(range.start)..up(range.end)
 }
 
+/// An hour may lack its last minute.
+fn has_whole_hour(range: &Range<i64>) -> bool {
+    in_hours(range).start + HOUR <= range.end + MINUTE
+}
+
 /// Returns the range that a response covers, which must be the requested one unless it says otherwise.
 fn covered(response: &Value, asked: &Range<i64>) -> Range<i64> {
     let range = range_of(response);
@@ -149,18 +154,20 @@ impl Cluster<'_> {
         let objectives = self.node.query(&format!("/v1/objectives?app_id={app}&{query}"));
         let (budget, range) = (&objectives["objectives"][0]["budget"], covered(&objectives, asked));
         assert_eq!(budget["count"], self.events(app, &range).len());
-        self.check_bad(budget["bad_count"].as_u64().unwrap(), app, &range);
+        self.check_bad(budget.get("bad_count_low").unwrap_or(&budget["bad_count"]).as_u64().unwrap(), app, &range);
         let bad =
             self.events(app, &range).into_iter().filter(|event| event.has_failed == Some(true) || event.ms >= LIMIT_MS);
         assert!(budget.get("bad_count_high").unwrap_or(&budget["bad_count"]).as_u64() >= Some(bad.count() as u64));
     }
 
     fn check_steps(&self, app: &str, asked: &Range<i64>, query: &str, zone: &str) {
-        let hours = self.node.query(&format!("/v1/hours?app_id={app}&{query}"));
-        for row in rows(&hours["hours"]) {
-            self.check_row(row, app, &(second(&row["hour"])..second(&row["hour"]) + HOUR));
+        if has_whole_hour(asked) {
+            let hours = self.node.query(&format!("/v1/hours?app_id={app}&{query}"));
+            for row in rows(&hours["hours"]) {
+                self.check_row(row, app, &(second(&row["hour"])..second(&row["hour"]) + HOUR));
+            }
+            assert_eq!(total(rows(&hours["hours"])), self.events(app, &in_hours(asked)).len());
         }
-        assert_eq!(total(rows(&hours["hours"])), self.events(app, &in_hours(asked)).len());
 
         let series = self.node.query(&format!("/v1/series?app_id={app}&step=day&{query}"));
         rows(&series["points"]).iter().for_each(|row| self.check_row(row, app, &range_of(row)));
@@ -232,8 +239,12 @@ fn all_queries_agree_with_the_raw_events() {
         let asked = ends[0].min(ends[1])..ends[0].max(ends[1]) + random.pick(&[MINUTE, HOUR, DAY]);
         let query = format!("from={}&to={}&tz={zone}", text(asked.start), text(asked.end));
         println!("seed {seed}: {app} {query}");
-        cluster.check_totals(app, &asked, &query);
-        cluster.check_steps(app, &asked, &query, zone);
+        if day == days[3] || has_whole_hour(&asked) {
+            cluster.check_totals(app, &asked, &query);
+            cluster.check_steps(app, &asked, &query, zone);
+        } else {
+            assert_eq!(node.get(&format!("/v1/top?{query}")).unwrap().refusal(), (400, "bad_parameter"));
+        }
         let hours = in_hours(&asked);
         cluster.check_promql(app, &(hours.start..hours.end + 2 * HOUR), random.pick(&[45, 90, 300, 600, HOUR]));
     }
@@ -245,6 +256,73 @@ fn post(node: &Node, events: &[(&str, u16)]) {
     };
     node.wait_for_breakdowns();
     node.post_surely("test", 0, &events.iter().map(line).collect::<String>());
+}
+
+/// Returns the text of a tool's result, or of its error.
+fn assistant(node: &Node, tool: &str, arguments: Value) -> String {
+    let call =
+        json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": tool, "arguments": arguments}});
+    let answer =
+        request(&node.http, "POST", "/mcp", &[("content-type", "application/json")], call.to_string().as_bytes());
+    answer.unwrap().body["result"]["content"][0]["text"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn a_day_in_india_is_exact_and_an_old_half_hour_names_its_hour() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let midnight = (Timestamp::now().as_second() / DAY - 2) * DAY - 330 * MINUTE;
+    let day = &text(midnight + DAY)[..10];
+    let early = text(midnight + 15 * MINUTE);
+    post(
+        node,
+        &[vec![(early.as_str(), 200); 100], vec![("2025-12-25T10:20:00Z", 200), ("2025-12-25T18:45:00Z", 200)]]
+            .concat(),
+    );
+
+    for flags in ["--step day --last 5d".to_owned(), format!("--date {day}"), format!("--date {day} --hour 0")] {
+        let csv = node.run(0, &format!("query shop --tz Asia/Kolkata -o csv {flags}"));
+        let [_, row] = csv.lines().collect::<Vec<_>>()[..] else { panic!("{flags}: {csv}") };
+        assert!(row.contains(" 18:30:00,100,") || row.contains(" 19:30:00,100,"), "{flags}: {csv}");
+        assert!(row.ends_with(day), "{flags}: {csv}");
+    }
+    let told = assistant(node, "statistics", json!({"app": "shop", "date": day, "tz": "Asia/Kolkata", "step": "hour"}));
+    assert!(told.contains(&format!("{},100,", text(midnight))), "{told}");
+    let table = node.run(0, "query shop --tz Asia/Kolkata --step day --from 2025-12-25 --to 2025-12-27 -o table");
+    assert!(table.contains("\n2025-12-25 00:30 to 2025-12-26 00:30 "), "{table}");
+
+    let (from, to) = ("2025-12-25T10:15", "2025-12-25T10:45");
+    let nearest = "the nearest possible range is from 2025-12-25T10:00:00Z to 2025-12-25T11:00:00Z";
+    for command in ["query shop", "query shop --step total", "top", "export", "labels shop", "calls shop", "slo list"] {
+        let range = ["--from", from, "--to", to, "--server", &node.http];
+        let ran = hourmark(&command.split(' ').chain(range).collect::<Vec<_>>());
+        let told = String::from_utf8_lossy(&ran.stderr);
+        assert!(ran.status.code() == Some(2) && told.contains(nearest), "{command}: {ran:?}");
+    }
+    for tool in ["statistics", "rank"] {
+        let told = assistant(node, tool, json!({"app": "shop", "from": from, "to": to}));
+        assert!(told.contains(nearest), "{tool}: {told}");
+    }
+}
+
+#[test]
+fn a_method_is_a_label_only_if_events_have_it() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let line = |app: &str, labels: Value| {
+        let time = "2026-11-10T20:15:00Z";
+        json!({"app_id": app, "timestamp": time, "response_time_ms": 1, "route": "POST /pay", "labels": labels})
+            .to_string()
+    };
+    node.post_surely("test", 0, &[line("plain", json!({})), line("labeled", json!({"method": "POST"}))].join("\n"));
+    for (metric, app, is_wrong) in
+        [("route_requests", "plain", true), ("requests", "plain", true), ("requests", "labeled", false)]
+    {
+        let selector = format!("hourmark_{metric}_total%7Bapp_id='{app}',method='POST'%7D");
+        let response = node.query(&format!("/api/v1/query?query=increase({selector}[1h])&time=2026-11-10T21:00:00Z"));
+        assert_eq!(response["warnings"].to_string().contains("begins with its method"), is_wrong, "{response}");
+    }
 }
 
 #[test]

@@ -51,6 +51,30 @@ fn call(app: &str, target: &str) -> Value {
 }
 
 #[test]
+fn calls_are_divided_by_the_requests_of_the_time_that_has_calls() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let hour = Timestamp::now().as_second() / 3600 * 3600;
+    let line = |minutes_ago: i64, mut fields: Value| {
+        fields["app_id"] = "shop".into();
+        fields["timestamp"] = (hour - minutes_ago * 60).into();
+        fields["response_time_ms"] = 2.into();
+        format!("{fields}\n")
+    };
+    node.post_surely("test", 0, &(1..=1500).map(|ago| line(ago, json!({}))).collect::<String>());
+    // The calls begin and end within an hour, and pause for two whole hours.
+    let minutes = (25..=120).chain(241..=340);
+    let calls: String = minutes.map(|ago| line(ago, json!({"target": "postgresql"})).repeat(5)).collect();
+    let sent = request(&node.http, "POST", "/v1/calls", &[("content-type", "application/x-ndjson")], calls.as_bytes());
+    assert_eq!(sent.unwrap().status, 200);
+    for query in ["app_id=shop&last=2h", "app_id=shop&last=24h", "app_id=shop&last=7d", "last=30d"] {
+        let entry = &node.query(&format!("/v1/calls?{query}"))["calls"][0];
+        assert_eq!(json!([entry["calls_per_request"], entry["ms_per_request"]]), json!([5.0, 10.0]), "{query}");
+    }
+}
+
+#[test]
 fn calls_are_exact_and_apart_from_requests_after_a_crash_a_retry_a_restore_and_an_erasure() {
     let mut cluster = three();
     cluster.nodes.iter().for_each(Node::wait_for_breakdowns);

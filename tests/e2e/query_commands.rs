@@ -67,8 +67,8 @@ fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
     let hint = hint.strip_suffix(&format!(" --server {}", node.http)).unwrap();
     assert_eq!(each(node, hint, "apps", "app_id"), ["cart", "search", &long]);
     let table = printed(node, &format!("{hint} -o table"));
-    let changes: Vec<_> = table.lines().rev().take(4).filter_map(|line| line.rsplit(' ').next()).collect();
-    assert_eq!(changes[1..], ["new", "same", "+200%"], "{table}");
+    let mut changes = table.lines().rev().skip(1).zip([" new", " +0.0%  few requests", " +200%  few requests"]);
+    assert!(changes.all(|(line, change)| line.trim_end().ends_with(change)), "{table}");
     let width = |line: &str| line.chars().map(|letter| if letter.is_ascii() { 1 } else { 2 }).sum::<usize>();
     assert!(table.contains("\n(all apps) ") && table.lines().all(|line| width(line) <= 80), "{table}");
 
@@ -138,7 +138,7 @@ fn days_are_those_of_the_zone_and_a_cut_is_told() {
             (0, "note: range rounded to whole hours, from 2025-10-25 11:00 to 13:00 UTC\n")
         );
         let (_, _, told) = run(node, &format!("{command} --from 2025-10-25T10:10 --to 2025-10-25T10:40"));
-        assert!(told.contains("starts in this range: use a wider range"), "{command}: {told}");
+        assert!(told.contains("the nearest possible range is from 2025-10-25T10:00:00Z"), "{command}: {told}");
     }
     let (code, _, told) = run(node, "query cart --step 15m");
     assert!(code == 2 && told.contains("--step: ") && told.contains("settings --window 15m"), "{told}");
@@ -164,11 +164,10 @@ fn quarters_are_turned_on_in_a_running_cluster_and_survive_a_restart() {
         let half = "--from 2026-03-01T10:00 --to 2026-03-01T10:30";
         assert_eq!(each(node, &format!("top --prefix new {half}"), "apps", "count"), [1]);
         // One hour has no quarters, so all apps are answered in hours.
-        let (_, csv, told) = run(node, &format!("export {half}"));
-        assert!(csv.contains("\nnew,2026-03-01 10:00:00,2026-03-01 11:00:00,3,"), "{csv}");
+        let (_, csv, told) = run(node, "export --from 2026-03-01T09:00 --to 2026-03-01T10:30");
+        assert!(csv.contains("\nnew,2026-03-01 09:00:00,2026-03-01 11:00:00,3,"), "{csv}");
         assert!(names(&csv) == ["new", "old"] && told.contains("rounded to whole hours"), "{csv}{told}");
-        let (code, _, told) = run(node, "query new --from 2026-03-01T10:30 --to 2026-03-01T10:45");
-        assert!(code == 3 && told.contains("--step 15m"), "{told}");
+        assert_eq!(each(node, "query new --from 2026-03-01T10:30 --to 2026-03-01T10:45", "hours", "count"), [2]);
         let (_, table, told) = run(node, "query old --step 15m -o table");
         assert!(table.starts_with("old by hour") && told.contains("have no 15-minute windows"), "{table}{told}");
     };

@@ -8,7 +8,7 @@ use hourmark_console::percentile::parse_percentile;
 use hourmark_console::process::{quoted, tell};
 use hourmark_model::domain::{EventTime, Label, LabelError, parse_duration};
 use hourmark_model::zone::Zone;
-use hourmark_query::request::calendar::{Day, HourOfDay};
+use hourmark_query::request::calendar::{Day, HourOfDay, compared_length};
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use jiff::Timestamp;
 use jiff::civil::{Date, Time};
@@ -119,7 +119,7 @@ impl Range {
     pub fn parameters(&self, compare: Option<Compare>) -> Parameters {
         let (from, to) = (self.from(), self.to());
         let is_open = from.is_none() && to.is_none();
-        let last = self.last().or(compare.filter(|_| is_open).map(Compare::length));
+        let last = self.last().or(compare.filter(|_| is_open).map(|compare| compared_length(compare.name())));
         vec![
             ("from", from),
             ("to", to),
@@ -147,11 +147,20 @@ impl Range {
 
     /// Tells the user if the range ends where it begins, as `--from DAY --to DAY` does.
     pub fn tell_if_empty(&self) {
-        let given = RangeParameters { from: self.from(), to: self.to(), tz: self.zone(), ..RangeParameters::default() };
-        if TimeRange::parse(&given, EventTime(WallClock::new(SystemClock).now_ms())).is_ok_and(|range| range.is_empty())
-        {
+        if self.parsed().is_some_and(|range| range.is_empty()) {
             tell("note: the range is empty, because --to is exclusive; for one whole day, use --date");
         }
+    }
+
+    /// Whether a fixed end of the range, or a local hour, lies within an hour of UTC.
+    pub fn cuts_hours(&self) -> bool {
+        self.parsed().is_some_and(|range| range.cuts_hours())
+    }
+
+    /// The range without `--last`, by this machine's clock; `None` if the node will reject it.
+    fn parsed(&self) -> Option<TimeRange> {
+        let given = RangeParameters { from: self.from(), to: self.to(), tz: self.zone(), ..RangeParameters::default() };
+        TimeRange::parse(&given, EventTime(WallClock::new(SystemClock).now_ms())).ok()
     }
 
     /// Whether `--date` or `--hour` selects the range.
@@ -190,6 +199,11 @@ impl Selection {
     /// Its parameters.
     pub fn parameters(&self) -> Parameters {
         vec![("prefix", self.prefix.clone()), ("contains", self.contains.clone())]
+    }
+
+    /// Whether it selects this app.
+    pub fn has(&self, name: &str) -> bool {
+        name.starts_with(self.prefix.as_deref().unwrap_or_default()) && self.is_contained_in(name)
     }
 
     /// Whether a name matches `--contains`. `/v1/apps` selects by prefix only.
@@ -244,14 +258,6 @@ impl Compare {
             Compare::Hour => "hour",
             Compare::Day => "day",
             Compare::Week => "week",
-        }
-    }
-
-    fn length(self) -> &'static str {
-        match self {
-            Compare::Previous | Compare::Hour => "1h",
-            Compare::Day => "24h",
-            Compare::Week => "7d",
         }
     }
 }

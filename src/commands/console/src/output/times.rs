@@ -109,10 +109,11 @@ impl Clock {
             Resolution::Hour => Step::Hour,
         };
         let window = step.noun();
-        if is_same(&covered.from, &covered.to) {
-            format!("note: no {window} starts in this range: use a wider range")
-        } else if is_same(&requested.from, &covered.from) && is_same(&requested.to, &covered.to) {
-            format!("note: each step starts with the first {window} after midnight in {}", self.0)
+        if is_same(&requested.from, &covered.from) && is_same(&requested.to, &covered.to) {
+            format!(
+                "note: where minutes are not stored, a step starts with the first {window} after midnight in {}",
+                self.0
+            )
         } else if self.place(&covered.from, step) > self.place(&requested.from, step) + 1 {
             format!("note: earlier hours have no minutes, so the result is {}", self.range(covered))
         } else {
@@ -132,20 +133,32 @@ impl Clock {
 
     /// When the step begins that an hour begins in, and when that ends which it ends in, as `from` and `to` take them.
     pub fn around(&self, hour: &str, step: Step) -> (String, String) {
+        let into_hour = i32::from(self.at(hour).minute());
         let after = |minutes: i32| self.at(hour).saturating_add(minutes.minutes()).timestamp().to_string();
         let length = match step {
             Step::Day => 1.day(),
             Step::Week => 1.week(),
             Step::Month => 1.month(),
+            Step::Hour if into_hour > 0 => return (after(-into_hour), after(120 - into_hour)),
             _ => return (after(0), after(60)),
         };
         (self.first_day(hour, step).to_string(), self.first_day(&after(59), step).saturating_add(length).to_string())
     }
 
     /// The name of a step. Days that are not 24 hours long say so, and so do weeks and months that the range has only some of.
+    /// A step that its name would misstate has its bounds instead.
     pub fn label(&self, from: &str, to: Option<&str>, step: Step) -> String {
         let (start, day) = (self.at(from), self.first_day(from, step));
         let hours = to.map_or(0.0, |to| start.duration_until(&self.at(to)).as_secs_f64() / 3600.0);
+        let is_misstated = |to: &&str| match step {
+            Step::Hour => hours != 1.0,
+            Step::Day | Step::Week | Step::Month => start.minute() != 0 || self.at(to).minute() != 0,
+            _ => false,
+        };
+        if let Some(to) = to.filter(is_misstated) {
+            let (from, to) = (self.minute(from), self.minute(to));
+            return format!("{from} to {}", to.trim_start_matches(&from[..11]));
+        }
         let (name, days) = match step {
             Step::Day if hours == 24.0 => return day.strftime("%a %F").to_string(),
             Step::Day => return format!("{} ({hours} h)", day.strftime("%a %F")),
@@ -193,6 +206,10 @@ mod tests {
         assert_eq!(label("10-25T01", "10-25T02", Step::Hour), "2026-10-25 02:00 CET");
         assert_eq!(label("10-18T22", "10-25T23", Step::Week), "Mon 2026-10-19");
         assert_eq!(label("10-29T23", "10-31T23", Step::Month), "2026-10 (2.0 d)");
+        let india = Clock::new("Asia/Kolkata".parse().ok());
+        let label = |to, step| india.label("2026-10-25T19:00:00Z", Some(to), step);
+        assert_eq!(label("2026-10-26T19:00:00Z", Step::Day), "2026-10-26 00:30 to 2026-10-27 00:30");
+        assert_eq!(label("2026-10-25T19:30:00Z", Step::Hour), "2026-10-26 00:30 to 01:00");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod callees;
 mod operations;
+mod recorded;
 mod resolver;
 mod response;
 mod route;
@@ -11,6 +12,7 @@ pub use response::{Calls, CallsResponse, CallsRow, Dependency, Operation, Operat
 use crate::error::Error;
 use crate::execute::Query;
 use crate::request::Consistency;
+use crate::request::grid::Grid;
 use crate::request::measures::Measures;
 use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
@@ -19,7 +21,7 @@ use crate::scan::{SCAN_TIME_MAX, Scan};
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
 use hourmark_detect::{Edge, places};
-use hourmark_model::domain::{AppId, Resolution, Route};
+use hourmark_model::domain::{AppId, Route};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use hourmark_table::Times;
 use resolver::Resolver;
@@ -65,20 +67,19 @@ impl Query {
         selection: &CallSelection,
         consistency: &Consistency,
     ) -> Result<(CallsResponse, Vec<AsOf>), Error> {
-        let read =
-            self.in_finest(&selection.range, None, |window| Box::pin(self.calls_in(window, selection, consistency)));
+        let read = self.in_finest(&selection.range, None, |grid| Box::pin(self.calls_in(grid, selection, consistency)));
         let too_long = |_| Error::Unavailable("the query timed out: use a shorter time range".to_owned());
         tokio::time::timeout(SCAN_TIME_MAX, read).await.map_err(too_long)?
     }
 
     async fn calls_in(
         &self,
-        window: Resolution,
+        grid: Grid,
         selection: &CallSelection,
         consistency: &Consistency,
     ) -> Result<(CallsResponse, Vec<AsOf>), Error> {
         let enabled = self.conditions().event_settings().calls == Some(true);
-        let period = selection.range.period(window);
+        let period = selection.range.period(grid);
         let periods = Spans(vec![period.clone()]);
         let (listing, as_of) = self.list_calls(selection, &periods, consistency).await?;
         let mut calls = Vec::new();
@@ -94,8 +95,11 @@ impl Query {
             (Some(Listing { mut resolver, calls: entries, .. }), None) => {
                 let callers = entries.iter().map(|(edge, ..)| edge.caller.to_string()).collect();
                 self.look_up(&mut resolver, callers, consistency).await?;
+                let callers = entries.iter().map(|(edge, ..)| edge.caller.clone()).collect();
+                let recorded = self.requests_with_calls(callers, None, &selection.callers, &period, consistency);
+                resolver.requests.extend(Box::pin(recorded).await?);
                 for (edge, mut entry, totals) in entries {
-                    requests = resolver.requests.get(&edge.caller).copied();
+                    requests = resolver.requests.get(&edge.caller).copied().filter(|requests| *requests > 0);
                     entry.dependency.per_request = PerRequest::of_totals(totals, requests);
                     calls.push((edge, entry));
                 }
@@ -107,8 +111,13 @@ impl Query {
         if selection.operations_max > 0 && selection.route.is_none() {
             self.add_operations(&mut calls, selection, periods, requests, consistency).await?;
         }
-        let (times, cut) = (Times::from(&period), selection.range.cut(window));
-        Ok((CallsResponse { times, calls, truncated, enabled, unattributed_share, cut, as_of: None }, as_of))
+        let mut gaps = Vec::new();
+        if calls.is_empty() {
+            let callee = selection.callee.as_ref().map(|callee| vec![AppFilter::named(callee)]);
+            gaps.extend(self.data_gap(callee.as_ref().unwrap_or(&selection.callers), period.start, consistency).await?);
+        }
+        let (times, cut) = (Times::from(&period), selection.range.cut(grid));
+        Ok((CallsResponse { times, calls, truncated, enabled, unattributed_share, gaps, cut, as_of: None }, as_of))
     }
 
     /// Reads the targets of the callers. Returns no listing if there are none, so that a cluster without calls reads no links.

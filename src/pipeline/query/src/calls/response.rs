@@ -4,7 +4,7 @@ use crate::request::measures::Measures;
 use crate::response::AsOf;
 use crate::response::body::{Csv, FIXED_COLUMNS, Tabular};
 use hourmark_model::domain::{Rollup, Route, ms_from_ns};
-use hourmark_table::{Cell, Cut, Measured, Milliseconds, Row, Times, Value, unflatten};
+use hourmark_table::{Cell, Cut, Gap, Measured, Milliseconds, Row, Times, Value, unflatten};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
@@ -25,6 +25,9 @@ pub struct CallsResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub unattributed_share: Option<f64>,
+    /// Why something may be missing from the result. Present only if there is a reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
     /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -77,8 +80,8 @@ pub struct Operation {
 /// What some calls add to an average request of their caller.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct PerRequest {
-    /// The count divided by the number of the caller's requests. Null if it has none. With `route`, only the requests of that route count,
-    /// and the calls include an estimate of its unattributed ones.
+    /// The count divided by the caller's requests in the time in which it has calls. Null if it has none. With `route`, only the requests
+    /// of that route count, and the calls include an estimate of its unattributed ones.
     pub calls_per_request: Option<f64>,
     /// The same for the total time. Parallel calls add up.
     pub ms_per_request: Option<f64>,

@@ -50,7 +50,7 @@ struct Attributed {
 type ByOperation<T> = BTreeMap<String, T>;
 
 impl Query {
-    /// Narrows `entries`, which are all targets of one caller with their totals.
+    /// Narrows `entries`, which are all targets of one caller with their totals. `periods` has one period.
     pub(super) async fn of_route(
         &self,
         route: &Route,
@@ -64,7 +64,10 @@ impl Query {
         let routes = Scan { routes: RouteFilter::Each, ..scan(selection.callers.clone()) };
         let routes = BTreeMap::from_iter(self.groups(routes, consistency).await?);
         let route = route.without_ids().filter(|_| !routes.contains_key(route)).unwrap_or_else(|| route.clone());
-        let requests = routes.get(&route).map(Rollup::count);
+        let callers = entries.iter().map(|(edge, ..)| edge.caller.clone()).collect();
+        let recorded = self.requests_with_calls(callers, Some(&route), &selection.callers, &periods.0[0], consistency);
+        let recorded = Box::pin(recorded).await?.into_values().next();
+        let requests = recorded.or(routes.get(&route).map(Rollup::count)).filter(|requests| *requests > 0);
 
         // Add up the sites of each target and operation.
         let labels = LabelFilter::Each(CALL_SITE_LABEL.parse().expect("the name is valid"));

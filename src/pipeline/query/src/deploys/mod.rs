@@ -13,6 +13,7 @@ pub use response::{Deploy, DeploysResponse};
 use crate::error::Error;
 use crate::execute::Query;
 use crate::request::Consistency;
+use crate::request::grid::Grid;
 use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
@@ -66,8 +67,9 @@ impl Query {
         range: &TimeRange,
         consistency: &Consistency,
     ) -> Result<DeploysResponse, Error> {
-        let has_minutes = self.conditions().minutes_from().is_some_and(|first| range.has_ends_from(first));
-        let period = range.period(if has_minutes { Resolution::Minute } else { Resolution::Hour });
+        let grid = Grid::new(Resolution::Hour, self.conditions().minutes_from());
+        range.check_fits(grid)?;
+        let period = range.period(grid);
         // The clocks of senders may be ahead.
         let end = period.end.next_hour().min(Hour(self.conditions().now().hour().0 + 2));
         let search = Search { query: self, app, consistency, windows: Vec::new(), first: end, as_of: None };
@@ -87,7 +89,11 @@ impl Search<'_> {
             self.read_minutes(period.start).await?;
         }
         let deploys = self.inspect(move |windows| list(windows, &period)).await;
-        Ok(DeploysResponse { times, deploys, truncated, as_of: self.as_of })
+        let mut gaps = Vec::new();
+        if deploys.is_empty() {
+            gaps.extend(self.query.data_gap(&[AppFilter::named(self.app)], requested.start, self.consistency).await?);
+        }
+        Ok(DeploysResponse { times, deploys, truncated, gaps, as_of: self.as_of })
     }
 
     async fn read_range(&mut self, start: Hour) -> Result<(), Error> {

@@ -1,6 +1,7 @@
 //! Parses and validates the parameters of queries. Each error names the parameter.
 
 pub mod calendar;
+pub mod grid;
 pub mod measures;
 mod printed;
 pub mod time_range;

@@ -2,17 +2,18 @@
 //!
 //! A result has the windows that begin in its range. A range that is relative to now (`last=1h`, `from=-1h`) also has the window
 //! that it begins in: just after the full hour it would else have next to nothing. It leaves that window to a range that it is compared
-//! with and follows directly: the same events on both sides would hide a change.
+//! with and follows directly: the same events on both sides would hide a change. A range that contains no whole window is rejected.
 
 use super::calendar::Day;
+use super::grid::Grid;
 use super::printed;
 use crate::error::InvalidParameter;
 use crate::scan::PERIODS_MAX;
-use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR, Minute, Resolution, Window, parse_duration};
+use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR, MS_PER_MINUTE, Minute, Resolution, Window, parse_duration};
 use hourmark_model::zone::Zone;
 use hourmark_scan::Spans;
 use hourmark_table::{Cut, Times};
-use jiff::civil::{Date, DateTime};
+use jiff::civil::{Date, DateTime, Time};
 use jiff::{Span, Timestamp, ToSpan as _};
 use std::ops::Range;
 use std::time::Duration;
@@ -26,7 +27,7 @@ const SHORTEST_DAY_MS: u64 = 23 * MS_PER_HOUR;
 #[into_params(parameter_in = Query)]
 pub struct RangeParameters {
     /// Windows that start at or after this time are included. Accepts RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`,
-    /// `YYYY-MM-DDThh:mm`, `today`, `yesterday`, `now`, or a relative time such as `-1h`.
+    /// `YYYY-MM-DDThh:mm`, `hh:mm` of today, `today`, `yesterday`, `now`, or a relative time such as `-1h`.
     #[param(example = "2026-11-22")]
     pub from: Option<String>,
     /// Windows that start before this time are included.
@@ -73,7 +74,7 @@ pub enum Step {
     FiveMinutes,
     /// 15 minutes. Requires a cluster that keeps minutes or 15-minute windows.
     Quarter,
-    /// One UTC hour.
+    /// One hour on the clocks of the time zone.
     Hour,
     /// One calendar day in the time zone of the range.
     Day,
@@ -229,20 +230,58 @@ impl TimeRange {
     }
 
     /// The windows that the range selects.
-    pub fn period(&self, window: Resolution) -> Range<Minute> {
+    pub fn period(&self, grid: impl Into<Grid>) -> Range<Minute> {
+        let grid: Grid = grid.into();
         let (from, to) = self.ends();
-        let start =
-            if self.is_relative { window.floor(from).max(window.ceil(self.follows)) } else { window.ceil(from) };
+        let start = match self.is_relative {
+            true => grid.floor(self.widened(from, grid, Resolution::floor)).max(grid.ceil(self.follows)),
+            false => grid.ceil(from),
+        };
+        let to = if self.ends_now && !self.is_empty() { self.widened(to, grid, Resolution::ceil) } else { to };
         let start = start.max(self.first);
-        let end = window.ceil(to).max(start);
+        let end = grid.ceil(to).max(start);
         if self.is_previous { Minute(start.0.saturating_sub(end.0 - start.0))..start } else { start..end }
+    }
+
+    /// Rejects a range that contains no whole window, whose result would be empty or mostly about another time.
+    ///
+    /// The running window is whole as far as it has happened, and a range that ends at 10:59 is meant to contain its hour.
+    pub fn check_fits(&self, grid: impl Into<Grid>) -> Result<(), InvalidParameter> {
+        let grid: Grid = grid.into();
+        let (from, to) = self.ends();
+        let first = grid.ceil(from).start();
+        let end_ms = first.0 + grid.at(first).ms();
+        let end_ms = if first <= self.now { end_ms.min(self.now.0) } else { end_ms };
+        if self.is_relative || from >= to || (first < to && end_ms <= to.0 + MS_PER_MINUTE) {
+            return Ok(());
+        }
+        let window = match grid.at(from) {
+            Resolution::Minute => "minute".to_owned(),
+            Resolution::Hour => "hour, which is the resolution of this query".to_owned(),
+            other => format!("{}-minute window, which is the resolution of this query", other.minutes()),
+        };
+        let nearest = format!("the nearest possible range is from {} to {}", grid.floor(from), grid.ceil(to));
+        Err(InvalidParameter::new("from", format!("the time range contains no whole {window}: {nearest}")))
+    }
+
+    /// Returns whether it ends with the running window.
+    pub fn ends_now(&self) -> bool {
+        self.ends_now
+    }
+
+    /// Returns whether a fixed end, or a whole hour on the clocks of its time zone, lies within an hour of UTC.
+    pub fn cuts_hours(&self) -> bool {
+        let fixed = [self.from.filter(|_| !self.is_relative), self.to.filter(|_| !self.ends_now)];
+        let mut times = [self.from, self.to, Some(self.now)].into_iter().flatten();
+        fixed.into_iter().flatten().any(|end| !end.0.is_multiple_of(MS_PER_HOUR))
+            || times.any(|time| self.clock_shift_ms(time, Resolution::Hour) != 0)
     }
 
     /// Returns how many times as long as the windows of `before` its own windows have lasted so far. A running window counts only up
     /// to now. Returns 1 if either range has not begun.
-    pub fn span_ratio(&self, before: &TimeRange, window: Resolution) -> f64 {
+    pub fn span_ratio(&self, before: &TimeRange, grid: impl Into<Grid> + Copy) -> f64 {
         let elapsed_ms = |range: &TimeRange| {
-            let period = range.period(window);
+            let period = range.period(grid);
             period.end.start().min(self.now).0.saturating_sub(period.start.start().0)
         };
         match (elapsed_ms(self), elapsed_ms(before)) {
@@ -277,22 +316,26 @@ impl TimeRange {
 
     /// What to say if [`TimeRange::period`] is another range. The rest of the running window is none: it has not happened. Nor
     /// is the beginning of the first minute, or five minutes, of a range that is counted back from now: it is never whole.
-    pub fn cut(&self, window: Resolution) -> Option<Cut> {
-        let ((from, to), period) = (self.ends(), self.period(window));
-        let begins_now = self.is_relative && window <= Resolution::FiveMinutes && self.first == Minute(0);
-        ((period.start.start() != from && !begins_now) || (period.end.start() != to && !self.ends_now))
-            .then(|| self.as_cut(window))
+    pub fn cut(&self, grid: impl Into<Grid>) -> Option<Cut> {
+        let grid: Grid = grid.into();
+        let ((from, to), period) = (self.ends(), self.period(grid));
+        let start_window = if self.is_relative && grid.widens_relative_ends { grid.window } else { grid.at(from) };
+        let begins_now = self.is_relative && start_window <= Resolution::FiveMinutes && self.first == Minute(0);
+        let start = (period.start.start() != from && !begins_now).then_some(start_window);
+        let end = (period.end.start() != to && !self.ends_now).then(|| grid.at(to));
+        start.max(end).filter(|_| !self.is_empty()).map(|window| self.as_cut(grid, window))
     }
 
     /// Like [`TimeRange::cut`], and also if only the range is cut that it is compared with: clocks may have been changed by half an hour.
-    pub fn cut_with(&self, before: Option<&TimeRange>, window: Resolution) -> Option<Cut> {
-        self.cut(window).or_else(|| before.filter(|before| !before.is_previous)?.cut(window))
+    pub fn cut_with(&self, before: Option<&TimeRange>, grid: impl Into<Grid> + Copy) -> Option<Cut> {
+        self.cut(grid).or_else(|| before.filter(|before| !before.is_previous)?.cut(grid))
     }
 
-    /// Its periods, one for each step, and what to say if they are not quite these. Days, weeks (from Monday) and months are those of the
-    /// time zone.
-    pub fn steps(&self, step: Step, window: Resolution) -> Result<(Spans, Option<Cut>), InvalidParameter> {
-        let (whole, mut cut, mut periods) = (self.period(window), self.cut(window), Vec::new());
+    /// Its periods, one for each step, and what to say if they are not quite these. Hours, days, weeks (from Monday) and months are
+    /// those of the time zone, as far as the grid allows. An hour that is shifted instead is still an hour, and needs no remark.
+    pub fn steps(&self, step: Step, grid: impl Into<Grid>) -> Result<(Spans, Option<Cut>), InvalidParameter> {
+        let grid: Grid = grid.into();
+        let (whole, mut cut, mut periods) = (self.period(grid), self.cut(grid), Vec::new());
         let mut start = whole.start;
         while start < whole.end {
             if periods.len() == PERIODS_MAX {
@@ -302,9 +345,9 @@ impl TimeRange {
                 return Err(InvalidParameter::new("step", why));
             }
             let border = self.next_border(start.start(), step).unwrap_or_else(EventTime::end);
-            let end = window.ceil(border).clamp(Minute(start.0 + 1), whole.end);
-            if end.start() > border && cut.is_none() {
-                cut = Some(self.as_cut(window));
+            let end = grid.ceil(border).clamp(Minute(start.0 + 1), whole.end);
+            if end.start() > border && step != Step::Hour && cut.is_none() {
+                cut = Some(self.as_cut(grid, grid.at(border)));
             }
             periods.push(start..end);
             start = end;
@@ -335,11 +378,11 @@ impl TimeRange {
         }
     }
 
-    fn as_cut(&self, window: Resolution) -> Cut {
+    fn as_cut(&self, grid: Grid, window: Resolution) -> Cut {
         let (from, to) = self.ends();
         Cut {
             asked: Times { from: from.to_string(), to: to.to_string() },
-            answered: Times::from(&self.period(window)),
+            answered: Times::from(&self.period(grid)),
             window,
         }
     }
@@ -349,6 +392,27 @@ impl TimeRange {
         (self.from.unwrap_or_default().min(end), self.to.unwrap_or(end).min(end))
     }
 
+    /// Moves an end that is relative to now, [if the grid does](Grid::widens_relative_ends).
+    fn widened(&self, time: EventTime, grid: Grid, round: fn(Resolution, EventTime) -> Minute) -> EventTime {
+        if !grid.widens_relative_ends {
+            return time;
+        }
+        let local = self.on_clock(time, grid.window, round);
+        if grid.at(local.min(time)) == Resolution::Minute { local } else { round(grid.window, time).start() }
+    }
+
+    /// Rounds a time to a whole window on the clocks of the zone.
+    fn on_clock(&self, time: EventTime, window: Resolution, round: fn(Resolution, EventTime) -> Minute) -> EventTime {
+        let shift_ms = self.clock_shift_ms(time, window);
+        EventTime(round(window, EventTime(time.0 + shift_ms)).start().0.saturating_sub(shift_ms))
+    }
+
+    /// Returns how far into a window the clocks of the zone are when a window of UTC begins: 30 minutes for an hour in India.
+    fn clock_shift_ms(&self, time: EventTime, window: Resolution) -> u64 {
+        let offset_seconds = timestamp(time).map_or(0, |time| self.zone.rules.to_offset(time).seconds());
+        (i64::from(offset_seconds) * 1000).rem_euclid(window.ms().cast_signed()).cast_unsigned()
+    }
+
     fn next_border(&self, time: EventTime, step: Step) -> Option<EventTime> {
         let after = |window: Resolution| Some(window.ceil(EventTime(time.0 + 1)).start());
         let day = self.date(time)?;
@@ -356,7 +420,7 @@ impl TimeRange {
             Step::Minute => return after(Resolution::Minute),
             Step::FiveMinutes => return after(Resolution::FiveMinutes),
             Step::Quarter => return after(Resolution::Quarter),
-            Step::Hour => return after(Resolution::Hour),
+            Step::Hour => return Some(self.on_clock(EventTime(time.0 + 1), Resolution::Hour, Resolution::ceil)),
             Step::Day => day.tomorrow(),
             Step::Week => day.nth_weekday(1, jiff::civil::Weekday::Monday),
             Step::Month => day.last_of_month().tomorrow(),
@@ -370,6 +434,9 @@ impl TimeRange {
             "now" => Some(self.now),
             "today" => day(0),
             "yesterday" => day(-1),
+            _ if let Ok(time) = Time::strptime("%H:%M", text) => {
+                self.date(self.now).and_then(|today| self.local(today.to_datetime(time)))
+            }
             _ if let Some(ago) = ago(text) => Some(earlier(self.now, ago)),
             _ if let Some(shown) = without_zone(text) => self.local(shown).or(Some(EventTime::end())),
             _ => Hour::parse_border(text).or_else(|| printed::parse(text, &self.zone).map(event_time)),

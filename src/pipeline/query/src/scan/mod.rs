@@ -11,6 +11,7 @@ mod scrape;
 
 pub(crate) use pages::PartialPage;
 pub use pages::{ReducedPage, SCAN_TIME_MAX};
+pub use resolutions::MINUTE_ATTEMPTS_MAX;
 
 use crate::error::InvalidParameter;
 use accumulator::Reduction;

@@ -10,7 +10,9 @@ use axum::http::{HeaderMap, Uri};
 use hourmark_admin_api::IncidentList;
 use hourmark_detect::{Ending, Incident, IncidentId, IncidentView, KeyScope};
 use hourmark_incidents::{Error, Incidents};
-use hourmark_model::domain::{EventTime, Resolution};
+use hourmark_model::domain::{EventTime, Minute, Resolution};
+use hourmark_query::Query;
+use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request::parse_limit;
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use serde::Deserialize;
@@ -63,12 +65,15 @@ struct Parameters {
 ))]
 pub async fn list_incidents(
     State(incidents): State<Incidents>,
+    State(query): State<Query>,
     caller: Caller,
     uri: Uri,
 ) -> Result<Json<IncidentList>, Problem> {
     let Parameters { app_id, prefix, contains, from, to, last, tz, page, open, limit } = read_parameters(&uri)?;
+    let is_of_one_app = app_id.is_some();
     let filters = apps(&caller, app_id, prefix, contains)?;
     let range = TimeRange::parse(&RangeParameters { from, to, last, tz, date: None, hour: None }, incidents.now())?;
+    range.check_fits(Resolution::Minute)?;
     let period = range.or_last(RANGE_DEFAULT).or_until_now().period(Resolution::Minute);
     let page = page.map(|page| checked_id("page", &page)).transpose()?;
     let is_only_open = flag("open", open.as_deref())?;
@@ -86,6 +91,9 @@ pub async fn list_incidents(
     let mut found: Vec<&Incident> = state.incidents().filter(is_selected).collect();
     found.sort_by_key(|incident| Reverse((incident.finding.start, incident.opened)));
     let truncated = found.len() > limit;
+    let now = Minute::at(incidents.now());
+    let mut gaps = query.incident_gaps(&filters, &if is_only_open { now..Minute(now.0 + 1) } else { period });
+    gaps.extend(OutOfScope::Problems.gap(caller.0.scope()).filter(|_| !is_of_one_app || !found.is_empty()));
     Ok(Json(IncidentList {
         incidents: found
             .into_iter()
@@ -93,6 +101,7 @@ pub async fn list_incidents(
             .map(|incident| view(&state, incident, &caller, incidents.now()))
             .collect(),
         truncated,
+        gaps,
     }))
 }
 
@@ -115,7 +124,7 @@ pub async fn get_incident(
 
 /// Closes an incident, to accept an intended change.
 ///
-/// An incident that is already closed stays as it is.
+/// An incident that is already closed stays as it is. The header `Hourmark-User` can name the person.
 #[utoipa::path(post, path = "/v1/incidents/{id}/close", tag = "incidents",
     params(("id" = String, Path, description = "The incident's ID")),
     responses(
@@ -129,12 +138,13 @@ pub async fn close_incident(
     State(incidents): State<Incidents>,
     caller: Caller,
     audit: Audit,
+    headers: HeaderMap,
     path: Id,
 ) -> Result<Json<IncidentView>, Problem> {
     let id = parse_id(path)?;
     audit.begin(&format!("close incident {id}"), false).await?;
     visible(&incidents.state(), &caller, id)?;
-    incidents.dismiss(id).await?;
+    incidents.dismiss(id, &who(&headers, caller.0.key_name())).await?;
     find(&incidents, &caller, id)
 }
 
@@ -195,7 +205,8 @@ fn view(state: &hourmark_incidents::State, incident: &Incident, caller: &Caller,
     let mut shown = incident.clone();
     shown.finding.conceal(|app| caller.0.scope().is_some_and(|scope| !scope.has(app.as_str())));
     let muted = incident.closure.is_none() && state.is_muted(&incident.finding, now);
-    IncidentView { muted, notified: state.notified(incident.id), ..IncidentView::from(&shown) }
+    let (notified, actions) = (state.notified(incident.id), state.actions(incident.id));
+    IncidentView { muted, notified, actions, ..IncidentView::from(&shown) }
 }
 
 /// A notice can name any app, so it needs a key for all apps.

@@ -78,7 +78,7 @@ pub async fn compare(Limited(query): Limited, caller: Caller, uri: Uri, headers:
         let request = Compare::parse(&query, &caller, With::read(&uri)?)?;
         let sketch = query.settings().sketch.clone();
         let measures = Measures::parse(None, &MeasureParameters::default(), &sketch)?;
-        let found = query.in_finest(&request.range, None, |window| request.read(&query, window)).await;
+        let found = query.in_equal_windows(&request.range, None, |window| request.read(&query, window)).await;
         let (pair, as_of) = found.map_err(|error| to_problem(&error))?;
         let encoding = exchange.encoding;
         let body = match request.returns_rollups {

@@ -69,6 +69,7 @@ pub async fn exemplars(Limited(query): Limited, caller: Caller, uri: Uri, header
     let response = async {
         let With::<RangeParameters, ExemplarsParameters> { shared, others: given } = With::read(&uri)?;
         let range = TimeRange::parse(&shared, query.conditions().now())?;
+        range.check_fits(Resolution::Minute)?;
         let selection = ExemplarSelection {
             app: app(&caller, None, given.app_id)?,
             kind: match given.kind.as_deref() {
@@ -91,6 +92,7 @@ pub async fn exemplars(Limited(query): Limited, caller: Caller, uri: Uri, header
             exemplars: list.exemplars.iter().map(view).collect(),
             truncated: list.is_truncated,
             error_messages: query.conditions().event_settings().error_messages == Some(true),
+            gaps: Vec::from_iter(query.exemplar_gap(&selection.app, selection.period.start)),
             as_of: None,
         });
         exchange.respond(body, as_of.as_ref())

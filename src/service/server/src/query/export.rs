@@ -30,6 +30,7 @@ use hourmark_metrics::Resource;
 use hourmark_model::domain::{Hour, Label, LabelValue, Minute, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
+use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
 use hourmark_query::request::{Consistency, ConsistencyName, GroupBy};
@@ -190,8 +191,8 @@ impl Export {
     async fn begin(self, query: &Query, place: Reservation) -> Result<Response, Error> {
         let as_of = self.reach(query).await?;
         let Plan { periods, times, cut } = match self.step {
-            Some(step) => query.in_steps(&self.range, step, |range, window| self.plan(query, range, window)).await?,
-            None => query.in_finest(&self.range, None, |window| self.plan(query, self.range.clone(), window)).await?,
+            Some(step) => query.in_steps(&self.range, step, |range, grid| self.plan(query, range, grid)).await?,
+            None => query.in_finest(&self.range, None, |grid| self.plan(query, self.range.clone(), grid)).await?,
         };
         let overflowed = self.has_overflow(query, periods.hours()).await?;
         // The headers are sent before the rows are read.
@@ -256,12 +257,12 @@ impl Export {
     }
 
     /// Fails with [`Error::Undivided`] if the scan would: it reads the hours that periods begin or end within.
-    async fn plan(&self, query: &Query, range: TimeRange, window: Resolution) -> Result<Plan, Error> {
-        let whole = range.period(window);
+    async fn plan(&self, query: &Query, range: TimeRange, grid: Grid) -> Result<Plan, Error> {
+        let whole = range.period(grid);
         let (periods, cut) = match self.step {
-            Some(step) => range.steps(step, window)?,
-            None if whole.is_empty() => (Spans(Vec::new()), range.cut(window)),
-            None => (Spans(vec![whole.clone()]), range.cut(window)),
+            Some(step) => range.steps(step, grid)?,
+            None if whole.is_empty() => (Spans(Vec::new()), range.cut(grid)),
+            None => (Spans(vec![whole.clone()]), range.cut(grid)),
         };
         let probes = probes(&periods);
         for probes in probes.chunks(PERIODS_MAX) {

@@ -10,9 +10,10 @@ use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::TryStreamExt as _;
-use hourmark_model::domain::{LabelName, LabelValue, Resolution};
+use hourmark_model::domain::{LabelName, LabelValue};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
+use hourmark_query::request::grid::Grid;
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_query::request::{self, Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
@@ -177,14 +178,14 @@ impl Listing {
     }
 
     async fn execute(&self, query: &Query) -> Result<List, Problem> {
-        let read = query.in_finest(&self.range, None, |window| self.read(query, window));
+        let read = query.in_finest(&self.range, None, |grid| self.read(query, grid));
         let list = tokio::time::timeout(SCAN_TIME_MAX, read).await;
         let too_long = |_| Err(Error::Unavailable(Error::TimedOut(SCAN_TIME_MAX).to_string()));
         list.unwrap_or_else(too_long).map_err(|error| to_problem(&error))
     }
 
-    async fn read(&self, query: &Query, window: Resolution) -> Result<List, Error> {
-        let period = self.range.period(window);
+    async fn read(&self, query: &Query, grid: Grid) -> Result<List, Error> {
+        let period = self.range.period(grid);
         let times = Times::from(&period);
         let scan = Scan::new(self.apps.clone(), Spans(vec![period]), Reduction::Apps);
         let mut pages = query.pages(Scan { labels: self.groups.clone(), ..scan }, &self.consistency).await?;
@@ -203,7 +204,7 @@ impl Listing {
             counts.pop_last();
         }
         let as_of = matches!(self.consistency, Consistency::Local(_)).then(|| oldest.into_values().collect());
-        Ok(List { times, counts, truncated, cut: self.range.cut(window), as_of })
+        Ok(List { times, counts, truncated, cut: self.range.cut(grid), as_of })
     }
 }
 

@@ -37,6 +37,7 @@ use hourmark_query::Query;
 use hourmark_query::cache::responses::HourKey;
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::request;
+use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_query::request::{AppsParameters, Consistency, HourParameters, HoursParameters, SummaryParameters};
@@ -274,7 +275,7 @@ async fn hour(
 /// Lists the hourly rollups of an app in a time range.
 ///
 /// The result is paginated, oldest hour first. Hours without events, or without events of the selected `outcome`, are
-/// omitted.
+/// omitted. The hours are those of UTC. `/v1/series` also has local hours, and parts of hours.
 #[utoipa::path(
     get,
     path = "/v1/apps/{app_id}/hours",
@@ -301,6 +302,7 @@ async fn hours(
         let app = app(&caller, app_path(path)?, parameters.app_id)?;
         let requested = TimeRange::parse(&range, query.conditions().now())?;
         let zone = range.tz.is_some().then(|| requested.zone().clone());
+        requested.check_fits(Resolution::Hour)?;
         let mut range = requested.hours();
         if let Some(cursor) = &parameters.cursor {
             range.start = range.start.max(request::parse_hour_cursor(cursor)?);
@@ -329,7 +331,7 @@ async fn hours(
 
 /// Merges an app's events in a time range into one rollup.
 ///
-/// The range is exact to the minute if both its ends still have minutes. Otherwise, it is rounded, and `cut` says how.
+/// Each end of the range is exact to the minute if it still has minutes. Otherwise, it is rounded, and `cut` says how.
 #[utoipa::path(
     get,
     path = "/v1/apps/{app_id}/summary",
@@ -360,23 +362,23 @@ async fn summary(
         let measures = measures.with_histogram(given.histogram.as_deref())?;
         let filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
-        let read_summary = async |window| {
-            let (summary, as_of) = query.summary(&app, range.period(window), &filter, &consistency).await?;
+        let read_summary = async |grid: Grid| {
+            let (summary, as_of) = query.summary(&app, range.period(grid), &filter, &consistency).await?;
             let mut has_overflow = summary.has_overflow;
             if summary.hours == 0 {
-                let searched = Searched { filter: filter.clone(), cut: range.cut(window), has_overflow };
+                let searched = Searched { filter: filter.clone(), cut: range.cut(grid), has_overflow };
                 let error = Error::NoEvents { is_known: summary.is_known, as_of };
                 return Ok(Err(app_error_response(&query, error, &app, searched)));
             }
-            let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
+            let (compared, mut change) = (before.as_ref().map(|before| before.period(grid)), None);
             let mut compared_incomplete = None;
             if let Some(period) = compared.clone() {
                 let apps = vec![AppFilter::named(&app)];
                 compared_incomplete = Box::pin(query.incomplete(&apps, period.start, &consistency)).await?;
                 let (earlier, ..) = query.summary(&app, period.clone(), &filter, &consistency).await?;
-                let span_ratio = before.as_ref().map_or(1.0, |before| range.span_ratio(before, window));
+                let span_ratio = before.as_ref().map_or(1.0, |before| range.span_ratio(before, grid));
                 if earlier.hours > 0 {
-                    let periods = Spans(vec![period, range.period(window)]);
+                    let periods = Spans(vec![period, range.period(grid)]);
                     let scan = Scan::new(apps, periods, Reduction::Totals).filtered(&filter);
                     let totals = vec![(0, earlier.rollup), (1, summary.rollup.clone())];
                     let found = Arc::new(Accumulator { totals, ..Accumulator::default() });
@@ -384,7 +386,7 @@ async fn summary(
                 }
                 has_overflow |= earlier.has_overflow;
             }
-            let Times { from, to } = Times::from(&range.period(window));
+            let Times { from, to } = Times::from(&range.period(grid));
             let result = SummaryResponse {
                 app_id: app.to_string(),
                 from,
@@ -395,7 +397,7 @@ async fn summary(
                 change,
                 compared: compared.as_ref().map(Times::from),
                 compared_incomplete,
-                cut: range.cut_with(before.as_ref(), window),
+                cut: range.cut_with(before.as_ref(), grid),
                 as_of: None,
             };
             Ok(Ok((result, as_of)))

@@ -1,5 +1,6 @@
 //! Turns the result of a query into a response, and records metrics for it.
 
+use crate::http::parameters::pairs;
 use crate::http::{Problem, weight};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
@@ -28,12 +29,18 @@ pub const FROM_BUCKETS_HEADER: &str = "hourmark-from-buckets";
 
 /// Turns the parameter `format=csv` into the header `Accept`, because spreadsheets and `pandas.read_csv` are only given a URL.
 pub async fn accept_format(mut request: Request) -> Request {
-    const PARAMETER: &str = "format=csv";
-    let pairs = || request.uri().query().unwrap_or_default().split('&');
-    if pairs().any(|pair| pair == PARAMETER) {
-        let others: Vec<_> = pairs().filter(|pair| *pair != PARAMETER).collect();
-        let uri = format!("{}?{}", request.uri().path(), others.join("&"));
-        *request.uri_mut() = uri.parse().expect("a URI stays valid without one of its parameters");
+    if !request.uri().query().is_some_and(|query| query.contains("format=csv")) {
+        return request;
+    }
+    // The handler reports a query string that cannot be decoded.
+    let mut others = pairs(request.uri()).unwrap_or_default();
+    let count = others.extract_if(.., |(name, value)| name == "format" && value.as_deref() == Some("csv")).count();
+    let others = others.into_iter().map(|(name, value)| (name, value.unwrap_or_default()));
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(others).finish();
+    if count > 0
+        && let Ok(uri) = format!("{}?{query}", request.uri().path()).parse()
+    {
+        *request.uri_mut() = uri;
         request.headers_mut().insert(header::ACCEPT, HeaderValue::from_static("text/csv"));
     }
     request
@@ -257,10 +264,7 @@ pub fn app_error_response(query: &Query, error: Error, app: &AppId, searched: Se
     }
     if let Some(Cut { answered: Times { from, to }, window, .. }) = searched.cut.filter(|_| is_known) {
         let window = if window == Resolution::Hour { "1h".to_owned() } else { format!("{}m", window.minutes()) };
-        detail += &match from == to {
-            true => format!("; the resolution is {window}, and no window starts in this range: use a wider range"),
-            false => format!("; the range was rounded to {window} windows, from {from} to {to}"),
-        };
+        detail += &format!("; the range was rounded to {window} windows, from {from} to {to}");
     }
     let lacks_quarantined = query.lacks_quarantined();
     if lacks_quarantined {

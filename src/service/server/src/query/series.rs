@@ -14,6 +14,7 @@ use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::InvalidParameter;
 use hourmark_query::request;
+use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
 use hourmark_query::request::{Consistency, ConsistencyName};
@@ -72,7 +73,8 @@ pub struct SeriesParameters {
 
 /// Returns a time series of one app, or of several apps merged.
 ///
-/// The series has one point per step. Days, weeks and months follow the time zone `tz`. A series that is built from
+/// The series has one point per step. Hours, days, weeks and months follow the time zone `tz`, unless that needs
+/// minutes that have expired. `from` and `to` of each point are its real bounds. A series that is built from
 /// minutes starts after the last hour that has none, and `cut` says so.
 #[utoipa::path(
     get,
@@ -116,13 +118,13 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
             let invalid = |_| Problem::bad_parameter("operation", "must be an operation that /v1/calls lists");
             filter.label = Some(Label::new(LabelName::OPERATION, operation).map_err(invalid)?);
         }
-        let read_steps = async |covered: TimeRange, window: Resolution| {
-            let (periods, cut) = covered.steps(step, window)?;
+        let read_steps = async |covered: TimeRange, grid: Grid| {
+            let (periods, cut) = covered.steps(step, grid)?;
             let scan = Scan::new(apps.clone(), periods.clone(), Reduction::Totals).filtered(&filter);
             Ok((
                 query.total_rows(scan, &measures, &consistency).await?,
                 periods,
-                Times::from(&covered.period(window)),
+                Times::from(&covered.period(grid)),
                 cut,
             ))
         };

@@ -5,6 +5,7 @@ mod breakdowns;
 mod limits;
 mod overviews;
 mod quarantine;
+mod ranges;
 mod scans;
 
 use super::endpoints;

@@ -10,11 +10,13 @@ use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::TryStreamExt as _;
-use hourmark_model::domain::{AppId, Resolution, Route, Statistic};
+use hourmark_model::domain::{AppId, Route, Statistic};
 use hourmark_query::Query;
 use hourmark_query::changes::Changes;
 use hourmark_query::error::{Error, InvalidParameter};
+use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request;
+use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
 use hourmark_query::request::{Consistency, ConsistencyName, GroupBy};
@@ -24,7 +26,7 @@ use hourmark_query::response::overview::{TopApp, TopGroup, TopResponse, TopRoute
 use hourmark_query::scan::accumulator::{Accumulator, Criterion, Ranking, Reduction, SmallSeries};
 use hourmark_query::scan::{EventFilter, Scan, named};
 use hourmark_scan::{AppFilter, SeriesRollups, Spans};
-use hourmark_table::{Incomplete, Measured, Times};
+use hourmark_table::{Gap, Incomplete, Measured, Times};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -107,6 +109,8 @@ pub struct TopParameters {
 /// A requested ranking.
 struct Top {
     apps: Vec<AppFilter>,
+    /// Present if the API key keeps apps out of the ranking.
+    out_of_scope: Option<Gap>,
     group_by: GroupBy,
     /// The app, if only its routes or label values are ranked.
     groups_of: Option<String>,
@@ -140,7 +144,7 @@ pub async fn top(Limited(query): Limited, caller: Caller, uri: Uri, headers: Hea
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
         let top = Arc::new(Top::parse(&query, &caller, read_with_common(&uri)?)?);
-        let execute = |window| top.execute(&query, window, exchange.encoding);
+        let execute = |grid| top.execute(&query, grid, exchange.encoding);
         let found = query.in_finest(&top.range, top.before.as_ref(), execute).await;
         let (body, as_of) = found.map_err(|error| to_problem(&error))?;
         let as_of = matches!(top.consistency, Consistency::Local(_)).then_some(as_of);
@@ -173,35 +177,54 @@ impl Top {
             return Err(Problem::bad_parameter("group_by", "requires `app_id`, the app whose label values to rank"));
         }
         let groups_of = given.app_id.clone().filter(|_| group_by != GroupBy::App);
+        let out_of_scope = OutOfScope::Requests.gap(caller.0.scope()).filter(|_| given.app_id.is_none());
         let apps = apps(caller, given.app_id, given.prefix, given.contains)?;
-        Ok(Top { apps, group_by, groups_of, filter, before, range, ranking, measures, curve, curve_step, consistency })
+        Ok(Top {
+            apps,
+            out_of_scope,
+            group_by,
+            groups_of,
+            filter,
+            before,
+            range,
+            ranking,
+            measures,
+            curve,
+            curve_step,
+            consistency,
+        })
     }
 
     async fn execute(
         self: &Arc<Self>,
         query: &Query,
-        window: Resolution,
+        grid: Grid,
         encoding: Encoding,
     ) -> Result<(Body, Vec<AsOf>), Error> {
-        let periods = Spans(self.before.iter().chain([&self.range]).map(|range| range.period(window)).collect());
+        let periods = Spans(self.before.iter().chain([&self.range]).map(|range| range.period(grid)).collect());
         let scan = self.scan(self.apps.clone(), periods, Reduction::TopK(self.ranking.clone()));
         let (found, as_of) = query.run_scan(scan.clone(), &self.consistency).await?;
         let found = Arc::new(found);
         let changes = async {
             let Some(before) = &self.before else { return Ok(Changes::default()) };
-            query.changes(scan, &found, &self.measures, self.range.span_ratio(before, window), &self.consistency).await
+            query.changes(scan, &found, &self.measures, self.range.span_ratio(before, grid), &self.consistency).await
         };
         let incomplete = async {
             let Some(before) = &self.before else { return Ok(None) };
-            query.incomplete(&self.apps, before.period(window).start, &self.consistency).await
+            query.incomplete(&self.apps, before.period(grid).start, &self.consistency).await
         };
         let details = Box::pin(futures::future::try_join3(changes, self.curves(query, &found.series), incomplete));
         let Ok(details) = tokio::time::timeout(DETAILS_TIME_MAX, details).await else {
             return Err(Error::Unavailable("the query timed out: use a lower `limit`, or omit `curve`".to_owned()));
         };
         let (changes, curves, incomplete) = details?;
+        let mut gaps = Vec::from_iter(self.out_of_scope.clone());
+        if found.total(self.ranking.period).is_none() {
+            gaps.extend(query.data_gap(&self.apps, self.range.period(grid).start, &self.consistency).await?);
+        }
         let top = self.clone();
-        let serialize = move || encoding.write(&top.response(&found, changes, curves, incomplete, window));
+        let serialize =
+            move || encoding.write(&TopResponse { gaps, ..top.response(&found, changes, curves, incomplete, grid) });
         Ok((query.compute(serialize).await, as_of))
     }
 
@@ -215,7 +238,7 @@ impl Top {
         changes: Changes,
         mut curves: Curves,
         incomplete: Option<Incomplete>,
-        window: Resolution,
+        grid: Grid,
     ) -> TopResponse {
         let (now, measures) = (self.ranking.period, &self.measures);
         let mut series_changes = changes.series.into_iter();
@@ -246,7 +269,7 @@ impl Top {
         let total = found.total(now).map(|total| measures.of(total));
         TopResponse {
             notices: total.as_ref().and_then(|total| self.notices(total, &routes)),
-            times: Times::from(&self.range.period(window)),
+            times: Times::from(&self.range.period(grid)),
             app_count: if has_groups { 0 } else { found.series_count },
             apps,
             app_id: self.groups_of.clone(),
@@ -260,10 +283,11 @@ impl Top {
             overflowed: (has_groups || self.filter.has_series()).then_some(found.has_overflow),
             total,
             change: changes.total,
-            compared: self.before.as_ref().map(|before| Times::from(&before.period(window))),
+            compared: self.before.as_ref().map(|before| Times::from(&before.period(grid))),
             compared_incomplete: incomplete,
             curves: curves.times,
-            cut: self.range.cut_with(self.before.as_ref(), window),
+            gaps: Vec::new(),
+            cut: self.range.cut_with(self.before.as_ref(), grid),
             as_of: None,
         }
     }
@@ -284,12 +308,12 @@ impl Top {
             let times = Times { from: day.start.to_string(), to: day.end.to_string() };
             return self.read_curves(query, ranked, criterion, periods, times).await;
         };
-        let read = |covered: TimeRange, window: Resolution| async move {
-            let (periods, _) = covered.steps(step, window)?;
-            self.read_curves(query, ranked, criterion, periods, Times::from(&covered.period(window))).await
+        let read = |covered: TimeRange, grid: Grid| async move {
+            let (periods, _) = covered.steps(step, grid)?;
+            self.read_curves(query, ranked, criterion, periods, Times::from(&covered.period(grid))).await
         };
         let range = self.range.clone().or_until_now();
-        query.in_steps(&range, step, read).await.map_err(|error| match error {
+        query.in_curve(&range, step, read).await.map_err(|error| match error {
             Error::InvalidParameter(invalid) => Error::InvalidParameter(as_curve_step(invalid)),
             other => other,
         })

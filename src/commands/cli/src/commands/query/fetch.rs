@@ -1,6 +1,6 @@
 //! Fetches the rollups for `hourmark query`.
 //!
-//! Hours, totals and UTC days use requests that every node version supports. Everything else is requested as a series.
+//! Whole hours and days of UTC come from the stored hours, which also have a state. Everything else is requested as a series.
 
 use super::Arguments;
 use crate::queries::client::QueryClient;
@@ -67,9 +67,9 @@ pub async fn rollups(client: &QueryClient<'_>, arguments: &Arguments, step: Step
     let found = match step {
         Step::Total => query.total().await?,
         _ if arguments.measures.has_shares() || arguments.filter.has_series() => query.series(step).await?,
-        Step::Hour => query.hours(arguments.measures.quantiles.clone()).await?,
+        Step::Hour => query.or_finer(query.hours(arguments.measures.quantiles.clone()).await, step).await?,
         Step::Day if is_fixed && last.is_none() && range.tz.is_none() && arguments.filter.is_empty() => {
-            query.days().await?
+            query.or_finer(query.days().await, step).await?
         }
         _ => query.series(step).await?,
     };
@@ -83,29 +83,26 @@ pub async fn rollups(client: &QueryClient<'_>, arguments: &Arguments, step: Step
         return Err(Failure::new(Exit::NotFound, format!("no events for {app}{range}")));
     };
     let note = note(client, arguments, step, &cut).await;
-    let what = if cut.answered.from == cut.answered.to { "whole window" } else { "events" };
-    Err(Failure::new(Exit::NotFound, format!("no {what} for {app}{range}\n{note}")))
+    let covered = arguments.range.clock().range(&cut.answered);
+    Err(Failure::new(Exit::NotFound, format!("no events for {app} {covered}\n{note}")))
 }
 
-/// A longer relative range gets no hint to use minutes: rounding changes it little, and it would have too many rows.
+/// A longer range gets no hint to use minutes: rounding changes it little, and it would have too many rows.
 const HINTED_MINUTES_MAX: i64 = 120;
 
 /// Returns the note about a rounded range, with a hint if a smaller step avoids the rounding.
 pub async fn note(client: &QueryClient<'_>, arguments: &Arguments, step: Step, cut: &Cut) -> String {
     let clock = arguments.range.clock();
     let note = clock.cut(cut);
-    let is_relative = arguments.range.last().is_some();
     let minutes = clock.place(&cut.asked.to, Step::Minute) - clock.place(&cut.asked.from, Step::Minute);
-    let needs_hint = !is_relative || minutes <= HINTED_MINUTES_MAX;
+    let needs_hint = minutes <= HINTED_MINUTES_MAX;
     match step {
         Step::Quarter if cut.is_in_hours() => format!(
             "note: some of these hours have no 15-minute windows, so the result is in whole hours, {}",
             clock.range(&cut.answered)
         ),
         Step::Hour if needs_hint && (RangeQuery { client, arguments }).has_whole_total().await => {
-            let is_in_quarters = [&cut.asked.from, &cut.asked.to].iter().all(|time| clock.at(time).minute() % 15 == 0);
-            let finer = if is_in_quarters && !is_relative { Step::Quarter } else { Step::Minute };
-            format!("{note}\nFor exactly this range, use --step {} or --step total.", finer.name())
+            format!("{note}\nFor exactly this range, use --step 1m or --step total.")
         }
         _ => note,
     }
@@ -117,6 +114,26 @@ struct RangeQuery<'a> {
 }
 
 impl RangeQuery<'_> {
+    /// Replaces a result in whole hours of UTC by a series, if the range or the time zone cuts hours and the series does better.
+    async fn or_finer(&self, stored: Result<Found, Failure>, step: Step) -> Result<Found, Failure> {
+        if !self.arguments.range.cuts_hours() {
+            return stored;
+        }
+        let counts = |found: &Found| -> Vec<(String, u64)> {
+            let rows = found.rows().unwrap_or_default();
+            rows.into_iter().map(|row| (row.context.from, row.measured.numbers.count)).collect()
+        };
+        let is_better = |series: &Found, stored: &Found| {
+            counts(series) != counts(stored) || (series.cut.is_none() && stored.cut.is_some())
+        };
+        match (self.series(step).await, stored) {
+            (Ok(series), Ok(stored)) if !is_better(&series, &stored) => Ok(stored),
+            // A series has fewer steps than a long history has hours.
+            (Err(Failure { exit: Exit::Usage, .. }), Ok(stored)) => Ok(stored),
+            (series, _) => series,
+        }
+    }
+
     /// All hours with events, page by page.
     async fn hours(&self, quantiles: Option<String>) -> Result<Found, Failure> {
         let mut all = Found::default();

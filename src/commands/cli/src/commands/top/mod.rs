@@ -5,6 +5,7 @@ mod show;
 
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Compare, Filter, Measures, Parameters, Range, Selection, as_flags};
+use crate::queries::uncounted::Uncounted;
 use crate::queries::{hints, notes};
 use hourmark_console::failure::unreadable;
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -14,7 +15,7 @@ use hourmark_console::output::statistics::Statistic;
 use hourmark_console::output::{Format, Output, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_table::Times;
+use hourmark_table::{GapReason, Times};
 use serde_json::value::RawValue;
 use show::{Top, View};
 use std::convert::Infallible;
@@ -48,7 +49,7 @@ Examples:
   # Refresh every two seconds
   watch hourmark top
 
-A change is shown as `same` if it is within the error bounds of the two estimates. Use --count-min to hide apps with too few \
+A change is shown as `same` only if there are enough events to rule out a large one. Use --count-min to hide apps with too few \
 events for a stable result. Without it, a ranking of the routes of several apps by change discounts routes with few events. \
 Tables round values and omit columns that do not fit, whereas JSON and CSV are complete.
 
@@ -148,10 +149,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
         client.get("top", [arguments.ranking(), range.parameters(*compare), size].concat()).await?;
     let top: Top = serde_json::from_str(response.get()).map_err(unreadable)?;
     let covered_range = vec![("from", Some(top.from.clone())), ("to", Some(top.to.clone()))];
+    let is_selected = |name: &str| selection.has(name) && app.as_ref().is_none_or(|app| app == name);
+    let uncounted = Uncounted::fetch(client.plain(), is_selected).await;
     if top.total.is_none() {
-        if let Some(cut) = top.cut.as_ref().filter(|_| top.from == top.to) {
-            return Err(Failure::new(Exit::NotFound, format!("the range is empty\n{}", clock.cut(cut))));
-        }
+        // The hints below say where the data begins.
+        notes::gaps(top.gaps.iter().filter(|gap| gap.reason != GapReason::Recording)).for_each(tell);
         let kept = vec![("compare", compare.map(|compare| compare.name().to_owned())), ("tz", range.zone())];
         let again = format!("top{}{}", as_flags(&kept), as_flags(&arguments.ranking()));
         let hint = match app {
@@ -159,6 +161,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
             None if filter.is_empty() => hints::for_range(&client, selection, &clock, *compare, &again).await,
             None => String::new(),
         };
+        let hint = uncounted.hint() + &hint;
         let range = clock.range(&Times { from: top.from, to: top.to });
         let whose = match (app, as_flags(&selection.parameters())) {
             (Some(app), _) => format!(" for app {app:?}"),
@@ -181,10 +184,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
             .filter(|count| *count > 0)
             .map(|count| format!("note: events without {field}, included in the total only: {count}{hint}")),
         notes::estimates(top.total.as_slice()),
-        notes::buckets(top.total.as_slice()),
         notes::overflow(top.overflowed, filter, arguments.group_by.as_deref()),
     ];
     let notices = Vec::from_iter(top.notices.iter().map(|notice| format!("note: {notice}")));
+    let has_buckets = top.total.as_ref().is_some_and(|row| row.measured.numbers.from_buckets);
     let has_quantiles = arguments.measures.quantiles.is_some();
     output::print(&match format {
         Format::Json => json(&response),
@@ -192,6 +195,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Format::Table => View { by, filter, has_quantiles, clock: &clock, screen }.table(top),
     })?;
     remarks.into_iter().flatten().chain(notices).for_each(tell);
+    if has_buckets {
+        uncounted.tell_with_buckets()
+    } else {
+        uncounted.tell()
+    }
     // A user who has not chosen a ranking may not know which ones exist.
     if screen.is_seen && format == Format::Table && compare.is_none() && as_flags(&arguments.ranking()).is_empty() {
         tell(format_args!("To find apps that got slower:\n  {}", client.command("top --compare week --by p95_change")));

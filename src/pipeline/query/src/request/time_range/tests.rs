@@ -103,6 +103,25 @@ fn local_days_have_23_24_and_25_hours() {
 }
 
 #[test]
+fn a_range_without_a_whole_window_is_rejected_with_the_nearest_one() {
+    for (query, nearest) in [
+        ("from=2026-10-20T10:15&to=2026-10-20T10:45", Some("2026-10-20T10:00:00Z to 2026-10-20T11:00:00Z")),
+        ("from=2026-10-20T10:00&to=2026-10-20T10:30", Some("2026-10-20T10:00:00Z to 2026-10-20T11:00:00Z")),
+        ("date=2026-10-20&hour=16&tz=Asia/Kolkata", Some("2026-10-20T10:00:00Z to 2026-10-20T12:00:00Z")),
+        ("from=2026-10-28T23:05&to=now", Some("2026-10-28T23:00:00Z to 2026-10-29T00:00:00Z")),
+        ("from=2026-10-20T10:00&to=2026-10-20T10:59", None),
+        ("from=2026-10-20T10:15&to=2026-10-20T12:00", None),
+        ("from=2026-10-28T23&to=now", None),
+        ("from=2026-10-20&to=2026-10-20", None),
+        ("last=5m", None),
+        ("", None),
+    ] {
+        let reason = range(query).unwrap().check_fits(Resolution::Hour).err().map(|invalid| invalid.reason);
+        assert_eq!(reason.as_deref().map(|reason| reason.rsplit("is from ").next().unwrap()), nearest, "{query}");
+    }
+}
+
+#[test]
 fn the_week_before_has_the_same_local_times() {
     let (before, now) = range("from=today&tz=Europe/Paris").unwrap().with_earlier(Some("week")).unwrap();
     assert_eq!(short(&now.period(Resolution::Hour)), "10-28T23:00 10-29T00:00");

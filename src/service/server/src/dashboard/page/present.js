@@ -2,10 +2,10 @@
 
 import { query, serverNow, unless } from "./api.js";
 import { callParams } from "./calls.js";
-import { MINUTE, spanOf, spanText, timeOfDay } from "./components/format.js";
+import { HOUR, MINUTE, spanOf, spanText, timeOfDay } from "./components/format.js";
 import { totalCount } from "./components/timeline.js";
 import { attentionSource } from "./sources.js";
-import { absoluteRange, prefixOf, selectedSpan } from "./state.js";
+import { absoluteRange, prefixOf, selectedSpan, widen } from "./state.js";
 
 /** The current value of a problem covers at most this time. */
 const MEASURED_MS = 5 * MINUTE;
@@ -41,7 +41,8 @@ export function presentSource(state) {
         ]);
       const recent = { ...state, ...absoluteRange(lastMinutes(state, attention.apps)) };
       // An old range may have no minutes.
-      const [calls, top] = (await unless(400, read(recent))) ?? (await read(state));
+      const hours = { ...state, ...absoluteRange(widen(selectedSpan(state), HOUR)) };
+      const [calls, top] = (await unless(400, read(recent))) ?? (await read(hours));
       return { attention, calls, top, at: serverNow() };
     },
   };

@@ -141,7 +141,9 @@ export function curveStep(state) {
 async function readTimeline(state, wanted, extra, signal) {
   const selection = selectionParams(state);
   const paramsFor = (/** @type {string} */ step) => ({ ...selection, ...rangeParams(state, Math.min(STEPS[step], HOUR)), step });
-  const read = (/** @type {string} */ step) => query("v1/series", { ...paramsFor(step), ...extra }, signal);
+  // In a zone such as India's, local hours would read all minutes of the range. A chart draws each step at its own time anyway.
+  const read = (/** @type {string} */ step) =>
+    query("v1/series", { ...paramsFor(step), tz: step === "hour" ? "UTC" : timeZone(), ...extra }, signal);
   /** @type {SeriesResponse | undefined} */
   const first = await (STEPS[wanted] < HOUR ? unless(400, read(wanted)) : read(wanted));
   const isHourly = !first || (STEPS[wanted] < HOUR && startsLate(first));
@@ -405,7 +407,7 @@ export function summarySource(state, objective) {
 }
 
 /**
- * Lists the problems at the end of the time range. `/v1/attention` has only the worst problem of each app and no severity, so the
+ * Lists the problems at the end of the time range. `/v1/attention` knows no mutes and can fail during an outage, so the
  * incidents that were open complete it.
  * @param {State} state @returns {Source<AttentionResponse>}
  */

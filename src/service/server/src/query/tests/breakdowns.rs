@@ -157,7 +157,10 @@ async fn apps_without_outcomes_rank_last_by_errors() {
         assert!(top.get("routes").is_none() && top.get("overflowed").is_none());
     }
     let summary = json_of(&fake, "/v1/apps/shop/summary?last=1h&compare=hour").await;
-    assert_eq!(summary["change"]["error_rate"], json!({"ratio": null, "direction": "higher", "is_significant": false}));
+    assert_eq!(
+        summary["change"]["error_rate"],
+        json!({"ratio": null, "direction": "higher", "is_significant": false, "verdict": "undecided_few_requests"})
+    );
 }
 
 #[tokio::test]
@@ -256,7 +259,7 @@ async fn ranges_are_exact_to_the_minute_until_minutes_expire() {
     assert_eq!(fields(&recent, "from count"), json!(["2026-11-22T20:20:00Z", 3]));
     assert!(recent.get("cut").is_none());
     let parameters = "app_id=shop&from=2026-11-22T19:31&to=2026-11-22T20:21";
-    for (minutes_from, sum_ms, window) in [(FIRST, 202.0, Value::Null), (Hour(FIRST.0 + 1), 56.0, json!("1h"))] {
+    for (minutes_from, sum_ms, window) in [(FIRST, 202.0, Value::Null), (Hour(FIRST.0 + 1), 2.0, json!("1h"))] {
         fake.minutes_from = Some(minutes_from);
         for (path, pointer) in [("summary", "/sum_ms"), ("top", "/total/sum_ms")] {
             let found = json_of(&fake, &format!("/v1/{path}?{parameters}")).await;

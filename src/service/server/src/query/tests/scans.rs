@@ -158,7 +158,7 @@ async fn quarters_cover_parts_of_hours_and_hours_without_them_say_so() {
             ("from=2026-11-22T20:15&to=2026-11-22T20:45", 96.0, false),
             ("from=2026-11-22T18&to=2026-11-22T20:15", 32.0, false),
             ("from=2026-11-22T19:20&to=2026-11-22T20", 12.0, true),
-            ("from=2026-11-22T18:30&to=2026-11-22T19:30", 15.0, true),
+            ("from=2026-11-22T18:30&to=2026-11-22T20", 15.0, true),
         ] {
             let found = get_json(&fake, &format!("{path}{range}")).await;
             let numbers =

@@ -1,9 +1,9 @@
 // The view of all objectives, with what remains of their error budgets in the time range.
 
-import { get } from "../api.js";
+import { get, unless } from "../api.js";
 import { h } from "../components/dom.js";
 import { HOUR, MINUTE, compact, counted, durationText, growth, percent, spanOf, timeZone, whole } from "../components/format.js";
-import { BUDGET_BUCKETS_NOTE, budgetMark } from "../components/outcomes.js";
+import { BUDGET_ESTIMATE_NOTE, BUDGET_VERDICTS, budgetMark } from "../components/outcomes.js";
 import { card, head, message, meter, nameText, pageHeading, placeholder, table } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
 import { monthDropdown, selectedMonth } from "../months.js";
@@ -21,10 +21,10 @@ function budgetsSource(state) {
       const read = (/** @type {Params} */ range) => get("v1/objectives", range, signal);
       // Widening a month to whole hours would count an hour in two months where the zone's offset has half an hour.
       if (month) return read({ month, tz: timeZone() });
-      /** @type {BudgetList} */
-      const list = await read(rangeParams(state, MINUTE));
-      // Where minutes are missing, the API drops the hour in which the range starts.
-      return state.from && spanOf(list).from > selectedSpan(state).from ? read(rangeParams(state, HOUR)) : list;
+      /** @type {BudgetList | undefined} */
+      const list = await unless(400, read(rangeParams(state, MINUTE)));
+      // Where minutes are missing, the API drops the hour in which the range starts, and rejects a range without a whole hour.
+      return !list || (state.from && spanOf(list).from > selectedSpan(state).from) ? read(rangeParams(state, HOUR)) : list;
     },
   };
 }
@@ -45,28 +45,29 @@ function budgetSubject({ goal: { prefix, route, environment }, budget: { app_id:
   return [app ? h("a", { href }, nameText(app)) : nameText(`${prefix}*`), " ", h("small", {}, scope)];
 }
 
-/** @param {number | null} remaining @param {string} mark of an estimate @returns {Child} */
-function remainingCell(remaining, mark) {
-  if (remaining === null) return h("span.unit", {}, "No requests");
-  if (remaining >= 0) return [mark, percent(remaining), meter(remaining, "good")];
+/** @param {Budget} budget @param {string} mark of an estimate @returns {Child} */
+function remainingCell({ count, remaining, state }, mark) {
+  if (remaining === null || !state) return h("span.unit", {}, count ? "No outcomes" : "No requests");
+  if (state === "met") return [mark, percent(remaining), meter(remaining, "good")];
+  const [tone, verdict] = BUDGET_VERDICTS[state];
   const spent = 1 - remaining;
-  return [h("span.chip.bad", {}, "Missed"), " ", h("small", {}, `${mark}${spent >= 2 ? growth(spent) : percent(spent)} spent`)];
+  return [h(`span.chip.${tone}`, {}, verdict), " ", h("small", {}, `${mark}${spent >= 2 ? growth(spent) : percent(spent)} spent`)];
 }
 
 /** @param {BudgetRow} row */
 function budgetRow(row) {
   const { objective, below_ms: belowMs } = row.goal;
-  const { count, bad_count: bad, remaining } = row.budget;
-  const mark = budgetMark(row.goal, row.budget);
+  const { count, bad_count: bad, state } = row.budget;
+  const mark = budgetMark(row.budget);
   return h(
     "tr",
     {},
     h("th.wraps", { scope: "row" }, budgetSubject(row)),
     h("td.number", {}, `${objective}% `, belowMs !== null && h("small", {}, `under ${durationText(belowMs)}`)),
-    h("td.number.wide", {}, count ? mark + goodShare(count, bad, objective) : "–"),
+    h("td.number.wide", {}, state ? mark + goodShare(count, bad, objective) : "–"),
     h("td.number.wide", {}, compact(count)),
-    h("td.number.wide", {}, mark, compact(bad)),
-    h("td.number", {}, remainingCell(remaining, mark)),
+    h("td.number.wide", {}, state || !count ? mark + compact(bad) : "–"),
+    h("td.number", {}, remainingCell(row.budget, mark)),
   );
 }
 
@@ -81,12 +82,14 @@ function goodShare(count, bad, objective) {
 
 /** @param {State} state @param {BudgetRow[]} rows */
 function budgetsCard(state, rows) {
-  const missed = rows.filter(({ budget }) => (budget.remaining ?? 0) < 0).length;
+  const missed = rows.filter(({ budget }) => budget.state === "missed").length;
+  const open = rows.filter(({ budget }) => budget.count > 0 && (budget.state ?? "within_bounds") === "within_bounds").length;
+  const verdicts = [missed && `${whole(missed)} missed`, open && `${whole(open)} undecided`].filter(Boolean).join(", ");
   const numbers = ["Achieved", "Requests", "Bad requests"].map(label => head(label, "number.wide"));
   const heads = [head("App", ""), head("Objective"), numbers, head("Budget left")];
-  const estimates = rows.some(({ goal, budget }) => budgetMark(goal, budget)) && ` ${BUDGET_BUCKETS_NOTE}`;
+  const estimates = rows.some(({ budget }) => budgetMark(budget)) && ` ${BUDGET_ESTIMATE_NOTE}`;
   return card(
-    `${counted(rows.length, "objective")}, ${missed ? whole(missed) : "none"} missed`,
+    `${counted(rows.length, "objective")}, ${verdicts || "none missed"}`,
     monthDropdown(state),
     h("div.budgets", {}, table("Objectives", heads, rows.map(budgetRow))),
     h("footer", {}, "A request is bad if it fails or is too slow. Each budget covers the requests of this time range.", estimates),

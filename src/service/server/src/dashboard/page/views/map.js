@@ -1,14 +1,13 @@
 // The service map: which apps have called what in the time range, and how healthy they are at its end.
 
-import { query } from "../api.js";
-import { CALLS_KEEP_MS, callParams } from "../calls.js";
+import { CALLS_KEEP_MS, callParams, readCalls } from "../calls.js";
 import { findingsBy, findingsOf, phaseOf, uncheckedNote } from "../components/attention.js";
 import { h } from "../components/dom.js";
 import { counted, durationText, percent, shortName, throughput, visibleName, whole } from "../components/format.js";
 import { graphPicture } from "../components/graph-picture.js";
 import { appNode, edgesOf, neighborhood, nodesOf, originNode } from "../components/graph.js";
 import { errorShare, totalCount } from "../components/timeline.js";
-import { card, dropdown, message, pageHeading, placeholder } from "../components/widgets.js";
+import { card, dropdown, gapsRemark, message, pageHeading, placeholder } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
 import { MAP_CALLS_MAX, presentRate, presentSource, presentText } from "../present.js";
 import { callsLink, go, prefixOf, subjectLink } from "../state.js";
@@ -118,11 +117,11 @@ function mapBox({ id, name, kind }, edges, health, center) {
 }
 
 /** @param {CallList} graph */
-function noCalls({ enabled }) {
+function noCalls({ enabled, gaps }) {
   const advice = enabled
     ? "The map is made of the client spans of OpenTelemetry. Send some, or select another time range."
     : ["To store the outgoing calls of your apps, run ", h("code", {}, "hourmark settings --calls on"), "."];
-  return message("link", "No calls in this time range", h("p", {}, advice));
+  return message("link", "No calls in this time range", h("p", {}, advice), gapsRemark(gaps));
 }
 
 /** @param {State} state @param {CallList} graph @param {Present} present */
@@ -152,6 +151,7 @@ function mapCard(state, graph, present) {
     [h("span.period", {}, presentText(present)), dropdown("Center the map on", choices, center, around => go({ around }))],
     graphPicture(shown, node => mapBox(node, all, health, center), edge => edgeLook(edge, health), focus),
     h("p.remark", {}, extent, key),
+    gapsRemark(graph.gaps),
     uncheckedNote(present.attention),
   );
 }
@@ -159,9 +159,9 @@ function mapCard(state, graph, present) {
 /** @type {View<MapData>} */
 export const mapView = {
   sources(state) {
-    const calls = callParams(state, { prefix: prefixOf(state), limit: MAP_CALLS_MAX });
+    const selection = { prefix: prefixOf(state), limit: MAP_CALLS_MAX };
     return {
-      graph: { key: ["calls", calls], keepMs: CALLS_KEEP_MS, load: signal => query("v1/calls", calls, signal) },
+      graph: { key: ["calls", callParams(state, selection)], keepMs: CALLS_KEEP_MS, load: signal => readCalls(state, selection, signal) },
       present: presentSource(state),
     };
   },
