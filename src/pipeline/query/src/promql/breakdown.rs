@@ -53,6 +53,11 @@ impl Breakdown {
         self.labels.is_empty()
     }
 
+    /// Returns its labels.
+    pub fn names(&self) -> impl Iterator<Item = &LabelName> {
+        self.labels.iter().map(|label| &label.stored)
+    }
+
     /// Returns the labels without which an event does not match.
     pub fn required(&self) -> impl Iterator<Item = &LabelName> {
         self.labels.iter().filter(|label| !label.accepts("")).map(|label| &label.stored)

@@ -1,7 +1,7 @@
 //! Which windows a query reads at which of its steps.
 
 use super::limits::{MINUTE_HOURS_MAX, PromqlError, STEPS_MAX, bad};
-use super::minutes::{self, MINUTE_MS, Minutes, SECOND_MS};
+use super::minutes::{self, Asked, MINUTE_MS, Minutes, SECOND_MS};
 use super::plan::{Moment, Plan, Read, ResultType};
 use crate::scan::PERIODS_MAX;
 use hourmark_model::domain::{EventTime, Hour, Minute, Resolution};
@@ -28,6 +28,17 @@ pub struct Columns {
     pub(super) times: Vec<i64>,
     /// The evaluation times of the result, each with its column.
     pub(super) steps: Vec<(i64, usize)>,
+}
+
+/// What turns the count or sum of a range into its sample. It is a fraction, so that whole results stay whole.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) struct Scale {
+    pub times: f64,
+    pub per: f64,
+}
+
+impl Scale {
+    const NONE: Scale = Scale { times: 1.0, per: 1.0 };
 }
 
 impl Steps {
@@ -111,6 +122,11 @@ impl Columns {
         time - read.offset_ms
     }
 
+    fn asked(&self, read: &Read, step: i64) -> Asked {
+        let is_fixed = read.moment != Moment::Step || self.requested.start == self.requested.end;
+        Asked { end_ms: self.time(read, step), range_ms: read.range_ms, is_fixed }
+    }
+
     /// The numbers of the windows that a read covers at a step. For a request metric, they are those of minutes.
     fn windows(&self, read: &Read, step: i64) -> Range<i64> {
         let time = self.time(read, step);
@@ -118,7 +134,7 @@ impl Columns {
             return self.minutes.tile(time, read.range_ms);
         }
         if read.requests.is_some() {
-            return self.minutes.covered(time, read.range_ms);
+            return self.minutes.covered(self.asked(read, step));
         }
         if read.range_ms > 0 {
             return self.windows_before(time, read.range_ms);
@@ -164,22 +180,21 @@ impl Columns {
             return self.bar_warning(read);
         }
         let is_rounded = |(step, _): &(i64, usize)| {
-            let exact = self.minutes.exact(self.time(read, *step), read.range_ms);
+            let exact = self.minutes.exact(self.asked(read, *step));
             !exact.is_empty() && exact != self.windows(read, *step)
         };
         if self.steps.iter().any(is_rounded) {
             return Some(format!(
                 "some ranges were rounded to whole hours, because their minutes are not stored or a selector would \
-                 read the minutes of more than about {MINUTE_HOURS_MAX} hours"
+                 read the minutes of more than about {MINUTE_HOURS_MAX} hours; their rates and increases are averages \
+                 of these hours"
             ));
         }
         // A rate hardly depends on its range, and Grafana's `$__rate_interval` is rarely whole minutes.
-        // Nor is a day that ends at 23:59:59, which is meant to be whole.
         let added_ms = minutes::length(read.range_ms) * MINUTE_MS - read.range_ms;
-        (!read.is_rate && added_ms > SECOND_MS).then(|| {
-            let (written, read) = (text(read.range_ms), text(minutes::length(read.range_ms) * MINUTE_MS));
-            format!("[{written}] was rounded to [{read}], because the resolution is 1m")
-        })
+        let is_scaled = |time: &i64| self.scale(read, *time) != Scale::NONE;
+        (!read.is_rate && added_ms > SECOND_MS && self.times.iter().any(is_scaled))
+            .then(|| format!("[{}] is estimated from whole minutes, because the resolution is 1m", text(read.range_ms)))
     }
 
     fn bar_warning(&self, read: &Read) -> Option<String> {
@@ -216,10 +231,23 @@ impl Columns {
         })
     }
 
-    /// Returns the seconds that a request metric's range covers in each column.
-    pub(super) fn seconds(&self, read: &Read) -> Vec<f64> {
-        let ranges = self.times.iter().map(|time| self.windows(read, *time));
-        ranges.map(|minutes| (minutes.end - minutes.start) as f64 * 60.0).collect()
+    /// Returns the scale of each column, or nothing if the read is not of a request metric.
+    pub(super) fn scales(&self, read: &Read) -> Vec<Scale> {
+        self.times.iter().filter(|_| read.requests.is_some()).map(|time| self.scale(read, *time)).collect()
+    }
+
+    /// A rate is for one second of the covered time, and an increase for the length of its range. Bars count each event once instead.
+    fn scale(&self, read: &Read, step: i64) -> Scale {
+        let covered = self.windows(read, step);
+        let covered_seconds = (covered.end - covered.start) as f64 * 60.0;
+        if read.is_rate {
+            return Scale { times: 1.0, per: covered_seconds };
+        }
+        let wanted_seconds = self.minutes.wanted_ms(self.asked(read, step)) / SECOND_MS as f64;
+        if self.has_bars(read) || wanted_seconds == covered_seconds {
+            return Scale::NONE;
+        }
+        Scale { times: wanted_seconds, per: covered_seconds }
     }
 
     /// The periods to scan for a read, and the places of those that each column is made of.

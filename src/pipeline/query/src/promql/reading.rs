@@ -1,7 +1,7 @@
 //! Makes the series of a selector out of the pages of its scans. Keeps the rollups of an app only to subtract a label's values.
 
 use super::catalog::Kind;
-use super::columns::Columns;
+use super::columns::{Columns, Scale};
 use super::limits::{Budget, PromqlError};
 use super::plan::Read;
 use super::remainder;
@@ -29,8 +29,8 @@ pub struct Reading {
     /// The places of the periods of each column.
     places: Vec<Range<usize>>,
     budget: Budget,
-    /// For a rate, the seconds that each column covers.
-    seconds: Vec<f64>,
+    /// For a request metric, the scale of each column.
+    scales: Vec<Scale>,
     /// The rollups of each group of apps or routes, by period.
     groups: BTreeMap<Labels, Vec<(usize, Rollup)>>,
     /// What to subtract from groups to get the events without a label.
@@ -65,7 +65,7 @@ impl Reading {
             sketch: sketch.clone(),
             places,
             budget,
-            seconds: if read.is_rate { columns.seconds(read) } else { Vec::new() },
+            scales: columns.scales(read),
             groups: BTreeMap::new(),
             excluded: BTreeMap::new(),
             group_bytes: 0,
@@ -163,8 +163,8 @@ impl Reading {
             None => self.statistics(labels, rollups, excluded, &parts)?,
         };
         if self.read.kinds.iter().all(Kind::adds_up) {
-            for (value, seconds) in series.iter_mut().flat_map(|one| one.values.iter_mut().zip(&self.seconds)) {
-                *value = value.map(|value| value / seconds);
+            for (value, scale) in series.iter_mut().flat_map(|one| one.values.iter_mut().zip(&self.scales)) {
+                *value = value.map(|value| value * scale.times / scale.per);
             }
         }
         self.fresh.extend(series.into_iter().filter(Series::has_values));

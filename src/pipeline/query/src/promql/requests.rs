@@ -1,12 +1,13 @@
 //! The request metrics: counters and histograms by minute, outcome, status, route and label, for `rate` and `increase`.
 //!
-//! They have no samples of their own. A range is computed from the rollups of its minutes, so nothing resets and nothing is extrapolated.
+//! They have no samples of their own. A range is computed from the rollups of its minutes, so nothing resets.
 //! A query selects them only by their exact names, so that a selector such as `{app_id="a"}` needs neither minutes nor routes.
 //! The names of a classic Prometheus histogram are aliases: see [`Suffix`].
 
 use super::breakdown::Breakdown;
 use super::label_names::stored_name;
 use super::limits::PromqlError;
+use super::methods::MethodCheck;
 use super::remainder::subtract;
 use super::series::{APP, EventName, Labels, NAME, NameTable, Names, OUTCOME, ROUTE, STATUS, accepts, outcome_name};
 use super::zero::Zero;
@@ -234,6 +235,14 @@ impl Requests {
     /// Returns whether it matches or groups by a label of events.
     pub fn names_labels(&self) -> bool {
         !self.breakdown.is_empty()
+    }
+
+    /// Returns a check if it may treat the method as a label. `has_series`: whether its scan has found any.
+    pub fn method_check(&self, has_series: bool) -> Option<MethodCheck> {
+        let single = Some(self.fixed.get(ROUTE)).filter(|_| !has_series);
+        let single = single.map(|route| Matcher::new(MatchOp::Equal, ROUTE, route));
+        let routes = self.matchers.iter().filter(|matcher| matcher.name == ROUTE).cloned().chain(single);
+        MethodCheck::new(routes, self.breakdown.names()).filter(|_| !self.metric.has_calls())
     }
 
     /// Returns whether only events with some label match.

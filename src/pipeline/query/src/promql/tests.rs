@@ -236,7 +236,8 @@ proptest! {
     ) {
         let minutes = Minutes { from: from.map(Hour), now: EventTime(now.unsigned_abs() * 60_000 + 1) };
         let is_border = |minute: i64| minute % 60 == 0 || from.is_some_and(|from| minute >= i64::from(from) * 60);
-        let ranges: Vec<_> = (0..500).map(|end| (end, minutes.covered(end * 60_000, length * 60_000))).collect();
+        let asked = |end: i64| super::minutes::Asked { end_ms: end * 60_000, range_ms: length * 60_000, is_fixed: false };
+        let ranges: Vec<_> = (0..500).map(|end| (end, minutes.covered(asked(end)))).collect();
         for pair in ranges.windows(2) {
             let ((end, range), (_, next)) = (&pair[0], &pair[1]);
             prop_assert!(range.start <= next.start && range.end <= next.end, "{pair:?}");

@@ -1,13 +1,14 @@
-//! Finds the labels and versions that apps have, which decide how a request metric is scanned.
+//! Finds the labels and versions that apps have, which decide how a request metric is scanned, and whether its matchers
+//! deserve a warning.
 
 use super::ApiRequest;
 use futures::TryStreamExt as _;
 use hourmark_model::domain::{LabelName, LabelValue, Minute};
 use hourmark_query::error::Error;
-use hourmark_query::promql::{Apps, LISTED_MAX, PromqlError, Requests};
+use hourmark_query::promql::{Apps, LISTED_MAX, MethodCheck, PromqlError, Requests};
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::Reduction;
-use hourmark_scan::{LabelFilter, Spans};
+use hourmark_scan::{LabelFilter, RouteFilter, Spans};
 use std::collections::BTreeSet;
 
 impl ApiRequest {
@@ -28,6 +29,34 @@ impl ApiRequest {
         Ok(self.query.compute(move || requests.passes(&versions)).await?)
     }
 
+    /// Runs a check over the routes of the apps and hours of `scan`, and returns its warnings.
+    pub(super) async fn check_methods(
+        &self,
+        mut check: MethodCheck,
+        apps: &Apps,
+        scan: &Scan,
+    ) -> Result<Vec<String>, Error> {
+        let routes = Scan { routes: RouteFilter::Each, ..in_whole_hours(scan) };
+        let mut pages = self.query.pages(routes, &self.consistency).await?;
+        while let Some((page, _)) = pages.try_next().await? {
+            let apps = apps.clone();
+            let check_alive = self.check_alive();
+            let add = move || {
+                for found in page.series.iter().filter(|found| apps.has(found.app.as_str())) {
+                    check_alive()?;
+                    found.route.iter().for_each(|route| check.add(route));
+                }
+                Ok::<_, Error>(check)
+            };
+            check = self.query.compute(add).await?;
+        }
+        let names = match check.needs_names() {
+            true => self.groups(LabelFilter::Names, apps, scan).await?,
+            false => BTreeSet::new(),
+        };
+        Ok(check.warnings(&names))
+    }
+
     /// Returns the names of labels, or the values of one, in the hours that `scan` touches and those of its apps that match `apps`.
     pub(super) async fn groups(
         &self,
@@ -36,9 +65,7 @@ impl ApiRequest {
         scan: &Scan,
     ) -> Result<BTreeSet<LabelValue>, Error> {
         let mut groups: BTreeSet<LabelValue> = BTreeSet::new();
-        let hours = scan.periods.hours();
-        let period = Minute::of(hours.start)..Minute::of(hours.end);
-        let scan = Scan { labels, ..Scan::new(scan.apps.clone(), Spans(vec![period]), Reduction::Apps) };
+        let scan = Scan { labels, ..in_whole_hours(scan) };
         let mut pages = self.query.pages(scan, &self.consistency).await?;
         while let Some((page, _)) = pages.try_next().await? {
             let apps = apps.clone();
@@ -58,4 +85,11 @@ impl ApiRequest {
         }
         Ok(groups)
     }
+}
+
+/// Returns a scan of each app of `scan`, with one period for all hours that it touches.
+fn in_whole_hours(scan: &Scan) -> Scan {
+    let hours = scan.periods.hours();
+    let period = Minute::of(hours.start)..Minute::of(hours.end);
+    Scan::new(scan.apps.clone(), Spans(vec![period]), Reduction::Apps)
 }

@@ -6,17 +6,13 @@ use hourmark_admin_api::LACKS_QUARANTINED;
 use hourmark_model::domain::{Hour, Resolution};
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::promql::{Budget, Columns, Minutes, Plan, Reading, Shape, Steps, check_regexes, render};
-use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::Accumulator;
+use hourmark_query::scan::{MINUTE_ATTEMPTS_MAX, Scan};
 use hourmark_scan::LabelFilter;
 use std::sync::Arc;
 
-/// How often a query tries minutes before it uses only hours. Each partition drops minutes by its own disk budget, so each attempt can
-/// meet a later hour without them.
-const MINUTE_ATTEMPTS_MAX: usize = 4;
-
 const ESTIMATED: &str = "some results are estimates, because they include sampled events with weights";
-const FROM_BUCKETS: &str = "some results come from histogram buckets (from_buckets): their counts and sums are exact, \
+const FROM_BUCKETS: &str = "some results come from histogram buckets (from_buckets): their counts and sums are those of the accepted points, \
                             and their other response times are estimates";
 const OVERFLOWED: &str = "an app has too many routes, so some of its events count in the route (other), and the results \
                           for its routes may be incomplete";
@@ -123,15 +119,18 @@ impl ApiRequest {
         let mut read = Vec::new();
         let mut budget = Budget::default();
         let mut caveats = Caveats::default();
+        let mut method_warnings = Vec::new();
         for place in 0..compiled.plan.reads.len() {
             let (mut reading, scan) = self.begin(&compiled, place, &columns, budget).await?;
             let selector = &compiled.plan.reads[place];
-            match (scan, &selector.requests) {
+            match (&scan, &selector.requests) {
                 (None, _) => {}
-                (Some(scan), None) => reading = self.read(reading, scan, &columns, compiled.regex_bytes, None).await?,
+                (Some(scan), None) => {
+                    reading = self.read(reading, scan.clone(), &columns, compiled.regex_bytes, None).await?
+                }
                 (Some(whole), Some(requests)) => {
-                    for pass in self.passes(requests, &selector.apps, &whole).await? {
-                        let Some(scan) = reading.begin_pass(pass, &whole) else { continue };
+                    for pass in self.passes(requests, &selector.apps, whole).await? {
+                        let Some(scan) = reading.begin_pass(pass, whole) else { continue };
                         let result = self.read(reading, scan, &columns, compiled.regex_bytes, Some(&mut caveats)).await;
                         reading = match result {
                             Err(Error::Undivided(hour)) => return Ok(Attempt::NoMinutes(hour)),
@@ -141,6 +140,10 @@ impl ApiRequest {
                 }
             }
             let (series, taken) = self.query.compute(move || reading.finish()).await?;
+            let check = selector.requests.as_ref().and_then(|requests| requests.method_check(!series.is_empty()));
+            if let Some((check, scan)) = check.zip(scan) {
+                method_warnings.extend(self.check_methods(check, &selector.apps, &scan).await?);
+            }
             read.push(series);
             budget = taken;
         }
@@ -153,8 +156,12 @@ impl ApiRequest {
             (caveats.has_overflow, OVERFLOWED),
             (caveats.has_label_overflow, LABEL_OVERFLOWED),
         ];
-        let warnings: Vec<_> =
-            warnings.iter().filter(|(applies, _)| *applies).map(|(_, text)| (*text).to_owned()).collect();
+        let warnings: Vec<_> = warnings
+            .iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, text)| (*text).to_owned())
+            .chain(method_warnings)
+            .collect();
         let body =
             self.query.compute(move || render(&compiled.plan, &columns, (read, budget), shape, warnings)).await?;
         Ok(Attempt::Done(body))

@@ -170,10 +170,11 @@ async fn ranges_use_hours_where_minutes_are_missing_and_say_so() {
     assert_eq!(with_warning(&fake, "query?time=34200", TOTAL).await, (String::new(), String::new()));
     // This event has no minute, which only the scan finds out.
     fake.record("old", 9, 1);
-    let (result, warning) = with_warning(&fake, "query?time=34200", TOTAL).await;
-    assert_eq!((result.as_str(), warning.contains("whole hours")), ("=2", true));
-    // 09:00 to 10:30.
-    check(&fake, "query", &[("sum(increase(hourmark_requests_total[1h]))", "=9"), (TOTAL, "=6")]).await;
+    let half_hour = TOTAL.replace("5m", "30m");
+    let (result, warning) = with_warning(&fake, "query?time=34200", &half_hour).await;
+    assert_eq!((result.as_str(), warning.contains("whole hours")), ("=1", true));
+    // Two thirds of the requests from 09:00 to 10:30.
+    check(&fake, "query", &[("sum(increase(hourmark_requests_total[1h]))", "=6"), (TOTAL, "=6")]).await;
     check(
         &fake,
         "query",
@@ -181,8 +182,8 @@ async fn ranges_use_hours_where_minutes_are_missing_and_say_so() {
     )
     .await;
     fake.minutes_from = None;
-    let (result, warning) = with_warning(&fake, "query", TOTAL).await;
-    assert_eq!((result.as_str(), warning.contains("whole hours")), ("=2", true));
+    let (result, warning) = with_warning(&fake, "query", &half_hour).await;
+    assert_eq!((result.as_str(), warning.contains("whole hours")), ("=1", true));
 }
 
 #[tokio::test]
@@ -207,10 +208,94 @@ async fn weights_and_too_many_routes_cause_warnings() {
 async fn a_long_chart_uses_hours() {
     let mut fake = fake();
     fake.now = EventTime(30 * 24 * HOUR * 1000);
-    let (result, warning) = with_warning(&fake, "query_range?start=0&end=2592000&step=30m", TOTAL).await;
-    assert_eq!((result.as_str(), warning.contains("whole hours")), ("=1,1,8,8", true));
+    let (result, warning) =
+        with_warning(&fake, "query_range?start=0&end=2592000&step=30m", &TOTAL.replace("5m", "15m")).await;
+    assert_eq!((result.as_str(), warning.contains("whole hours")), ("=0.25,0.25,2,2", true));
     let days = with_warning(&fake, "query_range?start=0&end=2592000&step=1d", &TOTAL.replace("5m", "3d")).await;
     assert_eq!(days, ("=9,9,9".to_owned(), String::new()));
+}
+
+#[tokio::test]
+async fn an_increase_has_the_length_of_its_range_at_every_zoom() {
+    let mut fake = Fake::new(1);
+    fake.now = EventTime(8 * 24 * HOUR * 1000);
+    fake.minutes_from = Some(Hour(0));
+    (0..8 * 24 * 60).for_each(|minute| record(&fake, "steady", minute, "", None, 1));
+    for (function, range, hours, step, expected) in [
+        ("sum(increase(hourmark_requests_total[]))", "[5m]", 7 * 24, "10m", "5"),
+        ("sum(increase(hourmark_requests_total[]))", "[5m]", 6, "10m", "5"),
+        ("sum(increase(hourmark_requests_total[]))", "[90s]", 1, "30s", "1.5"),
+        ("sum(increase(hourmark_requests_total[]))", "[90m]", 7 * 24, "20m", "90"),
+        ("histogram_count(increase(hourmark_request_duration_seconds[]))", "[5m]", 7 * 24, "10m", "5"),
+    ] {
+        let path = format!("query_range?start={}&end={}&step={step}", 2 * HOUR, (2 + hours) * HOUR);
+        let result = short(&post(&fake, &path, &function.replace("[]", range)).await);
+        assert!(
+            result.split_once('=').unwrap().1.split(',').all(|value| value == expected),
+            "{range} {step}: {result}"
+        );
+    }
+    for time in ["7229", "7230", "7259.5", "691200.5", "691229"] {
+        fake.now = EventTime(691_230_000);
+        check(&fake, &format!("query?time={time}"), &[(&TOTAL.replace("5m", "90s"), "=1.5"), (TOTAL, "=5")]).await;
+    }
+    let path = format!("query_range?start=600&end={}&step=10m", 7 * 24 * HOUR);
+    let bars = short(&post(&fake, &path, &TOTAL.replace("5m", "10m")).await);
+    assert_eq!(bars[1..].split(',').map(|bar| bar.parse::<u64>().unwrap()).sum::<u64>(), 7 * 24 * 60);
+}
+
+#[tokio::test]
+async fn a_range_that_begins_on_a_whole_minute_keeps_its_start() {
+    let mut fake = Fake::new(1);
+    let (midnight, day) = (24 * 60, 24 * HOUR);
+    [50, 30, 1].into_iter().for_each(|ago| record(&fake, "shop", midnight - ago, "", Some(500), 1));
+    [(0, 200), (1, 200), (2, 200), (2, 502)]
+        .into_iter()
+        .for_each(|(minute, status)| record(&fake, "shop", midnight + minute, "", Some(status), 1));
+    // Grafana's "This month so far", "Today" and "Today so far". The times are seconds since midnight.
+    for (minutes_from, now, range, time) in [
+        (24 * 13, 1_684_830, 1_684_830, 1_684_830.0),
+        (24 * 13, 1_684_831, 1_684_830, 1_684_830.4),
+        (24 * 13, 1_684_831, 1_684_831, 1_684_830.6),
+        (0, 6 * HOUR, 86_400, 86_399.999),
+        (0, 6 * HOUR, 86_399, 86_399.0),
+        (0, 200, 200, 200.0),
+        (0, 6 * HOUR, 200, 200.0),
+    ] {
+        fake.now = EventTime((day + now) * 1000);
+        fake.minutes_from = Some(Hour(minutes_from));
+        let query = format!("sum by (outcome) (increase(hourmark_requests_total[{range}s]))");
+        let found = with_warning(&fake, &format!("query?time={}", day as f64 + time), &query).await;
+        assert_eq!(found, ("error=1 ok=3".to_owned(), String::new()), "[{range}s] at {time}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_matcher_that_forgets_the_method_gets_a_warning() {
+    let fake = fake();
+    for route in ["GET /cart", "POST /pay", "GET /healthz"] {
+        record(&fake, "shop", 628, route, Some(200), 1);
+    }
+    for (matchers, is_wrong) in [
+        ("app_id='shop', route!~'/health.*'", true),
+        ("app_id='shop', route='/pay'", true),
+        ("app_id='shop', route!='/metrics'", true),
+        ("app_id='shop', route=~'(GET /cart|/pay)'", true),
+        ("app_id='shop', route!~'.* /health.*'", false),
+        ("app_id='shop', route!~'/health.*|GET /health.*'", false),
+        ("app_id='shop', route='POST /pay'", false),
+        ("app_id='shop', route=~'GET (/cart|/none)'", false),
+        ("app_id='shop', method=~'.*'", false),
+        ("app_id='a', route='/pay'", false),
+        ("app_id='a', route!~'/health.*'", false),
+    ] {
+        let query = format!("sum(increase(hourmark_route_requests_total{{{matchers}}}[1h]))");
+        let (_, warning) = with_warning(&fake, "query", &query).await;
+        assert!(
+            warning.contains("begins with its method") == is_wrong && warning.is_empty() != is_wrong,
+            "{query}: {warning}"
+        );
+    }
 }
 
 #[tokio::test]
