@@ -34,6 +34,9 @@ END = START + 19 * MINUTE
 # The first range of five minutes is complete here, and the last one has none of the incident.
 TIMES = range(START + 5 * MINUTE, END, MINUTE)
 CANARY_VERSION = "2"
+# The guide's canary queries have this offset, and promise to see requests that hang for this long.
+OFFSET = 3 * MINUTE
+TIMEOUT = 2 * MINUTE
 # This namespace looks like the name of a canary's pod, so a loose pattern would select all pods in it.
 NAMESPACE = "$app-prod-eu"
 
@@ -100,6 +103,7 @@ def main() -> None:
                 compare(check, node, real)
             check_delay(next(flagger()), node, real)
         check_instance_ids(node)
+        check_late_requests(node)
     harness.say(f"{len(checks)} queries give the alerts of Prometheus for {len(APPS)} apps in {len(TIMES)} minutes")
 
 
@@ -227,10 +231,25 @@ def compare(check: Check, node: Server, real: Server) -> None:
 
 
 def check_delay(success_rate: Check, node: Server, real: Server) -> None:
-    """The guide's example: Prometheus sees a failing canary within the running minute, and Hourmark when that minute ends."""
-    times = range(INCIDENT.start + 49, INCIDENT.start + MINUTE + 1, 11)
+    """After the offset, Prometheus sees a failing canary within the running minute, and Hourmark when that minute ends."""
+    times = range(INCIDENT.start + OFFSET + 49, INCIDENT.start + OFFSET + MINUTE + 1, 11)
     assert values(success_rate, node, "broken", times) == [100, 0]
     assert all(map(success_rate.objects, values(success_rate, real, "broken", times)))
+
+
+def check_late_requests(node: Server) -> None:
+    """The queries are right although the node has only the requests that ended a minute ago, when they were exported."""
+    now = range(END, END + 1)
+    served = [
+        Request(app, f"{app}-5d8b4-q7w9z", CANARY_VERSION, second, *((504, TIMEOUT * 1000) if hangs and second % 5 == 0 else (200, 20)))
+        for app, hangs in (("hanging", True), ("exported", False))
+        for second in range(START, END)
+    ]
+    write(node, [request for request in served if request.second + request.response_time_ms / 1000 <= END - MINUTE])
+    for check in (*flagger(), argo_rollouts()):
+        [value] = values(check, node, "hanging", now)
+        assert is_present(value) and check.objects(value), f"{check.name} misses timeouts: {value}"
+    assert values(keda(), node, "exported", now) == [1]
 
 
 def check_instance_ids(node: Server) -> None:
@@ -244,7 +263,7 @@ def check_instance_ids(node: Server) -> None:
     ]
     status, body = node.send("/v1/traces", json.dumps({"resourceSpans": resources}).encode(), "application/json")
     assert status == 200, body
-    next_minute = range(START + MINUTE, START + MINUTE + 1)
+    next_minute = range(START + OFFSET + MINUTE, START + OFFSET + MINUTE + 1)
     [success_rate], [p99_ms] = (values(check, node, app, next_minute) for check in flagger())
     assert success_rate == 100 and math.isclose(p99_ms, 10, rel_tol=0.02), (success_rate, p99_ms)
 
