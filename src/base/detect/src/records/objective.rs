@@ -67,7 +67,18 @@ impl Objective {
         matching.max_by_key(|target| (!target.is_prefix, target.app.len())) == Some(&self.target)
     }
 
-    /// Returns the number of bad requests. A request counts as good if the sketch cannot distinguish its response time from the limit.
+    /// Counts the good requests, with bounds. Returns `None` if the objective can judge none of them, and so can never burn.
+    pub fn count_good(&self, rollup: &Rollup, sketch: &SketchConfig) -> Option<Below> {
+        if let Some(limit) = self.below {
+            return Some(count_good(rollup, limit, sketch));
+        }
+        // Any request without an outcome may have failed.
+        let errors = rollup.error_count()?;
+        let count = rollup.count() - errors;
+        Some(Below { count, low: rollup.outcome_count() - errors, high: count })
+    }
+
+    /// Returns the number of requests that burn the budget. A request counts as good if the sketch cannot distinguish its response time from the limit.
     ///
     /// Events from histograms count by their generated values. By their bounds, a slowdown within a bucket or two would burn nothing.
     pub fn bad_count(&self, rollup: &Rollup, sketch: &SketchConfig) -> u64 {

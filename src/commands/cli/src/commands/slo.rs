@@ -4,7 +4,7 @@ use crate::alert_targets::{self, warn_of_unmatched};
 use crate::confirm::new_key;
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::{Range, describe_apps};
-use crate::queries::notes;
+use crate::queries::uncounted::Uncounted;
 use hourmark_admin_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
@@ -14,10 +14,13 @@ use hourmark_console::output::{self, Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::{ms_from_ns, parse_duration};
-use hourmark_table::Times;
 use hourmark_table::csv::escape_formula;
+use hourmark_table::{SloState, Times};
 
 const PATH: &str = "/v1/objectives";
+
+const CANNOT_BURN: &str = "warning: an objective without --below judges only outcomes, so it can never burn while no request has one. Send \
+                           `status` or `error` with the events, or add --below.";
 
 /// Set service level objectives, and show error budgets
 ///
@@ -123,6 +126,15 @@ impl Target {
         let limit = below_ms.map(|ms| format!(" in less than {ms} ms")).unwrap_or_default();
         tell(format_args!("set the objective of {}: {objective}% of requests succeed{limit}", self.description()));
         warn_of_unmatched(&client, [alert_targets::Target::of_objective(&definition)]).await;
+        if self.app.is_some() && below_ms.is_none() {
+            // The objective is stored, so a failure of this query must not fail the command.
+            let path = with_query(PATH, vec![("app_id", self.app.clone())]);
+            let listed = client.ask::<ObjectiveList>(&path, DEFAULT_TIMEOUT).await.into_iter();
+            let mut own = listed.flat_map(|list| list.objectives).filter(|status| status.definition == definition);
+            if own.any(|status| status.budget.is_some_and(cannot_burn)) {
+                tell(CANNOT_BURN);
+            }
+        }
         Ok(())
     }
 
@@ -162,7 +174,10 @@ impl Listing {
         if format == Format::Csv
             && lines(&list).iter().any(|line| line.budget.is_some_and(|budget| budget.from_buckets))
         {
-            tell(notes::FROM_BUCKETS);
+            Uncounted::fetch(&client, |name| self.app.as_ref().is_none_or(|app| app == name)).await.tell_with_buckets();
+        }
+        if lines(&list).iter().any(|line| line.budget.is_some_and(cannot_burn)) {
+            tell(CANNOT_BURN);
         }
         list.cut.iter().for_each(|cut| tell(self.range.clock().cut(cut)));
         self.range.tell_if_empty();
@@ -228,22 +243,36 @@ fn in_environment(environment: Option<&str>) -> String {
     environment.map(|environment| format!(" in {environment}")).unwrap_or_default()
 }
 
+fn cannot_burn(budget: ErrorBudget) -> bool {
+    budget.count > 0 && budget.remaining.is_none()
+}
+
 fn describe_budget(budget: Option<ErrorBudget>, period: &str) -> String {
-    match budget {
-        Some(ErrorBudget {
-            count, bad_count, bad_count_high, remaining: Some(remaining), from_buckets: true, ..
-        }) => {
-            let most = bad_count_high.map(|most| format!(", at most {most}")).unwrap_or_default();
-            format!("{:.1}% left ({bad_count} of {count} bad{period}{most}, from buckets)", remaining * 100.0)
-        }
-        Some(ErrorBudget { count, bad_count, bad_count_high: Some(most), remaining: Some(remaining), .. }) => {
-            format!("at most {:.1}% left ({bad_count} to {most} of {count} bad{period})", remaining * 100.0)
-        }
-        Some(ErrorBudget { count, bad_count, remaining: Some(remaining), .. }) => {
-            format!("{:.1}% left ({bad_count} of {count} bad{period})", remaining * 100.0)
-        }
-        _ => format!("no requests{period}"),
-    }
+    let budget @ ErrorBudget { count, bad_count, .. } = budget.unwrap_or_default();
+    let Some(remaining) = budget.remaining else {
+        return match count {
+            0 => format!("no requests{period}"),
+            _ => format!("unknown (none of {count} requests{period} has an outcome)"),
+        };
+    };
+    let [low, high] = [budget.bad_count_low, budget.bad_count_high].map(|bound| bound.unwrap_or(bad_count));
+    let verdict = match budget.state {
+        Some(SloState::Missed) => "missed: ",
+        Some(SloState::WithinBounds) => "undecided: ",
+        Some(SloState::Met) | None => "",
+    };
+    let about = if low < high { "about " } else { "" };
+    let share = match remaining < 0.0 {
+        true => format!("{:.1}% spent", (1.0 - remaining) * 100.0),
+        false => format!("{:.1}% left", remaining * 100.0),
+    };
+    let details = [
+        Some(format!("{bad_count} of {count} bad{period}")),
+        (low < high).then(|| format!("between {low} and {high}")),
+        budget.without_outcome.map(|unknown| format!("{unknown} without an outcome")),
+        budget.from_buckets.then(|| "from buckets".to_owned()),
+    ];
+    format!("{verdict}{about}{share} ({})", Vec::from_iter(details.into_iter().flatten()).join(", "))
 }
 
 fn csv(list: &ObjectiveList) -> String {
@@ -259,7 +288,7 @@ fn csv(list: &ObjectiveList) -> String {
             cell(definition.below_ms),
             cell(budget.map(|budget| budget.days)),
             cell(budget.map(|budget| budget.count)),
-            cell(budget.map(|budget| budget.bad_count)),
+            cell(budget.filter(|budget| !cannot_burn(*budget)).map(|budget| budget.bad_count)),
             cell(budget.and_then(|budget| budget.remaining)),
         ]
     }));
@@ -269,6 +298,13 @@ fn csv(list: &ObjectiveList) -> String {
         for (row, line) in table.rows.iter_mut().zip(&lines) {
             row.push(cell(line.definition.environment.as_deref().map(escape_formula)));
         }
+    }
+    table.header.extend(["state", "bad_count_low", "bad_count_high"].map(str::to_owned));
+    for (row, line) in table.rows.iter_mut().zip(&lines) {
+        let judged = line.budget.filter(|budget| budget.remaining.is_some());
+        row.push(cell(judged.and_then(|budget| budget.state).map(SloState::as_str)));
+        row.push(cell(judged.map(|budget| budget.bad_count_low.unwrap_or(budget.bad_count))));
+        row.push(cell(judged.map(|budget| budget.bad_count_high.unwrap_or(budget.bad_count))));
     }
     table.to_csv()
 }
@@ -296,8 +332,7 @@ mod tests {
 
     #[test]
     fn each_app_of_a_prefix_has_a_line_and_a_prefix_without_requests_stays_listed() {
-        let budget =
-            |app| serde_json::json!({"app_id": app, "days": 30, "count": 8, "bad_count": 1, "remaining": 0.75});
+        let budget = |app| serde_json::json!({"app_id": app, "days": 30, "count": 8, "bad_count": 1, "remaining": 0.75, "state": "met"});
         let list = serde_json::json!({"from": "2026-11-01T00:00:00Z", "to": "2026-12-01T00:00:00Z", "objectives": [
             {"prefix": "shop-", "objective": 50.0, "budgets": [budget("shop-a"), budget("shop-b")]},
             {"prefix": "mail-", "objective": 99.0, "budgets": []},
@@ -317,7 +352,28 @@ mod tests {
         );
         assert_eq!(
             csv(&list).lines().skip(1).collect::<Vec<_>>(),
-            ["shop-a,shop-,,50,,30,8,1,0.75", "shop-b,shop-,,50,,30,8,1,0.75", ",mail-,,99,,,,,"]
+            ["shop-a,shop-,,50,,30,8,1,0.75,met,1,1", "shop-b,shop-,,50,,30,8,1,0.75,met,1,1", ",mail-,,99,,,,,,,,"]
+        );
+    }
+
+    #[test]
+    fn a_budget_says_what_is_not_known() {
+        let unjudged = ErrorBudget { count: 1000, without_outcome: Some(1000), ..ErrorBudget::default() };
+        let missed = ErrorBudget {
+            count: 1000,
+            bad_count: 50,
+            remaining: Some(-4.0),
+            state: Some(SloState::Missed),
+            ..ErrorBudget::default()
+        };
+        let undecided = ErrorBudget { bad_count_low: Some(1), state: Some(SloState::WithinBounds), ..missed };
+        assert_eq!(
+            [unjudged, missed, undecided].map(|budget| describe_budget(Some(budget), "")),
+            [
+                "unknown (none of 1000 requests has an outcome)",
+                "missed: 500.0% spent (50 of 1000 bad)",
+                "undecided: about 500.0% spent (50 of 1000 bad, between 1 and 50)",
+            ]
         );
     }
 

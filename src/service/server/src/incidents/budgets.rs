@@ -3,7 +3,7 @@
 use futures::TryStreamExt as _;
 use hourmark_admin_api::{AppBudget, ErrorBudget};
 use hourmark_auth::Scope;
-use hourmark_detect::{Objective, count_good};
+use hourmark_detect::Objective;
 use hourmark_model::domain::{AppId, MINUTES, Minute, Rollup, SketchConfig};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
@@ -11,6 +11,7 @@ use hourmark_query::request::Consistency;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{EventFilter, SCAN_TIME_MAX, Scan, filters};
 use hourmark_scan::{AppFilter, SeriesRollups, Spans};
+use hourmark_table::SloResponse;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -89,9 +90,7 @@ async fn budgets_of(
         budgets.extend(query.compute(of_page).await);
     }
     if let Some(app) = only_app.filter(|_| budgets.is_empty()) {
-        let budget =
-            ErrorBudget { days, count: 0, bad_count: 0, bad_count_high: None, remaining: None, from_buckets: false };
-        budgets.push(AppBudget { app_id: app.to_owned(), budget });
+        budgets.push(AppBudget { app_id: app.to_owned(), budget: ErrorBudget { days, ..ErrorBudget::default() } });
     }
     let remaining = |app: &AppBudget| app.budget.remaining.unwrap_or(1.0);
     budgets
@@ -101,12 +100,23 @@ async fn budgets_of(
 
 fn budget(objective: &Objective, rollup: &Rollup, days: u32, sketch: &SketchConfig) -> ErrorBudget {
     let count = rollup.count();
-    let bad_count = objective.bad_count(rollup, sketch);
-    let allowed = count as f64 * (100.0 - objective.percent) / 100.0;
-    let most = objective.below.map(|limit| count - count_good(rollup, limit, sketch).low);
-    let bad_count_high = most.filter(|most| *most > bad_count);
-    let remaining = Some(1.0 - bad_count as f64 / allowed);
-    ErrorBudget { days, count, bad_count, bad_count_high, remaining, from_buckets: rollup.buckets().is_some() }
+    let unjudged = ErrorBudget {
+        days,
+        count,
+        without_outcome: Some(count - rollup.outcome_count()).filter(|count| *count > 0),
+        from_buckets: rollup.buckets().is_some(),
+        ..ErrorBudget::default()
+    };
+    let Some(good) = objective.count_good(rollup, sketch) else { return unjudged };
+    let SloResponse { state, spent, .. } = SloResponse::new(objective.percent / 100.0, good, count);
+    ErrorBudget {
+        bad_count: count - good.count,
+        bad_count_low: (good.high > good.count).then(|| count - good.high),
+        bad_count_high: (good.low < good.count).then(|| count - good.low),
+        remaining: Some(1.0 - spent),
+        state: Some(state),
+        ..unjudged
+    }
 }
 
 #[cfg(test)]
@@ -115,6 +125,7 @@ mod tests {
     use hourmark_detect::ObjectiveTarget;
     use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, Route};
     use hourmark_query::testing::{Fake, app};
+    use hourmark_table::SloState;
 
     const HOUR: Hour = Hour(498_715);
 
@@ -168,6 +179,43 @@ mod tests {
         for wanted in [Wanted::Within(Some(&scope)), Wanted::App(&app("shop-a"))] {
             assert_eq!(listed(&objectives, wanted, Minute::all_of(HOUR)).await, [["shop-a 0/1 Some(1.0)"]]);
         }
+    }
+
+    /// `requests`: how many, their time in ms, and their status.
+    fn budget_of(percent: f64, below_ms: Option<u64>, requests: &[(usize, u64, Option<u64>)]) -> ErrorBudget {
+        let (mut rollup, sketch) = (Rollup::default(), SketchConfig::default());
+        let time = |ms| ResponseTime(ms * 1_000_000);
+        for (count, ms, status) in requests {
+            rollup.record_with(Outcome::new(*status, None), std::iter::repeat_n(time(*ms), *count), 0, &sketch);
+        }
+        budget(&Objective { percent, below: below_ms.map(time), ..objective("shop", "") }, &rollup, 30, &sketch)
+    }
+
+    #[test]
+    fn requests_near_the_limit_leave_the_objective_undecided() {
+        let near = budget_of(99.0, Some(300), &[(949, 50, Some(200)), (50, 301, Some(200)), (1, 900, Some(200))]);
+        assert_eq!(
+            (near.state, near.bad_count_low, near.bad_count_high),
+            (Some(SloState::WithinBounds), Some(1), Some(51))
+        );
+        let beyond = budget_of(99.0, Some(300), &[(950, 50, Some(200)), (50, 320, Some(200))]);
+        assert_eq!((beyond.state, beyond.remaining, beyond.bad_count_high), (Some(SloState::Missed), Some(-4.0), None));
+    }
+
+    #[test]
+    fn an_objective_that_is_met_exactly_is_met() {
+        let exact = budget_of(99.9, None, &[(999, 50, Some(200)), (1, 50, Some(500))]);
+        assert_eq!((exact.state, exact.remaining), (Some(SloState::Met), Some(0.0)));
+    }
+
+    #[test]
+    fn requests_without_an_outcome_are_judged_only_by_a_limit() {
+        let unjudged = budget_of(99.9, None, &[(4, 50, None)]);
+        assert_eq!((unjudged.state, unjudged.remaining, unjudged.without_outcome), (None, None, Some(4)));
+        let mostly_unknown = budget_of(99.9, None, &[(990, 50, None), (10, 50, Some(200))]);
+        assert_eq!((mostly_unknown.state, mostly_unknown.bad_count_high), (Some(SloState::WithinBounds), Some(990)));
+        let timed = budget_of(99.9, Some(300), &[(4, 50, None)]);
+        assert_eq!((timed.state, timed.without_outcome), (Some(SloState::Met), Some(4)));
     }
 
     #[tokio::test]

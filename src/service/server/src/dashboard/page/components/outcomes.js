@@ -4,13 +4,15 @@ import { legendEntry, stepTitle, timeAxis } from "./charts.js";
 import { h } from "./dom.js";
 import { compact, growth, percent, visibleName, whole } from "./format.js";
 import { chart } from "./plot.js";
-import { bucketMark } from "./statistics.js";
 import { rejectionRate, rejectsMore, statusClass, statusShare } from "./statuses.js";
 import { totalCount } from "./timeline.js";
 import { card, meter, placeholder } from "./widgets.js";
 
-/** Explains the mark on a budget that has a limit for the response time. Failures are counted exactly. */
-export const BUDGET_BUCKETS_NOTE = "≈ marks numbers for which the slow requests are estimated from histogram buckets.";
+export const BUDGET_ESTIMATE_NOTE =
+  "≈ marks estimates: some requests are too near the limit to tell, share a histogram bucket with it, or have no outcome.";
+
+/** The tone and the word for the server's verdict on an objective. @type {Record<BudgetState, [string, string]>} */
+export const BUDGET_VERDICTS = { met: ["good", "Met"], missed: ["bad", "Missed"], within_bounds: ["warn", "Undecided"] };
 
 const STATUS_ROWS_MAX = 6;
 /** From the bottom of the chart to its top. @type {Record<string, string>} */
@@ -95,9 +97,14 @@ function budgetMeter(spent, tone, verdict, mark) {
   return [h("p", {}, remaining, words, h(`span.chip.${tone}`, {}, verdict)), meter(1 - spent, tone)];
 }
 
-/** Returns the mark for a budget whose slow requests are estimated. @param {ObjectiveStatus} goal @param {Budget} budget */
-export function budgetMark(goal, budget) {
-  return budget.from_buckets && goal.below_ms !== null ? "≈" : "";
+/** Returns the mark for a budget whose bad requests are estimated. @param {Budget} budget */
+export function budgetMark(budget) {
+  return (budget.bad_count_low ?? budget.bad_count_high) === undefined ? "" : "≈";
+}
+
+/** @param {number} low @param {number} high */
+function boundsText(low, high) {
+  return low < high && ` The true number is between ${whole(low)} and ${whole(high)}.`;
 }
 
 /**
@@ -107,23 +114,24 @@ export function budgetMark(goal, budget) {
 export function errorBudget(statistics, origin) {
   const { slo, count, change } = statistics;
   if (!slo) return null;
-  const bad = Math.round(slo.spent * slo.budget);
-  const [tone, verdict] = {
-    met: [origin === "chosen" && !rejectsMore(statistics, change?.before) ? "good" : "plain", "Met"],
-    missed: [origin === "chosen" ? "bad" : "warn", "Missed"],
-    within_bounds: ["warn", "Too close to tell"],
+  const [bad, low, high] = [slo.spent, slo.spent_low, slo.spent_high].map(spent => Math.round(spent * slo.budget));
+  const verdict = BUDGET_VERDICTS[slo.state][1];
+  const tone = {
+    met: origin === "chosen" && !rejectsMore(statistics, change?.before) ? "good" : "plain",
+    missed: origin === "chosen" ? "bad" : "warn",
+    within_bounds: "warn",
   }[slo.state];
   const allowed = `the budget for this range is ${whole(Math.floor(slo.budget))}`;
   const rejected = rejectionRate(statistics);
-  const mark = bucketMark(statistics);
+  const mark = low < high ? "≈" : "";
   const badShare = `${mark}${whole(bad)} of ${whole(count)} requests (${mark}${percent(bad / count)})`;
   return h(
     "div.budget",
     {},
     budgetMeter(slo.spent, tone, verdict, mark),
-    h("p", {}, `${badShare} failed or were too slow, and ${allowed}.`),
+    h("p", {}, `${badShare} failed or were too slow, and ${allowed}.`, boundsText(low, high)),
     rejected > 0 && h("p", {}, `${percent(rejected)} had a 4xx status, which by default is not a failure.`),
-    mark && h("p", {}, BUDGET_BUCKETS_NOTE),
+    mark && h("p", {}, BUDGET_ESTIMATE_NOTE),
   );
 }
 
@@ -142,18 +150,28 @@ export function goalText({ objective, below_ms: belowMs }) {
 export function storedBudget(status, actions) {
   const { budget } = status;
   const title = h("p", {}, h("b", {}, h("bdi", {}, scopeText(status))), `: ${goalText(status)}`);
-  if (budget?.remaining == null) {
-    return h("div.budget", {}, title, budget && h("p", {}, `No requests in the last ${budget.days} days.`), actions);
+  if (budget?.remaining == null || !budget.state) {
+    const why = budget?.count
+      ? `None of the ${whole(budget.count)} requests has an outcome, so this objective can never burn. Send a status, or add a time limit.`
+      : budget && `No requests in the last ${budget.days} days.`;
+    return h("div.budget", {}, title, why && h("p", {}, why), actions);
   }
-  const [tone, verdict] = budget.remaining < 0 ? ["bad", "Missed"] : ["good", "Met"];
-  const mark = budgetMark(status, budget);
+  const [tone, verdict] = BUDGET_VERDICTS[budget.state];
+  const { bad_count: bad, without_outcome: unknown } = budget;
+  const mark = budgetMark(budget);
   return h(
     "div.budget",
     {},
     title,
     budgetMeter(1 - budget.remaining, tone, verdict, mark),
-    h("p", {}, `${mark}${whole(budget.bad_count)} of ${whole(budget.count)} requests were bad in the last ${budget.days} days.`),
-    mark && h("p", {}, BUDGET_BUCKETS_NOTE),
+    h(
+      "p",
+      {},
+      `${mark}${whole(bad)} of ${whole(budget.count)} requests were bad in the last ${budget.days} days.`,
+      boundsText(budget.bad_count_low ?? bad, budget.bad_count_high ?? bad),
+      unknown !== undefined && ` ${whole(unknown)} have no outcome, so their failures are not known.`,
+    ),
+    mark && h("p", {}, BUDGET_ESTIMATE_NOTE),
     actions,
   );
 }
