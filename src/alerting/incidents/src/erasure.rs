@@ -79,6 +79,7 @@ impl State {
         let is_erased = |app: &AppId| traces.iter().any(|trace| trace.series.is_none() && trace.has_app(app));
         let rounds = self.watch().checked.zip(watch.checked);
         self.set_watch(without_apps(watch.clone(), is_erased));
+        self.begin_records();
         let mut changes = changes.to_vec();
         changes.retain_mut(|change| traces.iter().all(|trace| trace.redact(change, now)));
         self.apply(&changes, now);

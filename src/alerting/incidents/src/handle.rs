@@ -13,6 +13,7 @@ use futures::{StreamExt as _, stream};
 use hourmark_admin_api::{Link, ReceiverStatus, ReceiverTest};
 use hourmark_detect::{Acknowledgement, IncidentId, KeyScope, Known, LatestRound, Objective, ObjectiveTarget};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
+use hourmark_model::features::Feature;
 use hourmark_notify::{Destination, Sender};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -95,9 +96,9 @@ impl Incidents {
         hourmark_notify::new_secret(&self.environment)
     }
 
-    /// Closes an incident, if it is open.
-    pub async fn dismiss(&self, id: IncidentId) -> Result<(), Error> {
-        self.change(|state| state.dismiss(id, self.now())).await
+    /// Closes an incident for a user or an API key, if it is open.
+    pub async fn dismiss(&self, id: IncidentId, by: &str) -> Result<(), Error> {
+        self.change(|state| state.dismiss_by(id, by, self.now())).await
     }
 
     /// Records who has taken some incidents of one page. The first one to do so stays.
@@ -252,7 +253,8 @@ impl Incidents {
         let mut writes_bytes_max = WRITES_BYTES_MAX;
         while Instant::now() < deadline {
             let base = self.decoded();
-            let mut state = State { writes_bytes_max, ..base.state.clone() };
+            let keeps_history = Feature::IncidentHistory.is_supported_at(self.cluster.feature_level());
+            let mut state = State { writes_bytes_max, keeps_history, ..base.state.clone() };
             state.advance(transition)?;
             let changes = state.changes();
             if changes.is_empty() {

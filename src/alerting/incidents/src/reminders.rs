@@ -3,9 +3,9 @@
 //! A key may acknowledge only its own apps. So for people, a page is taken only with its origin, or with all of its apps.
 
 use crate::announcements::{by_page, is_taken, told_among};
-use crate::state::{Receiver, State, Tracked};
+use crate::state::{Action, Receiver, State, Tracked};
 use hourmark_detect::{Acknowledgement, Incident, IncidentId};
-use hourmark_model::domain::EventTime;
+use hourmark_model::domain::{EventTime, Hour};
 use hourmark_notify::Event;
 use std::ops::Range;
 
@@ -22,6 +22,8 @@ impl State {
                 page = Some(tracked.incident.page_id());
                 tracked.incident.acknowledged = Some(acknowledgement.clone());
                 self.incidents.put(&id.to_string(), tracked);
+                let at = Hour::parse_border(&acknowledgement.at).unwrap_or_default();
+                self.note_action(*id, Action::Acknowledged(acknowledgement.by.clone()), at);
             }
         }
         let Some(page) = page else { return };

@@ -56,6 +56,7 @@ impl State {
         check_room(&self.mutes, &key, MUTES_MAX, "mutes")?;
         let is_of_restore = self.mutes.get(&key).is_some_and(|mute| mute.is_of_restore);
         self.mutes.put(&key, Mute { target: target.clone(), until, is_of_restore });
+        self.note_mutes(now);
         Ok(())
     }
 
@@ -68,6 +69,7 @@ impl State {
         }
         self.mutes.delete(&target.key());
         self.announce_open(now);
+        self.note_mutes(now);
     }
 
     pub(crate) fn expire_mutes(&mut self, now: EventTime) {

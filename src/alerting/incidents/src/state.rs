@@ -42,6 +42,8 @@ pub struct State {
     pub(crate) traces: Table<Trace>,
     /// The size of the writes at which a commit is full.
     pub(crate) writes_bytes_max: usize,
+    /// Whether all nodes can read the actions of an incident, and keep the start of the records up to date.
+    pub(crate) keeps_history: bool,
 }
 
 /// An incident, and who knows of it.
@@ -54,6 +56,19 @@ pub struct Tracked {
     pub missed: Option<Event>,
     /// When receivers have accepted messages about it, the oldest first.
     pub notified: Vec<(EventTime, Event)>,
+    /// What people have done about it, the oldest first.
+    pub actions: Vec<(EventTime, Action)>,
+}
+
+/// Something that a person has done about an incident. It is stored with postcard, so the variants keep their order.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Action {
+    /// With the user or the API key.
+    Acknowledged(String),
+    /// With the user or the API key.
+    Closed(String),
+    Muted,
+    Unmuted,
 }
 
 /// A notification, and the IDs of the receivers that lack it. It is stored as these IDs, and the bytes of the notification's row.
@@ -169,6 +184,7 @@ impl State {
             watch: Table::decode("watch/", records)?,
             traces: Table::decode("trace/", records)?,
             writes_bytes_max: WRITES_BYTES_MAX,
+            keeps_history: false,
         })
     }
 
@@ -211,7 +227,7 @@ impl State {
 impl Tracked {
     /// Returns an incident that nobody knows of.
     pub fn new(incident: Incident) -> Tracked {
-        Tracked { incident, told: BTreeSet::new(), missed: None, notified: Vec::new() }
+        Tracked { incident, told: BTreeSet::new(), missed: None, notified: Vec::new(), actions: Vec::new() }
     }
 }
 

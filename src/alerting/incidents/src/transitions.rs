@@ -15,6 +15,9 @@ use std::collections::BTreeSet;
 pub const CLOSED_MAX: usize = 5000;
 pub const CLOSED_RETENTION_MS: u64 = 90 * 24 * MS_PER_HOUR;
 
+/// The counter with the time from which all incidents are on record, in ms.
+const RECORDED_FROM: &str = "recorded_from";
+
 impl State {
     /// Applies the changes of a round, except for those that a newer state contradicts.
     pub(crate) fn apply(&mut self, changes: &[Change], now: EventTime) {
@@ -38,6 +41,7 @@ impl State {
         }
         self.announce_open(now);
         self.expire_mutes(now);
+        self.note_mutes(now);
     }
 
     /// Closes an incident for an operator, if it is open.
@@ -72,8 +76,9 @@ impl State {
         let repeating =
             self.receivers.values().filter(|receiver| receiver.recipient.kind == ReceiverKind::Alertmanager);
         let told = repeating.map(|receiver| receiver.id).filter(|id| stored.told.contains(id));
-        let tracked = Tracked { told: told.collect(), notified: stored.notified, ..Tracked::new(incident.clone()) };
-        self.incidents.put(&incident.id.to_string(), tracked);
+        let (told, incident) = (told.collect(), incident.clone());
+        let tracked = Tracked { incident, told, missed: None, notified: stored.notified, actions: stored.actions };
+        self.incidents.put(&tracked.incident.id.to_string(), tracked);
     }
 
     /// Stores a new incident, unless a newer state contradicts it.
@@ -182,11 +187,24 @@ impl State {
             self.incidents().filter_map(|incident| Some((incident.closure?.closed, incident.id))).collect();
         closed.sort_unstable();
         let expired = closed.partition_point(|(at, _)| at.0 + CLOSED_RETENTION_MS <= now.0);
-        for (_, id) in &closed[..expired.max(closed.len().saturating_sub(CLOSED_MAX))] {
+        for (at, id) in &closed[..expired.max(closed.len().saturating_sub(CLOSED_MAX))] {
             if !self.is_commit_full() {
                 self.incidents.delete(&id.to_string());
+                self.counters.update(RECORDED_FROM, |from| *from = at.0.max(*from));
             }
         }
+    }
+
+    /// Notes the time of the first round that has checked anything. A backup lacks it, so the records begin again after a restore.
+    pub(crate) fn begin_records(&mut self) {
+        let checked = self.watch().checked.filter(|_| self.keeps_history && !self.counters.contains_key(RECORDED_FROM));
+        checked.into_iter().for_each(|checked| self.counters.put(RECORDED_FROM, checked.0));
+    }
+
+    /// Returns from when all incidents are on record. Without a note of the first round, only the last round is certain.
+    pub(crate) fn recorded_from(&self, now: EventTime) -> Option<EventTime> {
+        let first = self.counters.get(RECORDED_FROM).map(|ms| EventTime(*ms)).or(self.watch().checked)?;
+        Some(first.max(EventTime(now.0.saturating_sub(CLOSED_RETENTION_MS))))
     }
 
     pub(crate) fn find_open(&self, id: IncidentId) -> Option<Tracked> {

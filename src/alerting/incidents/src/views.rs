@@ -83,6 +83,7 @@ impl State {
             incidents: self.incidents().cloned().collect(),
             objectives: self.objectives(),
             watch: self.watch(),
+            recorded_from: self.recorded_from(now),
             has_receivers: self.receivers.values().any(Receiver::is_notified),
             is_restored: self.is_restored(now),
             erasures: self.erasures(),

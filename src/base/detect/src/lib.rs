@@ -33,7 +33,9 @@ pub use input::source::{Edge, Error, Forgotten, RollupPage, RollupPages, RollupS
 pub use measures::statistics::{counts_differ, log_likelihood_ratio};
 pub use measures::symptom::Symptom;
 pub use output::ranking::rank;
-pub use output::view::{FindingView, IncidentCause, IncidentDeploy, IncidentOrigin, IncidentView, Notified};
+pub use output::view::{
+    CRITICAL, FindingView, IncidentAction, IncidentCause, IncidentDeploy, IncidentOrigin, IncidentView, Notified,
+};
 pub use records::acknowledgement::{Acknowledgement, KeyScope};
 pub use records::change::Change;
 pub use records::incident::{

@@ -12,6 +12,7 @@
 //! | 9 | 21 | | version 8, and `IncidentV9` |
 //! | 10 | 22 | | version 9, and `IncidentV10` |
 //! | 11 | 23 | | version 10, and `IncidentV11` |
+//! | 12 | 24 | an incident | the bytes of an earlier version, and its actions |
 //! | 1 | 10 | an objective | its target without an environment, its percentage and its limit |
 //! | 2 | 21 | | version 1, and the environment |
 //! | 1 | 10 | a mute | its apps, its end, and whether a restore has set it |

@@ -20,10 +20,15 @@ const WITH_CAUSES: u8 = 8;
 const WITH_HARM: u8 = 9;
 const WITH_CONTRAST: u8 = 10;
 const WITH_RECOVERY: u8 = 11;
+const WITH_ACTIONS: u8 = 12;
 
 impl Row for Tracked {
     fn encode(&self) -> Bytes {
-        let Tracked { incident, told, missed, notified } = self.clone();
+        let Tracked { incident, told, missed, notified, actions } = self.clone();
+        if !actions.is_empty() {
+            let earlier = Tracked { incident, told, missed, notified, actions: Vec::new() };
+            return codec::seal_value(WITH_ACTIONS, &(earlier.encode(), actions));
+        }
         let StoredIncident { v1, v2, v4, v8, v9, v10, v11 } = incident.into();
         let row = TrackedV1 { incident: v1, told };
         match missed {
@@ -45,6 +50,10 @@ impl Row for Tracked {
     }
 
     fn decode(bytes: &[u8]) -> Result<Tracked, codec::Error> {
+        if bytes.first() == Some(&WITH_ACTIONS) {
+            let (earlier, actions): (Bytes, _) = open(WITH_ACTIONS, bytes)?;
+            return Ok(Tracked { actions, ..Tracked::decode(&earlier)? });
+        }
         let mut v10 = IncidentV10::default();
         let mut v11 = IncidentV11::default();
         let (earlier, v9) = match bytes.first() {
@@ -70,7 +79,8 @@ impl Row for Tracked {
             _ => ((decode_versions(bytes)?, IncidentV8::default(), TrackedV8::default()), IncidentV9::default()),
         };
         let ((TrackedV1 { incident: v1, told }, v2, v4), v8, TrackedV8 { missed, notified }) = earlier;
-        Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8, v9, v10, v11 }.into(), told, missed, notified })
+        let incident = StoredIncident { v1, v2, v4, v8, v9, v10, v11 }.into();
+        Ok(Tracked { incident, told, missed, notified, actions: Vec::new() })
     }
 }
 

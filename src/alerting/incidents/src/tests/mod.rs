@@ -1,6 +1,7 @@
 //! Runs the transitions through the stored bytes.
 
 mod harm;
+mod history;
 mod mail;
 mod many_receivers;
 mod mutes;

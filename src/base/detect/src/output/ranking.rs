@@ -31,12 +31,14 @@ struct Impact {
     has_requests: bool,
     /// Whether all problems are known to be in staging, or to be changes of demand.
     is_harmless: bool,
+    /// Whether any problem is urgent.
+    is_urgent: bool,
     /// Whether the symptoms of all problems have ended.
     is_recovering: bool,
 }
 
 /// Keeps the worst problem of each app, and orders the problems. Problems with the same origin are listed together, beginning with the
-/// problem of the origin itself.
+/// problem of the origin itself, and origins with a critical incident come first.
 ///
 /// If an app has several equal problems, the first is kept.
 pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, Option<IncidentId>)> {
@@ -49,26 +51,28 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
             position: usize::MAX,
             has_requests: false,
             is_harmless: true,
+            is_urgent: false,
             is_recovering: true,
         };
         impacts.entry(source(finding)).or_insert(nothing).weight += weight(finding);
     }
     // The other problems of an app that has died are out of date.
-    let kind = |finding: &Finding| {
+    let kind = |finding: &Finding, id: &Option<IncidentId>| {
         let relevance = (finding.recovering_since.is_some(), finding.target().is_some(), is_harmless(finding));
-        (relevance, !finding.is_dead(), finding.problem, finding.is_slow_burn())
+        (relevance, !finding.is_dead(), !is_urgent(finding, *id), finding.problem, finding.is_slow_burn())
     };
     let call_weight = |finding: &Finding| finding.target().map_or(0.0, |_| impacts[&source(finding)].weight);
-    problems.sort_by(|(one, _), (other, _)| {
-        kind(one).cmp(&kind(other)).then(call_weight(other).total_cmp(&call_weight(one)))
+    problems.sort_by(|(one, one_id), (other, other_id)| {
+        kind(one, one_id).cmp(&kind(other, other_id)).then(call_weight(other).total_cmp(&call_weight(one)))
     });
     let mut listed = BTreeSet::new();
     problems.retain(|(finding, _)| listed.insert(finding.app.clone()));
 
     problems.sort_by(|one, other| one.0.by_severity(&other.0));
-    for (position, (finding, _)) in problems.iter().enumerate() {
+    for (position, (finding, id)) in problems.iter().enumerate() {
         let impact = impacts.get_mut(&source(finding)).expect("each source has been added");
         impact.problem = impact.problem.min(if finding.target().is_some() { Problem::Slower } else { finding.problem });
+        impact.is_urgent |= is_urgent(finding, *id);
         impact.has_outage |= is_outage(finding);
         impact.is_harmless &= is_harmless(finding);
         impact.is_recovering &= finding.recovering_since.is_some();
@@ -90,8 +94,10 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
 
 impl Impact {
     fn compare(&self, other: &Impact) -> Ordering {
-        self.is_recovering
-            .cmp(&other.is_recovering)
+        other
+            .is_urgent
+            .cmp(&self.is_urgent)
+            .then(self.is_recovering.cmp(&other.is_recovering))
             .then(self.is_harmless.cmp(&other.is_harmless))
             .then(self.problem.cmp(&other.problem))
             .then(other.has_outage.cmp(&self.has_outage))
@@ -109,6 +115,11 @@ fn is_outage(finding: &Finding) -> bool {
         && finding.target().is_none()
         && finding.origin.is_some()
         && finding.reading().degree >= OUTAGE_SHARE
+}
+
+/// Returns whether a problem has a critical incident, and still has its symptom. Only an incident has a severity.
+fn is_urgent(finding: &Finding, id: Option<IncidentId>) -> bool {
+    id.is_some() && finding.is_critical() && finding.recovering_since.is_none()
 }
 
 fn is_harmless(finding: &Finding) -> bool {

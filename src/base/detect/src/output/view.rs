@@ -6,6 +6,9 @@ use crate::wording::{detail, load_detail, origin_detail, remark, severity_reason
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+/// The `severity` of an incident that should wake someone.
+pub const CRITICAL: &str = "critical";
+
 /// An open or past incident.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Incident)]
@@ -56,6 +59,24 @@ pub struct IncidentView {
     /// incident. Present only if there are any, and not in webhooks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notified: Vec<Notified>,
+    /// The last 20 things that people have done about it, the oldest first. Present only if there are any, and not in webhooks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<IncidentAction>,
+}
+
+/// Something that a person has done about an incident.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct IncidentAction {
+    /// When, in UTC.
+    #[schema(format = DateTime)]
+    pub at: String,
+    /// `acknowledged`, `closed`, `muted`, or `unmuted` if its last mute was removed or has expired. Later releases may add values.
+    #[schema(example = "acknowledged")]
+    pub action: String,
+    /// The user or the API key, as in the audit log. Absent for mutes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "key on-call")]
+    pub by: Option<String>,
 }
 
 /// A message that was delivered to one or more receivers.
@@ -121,7 +142,7 @@ pub struct FindingView {
     /// The apps between this one and the origin. Present only if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub via: Vec<String>,
-    /// What the calls to the origin show, in English. Present only if they show anything. The wording may change.
+    /// What the calls to the origin show, in English. Present only if they show anything, and not during a recovery. The wording may change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, example = "calls to postgresql take 1 s, usually 20 ms")]
     pub origin_detail: Option<String>,
@@ -203,7 +224,7 @@ impl From<&Incident> for IncidentView {
         IncidentView {
             id: incident.id.to_string(),
             finding,
-            severity: if incident.finding.is_critical() { "critical" } else { "warning" }.to_owned(),
+            severity: if incident.finding.is_critical() { CRITICAL } else { "warning" }.to_owned(),
             severity_reason: severity_reason(&incident.finding),
             until: incident.closure.map(|closure| closure.end.to_string()),
             ending: incident.closure.map(|closure| closure.ending),
@@ -212,6 +233,7 @@ impl From<&Incident> for IncidentView {
             acknowledged: incident.acknowledged.clone(),
             muted: false,
             notified: Vec::new(),
+            actions: Vec::new(),
             page: incident.page_id().to_string(),
             recovered_after: incident.remedy.as_ref().map(IncidentDeploy::from),
         }
@@ -243,7 +265,11 @@ impl From<&Finding> for FindingView {
                 shared: origin.is_shared,
             }),
             via: finding.origin.iter().flat_map(|origin| &origin.via).map(ToString::to_string).collect(),
-            origin_detail: finding.origin.as_ref().and_then(origin_detail),
+            origin_detail: finding
+                .origin
+                .as_ref()
+                .filter(|_| finding.recovering_since.is_none())
+                .and_then(origin_detail),
             load_detail: load_detail(finding),
             target: finding.target().map(ToString::to_string),
             detail: detail(finding, None),

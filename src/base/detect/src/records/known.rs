@@ -8,7 +8,7 @@ use crate::records::objective::Objective;
 use crate::round::own_outages::Watch;
 use crate::severity::harm::Reason;
 use crate::tuning::{LATER_MINUTES, RELAPSE_MINUTES};
-use hourmark_model::domain::{AppId, Environments, EventTime, Minute, Route};
+use hourmark_model::domain::{AppId, Environments, EventTime, Hour, Minute, Route};
 
 /// The records that a check needs.
 #[derive(Debug, Clone, Default)]
@@ -19,6 +19,8 @@ pub struct Known {
     pub objectives: Vec<Objective>,
     /// What the last round has recorded.
     pub watch: Watch,
+    /// From when all incidents are on record. `None` before the first round.
+    pub recorded_from: Option<EventTime>,
     /// Whether anyone gets notifications.
     pub has_receivers: bool,
     /// Whether the cluster comes from a backup, and its operator has not yet said that the senders use it.
@@ -38,11 +40,8 @@ pub struct Known {
 impl Known {
     /// Returns the records as they were at a time.
     pub fn at(&self, time: EventTime) -> Known {
-        let as_it_was = |incident: &Incident| Incident {
-            closure: incident.closure.filter(|closure| closure.closed <= time),
-            ..incident.clone()
-        };
-        let incidents = self.incidents.iter().filter(|incident| incident.opened <= time).map(as_it_was).collect();
+        let opened = self.incidents.iter().filter(|incident| incident.opened <= time);
+        let incidents = opened.map(|incident| as_it_was(incident.clone(), time)).collect();
         Known {
             incidents,
             objectives: self.objectives.clone(),
@@ -133,23 +132,32 @@ impl Known {
         own.filter_map(|incident| Some(incident.closure?.end.0)).max().unwrap_or(0)
     }
 
+    /// Returns whether an operator has closed an incident, and that decision still applies to a finding.
+    pub(crate) fn is_accepted(&self, incident: &Incident, finding: &Finding, now: Now) -> bool {
+        let is_valid = |closure: Closure| {
+            closure.ending == Ending::Dismissed && Minute::at(closure.closed).0 >= now.ago(WEEK_DAYS * DAY_MINUTES)
+        };
+        // Whoever has accepted a problem of staging has not accepted it for production.
+        let [was_staging, is_staging] = [&incident.finding, finding].map(|one| one.reason() == Some(Reason::Staging));
+        incident.closure.is_some_and(is_valid) && (is_staging || !was_staging || !self.judges_harm)
+    }
+
     /// Returns the finding, unless closed incidents account for it. The start of the finding is moved to the end of the last closed
     /// incident that covers it, if that end is later.
-    pub(crate) fn admit(&self, mut finding: Finding, now: Now) -> Option<Finding> {
+    pub(crate) fn admit(&self, found: Finding, now: Now) -> Option<Finding> {
+        // Each incident is compared with the start that was found, so that the order of the records does not matter.
+        let mut finding = found.clone();
         let mut delays = Vec::new();
         for incident in self.incidents.iter().filter(|incident| incident.finding.app == finding.app) {
             let Some(Closure { end, closed, ending }) = incident.closure else { continue };
             let age = now.ago(0).saturating_sub(Minute::at(closed).0);
             if ending == Ending::Withdrawn {
                 delays.extend((age < DAY_MINUTES).then(|| Now(closed).since(incident.finding.start.0)));
-            } else if incident.finding.covers(&finding) && age <= WEEK_DAYS * DAY_MINUTES {
-                // Whoever has accepted a problem of staging has not accepted it for production.
-                let [was_staging, is_staging] =
-                    [&incident.finding, &finding].map(|one| one.reason() == Some(Reason::Staging));
-                let is_same = (is_staging || !was_staging || !self.judges_harm)
-                    && (finding.began_earlier || finding.start <= end)
-                    && !incident.is_exceeded_by(finding.scope.as_ref(), finding.excess);
-                if (ending == Ending::Dismissed && is_same) || end.0 >= now.end() {
+            } else if incident.finding.covers(&found) && age <= WEEK_DAYS * DAY_MINUTES {
+                let is_same = self.is_accepted(incident, &found, now)
+                    && (found.began_earlier || found.start <= end)
+                    && !incident.is_exceeded_by(found.scope.as_ref(), found.excess);
+                if is_same || end.0 >= now.end() {
                     return None;
                 }
                 finding.began_earlier &= finding.start > end;
@@ -167,4 +175,17 @@ impl Known {
             !self.vetoes.apply(Veto::LateSender, is_late && matches!(finding.criterion, Criterion::Traffic { .. }))
         })
     }
+}
+
+/// Removes what has happened to an incident after a time.
+fn as_it_was(mut incident: Incident, time: EventTime) -> Incident {
+    incident.acknowledged.take_if(|taken| Hour::parse_border(&taken.at) > Some(time));
+    let closure = incident.closure.take_if(|closure| closure.closed > time);
+    let recovery = incident.finding.recovering_since.take_if(|since| since.start() >= time);
+    // The record has only the last measurement of the calls and of the load, which is from the end of the problem.
+    if closure.is_some() || recovery.is_some() {
+        incident.finding.load = None;
+        incident.finding.origin.iter_mut().for_each(|origin| origin.sign = None);
+    }
+    incident
 }

@@ -26,7 +26,8 @@ pub fn origin_summary(finding: &Finding, closure: Option<Closure>) -> Option<Str
         .filter(|origin| !finding.is_at_source() || (origin.target.is_some() && finding.target().is_none()))?;
     let app = &origin.app;
     let verb = if closure.is_some() { "was" } else { "is" };
-    Some(match (origin_detail(origin).filter(|_| closure.is_none()), &origin.target) {
+    let is_present = closure.is_none() && finding.recovering_since.is_none();
+    Some(match (origin_detail(origin).filter(|_| is_present), &origin.target) {
         (Some(detail), Some(target)) if origin.is_shared => {
             let whose = if finding.is_at_source() { "Its".to_owned() } else { format!("{app}'s") };
             format!("{whose} {detail}. Other callers of {target} are affected too.")
@@ -57,9 +58,10 @@ pub fn shared_summary(finding: &Finding) -> Option<String> {
     Some(format!("{target} has been {state} since {} UTC: {evidence}.", start_of(finding)))
 }
 
-/// Returns a sentence about the load that has grown.
+/// Returns a sentence about the load that has grown, unless the symptom has ended.
 pub fn load_detail(finding: &Finding) -> Option<String> {
-    let Load { target, callee, factor, sender, repetition, operation } = finding.load.as_ref()?;
+    let Load { target, callee, factor, sender, repetition, operation } =
+        finding.load.as_ref().filter(|_| finding.recovering_since.is_none())?;
     let app = &finding.app;
     if let (Some(target), Some(repetition)) = (target, repetition.filter(|_| sender.as_ref() == Some(app))) {
         let operation = operation.as_ref().map(|name| format!(" The further calls are mostly for {name}."));
