@@ -110,7 +110,7 @@ def enter_acknowledges_and_the_focus_stays_with_the_buttons(page, url):
     page.once("dialog", lambda dialog: dialog.accept())
     press(page, "Close")
     expect(outcome(page)).to_have_text("1 incident is closed.")
-    expect(page.locator(".history p")).to_contain_text(["Failing", "Acknowledged by Ann", "Closed by an operator"])
+    expect(page.locator(".history p")).to_contain_text(["Failing", "Acknowledged by Ann", "Closed by Ann"])
 
 
 def a_button_reports_what_somebody_else_has_done_first(page, url):

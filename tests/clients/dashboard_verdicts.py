@@ -52,6 +52,27 @@ def the_second_incident_of_an_app_is_on_the_list_its_app_and_its_route(page, url
     expect(problems(page)).to_have_text("The incidents cannot be loaded, so only the worst problem of each app is listed.")
 
 
+def a_list_says_what_it_cannot_show(page, url):
+    def hide(route):
+        route.fulfill(json={"incidents": [], "calls": [], "truncated": False, "gaps": [{"reason": "scope", "detail": "Out of sight."}]})
+
+    page.route("**/v1/incidents?*", hide)
+    page.route("**/v1/calls?*callee=*", hide)
+    visit(page, f"{url}/#app=orders&tab=calls&{RANGE}")
+    for title in "Past incidents", "Callers":
+        expect(page.locator(".card", has=page.get_by_role("heading", name=title, exact=True)).last).to_contain_text("Out of sight.")
+
+
+def a_history_has_every_action_and_who_has_closed(page, url):
+    deeds = [("acknowledged", "Ann"), ("muted", None), ("unmuted", None), ("acknowledged", "Bo"), ("closed", "Cy")]
+    actions = [{"at": iso(DEPLOY + (place + 1) * MINUTE), "action": action, "by": by} for place, (action, by) in enumerate(deeds)]
+    closed = incident("a", "orders", until=iso(DEPLOY + 5 * MINUTE), ending="dismissed", actions=actions)
+    mock(page, [closed], [])
+    visit(page, f"{url}/#incident={closed['id']}")
+    told = ["Failing", "Acknowledged by Ann", "Mute began", "Mute ended", "Acknowledged by Bo", "Closed by Cy"]
+    expect(page.locator(".history p")).to_contain_text(told)
+
+
 def critical_incidents_come_first_and_only_they_are_red(page, url):
     minor = [incident(letter, f"app-{letter}") for letter in "1234"]
     recovering = incident("5", "app-5", severity="critical", recovering_since=iso(END - MINUTE))
@@ -153,6 +174,8 @@ def a_node_without_an_admin_key_says_how_to_create_one(page, url):
 
 TESTS = [
     the_second_incident_of_an_app_is_on_the_list_its_app_and_its_route,
+    a_list_says_what_it_cannot_show,
+    a_history_has_every_action_and_who_has_closed,
     critical_incidents_come_first_and_only_they_are_red,
     a_list_has_neither_later_events_nor_the_numbers_of_an_ended_symptom,
     the_link_of_a_notice_leads_to_its_acknowledgement,

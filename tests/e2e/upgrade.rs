@@ -259,6 +259,13 @@ fn check_responses(node: &Node, directory: &Path) {
                 assert!(reason.as_str().unwrap().contains("its kind"), "{severity}: {reason}");
             }
         }
+        // Fixtures up to 0.7.0 lack these fields.
+        for field in ["gaps", "others"] {
+            response.as_object_mut().and_then(|fields| fields.remove(field));
+        }
+        for entry in response.get_mut("apps").and_then(Value::as_array_mut).into_iter().flatten() {
+            entry.as_object_mut().and_then(|fields| fields.remove("severity"));
+        }
         // Fixtures up to 0.6.0 lack this field.
         for entry in response.get_mut("incidents").and_then(Value::as_array_mut).into_iter().flatten() {
             entry.as_object_mut().unwrap().remove("muted");

@@ -1,7 +1,7 @@
 //! The requests and responses of the routes for incidents, objectives, receivers, mutes and links.
 
 use hourmark_detect::IncidentView;
-use hourmark_table::Cut;
+use hourmark_table::{Cut, Gap, SloState};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use utoipa::ToSchema;
@@ -13,6 +13,9 @@ pub struct IncidentList {
     pub incidents: Vec<IncidentView>,
     /// Whether there are more than the limit.
     pub truncated: bool,
+    /// Why something may be missing from the result. Present only if there is a reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
 }
 
 /// A service level objective. It has either `app_id` or `prefix`.
@@ -87,21 +90,34 @@ pub struct AppBudget {
 }
 
 /// How many of the bad requests that an objective allows are left.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ErrorBudget {
     /// The length of the period, rounded to whole days.
     #[schema(example = 30)]
     pub days: u32,
     /// The requests in the period.
     pub count: u64,
-    /// The requests in the period that are certainly bad. With `from_buckets`, the number of slow requests is an estimate.
+    /// The best estimate of the bad requests among them. It is exact unless `bad_count_low` or `bad_count_high` is present.
     pub bad_count: u64,
-    /// The most bad requests that there may be. Present if some took so nearly `below_ms` that the sketch cannot tell.
+    /// The fewest bad requests that there may be. Present if that is less than `bad_count`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub bad_count_low: Option<u64>,
+    /// The most bad requests that there may be. Present if that is more than `bad_count`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub bad_count_high: Option<u64>,
-    /// The fraction of the budget that is left, negative if it is overspent. Null without requests.
+    /// The fraction of the budget that `bad_count` leaves, negative if it is overspent. Null if no request can be judged: there is none, or
+    /// the objective has no `below_ms` and no request has an outcome.
     pub remaining: Option<f64>,
+    /// What the bounds say about the objective. Present unless `remaining` is null.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub state: Option<SloState>,
+    /// The requests that show neither success nor failure. With `below_ms`, only their time is judged. Present if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub without_outcome: Option<u64>,
     /// Present and true if some of the requests were counted from histograms.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_buckets: bool,

@@ -10,6 +10,7 @@ mod cell;
 mod columnar;
 mod comparison;
 pub mod csv;
+mod gap;
 pub mod histogram;
 mod measured;
 mod milliseconds;
@@ -20,7 +21,8 @@ mod times;
 
 pub use cell::{Cell, Row, Value, with_reference};
 pub use columnar::GROUP_ROWS;
-pub use comparison::{Change, Comparison, Direction};
+pub use comparison::{Change, Comparison, Direction, Verdict};
+pub use gap::{Gap, GapReason};
 pub use measured::{ApdexResponse, BelowResponse, Measured, SloResponse, SloState, unflatten};
 pub use milliseconds::Milliseconds;
 pub use notices::notices;

@@ -10,7 +10,7 @@ use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
 use hourmark_model::domain::{Exemplar, OutcomeKind, error_group, ms_from_ns};
 use hourmark_scan::{ExemplarList, ExemplarSelection};
-use hourmark_table::{Cell, Milliseconds, Row, Times, Value};
+use hourmark_table::{Cell, Gap, Milliseconds, Row, Times, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -27,6 +27,9 @@ pub struct ExemplarsResponse {
     pub truncated: bool,
     /// Whether the cluster stores the error messages of new events.
     pub error_messages: bool,
+    /// Why something may be missing from the result. Present only if there is a reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
     /// How current the result is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -31,6 +31,8 @@
 //! | [`events`] | reads the retained events of all partitions from a cursor, and writes them as NDJSON |
 //! | [`significance`] | decides whether two measurements differ by more than chance |
 //! | [`noise`] | estimates how much a statistic varies within a run and between runs |
+//! | [`route_mix`] | weights a baseline to the mix of routes of a new version |
+//! | [`judge`] | decides from these three whether a statistic is worse, better, the same or undecided |
 //! | `periods`, [`changes`] | read the periods that show this noise; compare two time ranges with them |
 //! | `incomplete` | finds out whether the earlier range of a comparison begins before the data |
 //! | [`promql`] | turns PromQL into scans, and evaluates their results |
@@ -51,8 +53,10 @@ pub mod error;
 pub mod events;
 mod execute;
 pub mod exemplars;
+pub mod gaps;
 mod hours;
 mod incomplete;
+pub mod judge;
 mod leader;
 pub mod limits;
 pub mod noise;
@@ -61,6 +65,7 @@ pub mod promql;
 mod read;
 pub mod request;
 pub mod response;
+pub mod route_mix;
 pub mod scan;
 mod settings;
 pub mod significance;

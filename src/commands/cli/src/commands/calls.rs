@@ -2,6 +2,7 @@
 
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::Range;
+use crate::queries::notes;
 use hourmark_console::failure::{Exit, Failure, Outcome, unreadable};
 use hourmark_console::output::screen::Screen;
 use hourmark_console::output::table::{Column, NEEDED};
@@ -10,7 +11,7 @@ use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_query::calls::{Calls, CallsRow};
 use hourmark_table::csv::Dialect;
-use hourmark_table::{Cut, Row, Times, to_csv};
+use hourmark_table::{Cut, Gap, Row, Times, to_csv};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -60,6 +61,8 @@ struct List {
     times: Times,
     calls: Vec<Calls>,
     truncated: bool,
+    #[serde(default)]
+    gaps: Vec<Gap>,
     enabled: bool,
     unattributed_share: Option<f64>,
     cut: Option<Cut>,
@@ -86,6 +89,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if !list.enabled {
         tell("note: new calls are not stored; to store them, run `hourmark settings --calls on`");
     }
+    notes::gaps(&list.gaps).for_each(tell);
     let clock = range.clock();
     let subject = [
         route.as_ref().map_or(String::new(), |route| format!("of route {route:?} ")),
@@ -108,7 +112,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
             }
             None => "calls come from OTLP client spans, and from POST /v1/calls",
         };
-        let message = format!("no calls {subject}: {hint}");
+        let seen = if list.gaps.is_empty() { "" } else { "visible " };
+        let message = format!("no {seen}calls {subject}: {hint}");
         return Err(Failure::new(Exit::NotFound, message));
     };
     let screen = Screen::of_stdout();

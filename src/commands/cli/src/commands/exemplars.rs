@@ -2,7 +2,7 @@
 
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::Range;
-use crate::queries::hints;
+use crate::queries::{hints, notes};
 use hourmark_console::escape::escaped;
 use hourmark_console::failure::{Exit, Failure, Outcome, unreadable};
 use hourmark_console::output::{self, Format, Output, json};
@@ -11,7 +11,7 @@ use hourmark_console::runtime::block_on;
 use hourmark_model::domain::Label;
 use hourmark_query::exemplars::ExemplarView;
 use hourmark_table::csv::Dialect;
-use hourmark_table::{Row, Times, to_csv};
+use hourmark_table::{Gap, Row, Times, to_csv};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -56,6 +56,8 @@ struct List {
     times: Times,
     exemplars: Vec<ExemplarView>,
     truncated: bool,
+    #[serde(default)]
+    gaps: Vec<Gap>,
     error_messages: bool,
 }
 
@@ -77,6 +79,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if !list.error_messages && kind == "failed" {
         tell("note: error messages are not stored; to store them, run `hourmark settings --error-messages on`");
     }
+    notes::gaps(&list.gaps).for_each(tell);
     let subject = format!("{kind} requests of app {app:?} {}", clock.range(&list.times));
     if list.exemplars.is_empty() {
         let hint = hints::for_app(&client, app, &clock).await;

@@ -4,7 +4,7 @@ use super::flags::Filter;
 use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Clock;
 use hourmark_model::domain::{LABEL_NAMES_MAX, LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
-use hourmark_table::{Incomplete, IncompleteReason};
+use hourmark_table::{Gap, Incomplete, IncompleteReason};
 
 pub const FROM_BUCKETS: &str = "note: some numbers come from histogram buckets: their counts, errors and averages are \
                                 exact, and their other response times are estimates";
@@ -19,11 +19,6 @@ pub fn estimates(rows: &[Row]) -> Option<String> {
     rows.iter().any(|row| row.measured.numbers.sample_count.is_some()).then(note)
 }
 
-/// Returns the note that these rows include requests from histograms, if they do.
-pub fn buckets(rows: &[Row]) -> Option<String> {
-    rows.iter().any(|row| row.measured.numbers.from_buckets).then(|| FROM_BUCKETS.to_owned())
-}
-
 /// Returns the note that the earlier range of a comparison begins before the data.
 pub fn incomplete(Incomplete { reason, data_from }: &Incomplete, clock: &Clock) -> String {
     let why = match reason {
@@ -31,6 +26,11 @@ pub fn incomplete(Incomplete { reason, data_from }: &Incomplete, clock: &Clock) 
         IncompleteReason::Retention => "the retention removes data before",
     };
     format!("note: the earlier period is incomplete, because {why} {} {}", clock.minute(data_from), clock.zone())
+}
+
+/// Returns the notes that say what a result cannot show.
+pub fn gaps<'a>(gaps: impl IntoIterator<Item = &'a Gap>) -> impl Iterator<Item = String> {
+    gaps.into_iter().map(|gap| format!("note: {}", gap.detail))
 }
 
 /// Returns the note that an app had too many routes or label values, given the response's `overflowed` and the query's flags.

@@ -4,6 +4,7 @@
 //! imported. In a large cluster, that takes seconds, so the current list comes from the evaluator's latest round (`latest`).
 
 mod latest;
+mod records;
 mod response;
 mod source;
 #[cfg(test)]
@@ -110,6 +111,8 @@ fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> A
         finding: finding.into(),
         acknowledged: id.and_then(|id| acknowledgements.get(&id).cloned()),
         id: id.map(|id| id.to_string()),
+        severity: None,
+        notice: None,
     };
     AttentionResponse {
         at: to_second(at),
@@ -120,9 +123,7 @@ fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> A
         apps: problems.iter().take(limit).map(entry).collect(),
         watching: watched.take(limit).map(FindingView::from).collect(),
         unchecked: UncheckedApps::of(&report.unchecked),
-        latest_round: false,
-        unavailable: None,
-        as_of: None,
+        ..AttentionResponse::default()
     }
 }
 

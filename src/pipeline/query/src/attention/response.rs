@@ -2,8 +2,8 @@
 
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
-use hourmark_detect::{Acknowledgement, FindingView, Notice, Numbers, Unchecked};
-use hourmark_table::{Cell, Milliseconds, Row, Value, with_reference};
+use hourmark_detect::{Acknowledgement, CRITICAL, FindingView, Notice, Numbers, Unchecked};
+use hourmark_table::{Cell, Gap, Milliseconds, Row, Value, with_reference};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -25,6 +25,10 @@ pub struct AttentionResponse {
     pub all_silent: bool,
     /// One entry for each app, the most severe first. Entries with one origin follow each other, beginning with that app.
     pub apps: Vec<AttentionApp>,
+    /// The further open incidents of these apps and the open notices, critical ones first, up to 1,000. If no app could be checked, all
+    /// open incidents are here. Present only if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<AttentionApp>,
     /// The significant rises of failed, rejected or slow requests that have not lasted long enough to be a problem, the worst first. Their
     /// apps are not in `apps`, and nobody is notified. Present only if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -37,13 +41,16 @@ pub struct AttentionResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub unavailable: Option<String>,
+    /// Why something may be missing from the result. Present only if there is a reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
     /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub as_of: Option<Vec<AsOf>>,
 }
 
-/// An app and its worst problem.
+/// A problem of an app.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AttentionApp {
     /// The problem.
@@ -55,6 +62,14 @@ pub struct AttentionApp {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub acknowledged: Option<Acknowledgement>,
+    /// `critical` or `warning`. Present only if the problem has an incident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "critical")]
+    pub severity: Option<String>,
+    /// The kind of a notice about Hourmark itself, as in an incident. Present only for a notice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub notice: Option<String>,
 }
 
 /// The apps that could not be checked. Their open incidents are listed with their last known numbers.
@@ -66,6 +81,22 @@ pub struct UncheckedApps {
     pub apps: Vec<String>,
     /// The same in English. The wording may change.
     pub detail: String,
+}
+
+impl AttentionResponse {
+    /// Returns `apps` and `others` in the order in which people should read them.
+    pub fn problems(&self) -> Vec<&AttentionApp> {
+        let mut all = Vec::from_iter(self.apps.iter().chain(&self.others));
+        all.sort_by_key(|entry| entry.urgency());
+        all
+    }
+}
+
+impl AttentionApp {
+    /// Returns a key by which critical incidents come first, and those whose symptom has ended last.
+    pub(super) fn urgency(&self) -> (bool, bool) {
+        (self.finding.recovering_since.is_some(), self.severity.as_deref() != Some(CRITICAL))
+    }
 }
 
 impl UncheckedApps {

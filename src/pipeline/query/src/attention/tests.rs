@@ -160,6 +160,46 @@ async fn cron_jobs_office_hours_and_load_tests_are_not_silent() {
     }
 }
 
+/// Sends 100 events in each minute, of which the first `failures` have the first outcome.
+fn send_outcomes(fake: &Fake, minutes: Range<u32>, failures: u32, outcomes: [Outcome; 2]) {
+    for (minute, number) in minutes.flat_map(|minute| (0..100).map(move |number| (minute, number))) {
+        let details =
+            Details { route: "/pay", outcome: outcomes[usize::from(number >= failures)], ..Details::default() };
+        fake.record_event(&Event::new("cart", Minute(minute).start(), ResponseTime(5_000_000), details));
+    }
+}
+
+#[tokio::test]
+async fn an_app_that_marks_only_its_failures_is_judged_by_its_true_error_rate() {
+    let outcomes = [Outcome::new(None, Some(true)), Outcome::UNKNOWN];
+    for usual in [0, 1] {
+        let fake = cluster();
+        send_outcomes(&fake, EVENING - DAY - 90..EVENING - DAY + 30, usual, outcomes);
+        send_outcomes(&fake, EVENING - 90..EVENING, usual, outcomes);
+        assert!(check(&fake, EVENING).await.apps.is_empty());
+        send_outcomes(&fake, EVENING..EVENING + 5, 20, outcomes);
+        let response = check(&fake, EVENING + 5).await;
+        assert_eq!(names(&response), [("cart", "failing")]);
+        assert_eq!(response.apps[0].finding.current.error_rate, Some(0.2));
+    }
+}
+
+#[tokio::test]
+async fn a_status_that_was_stored_as_a_success_is_no_new_failure() {
+    for (failure, success) in [(0, 200), (14, 0)] {
+        let outcomes = |has_failed| [Outcome::new(Some(failure), Some(has_failed)), Outcome::new(Some(success), None)];
+        let fake = cluster();
+        send_outcomes(&fake, EVENING - DAY - 90..EVENING - DAY + 60, 10, outcomes(false));
+        send_outcomes(&fake, EVENING - 90..EVENING, 10, outcomes(false));
+        send_outcomes(&fake, EVENING..EVENING + 20, 10, outcomes(true));
+        for minutes in [2, 5, 20] {
+            assert!(check(&fake, EVENING + minutes).await.apps.is_empty(), "{failure} after {minutes} minutes");
+        }
+        send_outcomes(&fake, EVENING + 20..EVENING + 25, 40, outcomes(true));
+        assert_eq!(names(&check(&fake, EVENING + 25).await), [("cart", "failing")]);
+    }
+}
+
 #[tokio::test]
 async fn a_new_app_is_compared_with_its_first_minutes() {
     let fake = cluster();
@@ -280,4 +320,56 @@ async fn the_list_of_a_round_follows_the_records_and_is_not_used_if_it_is_outdat
     for (work, age_ms) in [(usize::MAX, 61_000), (1000, 0)] {
         assert_eq!(after_round(&mut fake, work, age_ms, |_| {}).await.latest_attention(&all, None, 20).await, None);
     }
+}
+
+/// Returns the list at a minute, as `app problem severity`, after the [`INCIDENTS`] were recorded and `change` was made to the records.
+async fn recorded(change: fn(&mut Known), scope: Option<&Scope>, limit: usize) -> (AttentionResponse, Vec<String>) {
+    let (fake, at) = (with_incidents(EVENING..EVENING + 3), Minute(EVENING + 3).start());
+    let mut known = Known::default();
+    let round = Evaluator::default().round(&fake.query().detection_source().unwrap(), at, &known).await.unwrap();
+    known.incidents.extend(round.changes.iter().map(|change| change.incident().clone()));
+    change(&mut known);
+    let known = Arc::new(known);
+    let query = fake.query().with_incidents(Arc::new(move || known.clone()), Arc::new(|_| Box::pin(async { None })));
+    let apps = crate::scan::filters(scope, "", "");
+    let (list, _) = query.attention(apps.clone(), scope, at, limit, &Consistency::Linearizable).await.unwrap();
+    let list = query.with_records(list, &apps, scope, at);
+    let line = |entry: &AttentionApp| {
+        let problem = entry.notice.as_ref().unwrap_or(&entry.finding.problem);
+        format!("{} {problem} {}", entry.finding.app_id, entry.severity.as_deref().unwrap_or("-"))
+    };
+    let lines = list.problems().into_iter().map(line).collect();
+    (list, lines)
+}
+
+#[tokio::test]
+async fn every_open_incident_is_listed_and_the_critical_ones_come_first() {
+    use hourmark_detect::{FindingKind, Incident, NOTICE_APP, Notice};
+    let add: fn(&mut Known) = |known| {
+        let first = known.incidents.iter().find(|incident| incident.finding.app.as_str() == "cart").unwrap().clone();
+        let (app, kind) = (crate::testing::app(NOTICE_APP), FindingKind::Notice(Notice::Failing));
+        let notice = Finding { app, kind, ..first.finding.clone() };
+        known.incidents.extend([Incident::open(notice, first.opened), Incident { id: IncidentId(7), ..first }]);
+    };
+    let [cart, mail, notice] = ["cart failing critical", "mail silent critical", "(hourmark) checks_failing critical"];
+    let (list, lines) = recorded(add, None, 20).await;
+    assert_eq!(lines, [cart, mail, notice, cart, "checkout slower warning"]);
+    assert_eq!((names(&list), list.flagged_count), (INCIDENTS.to_vec(), 3));
+    assert_eq!(recorded(add, None, 1).await.1, [cart, notice, cart]);
+    let scope = Scope::parse(&["cart".to_owned(), "(*".to_owned()]).unwrap();
+    assert_eq!(recorded(add, Some(&scope), 20).await.1, [cart, cart]);
+}
+
+#[tokio::test]
+async fn a_past_list_lacks_later_acknowledgements_and_recoveries() {
+    let later: fn(&mut Known) = |known| {
+        for incident in &mut known.incidents {
+            let at = Minute(EVENING + 4).to_string();
+            incident.acknowledged = Some(hourmark_detect::Acknowledgement { at, ..Default::default() });
+            incident.finding.recovering_since = Some(Minute(EVENING + 5));
+        }
+    };
+    let (list, _) = recorded(later, None, 20).await;
+    assert_eq!(names(&list), INCIDENTS);
+    assert!(list.apps.iter().all(|entry| entry.acknowledged.is_none() && entry.finding.recovering_since.is_none()));
 }

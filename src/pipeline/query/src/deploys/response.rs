@@ -3,7 +3,7 @@
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
 use hourmark_model::domain::Resolution;
-use hourmark_table::{Cell, Row, Times, Value};
+use hourmark_table::{Cell, Gap, Row, Times, Value};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -18,6 +18,9 @@ pub struct DeploysResponse {
     /// Whether `from` is later than requested, because the range has too many versions or is longer than 400 days. To
     /// get earlier deploys, pass `from` as `to`.
     pub truncated: bool,
+    /// Why something may be missing from the result. Present only if there is a reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
     /// How current this node's replica is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -1,4 +1,4 @@
-//! A date, or one of its hours, as a shorter way to write the ends of a time range.
+//! Shorter ways to write a time range: a date, one of its hours, or only what it is compared with.
 
 use jiff::ToSpan as _;
 use jiff::civil::Date;
@@ -19,6 +19,15 @@ pub enum Day {
 /// The value of `hour`, from 0 to 23.
 #[derive(Debug, Clone, Copy)]
 pub struct HourOfDay(i8);
+
+/// Returns the `last` that a person means by a value of `compare` without a range: a week is compared with the week before.
+pub fn compared_length(compare: &str) -> &'static str {
+    match compare {
+        "day" => "24h",
+        "week" => "7d",
+        _ => "1h",
+    }
+}
 
 impl Day {
     /// Returns `from` and `to` for the day or for one of its hours, as local times.

@@ -1,8 +1,8 @@
 //! The JSON responses over many apps and over time.
 
 use super::AsOf;
-use super::body::{Csv, FIXED_COLUMNS, Tabular};
-use hourmark_table::{Cell, Comparison, Cut, Incomplete, Measured, Row, Times, Value};
+use super::body::{ComparedRow, Csv, FIXED_COLUMNS, Tabular};
+use hourmark_table::{Cell, Comparison, Cut, Gap, Incomplete, Measured, Row, Times, Value};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -60,6 +60,9 @@ pub struct TopResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub notices: Option<Vec<String>>,
+    /// Why something may be missing from the result. Present only if there is a reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
     /// The merged statistics of all selected apps, including those below `count_min`. Absent if no app has events.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -189,11 +192,14 @@ pub struct Point {
 
 impl Tabular for TopResponse {
     fn to_csv(&self) -> Csv {
+        let earlier = self.compared.as_ref();
         let rows = match (&self.routes, &self.groups) {
-            (Some(routes), _) if self.app_id.is_none() => Csv::of(routes, &["app_id", "route", FIXED_COLUMNS]),
-            (Some(routes), _) => Csv::of(routes, &["route", FIXED_COLUMNS]),
-            (None, Some(groups)) => Csv::of(groups, &["value", FIXED_COLUMNS]),
-            (None, None) => Csv::of(&self.apps, &["app_id", FIXED_COLUMNS]),
+            (Some(routes), _) if self.app_id.is_none() => {
+                Csv::compared(routes, earlier, &["app_id", "route", FIXED_COLUMNS])
+            }
+            (Some(routes), _) => Csv::compared(routes, earlier, &["route", FIXED_COLUMNS]),
+            (None, Some(groups)) => Csv::compared(groups, earlier, &["value", FIXED_COLUMNS]),
+            (None, None) => Csv::compared(&self.apps, earlier, &["app_id", FIXED_COLUMNS]),
         };
         Csv { overflowed: self.overflowed, ..rows }
     }
@@ -215,6 +221,24 @@ impl Row for TopRoute {
 impl Row for TopGroup {
     fn cells(&self) -> Vec<Cell<'_>> {
         self.measured.cells([Cell::new("value", Value::text(&self.value))])
+    }
+}
+
+impl ComparedRow for TopApp {
+    fn comparison(&self) -> (&Measured, Option<&Comparison>) {
+        (&self.measured, self.change.as_ref())
+    }
+}
+
+impl ComparedRow for TopRoute {
+    fn comparison(&self) -> (&Measured, Option<&Comparison>) {
+        (&self.measured, self.change.as_ref())
+    }
+}
+
+impl ComparedRow for TopGroup {
+    fn comparison(&self) -> (&Measured, Option<&Comparison>) {
+        (&self.measured, self.change.as_ref())
     }
 }
 

@@ -10,6 +10,7 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_model::domain::Hour;
 use hourmark_query::attention::{APPS_MAX, AttentionResponse};
+use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::request::{self, Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
@@ -78,7 +79,14 @@ pub async fn attention(Limited(query): Limited, caller: Caller, uri: Uri, header
         let at = TimeRange::parse_time("at", given.at.as_deref().unwrap_or("now"), given.tz, now)?.min(now);
         let limit = request::parse_limit(given.limit.as_deref(), APPS_DEFAULT, APPS_MAX)?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
+        let is_of_one_app = given.app_id.is_some();
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
+        let complete = |list| {
+            let mut list = query.with_records(list, &apps, caller.0.scope(), at);
+            let is_all_clear = is_of_one_app && list.problems().is_empty();
+            list.gaps.extend(OutOfScope::Problems.gap(caller.0.scope()).filter(|_| !is_all_clear));
+            exchange.encoding.write(&list)
+        };
         if given.at.is_none()
             && given.consistency.is_none()
             && given.after.is_none()
@@ -86,15 +94,15 @@ pub async fn attention(Limited(query): Limited, caller: Caller, uri: Uri, header
         {
             // The list names the partitions that do not respond, so it is sent whether or not this check succeeds.
             let hours = Hour(now.hour().0.saturating_sub(1))..Hour(now.hour().0 + 1);
-            let _ = timeout(QUARANTINE_CHECK_MAX, query.check_quarantine(apps, hours, &consistency)).await;
-            return exchange.respond(exchange.encoding.write(&list), None::<&Vec<AsOf>>);
+            let _ = timeout(QUARANTINE_CHECK_MAX, query.check_quarantine(apps.clone(), hours, &consistency)).await;
+            return exchange.respond(complete(list), None::<&Vec<AsOf>>);
         }
         let (list, as_of) = query
-            .attention(apps, caller.0.scope(), at, limit, &consistency)
+            .attention(apps.clone(), caller.0.scope(), at, limit, &consistency)
             .await
             .map_err(|error| to_problem(&error))?;
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(exchange.encoding.write(&list), as_of.as_ref())
+        exchange.respond(complete(list), as_of.as_ref())
     };
     exchange.finish(response.await)
 }

@@ -12,6 +12,7 @@ use axum::response::Response;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{AppId, Route};
 use hourmark_query::calls::{CallSelection, CallsResponse};
+use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request::measures::{MeasureParameters, Measures};
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_query::request::{self, Consistency, ConsistencyName};
@@ -86,6 +87,7 @@ pub async fn calls(Limited(query): Limited, caller: Caller, uri: Uri, headers: H
             .map(AppId::check)
             .transpose()
             .map_err(|error| Problem::bad_parameter("callee", error))?;
+        let out_of_scope = OutOfScope::Calls.gap(caller.0.scope()).filter(|_| given.app_id.is_none());
         let selection = CallSelection {
             operations_max: operations_max(given.operations.as_deref(), given.app_id.is_some(), exchange.encoding)?,
             route: given.route.as_deref().map(|name| route(name, given.app_id.is_some())).transpose()?,
@@ -97,7 +99,8 @@ pub async fn calls(Limited(query): Limited, caller: Caller, uri: Uri, headers: H
             limit: request::parse_limit(given.limit.as_deref(), LIMIT_DEFAULT, LIMIT_MAX)?,
         };
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
-        let (list, as_of) = query.calls(&selection, &consistency).await.map_err(|error| to_problem(&error))?;
+        let (mut list, as_of) = query.calls(&selection, &consistency).await.map_err(|error| to_problem(&error))?;
+        list.gaps.extend(out_of_scope);
         let encoding = exchange.encoding;
         let body = query.compute(move || encoding.write(&list)).await;
         exchange.respond(body, matches!(consistency, Consistency::Local(_)).then_some(&as_of))

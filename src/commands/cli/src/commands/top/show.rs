@@ -3,12 +3,12 @@
 use crate::queries::flags::Filter;
 use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::screen::Screen;
-use hourmark_console::output::statistics::{Statistic, decimals, status_column};
+use hourmark_console::output::statistics::{Statistic, decimals, status_column, undecided_column};
 use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{chart, table};
 use hourmark_table::csv::Dialect;
-use hourmark_table::{Cell, Comparison, Cut, Incomplete, Times, Value, to_csv, unflatten};
+use hourmark_table::{Cell, Comparison, Cut, Gap, Incomplete, Times, Value, to_csv, unflatten};
 use serde::{Deserialize, Deserializer};
 
 const BAR_WIDTH: usize = 8;
@@ -34,6 +34,8 @@ pub struct Top {
     pub overflowed: Option<bool>,
     #[serde(default)]
     pub notices: Vec<String>,
+    #[serde(default)]
+    pub gaps: Vec<Gap>,
     pub total: Option<Row>,
     change: Option<Box<Comparison>>,
     compared: Option<Times>,
@@ -77,7 +79,11 @@ pub fn csv<'a>(top: &'a Top) -> String {
         keys.extend(top.group_by.as_deref().map(|name| Cell::new("label", Value::text(name))));
         let column = if top.group_by.is_some() { "value" } else { "route" };
         keys.extend(top.groups.is_some().then(|| Cell::nullable(column, row.context.route.as_deref(), Value::text)));
-        row.cells(keys, top.compared.is_some())
+        let mut cells = row.cells(keys, top.compared.is_some());
+        if top.compared.is_some() {
+            cells.extend(Comparison::change_cells(row.context.change.as_deref(), &row.measured));
+        }
+        cells
     };
     // The total gives the header even if nothing has enough events.
     let example = top.total.as_ref().map(cells).unwrap_or_default();
@@ -148,6 +154,7 @@ impl View<'_> {
             let cells = before.iter().map(|row| ranked.cell(*row, decimals));
             columns.push(Column::right(format!("{title} before"), NEEDED, cells));
             columns.push(Column::right("change", NEEDED, rows.iter().map(|row| ranked.change(row))));
+            columns.extend(undecided_column(rows.iter().map(|row| ranked.verdict(row))));
         }
         if self.screen.has_charts {
             let length = |(place, row): (usize, &&Row)| {
@@ -190,8 +197,8 @@ mod tests {
     }
 
     fn top() -> Top {
-        let change = |before, direction| {
-            let each = json!({"direction": direction});
+        let change = |before, direction, verdict| {
+            let each = json!({"direction": direction, "verdict": verdict, "ratio": 1.5});
             json!({"before": numbers(before), "count": each, "average": each, "median": each, "quantiles": [each]})
         };
         let app = |name: &str, ms, change: Value| {
@@ -200,18 +207,18 @@ mod tests {
             app
         };
         let apps = [
-            app("checkout", 300.0, change(200.0, "higher")),
-            app("cart", 101.0, change(100.0, "within_bounds")),
+            app("checkout", 300.0, change(200.0, "higher", "worse")),
+            app("cart", 101.0, change(100.0, "within_bounds", "same")),
             app("=search", 400.0, Value::Null),
         ];
         let top = json!({"from": "2026-11-16T00:00:00Z", "to": "2026-11-23T00:00:00Z", "app_count": 9, "apps": apps,
             "compared": {"from": "2026-11-09T00:00:00Z", "to": "2026-11-16T00:00:00Z"},
-            "total": numbers(190.0), "change": change(200.0, "lower")});
+            "total": numbers(190.0), "change": change(200.0, "lower", "better")});
         serde_json::from_str(&top.to_string()).unwrap()
     }
 
     #[test]
-    fn a_change_within_the_bounds_is_none_and_all_apps_come_last() {
+    fn a_change_has_its_verdict_and_all_apps_come_last() {
         let filter = &Filter::default();
         let view = View {
             by: "p95_change",
@@ -249,13 +256,16 @@ mod tests {
     }
 
     #[test]
-    fn csv_has_the_earlier_numbers_and_no_total() {
+    fn csv_has_the_earlier_numbers_and_the_changes_but_no_total() {
         let csv = csv(&top());
         let lines: Vec<_> = csv.lines().collect();
         let last = ",before_sum_ms,before_q0.95,error_count,error_rate,outcome_count,statuses,sample_count,\
-                    before_error_count,before_error_rate,before_outcome_count,before_statuses,before_sample_count";
+                    before_error_count,before_error_rate,before_outcome_count,before_statuses,before_sample_count,\
+                    change_count,change_average,verdict_average,change_median,verdict_median,change_q0.95,verdict_q0.95,\
+                    change_error_rate,verdict_error_rate,verdict";
         assert!(lines[0].starts_with("app_id,count,") && lines[0].ends_with(last), "{csv}");
-        assert_eq!(lines[3..], ["'=search,10,0,400.0,400.0,400.0,400.0,400.0,400.0,,,,,,,,,,,,,,,,,,"]);
+        assert!(lines[1].contains(",1.5,1.5,worse,1.5,worse,1.5,worse,"), "{csv}");
+        assert_eq!(lines[3..], ["'=search,10,0,400.0,400.0,400.0,400.0,400.0,400.0".to_owned() + &",".repeat(28)]);
     }
 
     #[test]

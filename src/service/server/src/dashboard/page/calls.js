@@ -2,9 +2,9 @@
 
 import { ifAvailable, query } from "./api.js";
 import { h } from "./components/dom.js";
-import { MINUTE, compact, duration, percent, whole } from "./components/format.js";
+import { MINUTE, countText, duration, percent, whole } from "./components/format.js";
 import { PERCENTILES, QUANTILES, errorRateText } from "./components/statistics.js";
-import { amount, card, head, nameText, table } from "./components/widgets.js";
+import { amount, card, gapsRemark, head, nameText, table } from "./components/widgets.js";
 import { rangeParams, readRange } from "./sources.js";
 import { callsLink, subjectLink } from "./state.js";
 
@@ -90,7 +90,7 @@ export function timePerRequest(calls) {
 
 /** @type {CallColumn[]} */
 export const CALL_COLUMNS = [
-  ["Calls", "", calls => compact(calls.count)],
+  ["Calls", "", calls => countText(calls)],
   ["Errors", "", errorRateText],
   ["Median", "wide", calls => amount(duration(calls.median_ms))],
   ["p95", "", calls => amount(duration(PERCENTILES.p95.of(calls)))],
@@ -102,7 +102,7 @@ export const CALL_COLUMNS = [
 const ROUTE_CALL_COLUMNS = [
   ["Calls per request", "versus", callsPerRequest],
   ["Time per request", "versus", timePerRequest],
-  ["Calls", "wide", calls => compact(calls.count)],
+  ["Calls", "wide", calls => countText(calls)],
   ["Errors", "", errorRateText],
   ["Median", "wide", calls => amount(duration(calls.median_ms))],
   ["p95", "wide", calls => amount(duration(PERCENTILES.p95.of(calls)))],
@@ -144,12 +144,14 @@ function truncationNote({ truncated }) {
 
 /** @param {State} state @param {"Calls" | "Callers"} title @param {CallList | undefined} list */
 export function callsCard(state, title, list) {
-  if (!list?.calls.length) return null;
+  // An app without calls has no cards, unless something hides them.
+  const isHidden = list?.gaps?.some(gap => gap.reason !== "recording");
+  if (!list?.calls.length) return isHidden ? card(title, null, gapsRemark(list?.gaps)) : null;
   const isOutgoing = title === "Calls";
   const rows = list.calls.map(calls => (isOutgoing ? targetRows(CALL_COLUMNS, calls) : callsRow(CALL_COLUMNS, calls, callerName(calls))));
   const map = h("a", { href: subjectLink("", "", { view: "map", around: state.app, search: "" }) }, "Show on the map");
   const body = callsTable(title, isOutgoing ? "Target" : "Caller", CALL_COLUMNS, rows);
-  return card(title, [unfilteredNote(state), map], body, truncationNote(list));
+  return card(title, [unfilteredNote(state), map], body, truncationNote(list), gapsRemark(list.gaps));
 }
 
 /** @param {State} state @param {Partial<DetailData>} data */

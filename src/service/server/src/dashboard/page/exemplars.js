@@ -4,7 +4,7 @@ import { ifAvailable, query } from "./api.js";
 import { h } from "./components/dom.js";
 import { MINUTE } from "./components/format.js";
 import { errorText, requestLine, requestList } from "./components/requests.js";
-import { card, nameText } from "./components/widgets.js";
+import { card, gapsRemark, nameText } from "./components/widgets.js";
 import { traceLink } from "./links.js";
 import { rangeParams } from "./sources.js";
 
@@ -38,7 +38,7 @@ function failuresCard(list, line, scope) {
     ? groups.length > items.length && ["For more messages, select a route or a shorter range, or run ", h("code", {}, "hourmark exemplars")]
     : ["To store error messages, run ", h("code", {}, "hourmark settings --error-messages on")];
   const aside = h("span.unit", {}, scope ?? "Samples, newest first");
-  return card("Example failures", aside, requestList("Example failures", items), remark && h("p.remark", {}, remark, "."));
+  return card("Example failures", aside, requestList("Example failures", items), remark && h("p.remark", {}, remark, "."), gapsRemark(list.gaps));
 }
 
 /** @param {State} state @param {Partial<DetailData>} data @param {Child} [scope] says whose requests these are */
@@ -53,6 +53,8 @@ export function exemplarCards(state, { failed, slowest, links }, scope) {
   const aside = h("span.unit", {}, scope ?? "With a trace or a message");
   return [
     failed && failed.exemplars.length > 0 && failuresCard(failed, line, scope),
-    slow.length > 0 && card("Slowest requests", aside, requestList("Slowest requests", slow.map(line)), advice),
+    slow.length > 0
+      ? card("Slowest requests", aside, requestList("Slowest requests", slow.map(line)), advice, gapsRemark(slowest?.gaps))
+      : slowest?.gaps && card("Slowest requests", null, gapsRemark(slowest.gaps)),
   ];
 }

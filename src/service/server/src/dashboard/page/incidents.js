@@ -4,6 +4,7 @@ import { getOptional, serverNow } from "./api.js";
 import { findingRow, problemOf } from "./components/attention.js";
 import { h } from "./components/dom.js";
 import { MINUTE, shortName, spanText, whole } from "./components/format.js";
+import { gapsRemark } from "./components/widgets.js";
 import { rangeParams } from "./sources.js";
 import { absoluteRange, link, prefixOf, subjectLink } from "./state.js";
 
@@ -62,10 +63,13 @@ export function pastIncidentsCard(state, list) {
   const past = findingsInView(state, list?.incidents).filter(incident => incident.until);
   const shown = state.flagged ? past : past.slice(0, INCIDENT_ROWS);
   const hidden = past.length - shown.length;
+  const gaps = gapsRemark(list?.gaps);
   return h(
     "section.card.past",
-    { "aria-label": "Past incidents", hidden: !past.length },
-    past.length > 0 && [h("header", {}, h("h2", {}, "Past incidents")), h("ul.findings", {}, shown.map(pastIncidentRow))],
+    { "aria-label": "Past incidents", hidden: !past.length && !gaps },
+    (past.length > 0 || gaps) && h("header", {}, h("h2", {}, "Past incidents")),
+    gaps,
+    past.length > 0 && h("ul.findings", {}, shown.map(pastIncidentRow)),
     hidden > 0 && h("footer", {}, `${whole(hidden)} more`, h("a", { href: link({ flagged: "all" }) }, "Show more incidents")),
     !hidden && list?.truncated && h("footer", {}, "To see older incidents, select an earlier time range."),
   );

@@ -236,6 +236,8 @@ interface TargetData {
 interface Fault {
   incident?: Incident;
   members: Incident[];
+  /** Whether the API key may not read some apps, so that members and an origin can be missing. */
+  isScoped?: boolean;
   evidence?: Evidence;
 }
 /** A part is absent if its query failed. */

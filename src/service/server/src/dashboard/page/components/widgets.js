@@ -44,6 +44,11 @@ export function bucketsTag() {
   return h("span.tag", { title: "The response times are estimated from histogram buckets" }, "from buckets");
 }
 
+/** Says what a list cannot show. @param {Gap[]} [gaps] */
+export function gapsRemark(gaps = []) {
+  return gaps.length > 0 && h("p.remark.gaps", {}, gaps.map(gap => gap.detail).join(" "));
+}
+
 /** Shows the parts of a message that are between backticks as code. @param {string} text */
 export function withCode(text) {
   return visibleName(text)

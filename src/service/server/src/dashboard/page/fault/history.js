@@ -23,6 +23,8 @@ const ENDINGS = {
   withdrawn: "Withdrawn, because the events arrived late",
   expired: "Expired",
 };
+/** @type {Record<string, string>} */
+const ACTIONS = { acknowledged: "Acknowledged", closed: "Closed", muted: "Mute began", unmuted: "Mute ended" };
 const ENTRY_APPS_MAX = 8;
 
 /** @param {Incident[]} members @param {MuteList | undefined} mutes */
@@ -49,21 +51,30 @@ function entryAt(time, text, tone = "plain", apps = []) {
   return { at: Date.parse(time), text, tone, apps };
 }
 
+/** @param {{action: string, by?: string}} deed */
+function actionText({ action, by }) {
+  return (ACTIONS[action] ?? action) + (by && by !== "anybody" ? ` by ${by}` : "");
+}
+
 /** @param {Incident} member @returns {HistoryEntry[]} */
 function entriesOf(member) {
-  const { app_id: app, deploy, recovered_after: remedy, acknowledged, notified = [], since, until, ending } = member;
+  const { app_id: app, deploy, recovered_after: remedy, acknowledged, actions = [], notified = [], since, until, ending } = member;
   const { label, tone } = problemOf(member);
   const deploys = [deploy, remedy].flatMap(one =>
     one ? [entryAt(one.first_seen, `Version ${one.version} ${one.rollback ? "returned in a rollback" : "deployed"}`, "plain", [app])] : [],
   );
-  const end = `${ENDINGS[ending ?? ""] ?? ending} (${label.toLowerCase()})`;
-  // `until` is a whole minute, but nobody can have acknowledged an incident after its closing.
-  const isLater = ending === "dismissed" && acknowledged && until && Date.parse(acknowledged.at) > Date.parse(until);
-  const ended = isLater ? acknowledged.at : until;
+  // An incident from before an upgrade has only its current acknowledgement.
+  const isUnlisted = acknowledged && !actions.some(one => one.action === "acknowledged");
+  const deeds = [...(isUnlisted ? [{ ...acknowledged, action: "acknowledged" }] : []), ...actions];
+  const closing = deeds.find(one => one.action === "closed" && one.by !== "anybody");
+  const end = `${closing ? actionText(closing) : (ENDINGS[ending ?? ""] ?? ending)} (${label.toLowerCase()})`;
+  // `until` is a whole minute, but nobody can have acted on an incident after its closing.
+  const last = deeds.at(-1)?.at;
+  const ended = ending === "dismissed" && last && until && Date.parse(last) > Date.parse(until) ? last : until;
   return [
     ...deploys,
     entryAt(since, label, tone, [app]),
-    ...(acknowledged ? [entryAt(acknowledged.at, acknowledged.by === "anybody" ? "Acknowledged" : `Acknowledged by ${acknowledged.by}`)] : []),
+    ...deeds.filter(one => one.action !== "closed").map(one => entryAt(one.at, actionText(one), "plain", one.by ? [] : [app])),
     ...(ended ? [entryAt(ended, end, ending === "recovered" ? "good" : "plain", [app])] : []),
     ...notified.map(({ at, event }) => entryAt(at, `Notification queued (${NOTIFICATIONS[event] ?? event})`, "plain", [app])),
   ];
@@ -82,7 +93,7 @@ function mergedEntries(entries) {
 }
 
 /**
- * A mute does not record when it began, so it is listed while it silences an open incident.
+ * Lists the mutes that silence an open incident now, with their ends.
  * @param {Incident[]} members @param {MuteList | undefined} list
  */
 function muteRows(members, list) {

@@ -33,8 +33,9 @@ export function faultSource(state) {
       const list = await ifAvailable(get("v1/incidents", { page: incident.page, last: "90d", limit: 1000 }, signal));
       const members = incident.page && list?.incidents.length ? list.incidents : [incident];
       if (incident.notice) return { incident, members };
-      publish({ incident, members });
-      return { incident, members, evidence: await readEvidence(stateAround(state, incident), incident, members, signal) };
+      const isScoped = list?.gaps?.some(gap => gap.reason === "scope");
+      publish({ incident, members, isScoped });
+      return { incident, members, isScoped, evidence: await readEvidence(stateAround(state, incident), incident, members, signal) };
     },
   };
 }

@@ -1,6 +1,5 @@
 // The two cards at the top of an incident: what broke, and why. Each has a few sentences and the one chart that shows them.
 
-import { session } from "../api.js";
 import { appAnchor, appAnchors, explanation, measurement, problemChip } from "../components/attention.js";
 import { singleChart } from "../components/charts.js";
 import { h } from "../components/dom.js";
@@ -37,7 +36,7 @@ export function symptomCard({ incident, members, evidence, href, optionsFor }) {
 }
 
 /** @param {Story} story */
-export function causeCard({ incident, members, evidence, href, optionsFor }) {
+export function causeCard({ incident, members, isScoped, evidence, href, optionsFor }) {
   if (incident.notice) return null;
   const source = sourceOf(incident, members);
   const { app_id: app, cause, deploy, load_detail: load } = source;
@@ -49,7 +48,7 @@ export function causeCard({ incident, members, evidence, href, optionsFor }) {
   const how = deploy?.rollback ? " returned in a rollback at " : " was deployed at ";
   const text = [
     h("p.lead", {}, h("b", {}, originSentence(incident, href))),
-    !incident.origin && h("p", {}, `The calls show no origin${session.key ? " among the apps that your API key may read" : ""}.`),
+    !incident.origin && h("p", {}, `The calls show no origin${isScoped ? " among the apps that your API key may read" : ""}.`),
     incident.origin?.shared && sharingSentence(incident, members, href),
     detail && caller && h("p", {}, "Seen from ", nameText(caller), `, ${visibleName(detail)}.`),
     load && !source.until && !source.recovering_since && h("p", {}, visibleName(load)),

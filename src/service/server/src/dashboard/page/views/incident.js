@@ -83,7 +83,7 @@ export const incidentView = {
 
   content(state, { fault, links, mutes }) {
     if (!fault) return placeholder();
-    const { incident, members, evidence } = fault;
+    const { incident, members, isScoped, evidence } = fault;
     if (!incident) {
       const why = h("p", {}, "It has expired or was erased, or your API key may not read its app.");
       return message("search", "Incident not found", why, h("a.button", { href: link({ incident: "" }) }, "Show this time range"));
@@ -93,6 +93,7 @@ export const incidentView = {
     const story = {
       incident,
       members,
+      isScoped,
       evidence,
       href: (app, route, changes) => subjectLink(app, route, { range: "", from: around.from, to: around.to, ...changes }),
       optionsFor: (app, timeline) => ({

@@ -1,0 +1,50 @@
+//! Completes a list of problems from this node's records. A check reports only the worst problem of each app, and knows no notices.
+
+use super::{APPS_MAX, AttentionApp, AttentionResponse};
+use crate::execute::Query;
+use crate::gaps::grace_gap;
+use hourmark_auth::Scope;
+use hourmark_detect::{Incident, IncidentView};
+use hourmark_model::domain::EventTime;
+use hourmark_scan::AppFilter;
+use std::collections::{BTreeMap, BTreeSet};
+
+impl Query {
+    /// Adds the severities, the other incidents of these apps that were open at a time, and the gap of an outage.
+    pub fn with_records(
+        &self,
+        mut list: AttentionResponse,
+        apps: &[AppFilter],
+        scope: Option<&Scope>,
+        at: EventTime,
+    ) -> AttentionResponse {
+        let known = (self.known)().at(at);
+        list.gaps.extend(grace_gap(&known, at));
+        // A notice can name any app.
+        let is_selected = |incident: &Incident| {
+            incident.closure.is_none()
+                && (scope.is_none() || incident.finding.notice().is_none())
+                && apps.iter().any(|filter| filter.has(incident.finding.app.as_str()))
+        };
+        let open = known.incidents.into_iter().filter(is_selected);
+        let mut open = BTreeMap::from_iter(open.map(|incident| (incident.id.to_string(), entry(incident, scope))));
+        for listed in &mut list.apps {
+            listed.severity = listed.id.as_ref().and_then(|id| open.remove(id)?.severity);
+        }
+
+        let is_cut = (list.apps.len() as u64) < list.flagged_count;
+        let names = BTreeSet::from_iter(list.apps.iter().map(|listed| &listed.finding.app_id));
+        let is_within_limit =
+            |other: &AttentionApp| !is_cut || other.notice.is_some() || names.contains(&other.finding.app_id);
+        let mut others = Vec::from_iter(open.into_values().filter(is_within_limit));
+        others.sort_by_cached_key(|other| (other.urgency(), other.finding.app_id.clone()));
+        others.truncate(APPS_MAX);
+        AttentionResponse { others, ..list }
+    }
+}
+
+fn entry(mut incident: Incident, scope: Option<&Scope>) -> AttentionApp {
+    incident.finding.conceal(|app| scope.is_some_and(|scope| !scope.has(app.as_str())));
+    let IncidentView { id, finding, severity, notice, acknowledged, .. } = IncidentView::from(&incident);
+    AttentionApp { finding, id: Some(id), acknowledged, severity: Some(severity), notice }
+}
