@@ -30,8 +30,8 @@ CLIENTS = Path(__file__).parent / "assistants"
 WAIT_SECONDS = 600
 YESTERDAY = (datetime.now(UTC) - timedelta(days=1)).strftime("%Y-%m-%d")
 
-# These results have about two bytes for each token, so this is less than 1,000 tokens.
-ANSWER_BYTES_MAX = 1900
+# These results have about two bytes for each token, so this is about 1,300 tokens.
+ANSWER_BYTES_MAX = 2600
 
 QUESTIONS = {
     "broken": ("problems", {}),

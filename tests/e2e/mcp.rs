@@ -1,6 +1,6 @@
 //! The endpoint for AI assistants. `tests/clients/assistant.py` tests it with the official clients and the data of the demo.
 
-use crate::support::{Answer, Node, eventually, request, single, three};
+use crate::support::{Answer, Node, eventually, hourmark, request, single, three};
 use serde_json::{Value, json};
 
 const DAY: &str = "2026-01-01";
@@ -68,9 +68,17 @@ fn a_malformed_request_gets_an_error_of_the_protocol() {
         Vec::from_iter(tools.as_array().unwrap().iter().map(|tool| &tool["name"])),
         Vec::from_iter(&TOOLS.map(Value::from))
     );
-    assert!(tools.to_string().len() < 5000, "{} bytes", tools.to_string().len());
+    assert!(tools.to_string().len() < 5600, "{} bytes", tools.to_string().len());
     assert_eq!(post(node, "", &[], r#"{"jsonrpc":"2.0","method":"notifications/initialized"}"#).status, 202);
     assert_eq!(node.get("/mcp").unwrap().status, 405);
+    let early = post(node, "", &[], &message("initialize", json!({"protocolVersion": "2024-11-05"})));
+    assert_eq!(early.body["result"]["protocolVersion"], "2024-11-05");
+    let mut rank = meta("2026-07-28");
+    rank["name"] = json!("rank");
+    for (name, status) in [("=?base64?cmFuaw==?=", 200), ("=?base64?Y2FsbHM=?=", 400), ("=?base64?!?=", 400)] {
+        let headers = [current("tools/call"), vec![("mcp-name", name)]].concat();
+        assert_eq!(post(node, "", &headers, &message("tools/call", rank.clone())).status, status, "{name}");
+    }
     assert_eq!(post(node, "", &[("origin", "https://elsewhere.example")], &list).status, 403);
 
     node.post_surely("p", 1, &failure("shop", "/cart", "timeout"));
@@ -100,6 +108,10 @@ fn a_scoped_key_learns_nothing_of_other_apps() {
 
     let ping = message("ping", json!({}));
     assert_eq!(["", writer, reader].map(|key| post(node, key, &[], &ping).status), [401, 403, 200]);
+    for (method, path) in [("GET", "/.well-known/oauth-protected-resource/mcp"), ("POST", "/register")] {
+        let answer = request(&node.http, method, path, &[("authorization", "Bearer wrong")], b"").unwrap();
+        assert_eq!(answer.status, 404, "a client would wait for a login after {path}");
+    }
     for tool in TOOLS {
         let all = json!({"from": DAY, "to": "2026-01-02"});
         for arguments in [json!({}), all, range_of("shop"), range_of("shop-secre")] {
@@ -202,4 +214,96 @@ fn a_result_shows_what_its_error_rate_leaves_out() {
         ["Of the new one: 404=100", "\"/new\",0>101", "\"/old\","].iter().all(|part| deploy.contains(part)),
         "{deploy}"
     );
+}
+
+#[test]
+fn a_browser_may_send_the_headers_of_the_protocol() {
+    let cluster = single(&["--cors-origins", "https://tool.example"]);
+    let headers = [("origin", "https://tool.example"), ("access-control-request-method", "POST")];
+    let answer = request(&cluster.nodes[0].http, "OPTIONS", "/mcp", &headers, b"").unwrap();
+    let allowed = Vec::from_iter(answer.header("access-control-allow-headers").unwrap().split(", "));
+    assert!(
+        ["mcp-protocol-version", "mcp-method", "mcp-name"].iter().all(|name| allowed.contains(name)),
+        "{allowed:?}"
+    );
+}
+
+#[test]
+fn a_question_about_last_week_or_beyond_the_key_is_not_answered_with_none() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let event = json!({"app_id": "shop", "response_time_ms": 20, "timestamp": jiff::Timestamp::now().to_string()});
+    node.post_surely("p", 1, &event.to_string());
+    let reader = node.run(0, "key create assistant --can read --apps shop");
+    let reader = reader.trim();
+    let gaps = |path: &str| {
+        let bearer = format!("Bearer {reader}");
+        request(&node.http, "GET", path, &[("authorization", &bearer)], b"").unwrap().body["gaps"].take()
+    };
+    eventually("the first check", || gaps("/v1/incidents?app_id=shop&open=true").is_null().then_some(()));
+    assert_eq!(node.run(0, "incidents --open -o table"), "No incidents found.\n");
+
+    let app = |more: Value| {
+        let mut arguments = json!({"app": "shop"});
+        arguments.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        arguments
+    };
+    let old = || app(json!({"from": DAY, "to": "2026-01-02"}));
+    let old_path = |name: &str| format!("/v1/{name}?app_id=shop&from={DAY}&to=2026-01-02");
+    for (path, reason, command, tool, arguments) in [
+        (
+            "/v1/incidents?app_id=shop".to_owned(),
+            "recording",
+            "incidents --app shop",
+            "problems",
+            app(json!({"from": "-7d"})),
+        ),
+        ("/v1/calls?callee=shop".to_owned(), "scope", "calls shop --callers", "calls", app(json!({"callers": true}))),
+        ("/v1/attention".to_owned(), "scope", "top --attention", "problems", json!({})),
+        (old_path("exemplars"), "retention", "exemplars shop --date 2026-01-01", "examples", old()),
+        (old_path("calls"), "recording", "calls shop --date 2026-01-01", "calls", old()),
+        (old_path("top"), "recording", "", "statistics", old()),
+        (old_path("top"), "recording", "", "rank", old()),
+        (old_path("deploys"), "recording", "", "deploys", old()),
+    ] {
+        let found = gaps(&path);
+        let gap = found.as_array().into_iter().flatten().find(|gap| gap["reason"] == reason);
+        let detail = gap.unwrap_or_else(|| panic!("{path}: {found}"))["detail"].as_str().unwrap();
+        let text = call(node, reader, tool, arguments).unwrap_or_else(|why| why);
+        assert!(text.contains(detail) && !text.contains("were recorded") && !text.contains("No requests"), "{text}");
+        if !command.is_empty() {
+            let line = format!("{command} -o table --key {reader} --server {}", node.http);
+            let output = hourmark(&Vec::from_iter(line.split(' ')));
+            let told = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            assert!(told.contains(detail) && !told.contains("No incidents found"), "{command}: {told}");
+        }
+    }
+}
+
+#[test]
+fn a_week_is_compared_with_the_week_before_at_any_percentile_and_limit() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let line = |days: i64, ms: u32| {
+        let time = (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(24 * days)).to_string();
+        json!({"app_id": "shop", "timestamp": time, "response_time_ms": ms}).to_string() + "\n"
+    };
+    node.post_surely("p", 1, &(line(10, 100).repeat(40) + &line(3, 200).repeat(10) + &line(3, 400).repeat(30)));
+    let arguments = json!({"compare": "week", "percentiles": "99.9", "below": 300});
+    let text =
+        eventually("the app", || call(node, "", "rank", arguments.clone()).ok().filter(|text| text.contains("shop")));
+    let [titles, row] = ["app,", "\"shop\","].map(|start| text.lines().find(|line| line.starts_with(start)).unwrap());
+    let cell =
+        |title: &str| titles.split(',').zip(row.split(',')).find(|(name, _)| *name == title).map(|(_, cell)| cell);
+    let cells = ["count", "p99.9", "below_300ms_%", "earlier_p99.9", "earlier_below_300ms_%"].map(cell);
+    assert_eq!(cells, ["40", "400", "25.0", "100", "100"].map(Some), "{text}");
+    let top: Value = serde_json::from_str(&node.run(0, "top --compare week -o json")).unwrap();
+    assert_eq!([&top["total"]["count"], &top["change"]["before"]["count"]], [40, 40]);
+
+    assert!(call(node, "", "rank", json!({"percentiles": "101"})).unwrap_err().contains("up to 100"));
+    for tool in TOOLS {
+        let outcome = call(node, "", tool, json!({"app": "shop", "from": "0:00", "tz": "Asia/Kolkata"}));
+        assert!(outcome.as_ref().err().is_none_or(|why| why.contains("no events")), "{tool}: {outcome:?}");
+    }
 }

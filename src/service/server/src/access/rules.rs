@@ -53,6 +53,8 @@ impl Requirement {
             }
             // A client tries other methods too, and must learn that they do not exist.
             (_, MCP_PATH) | (&Method::GET | &Method::HEAD, "/v1/events") => Requirement::ForItsApps(Permission::Read),
+            // After a 401, an MCP client looks for OAuth here. It gives up on a 404, but waits for a login after another 401.
+            _ if ["/.well-known", "/mcp/.well-known", "/register"].into_iter().any(is_below) => Requirement::Nothing,
             (&Method::GET | &Method::HEAD, "/healthz") => Requirement::Nothing,
             (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/startupz" | "/openapi.json") => Requirement::AnyKey,
             (

@@ -9,6 +9,7 @@ use axum::http::{Extensions, Request, StatusCode};
 use hourmark_admin_api::LACKS_QUARANTINED_HEADER;
 use hourmark_auth::Account;
 use hourmark_model::domain::EventTime;
+use hourmark_query::request::calendar::compared_length;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,6 +37,8 @@ pub struct Api {
 pub struct ApiError {
     /// The parameter that it blames, if any.
     pub parameter: Option<String>,
+    /// Whether it only says that the app has no events in the range.
+    pub is_empty_range: bool,
     /// For the assistant.
     pub text: String,
 }
@@ -73,6 +76,25 @@ impl Parameters {
     pub fn or_last(self, length: &str) -> Parameters {
         if self.has_range() { self } else { self.with("last", length) }
     }
+
+    /// Selects the last hour, or with `compare` the last day or week, unless the caller has given any part of a range.
+    pub fn or_compared_range(self) -> Parameters {
+        let length = compared_length(self.get("compare").unwrap_or_default());
+        self.or_last(length)
+    }
+
+    /// Replaces the argument `percentiles` with the parameter `q`, which always has the 95th and the 99th.
+    pub fn with_quantiles(mut self) -> Result<Parameters, String> {
+        let mut all = vec![0.95, 0.99];
+        for text in self.take("percentiles").iter().flat_map(|list| list.split(',')).map(str::trim) {
+            // Moves the point in the text, because 99.9 / 100 is not the same double as 0.999.
+            let percentile = || format!("{}e-2", text.trim_start_matches('p')).parse().ok();
+            let q = text.parse().ok().filter(|q| *q < 1.0).or_else(percentile).filter(|q| (0.0..=1.0).contains(q));
+            let q: f64 = q.ok_or("percentiles must be numbers up to 100, such as 90,99.9.")?;
+            all.extend(Some(q).filter(|q| !all.contains(q)));
+        }
+        Ok(self.with("q", Vec::from_iter(all.iter().map(f64::to_string)).join(",")))
+    }
 }
 
 impl Api {
@@ -94,6 +116,7 @@ impl Api {
     /// Requests a route, and returns its response.
     pub async fn get<T: Response>(&self, parameters: &Parameters) -> Result<T, ApiError> {
         self.request(T::PATH, parameters).await.map_err(|problem| ApiError {
+            is_empty_range: problem.code == "no_events",
             parameter: problem.parameter.map(String::from),
             text: format!("The query has no result: {}.", quoted(&problem.detail)),
         })

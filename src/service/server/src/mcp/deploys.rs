@@ -3,10 +3,11 @@
 //! A deploy is judged by the hour before and the hour after it. Over a longer time, a version would be blamed for every later fault.
 
 use super::api::{Api, Parameters};
-use super::page::{Omitted, Outcome, Page, number, percent, quantile, quoted, quoted_or_empty, statuses};
-use super::problems::incident_lines;
-use super::responses::{Both, Compared, Deploy, DeployList, Response as _, Verdicts, Versions};
+use super::page::{Omitted, Outcome, Page, number, percent, quantile, quoted, quoted_or_empty, statuses, verdict_list};
+use super::problems::list_incidents;
+use super::responses::{Both, Compared, Deploy, DeployList, Response as _, Versions};
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR};
+use hourmark_query::versions::Verdicts;
 use hourmark_table::{Numbers, Times};
 
 const LISTED_MAX: usize = 10;
@@ -19,8 +20,8 @@ pub async fn deploys(api: &Api, mut given: Parameters) -> Outcome {
     let newest_first = Vec::from_iter(response.deploys.iter().rev());
     match newest_first.iter().find(|deploy| wanted.as_deref().is_none_or(|version| deploy.version == version)) {
         Some(deploy) => judge(api, given.get("app_id").unwrap_or_default(), deploy, &mut page).await?,
-        None if wanted.is_some() => _ = page.line("This version was not deployed in this range."),
-        None => _ = page.line("No deploy was seen in this range. A deploy is a new value of the label version."),
+        None if wanted.is_some() => page.none("This version was not deployed in this range."),
+        None => page.none("No deploy was seen in this range. A deploy is a new value of the label version."),
     }
     let row = |deploy: &&Deploy| {
         format!("{},{},{}", deploy.first_seen, quoted(&deploy.version), quoted_or_empty(deploy.previous.as_deref()))
@@ -55,25 +56,19 @@ async fn judge(api: &Api, app: &str, deploy: &Deploy, page: &mut Page) -> Result
         if let (Some(old), Some(new)) = (statuses(baseline), statuses(current)) {
             page.line(format!("Statuses of the old version: {old}. Of the new one: {new}. A 4xx is not an error."));
         }
-        let is_changed =
-            |route: &Compared| !verdicts(route).is_empty() || route.current.is_none() || route.baseline.is_none();
+        let is_changed = |route: &Compared| route.verdicts.is_none_or(|verdicts| verdicts.overall.is_difference());
         let changed = comparison.routes.iter().filter(|Both(route, _)| is_changed(route));
         let routes = changed.map(|Both(route, name)| row(&quoted(&name.route), route));
         let rows = Vec::from_iter([row("total", total)].into_iter().chain(routes));
-        let header = "Each cell is old>new. A change that is not significant can be chance. Only changed, new and removed routes are listed.\n\
-                      route,count,error_%,median,p95,p99,significant_changes";
+        let header = "Each cell is old>new. Undecided does not mean unchanged. Only changed, new and removed routes are listed.\n\
+                      route,count,error_%,average,median,p95,p99,significant_changes";
         page.list(header, &rows, Omitted::NONE, "Use `statistics` with a route and a label.");
     } else {
         page.line("One of them had no requests in that time, so they cannot be compared.");
     }
 
     let incidents = api.get(&until.with("from", time)).await?;
-    let lines = incident_lines(&incidents);
-    page.line(format!(
-        "Incidents of this app in the hour after the deploy:{}",
-        if lines.is_empty() { " none were recorded." } else { "" }
-    ));
-    page.list("since,severity,state,summary", &lines, Omitted::of(incidents.truncated), "Use `problems` with from.");
+    list_incidents("Incidents of this app in the hour after the deploy", &incidents, page);
     Ok(())
 }
 
@@ -81,20 +76,20 @@ fn row(name: &str, compared: &Compared) -> String {
     let pair = |cell: fn(Option<&Numbers>) -> String| {
         format!("{}>{}", cell(compared.baseline.as_ref()), cell(compared.current.as_ref()))
     };
-    let verdicts = verdicts(compared);
     let cells = [
         pair(|side| side.map_or(0, |side| side.count).to_string()),
         pair(|side| percent(side.and_then(|side| side.error_rate))),
+        pair(|side| number(side.map(|side| side.average_ms.as_f64()))),
         pair(|side| number(side.map(|side| side.median_ms.as_f64()))),
         pair(|side| number(side.and_then(|side| quantile(side, 0.95)))),
         pair(|side| number(side.and_then(|side| quantile(side, 0.99)))),
     ];
-    format!("{name},{},{}", cells.join(","), if verdicts.is_empty() { "none" } else { &verdicts })
+    format!("{name},{},{}", cells.join(","), compared.verdicts.map_or("only one version has it".to_owned(), verdicts))
 }
 
-fn verdicts(compared: &Compared) -> String {
-    let Verdicts { errors, median, p95, p99 } = &compared.significant;
-    let all = [("errors", errors), ("median", median), ("p95", p95), ("p99", p99)];
-    Vec::from_iter(all.into_iter().filter_map(|(name, verdict)| Some(format!("{name} {}", verdict.as_ref()?))))
-        .join("; ")
+fn verdicts(Verdicts { overall, errors, average, median, p95, p99 }: Verdicts) -> String {
+    let times = [("average", average), ("median", median), ("p95", p95), ("p99", p99)];
+    let all = errors.map(|verdict| ("errors", verdict)).into_iter().chain(times);
+    let differences = all.clone().filter(|(_, verdict)| verdict.is_difference());
+    verdict_list(differences.map(|(name, verdict)| format!("{name} {}", verdict.name())).collect(), all, Some(overall))
 }

@@ -1,12 +1,12 @@
 //! The tools `calls`, `examples` and `objectives`.
 
 use super::api::{Api, Parameters};
-use super::page::{self, Omitted, Outcome, Page, QUANTILES, STATISTICS, number, percent, quoted, quoted_or_empty};
+use super::page::{self, Omitted, Outcome, Page, number, percent, quoted, quoted_or_empty};
 use super::responses::{Budgets, CallList, ExemplarList, Response as _};
 use hourmark_admin_api::{AppBudget, ObjectiveDefinition};
 use hourmark_query::calls::{Calls, PerRequest};
 use hourmark_query::exemplars::ExemplarView;
-use hourmark_table::Measured;
+use hourmark_table::{Measured, SloState};
 
 const TARGETS_MAX: usize = 20;
 const OPERATIONS_MAX: usize = 3;
@@ -22,7 +22,7 @@ pub async fn calls(api: &Api, mut given: Parameters) -> Outcome {
         Some(_) => return Err("callers must be true or false.".to_owned()),
     };
     let app = given.take("app_id").unwrap_or_default();
-    let given = given.or_last("1h").with("q", QUANTILES).with("limit", TARGETS_MAX);
+    let given = given.or_last("1h").with_quantiles()?.with("limit", TARGETS_MAX);
     let given = match lists_callers {
         true => given.with("callee", &app),
         false => given.with("app_id", &app).with("operations", OPERATIONS_MAX),
@@ -37,7 +37,7 @@ pub async fn calls(api: &Api, mut given: Parameters) -> Outcome {
     }
     let row = |name: &str, operation: Option<&str>, per_request: &PerRequest, measured: &Measured| {
         let [calls, ms] = [per_request.calls_per_request, per_request.ms_per_request].map(number);
-        format!("{},{},{calls},{ms},{}", quoted(name), quoted_or_empty(operation), page::statistics(&measured.numbers))
+        format!("{},{},{calls},{ms},{}", quoted(name), quoted_or_empty(operation), page::statistics(measured))
     };
     let title = if lists_callers { "caller" } else { "target" };
     let mut rows = Vec::new();
@@ -50,12 +50,13 @@ pub async fn calls(api: &Api, mut given: Parameters) -> Outcome {
     if !response.enabled {
         page.line("This cluster does not store calls.");
     } else if rows.is_empty() {
-        page.line("No calls were recorded. They come from the client spans of OpenTelemetry.");
+        page.none("No calls were recorded. They come from the client spans of OpenTelemetry.");
     }
+    let titles = response.calls.first().map(|first| page::titles("", &first.measured)).unwrap_or_default();
     let header = format!(
         "Rows with an operation are included in the row of their target. Parallel calls overlap in time. Values per \
          request are too low if calls were recorded in only a part of the range.\n\
-         {title},operation,calls_per_request,ms_per_request,{STATISTICS}"
+         {title},operation,calls_per_request,ms_per_request,{titles}"
     );
     page.list(header, &rows, Omitted::of(response.truncated), "Name a route.");
     Ok(page.finish())
@@ -79,16 +80,16 @@ pub async fn examples(api: &Api, given: Parameters) -> Outcome {
         format!("{},{ms},{status},{}", example.timestamp, texts.map(quoted_or_empty).join(","))
     };
     let rows = Vec::from_iter(all.iter().take(EXAMPLES_MAX).map(row));
-    page.line(match (rows.is_empty(), is_of_failures) {
-        (true, _) => {
+    if rows.is_empty() {
+        page.none(
             "No examples were kept. Only requests with a trace ID or an error message can be examples, and a route \
-            must be written as `rank` lists it."
-        }
-        (false, true) => {
-            "One example of each kind of error among the latest failures. They say nothing about frequency."
-        }
-        (false, false) => "The slowest requests that have a trace ID or an error message.",
-    });
+            must be written as `rank` lists it.",
+        );
+    } else if is_of_failures {
+        page.line("One example of each kind of error among the latest failures. They say nothing about frequency.");
+    } else {
+        page.line("The slowest requests that have a trace ID or an error message.");
+    }
     let omitted = Omitted::Count((all.len() - rows.len()) as u64);
     page.list("time,ms,status,route,labels,trace_id,message", &rows, omitted, "Name a route.");
     if is_of_failures && response.truncated {
@@ -120,14 +121,22 @@ pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
     budgets.sort_by(|one, other| remaining(one.1).total_cmp(&remaining(other.1)));
     let row = |(definition, AppBudget { app_id, budget }): &(&ObjectiveDefinition, &AppBudget)| {
         let names = [Some(app_id.as_str()), definition.route.as_deref(), definition.environment.as_deref()];
+        let verdict = match budget.state {
+            Some(SloState::WithinBounds) => "undecided",
+            Some(state) => state.as_str(),
+            None if budget.count == 0 => "no requests",
+            None => "unknown: no request has an outcome so this objective can never burn",
+        };
+        let bad = [None, budget.bad_count_low, budget.bad_count_high]
+            .map(|bound| budget.state.map(|_| bound.unwrap_or(budget.bad_count).to_string()).unwrap_or_default());
         format!(
-            "{},{:?},{},{},{},{},{}",
+            "{},{:?},{},{verdict},{},{},{},{}",
             names.map(quoted_or_empty).join(","),
             definition.objective,
             number(definition.below_ms),
             budget.count,
-            budget.bad_count,
-            budget.bad_count_high.unwrap_or(budget.bad_count),
+            budget.without_outcome.unwrap_or(0),
+            bad.join(","),
             percent(budget.remaining)
         )
     };
@@ -136,7 +145,8 @@ pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
         page.line("No objective applies to any requests in this range.");
     }
     let header = "A request is bad if it fails, or does not finish within below_ms.\n\
-                  app,route,environment,objective_%,below_ms,count,bad,bad_upper_bound,budget_left_%";
+                  app,route,environment,objective_%,below_ms,verdict,count,without_outcome,bad,bad_lower_bound,bad_upper_bound,\
+                  budget_left_%";
     page.list(header, &rows, Omitted::NONE, "Name an app.");
     Ok(page.finish())
 }

@@ -6,7 +6,8 @@ use super::page::{Omitted, Outcome, Page, quoted};
 use super::responses::Response as _;
 use hourmark_admin_api::IncidentList;
 use hourmark_detect::{FindingView, IncidentView, Problem};
-use hourmark_query::attention::AttentionResponse;
+use hourmark_query::attention::{AttentionApp, AttentionResponse};
+use hourmark_table::GapReason;
 
 /// More sentences do not fit into a result.
 const PROBLEMS_MAX: usize = 30;
@@ -17,16 +18,32 @@ const ERRORS_MAX: usize = 2;
 
 pub async fn problems(api: &Api, given: Parameters) -> Outcome {
     let given = given.with("limit", PROBLEMS_MAX);
+    if given.has_range() && given.get("at").is_some() {
+        return Err("Use either at, or from and to.".to_owned());
+    }
     if given.has_range() { past(api, &given).await } else { current(api, &given).await }
 }
 
-/// Returns a line for each incident in a response of `/v1/incidents`.
-pub fn incident_lines(response: &IncidentList) -> Vec<String> {
+/// Adds a response of `/v1/incidents` below a title.
+pub fn list_incidents(title: &str, response: &IncidentList, page: &mut Page) {
+    page.add_caveats(&response.context());
+    if response.incidents.is_empty() && response.gaps.is_empty() {
+        page.line(format!("{title}: none were recorded."));
+    } else if response.incidents.is_empty() {
+        page.line(format!("{title}: unknown. None are visible, but see the notes above."));
+    } else {
+        page.line(format!("{title}:"));
+    }
+    if response.gaps.iter().any(|gap| gap.reason != GapReason::Scope) {
+        page.line("To see what happened without a record, use `statistics` or `rank`, or `problems` with at.");
+    }
     let line = |IncidentView { finding, severity, until, .. }: &IncidentView| {
         let state = if until.is_none() { "open" } else { "closed" };
         format!("{},{severity},{state},{}", finding.since, quoted(&finding.summary))
     };
-    response.incidents.iter().map(line).collect()
+    let lines = Vec::from_iter(response.incidents.iter().map(line));
+    let advice = "Use `problems` with an app, or with a shorter range.";
+    page.list("since,severity,state,summary", &lines, Omitted::of(response.truncated), advice);
 }
 
 /// Adds a warning if a response of `/v1/attention` lacks apps, and returns whether it does.
@@ -55,17 +72,7 @@ async fn past(api: &Api, given: &Parameters) -> Outcome {
     warn_of_gap(&attention, &mut page);
     let [from, to] = [("from", "7 days before the end"), ("to", "now")]
         .map(|(name, default)| given.get(name).map_or(default.to_owned(), quoted));
-    let lines = incident_lines(&response);
-    page.line(format!(
-        "Incidents from {from} to {to}, the newest first:{}",
-        if lines.is_empty() { " none were recorded." } else { "" }
-    ));
-    page.list(
-        "since,severity,state,summary",
-        &lines,
-        Omitted::of(response.truncated),
-        "Name an app, or shorten the range.",
-    );
+    list_incidents(&format!("Incidents from {from} to {to}, the newest first"), &response, &mut page);
     Ok(page.finish())
 }
 
@@ -84,20 +91,28 @@ async fn current(api: &Api, given: &Parameters) -> Outcome {
         page.line("No app is sending requests, which usually means that a shared sender or the network has failed.");
     }
 
-    let findings = Vec::from_iter(response.apps.iter().map(|app| &app.finding));
-    let lines = Vec::from_iter(findings.iter().map(|finding| quoted(&finding.summary)));
-    page.list("Problems, the most severe first:", &lines, Omitted::beyond(flagged, &lines), "Name an app.");
+    let problems = response.problems();
+    let line = |entry: &&AttentionApp| {
+        let severity = entry.severity.as_deref().unwrap_or("no incident");
+        let state = if entry.finding.recovering_since.is_some() { ", recovering" } else { "" };
+        format!("{severity}{state}: {}", quoted(&entry.finding.summary))
+    };
+    let lines = Vec::from_iter(problems.iter().map(line));
+    let omitted = Omitted::Count(flagged.saturating_sub(response.apps.len() as u64));
+    page.list("Problems, the most severe first:", &lines, omitted, "Name an app.");
     let watched = Vec::from_iter(response.watching.iter().map(|finding| quoted(&finding.summary)));
     page.list("Too recent to be confirmed:", &watched, Omitted::NONE, "Name an app.");
 
     // The errors of the other apps only say that a call has failed.
     let is_origin =
         |finding: &&FindingView| finding.origin.as_ref().is_none_or(|origin| origin.app_id == finding.app_id);
-    let failing = findings.into_iter().filter(|finding| finding.problem == Problem::Failing.as_str());
+    let failing =
+        response.apps.iter().map(|app| &app.finding).filter(|finding| finding.problem == Problem::Failing.as_str());
     // During an outage, each query could wait for its whole timeout.
     let origins = Vec::from_iter(failing.filter(is_origin).take(if has_gap { 0 } else { ORIGINS_MAX }));
     for finding in origins {
         let selection = Parameters::default().with("app_id", &finding.app_id).with("from", &finding.since);
+        let selection = if given.get("at").is_some() { selection.with("to", at) } else { selection };
         // The problems are worth more than their examples, so a failure here only leaves these out.
         let Ok(found) = api.get(&selection).await else { continue };
         let messages = one_of_each_error(&found).into_iter().filter_map(|example| example.error_message.as_deref());

@@ -7,6 +7,8 @@ use super::tools;
 use axum::Json;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use hourmark_admin_api::LACKS_QUARANTINED;
 use serde_json::{Value, json};
 
@@ -14,7 +16,7 @@ use serde_json::{Value, json};
 const CURRENT: &str = "2026-07-28";
 
 /// These begin with `initialize`. They do not differ in anything that this server uses. The newest is first.
-const EARLIER: [&str; 3] = ["2025-11-25", "2025-06-18", "2025-03-26"];
+const EARLIER: [&str; 4] = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"];
 
 const VERSION_KEY: &str = "io.modelcontextprotocol/protocolVersion";
 const CAPABILITIES_KEY: &str = "io.modelcontextprotocol/clientCapabilities";
@@ -142,7 +144,8 @@ fn check_envelope(headers: &HeaderMap, method: &str, params: &Value) -> Result<(
     for (name, value) in
         [("mcp-protocol-version", version), ("mcp-method", version.and(Some(method))), ("mcp-name", name)]
     {
-        if value.is_some() && header(headers, name) != value {
+        let decoded = header(headers, name).filter(|_| name == "mcp-name").and_then(from_base64);
+        if value.is_some() && decoded.as_deref().or(header(headers, name)) != value {
             return Err(Error::new(HEADER_MISMATCH, format!("the header {name} must have the value in the body")));
         }
     }
@@ -161,6 +164,11 @@ fn header<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
     let mut values = headers.get_all(name).iter();
     let first = values.next()?;
     Some(first.to_str().ok().filter(|_| values.next().is_none()).unwrap_or_default())
+}
+
+/// Decodes the form `=?base64?TEXT?=`, in which a client may send any name.
+fn from_base64(value: &str) -> Option<String> {
+    String::from_utf8(STANDARD.decode(value.strip_prefix("=?base64?")?.strip_suffix("?=")?).ok()?).ok()
 }
 
 fn versions() -> Vec<&'static str> {

@@ -6,7 +6,8 @@ use hourmark_admin_api::{IncidentList, ObjectiveList};
 use hourmark_query::attention::AttentionResponse;
 use hourmark_query::calls::Calls;
 use hourmark_query::exemplars::ExemplarView;
-use hourmark_table::{Comparison, Cut, Incomplete, Numbers, Times, unflatten};
+use hourmark_query::versions::Verdicts;
+use hourmark_table::{Comparison, Cut, Gap, Incomplete, Measured, Numbers, Times, unflatten};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 
@@ -27,6 +28,8 @@ pub struct Context<'a> {
     pub rows: Vec<&'a Numbers>,
     /// Whether any of its other numbers come from histograms.
     pub from_buckets: bool,
+    /// What it cannot show.
+    pub gaps: &'a [Gap],
 }
 
 /// The time range of a response, and what the API says about it.
@@ -42,6 +45,8 @@ pub struct Range {
     pub count_without_label: Option<u64>,
     #[serde(default)]
     pub notices: Vec<String>,
+    #[serde(default)]
+    pub gaps: Vec<Gap>,
 }
 
 /// One JSON object as two types. [`Numbers`] cannot be read through `#[serde(flatten)]`.
@@ -54,7 +59,7 @@ pub struct AppList {
 }
 
 /// `/v1/summary`.
-pub type Summary = Both<Numbers, Changed<Range>>;
+pub type Summary = Both<Measured, Changed<Range>>;
 
 /// What has some statistics, and their change since an earlier range.
 #[derive(Deserialize)]
@@ -69,7 +74,7 @@ pub struct Changed<T> {
 pub struct Series {
     #[serde(flatten)]
     pub range: Range,
-    pub points: Vec<Both<Numbers, Times>>,
+    pub points: Vec<Both<Measured, Times>>,
 }
 
 /// `/v1/top`. The parameter `group_by` decides which list it has.
@@ -77,7 +82,7 @@ pub struct Series {
 pub struct Top {
     #[serde(flatten)]
     pub range: Range,
-    pub total: Option<Numbers>,
+    pub total: Option<Measured>,
     pub change: Option<Comparison>,
     pub apps: Vec<Ranked<AppName>>,
     pub app_count: u64,
@@ -88,7 +93,7 @@ pub struct Top {
 }
 
 /// A row of [`Top`].
-pub type Ranked<Name> = Both<Numbers, Changed<Name>>;
+pub type Ranked<Name> = Both<Measured, Changed<Name>>;
 
 #[derive(Deserialize)]
 pub struct AppName {
@@ -140,20 +145,8 @@ pub struct Compared {
     pub current: Option<Numbers>,
     #[serde(deserialize_with = "Option::deserialize")]
     pub baseline: Option<Numbers>,
-    pub significant: Verdicts,
-}
-
-/// Each is `worse` or `better`, unless chance can explain the difference.
-#[derive(Deserialize)]
-pub struct Verdicts {
     #[serde(deserialize_with = "Option::deserialize")]
-    pub errors: Option<String>,
-    #[serde(deserialize_with = "Option::deserialize")]
-    pub median: Option<String>,
-    #[serde(deserialize_with = "Option::deserialize")]
-    pub p95: Option<String>,
-    #[serde(deserialize_with = "Option::deserialize")]
-    pub p99: Option<String>,
+    pub verdicts: Option<Verdicts>,
 }
 
 /// `/v1/calls`.
@@ -188,13 +181,13 @@ impl<'de, A: DeserializeOwned, B: DeserializeOwned> Deserialize<'de> for Both<A,
 
 impl Range {
     fn with<'a>(&'a self, rows: impl IntoIterator<Item = &'a Numbers>) -> Context<'a> {
-        Context { range: Some(self), rows: Vec::from_iter(rows), from_buckets: false }
+        Context { range: Some(self), rows: Vec::from_iter(rows), from_buckets: false, gaps: &self.gaps }
     }
 }
 
-impl<T> Both<Numbers, Changed<T>> {
+impl<T> Both<Measured, Changed<T>> {
     fn rows(&self) -> impl Iterator<Item = &Numbers> {
-        [&self.0].into_iter().chain(earlier(self.1.change.as_ref()))
+        [&self.0.numbers].into_iter().chain(earlier(self.1.change.as_ref()))
     }
 }
 
@@ -214,7 +207,7 @@ impl Response for Series {
     const PATH: &str = "series";
 
     fn context(&self) -> Context<'_> {
-        self.range.with(self.points.iter().map(|Both(numbers, _)| numbers))
+        self.range.with(self.points.iter().map(|Both(measured, _)| &measured.numbers))
     }
 }
 
@@ -222,7 +215,7 @@ impl Response for Top {
     const PATH: &str = "top";
 
     fn context(&self) -> Context<'_> {
-        let total = self.total.iter().chain(earlier(self.change.as_ref()));
+        let total = self.total.iter().map(|total| &total.numbers).chain(earlier(self.change.as_ref()));
         let apps = self.apps.iter().flat_map(Both::rows);
         let routes = self.routes.iter().flatten().flat_map(Both::rows);
         let groups = self.groups.iter().flatten().flat_map(Both::rows);
@@ -284,6 +277,7 @@ impl Response for IncidentList {
     fn context(&self) -> Context<'_> {
         Context {
             from_buckets: self.incidents.iter().any(|incident| incident.finding.from_buckets),
+            gaps: &self.gaps,
             ..Context::default()
         }
     }
@@ -293,8 +287,8 @@ impl Response for AttentionResponse {
     const PATH: &str = "attention";
 
     fn context(&self) -> Context<'_> {
-        let mut findings = self.apps.iter().map(|app| &app.finding).chain(&self.watching);
-        Context { from_buckets: findings.any(|finding| finding.from_buckets), ..Context::default() }
+        let mut findings = self.problems().into_iter().map(|app| &app.finding).chain(&self.watching);
+        Context { from_buckets: findings.any(|finding| finding.from_buckets), gaps: &self.gaps, ..Context::default() }
     }
 }
 

@@ -1,13 +1,16 @@
 //! The tools `statistics` and `rank`.
 
 use super::api::{Api, Parameters};
-use super::page::{self, Omitted, Outcome, Page, QUANTILES, STATISTICS, changes, quoted, quoted_or_empty};
-use super::responses::{Both, Ranked, Response as _, Series, Summary, Top};
+use super::page::{self, Omitted, Outcome, Page, changes, quoted, quoted_or_empty, titles};
+use super::responses::{Both, Context, Ranked, Response as _, Series, Summary, Top};
 use hourmark_model::domain::{Hour, MS_PER_HOUR};
-use hourmark_table::{Comparison, Numbers, Times};
+use hourmark_table::{Comparison, Measured, Times};
 
 /// An hour by minute fits into a result. A series is never cut, because that would lose its newest rows.
 const POINTS_MAX: usize = 62;
+
+/// The same for rows with further columns.
+const POINTS_BYTES_MAX: usize = 4800;
 
 /// From the shortest to the longest.
 const STEPS: [&str; 7] = ["1m", "5m", "15m", "hour", "day", "week", "month"];
@@ -16,25 +19,43 @@ const STEPS: [&str; 7] = ["1m", "5m", "15m", "hour", "day", "week", "month"];
 const ROWS_MAX: u64 = 100;
 
 pub async fn statistics(api: &Api, given: Parameters) -> Outcome {
-    let given = given.or_last("1h").with("q", QUANTILES);
+    let given = given.or_compared_range().with_quantiles()?;
     if given.get("step").is_some() {
         return series(api, given).await;
     }
-    let response: Summary = api.get(&given).await?;
+    let response: Summary = match api.get(&given).await {
+        Err(error) if error.is_empty_range => {
+            let mut page = Page::of(api.now, &Context::default());
+            add_gaps(api, &given, &mut page).await?;
+            page.line(error.text);
+            return Err(page.finish());
+        }
+        response => response?,
+    };
     let mut page = Page::of(api.now, &response.context());
     let Both(numbers, changed) = &response;
-    page.line(STATISTICS);
+    page.line(titles("", numbers));
     page.line(page::statistics(numbers));
-    if let Some(statuses) = page::statuses(numbers) {
+    if let Some(statuses) = page::statuses(&numbers.numbers) {
         page.line(format!("Statuses: {statuses}"));
     }
     if given.get("compare").is_some() {
         if let Some(change) = &changed.change {
-            page.line(format!("In the earlier range:\n{}", page::statistics(&change.before.numbers)));
+            page.line(format!("In the earlier range:\n{}", page::statistics(&change.before)));
         }
         page.line(format!("Significant changes: {}.", changes(changed.change.as_ref())));
     }
     Ok(page.finish())
+}
+
+/// Adds why an app may have no requests in a range. Only a ranking says that.
+async fn add_gaps(api: &Api, given: &Parameters, page: &mut Page) -> Result<(), String> {
+    let mut selection = given.clone();
+    for name in ["step", "compare"] {
+        selection.take(name);
+    }
+    page.add_caveats(&api.get::<Top>(&selection).await?.context());
+    Ok(())
 }
 
 async fn series(api: &Api, given: Parameters) -> Outcome {
@@ -55,18 +76,25 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
             response => response?,
         };
         let points = &response.points;
-        if points.len() > POINTS_MAX || (step.ends_with('m') && lacks_start(&response)) {
+        let row =
+            |Both(numbers, times): &Both<Measured, Times>| format!("{},{}", times.from, page::statistics(numbers));
+        let rows = Vec::from_iter(points.iter().map(row));
+        let is_too_long = rows.len() > POINTS_MAX || rows.iter().map(String::len).sum::<usize>() > POINTS_BYTES_MAX;
+        if is_too_long || (step.ends_with('m') && lacks_start(&response)) {
             continue;
         }
         let mut page = Page::of(api.now, &response.context());
         if *step != asked {
             page.line(format!("Note: The step is {step}, because this range is too long or too old for {asked}."));
         }
-        page.line(if points.is_empty() { "No requests match." } else { "Steps without requests are left out." });
-        let row = |Both(numbers, times): &Both<Numbers, Times>| format!("{},{}", times.from, page::statistics(numbers));
-        let rows = Vec::from_iter(points.iter().map(row));
+        let Some(Both(first, _)) = points.first() else {
+            add_gaps(api, &given, &mut page).await?;
+            page.none("No requests match.");
+            return Ok(page.finish());
+        };
+        page.line("Steps without requests are left out.");
         page.list(
-            format!("start,{STATISTICS}"),
+            format!("start,{}", titles("", first)),
             &rows,
             Omitted::NONE,
             "These are the newest steps. Use a longer step.",
@@ -87,7 +115,7 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
     if given.get("limit").and_then(|limit| limit.parse::<u64>().ok()).is_some_and(|limit| limit > ROWS_MAX) {
         return Err(format!("limit can be at most {ROWS_MAX}."));
     }
-    let mut given = given.or_last("1h").or("by", "p95").or("limit", "10").with("q", QUANTILES);
+    let mut given = given.or_compared_range().or("by", "p95").or("limit", "10").with_quantiles()?;
     if given.get("group_by") == Some("app") {
         given.take("group_by");
     }
@@ -97,15 +125,22 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
     let response: Top = api.get(&given).await?;
     let mut page = Page::of(api.now, &response.context());
     let Some(total) = &response.total else {
-        page.line("No requests match.");
+        page.none("No requests match.");
         return Ok(page.finish());
     };
     let has_change = given.get("compare").is_some();
-    let cells = |numbers: &Numbers, change: Option<&Comparison>| match has_change {
-        true => format!("{},{}", page::statistics(numbers), changes(change)),
-        false => page::statistics(numbers),
+    let mut columns = titles("", total);
+    let no_values = ",".repeat(columns.matches(',').count());
+    if has_change {
+        columns += &format!(",{},significant_changes", titles("earlier_", total));
+    }
+    let cells = |numbers: &Measured, change: Option<&Comparison>| {
+        let earlier = change.map_or(no_values.clone(), |change| page::statistics(&change.before));
+        match has_change {
+            true => format!("{},{earlier},{}", page::statistics(numbers), changes(change)),
+            false => page::statistics(numbers),
+        }
     };
-    let columns = format!("{STATISTICS}{}", if has_change { ",significant_changes" } else { "" });
     page.line(format!("Total:\n{columns}\n{}", cells(total, response.change.as_ref())));
 
     let ranking = Ranking::of(&response, &given).ok_or("The response of /v1/top lacks the requested ranking.")?;
@@ -123,7 +158,7 @@ struct Ranking<'a> {
     /// The header of the cells that name a row.
     titles: &'static str,
     /// These cells, the statistics and their change.
-    rows: Vec<(String, &'a Numbers, Option<&'a Comparison>)>,
+    rows: Vec<(String, &'a Measured, Option<&'a Comparison>)>,
     /// The number of rows without a limit.
     count: u64,
 }

@@ -14,7 +14,7 @@ pub struct Tool {
     name: &'static str,
     description: &'static str,
     needs_app: bool,
-    /// Besides `app`, `from` and `to`.
+    /// Besides `app`, `from`, `to` and `tz`.
     arguments: &'static [Argument],
     run: for<'a> fn(&'a Api, Parameters) -> BoxFuture<'a, Outcome>,
 }
@@ -22,12 +22,15 @@ pub struct Tool {
 /// A name, a type in JSON Schema, and a description.
 type Argument = (&'static str, &'static str, &'static str);
 
-const FROM: Argument = ("from", "string", "Start, such as -3h, yesterday or 2026-11-22T20:15");
+const FROM: Argument = ("from", "string", "Start, such as -3h, 18:20, yesterday or 2026-11-22T20:15");
 const ROUTE: Argument = ("route", "string", "Such as GET /orders/{id}");
-const COMPARE: Argument = ("compare", "string", "With the range an hour, day or week earlier, or the previous one");
+const COMPARE: Argument =
+    ("compare", "string", "hour, day, week or previous. Without a range: the last hour, day or week");
 const DATE: Argument = ("date", "string", "YYYY-MM-DD, today or yesterday, instead of from and to");
 const HOUR: Argument = ("hour", "integer", "One hour of the date");
-const ZONE: Argument = ("tz", "string", "Time zone of the arguments, such as Europe/Berlin");
+const ZONE: Argument = ("tz", "string", "Such as Europe/Berlin");
+const PERCENTILES: Argument = ("percentiles", "string", "Besides p95 and p99, such as 90,99.9");
+const BELOW: Argument = ("below", "number", "Adds the share of requests faster than these ms");
 
 static TOOLS: [Tool; 7] = [
     Tool {
@@ -35,7 +38,7 @@ static TOOLS: [Tool; 7] = [
         description: "What is broken now and why: failing, slow and silent apps, with the origin of each fault and \
                       example errors. With from, lists the incidents of that range instead.",
         needs_app: false,
-        arguments: &[],
+        arguments: &[("at", "string", "Check this past time instead of now")],
         run: |api, given| problems::problems(api, given).boxed(),
     },
     Tool {
@@ -49,7 +52,8 @@ static TOOLS: [Tool; 7] = [
             COMPARE,
             DATE,
             HOUR,
-            ZONE,
+            PERCENTILES,
+            BELOW,
         ],
         run: |api, given| statistics::statistics(api, given).boxed(),
     },
@@ -64,14 +68,15 @@ static TOOLS: [Tool; 7] = [
             (
                 "by",
                 "string",
-                "count, error_rate, error_count, average, median, p95 (default), p99, max or sum. With compare, append \
+                "count, error_rate, error_count, average, median, p95 (default), any other percentile, max, sum or below. With compare, append \
                  _change to rank by growth",
             ),
             ("limit", "integer", "Default 10"),
             COMPARE,
             DATE,
             HOUR,
-            ZONE,
+            PERCENTILES,
+            BELOW,
         ],
         run: |api, given| statistics::rank(api, given).boxed(),
     },
@@ -87,7 +92,7 @@ static TOOLS: [Tool; 7] = [
         name: "calls",
         description: "Where an app or route spends its time: its calls to services and databases. Default: the last hour.",
         needs_app: true,
-        arguments: &[ROUTE, ("callers", "boolean", "List who calls the app instead")],
+        arguments: &[ROUTE, ("callers", "boolean", "List who calls the app instead"), PERCENTILES],
         run: |api, given| lists::calls(api, given).boxed(),
     },
     Tool {
@@ -125,7 +130,7 @@ impl Tool {
     }
 
     fn all_arguments(&self) -> impl Iterator<Item = Argument> {
-        [("app", "string", ""), FROM, ("to", "string", "")].into_iter().chain(self.arguments.iter().copied())
+        [("app", "string", ""), FROM, ("to", "string", ""), ZONE].into_iter().chain(self.arguments.iter().copied())
     }
 
     fn describe(&self) -> Value {
