@@ -24,7 +24,7 @@ type Outcome = (&'static str, Kind, Option<u16>);
 const NO_OUTCOME: Outcome = ("", Kind::Unknown, None);
 
 const OUTCOMES: [Outcome; 8] = [
-    NO_OUTCOME,
+    (r#","error":false"#, Kind::Success, None),
     (r#","status":200"#, Kind::Success, Some(200)),
     (r#","status":200,"error":null"#, Kind::Success, Some(200)),
     (r#","status":404"#, Kind::Success, Some(404)),
@@ -71,17 +71,21 @@ pub fn has_labels(app: &str) -> bool {
 
 impl Details {
     /// Returns the details of an event. Apps whose names end in 2 or 6 have no outcomes, and those that end in 3 or 7 have no routes
-    /// either.
+    /// either. Those that end in 5 have successes and unknown outcomes. No app has both failures and unknown outcomes, because the meaning of
+    /// those would depend on the range of a query.
     pub fn of(app: &str, time_ms: u64, value_ns: u64) -> Details {
         let [route, outcome, low, high, labels, ..] = xxh3_64_with_seed(&value_ns.to_le_bytes(), time_ms).to_le_bytes();
         let route = ROUTES.get(usize::from(route) % (ROUTES.len() + WITHOUT_ROUTE)).copied();
         let outcome = OUTCOMES[usize::from(outcome) % OUTCOMES.len()];
+        // A failure of 0 ms would not count in the minimum and the quantiles.
+        let outcome = if value_ns == 0 { OUTCOMES[0] } else { outcome };
         let labels = LABELS.get(usize::from(labels) % (2 * LABELS.len())).copied();
         let labels = labels.filter(|_| has_labels(app)).unwrap_or_default();
         let details = Details { route, outcome, labels, id: u16::from_le_bytes([low, high]) };
         match app.bytes().last() {
             Some(b'2' | b'6') => Details { outcome: NO_OUTCOME, ..details },
             Some(b'3' | b'7') => Details { route: None, outcome: NO_OUTCOME, ..details },
+            Some(b'5') if outcome.1 == Kind::Failure => Details { outcome: NO_OUTCOME, ..details },
             _ => details,
         }
     }

@@ -4,7 +4,7 @@
 //! `k ln(n / k)` beat the `k` leaders before them.
 
 use crate::SeriesRollups;
-use hourmark_model::domain::{AppId, NS_PER_MS, Rollup, SketchConfig, Statistic};
+use hourmark_model::domain::{AppId, Marking, NS_PER_MS, Rollup, SketchConfig, Statistic};
 use hourmark_model::segment::Outline;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,21 +59,26 @@ impl Criterion {
         }
     }
 
-    /// Returns the lowest and the highest value that it can have for events with this outline; `None` if it has no value.
-    fn range(self, outline: Outline) -> Option<[f64; 2]> {
+    /// Returns the lowest and the highest value that it can have for events with this outline, if it has one.
+    fn range(self, outline: Outline) -> [f64; 2] {
         let Outline { count, outcomes: [successes, failures], sum_ns, min_ns, max_ns } = outline;
         let ms = |ns: f64| ns / NS_PER_MS as f64;
         let exactly = match self {
-            Criterion::ErrorRate | Criterion::ErrorCount if successes + failures == 0 => return None,
+            // Without a success, the app may mark only its failures.
+            Criterion::ErrorRate if successes == 0 => return [failures as f64 / count as f64, failures.min(1) as f64],
             Criterion::ErrorRate => failures as f64 / (successes + failures) as f64,
             Criterion::ErrorCount => failures as f64,
             Criterion::Latency(Statistic::Count) => count as f64,
             Criterion::Latency(Statistic::Sum) => ms(sum_ns as f64),
+            // Some failures may have no duration.
+            Criterion::Latency(Statistic::Average) if min_ns == 0 && failures > 0 => {
+                return [ms(sum_ns as f64) / count as f64, ms(max_ns as f64)];
+            }
             Criterion::Latency(Statistic::Average) => ms(sum_ns as f64) / count as f64,
-            Criterion::Latency(Statistic::Quantile(_)) => return Some([ms(min_ns as f64), ms(max_ns as f64)]),
-            Criterion::Latency(Statistic::Below(_) | Statistic::Apdex(_)) => return Some([0.0, 1.0]),
+            Criterion::Latency(Statistic::Quantile(_)) => return [ms(min_ns as f64), ms(max_ns as f64)],
+            Criterion::Latency(Statistic::Below(_) | Statistic::Apdex(_)) => return [0.0, 1.0],
         };
-        Some([exactly; 2])
+        [exactly; 2]
     }
 }
 
@@ -128,6 +133,9 @@ impl Shortlist {
         let is_complete =
             series.route.as_ref().is_some_and(|group| !self.is_incomplete(&series.app, group.as_str().as_bytes()));
         let ranked = series.of(self.period).filter(|rollup| is_complete && rollup.count() >= self.count_min);
+        // The marking of the app is not known yet, and may still lower an error rate.
+        let ranked =
+            ranked.filter(|rollup| self.criterion != Criterion::ErrorRate || !Marking::OnlyFailures.changes(rollup));
         if let Some(score) =
             ranked.and_then(|rollup| self.criterion.of(rollup, sketch)).map(|score| self.direction * score)
         {
@@ -143,11 +151,10 @@ impl Shortlist {
 
     fn may_lead(&self, outline: Outline) -> bool {
         let Some(last) = self.leaders.last().filter(|_| self.leaders.len() == self.leaders_max) else { return true };
-        // Groups without a score come after all that have one. A tie is decided by the names, so it is not ruled out.
-        self.criterion.range(outline).is_some_and(|[low, high]| {
-            let best = (self.direction * low).max(self.direction * high);
-            best + best.abs() * ROUNDING_SLACK >= *last
-        })
+        // A tie is decided by the names, so it is not ruled out.
+        let [low, high] = self.criterion.range(outline);
+        let best = (self.direction * low).max(self.direction * high);
+        best + best.abs() * ROUNDING_SLACK >= *last
     }
 
     fn is_incomplete(&self, app: &AppId, group: &[u8]) -> bool {

@@ -8,12 +8,14 @@
 
 mod activity;
 mod baseline;
+mod buckets;
 mod catalog;
 mod check;
 mod condition;
 mod document;
 mod examples;
 mod labels;
+mod markings;
 mod matching;
 mod messages;
 mod page;

@@ -5,6 +5,7 @@
 
 use super::catalog::{ALL_ROUTES_MAX, APPS_MAX};
 use super::examples::ExampleLists;
+use super::markings::apply_markings;
 use super::messages::Messages;
 use super::scan::{Job, Remarks, Scan};
 use super::timeline::{Steps, TIMED_SERIES_MAX};
@@ -147,8 +148,11 @@ impl Run {
         let catalog = lock(&catalog);
         let mut apps = BTreeMap::<String, App>::new();
         let mut by_period = tally.periods.map(|periods| periods.finish(sketch).rollups).unwrap_or_default();
+        let mut steps = tally.timeline.map(|timeline| timeline.finish(sketch)).unwrap_or_default();
+        let mut of_series = tally.recorders.finish(sketch);
+        apply_markings(&catalog, &mut of_series, &mut by_period, &mut steps, sketch);
         let periods = by_period.iter().map(|(_, rollups)| merged(rollups.iter(), sketch)).collect();
-        for (series, rollup) in catalog.series().iter().zip(tally.recorders.finish(sketch)) {
+        for (series, rollup) in catalog.series().iter().zip(of_series) {
             let app = apps.entry(series.app.to_string()).or_default();
             app.numbers.insert(series.app_number);
             app.rollup.merge(&rollup, sketch);
@@ -182,7 +186,6 @@ impl Run {
         }
         let total = merged(apps.values().map(|app| &app.rollup), sketch);
         let active_ms = tally.activity.active_ms(total.events());
-        let steps = tally.timeline.map(|timeline| timeline.finish(sketch)).unwrap_or_default();
         let mismatch_advice =
             "Check that both files are from the same test. If only the app names differ, pass --fixed-app NAME.";
         Ok(Run {

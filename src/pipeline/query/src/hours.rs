@@ -15,7 +15,7 @@ use crate::response::body::Body;
 use crate::response::hours_writer::HoursWriter;
 use crate::state::HourRow;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::domain::{AppId, Hour, Marking};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::HourSelection;
 use std::collections::BTreeMap;
@@ -135,6 +135,10 @@ impl Query {
         } else {
             (self.request_hours(source, selection).await?, None)
         };
+        let marking = Marking::of(page.rows.iter().map(|row| &row.stored.rollup));
+        for row in page.rows.iter_mut().filter(|row| marking.changes(&row.stored.rollup)) {
+            marking.apply(&mut Arc::make_mut(&mut row.stored).rollup, &self.settings().sketch);
+        }
         self.mark_hours(&mut page, &app);
         Ok((page, as_of))
     }

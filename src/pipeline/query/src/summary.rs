@@ -11,7 +11,7 @@ use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{EventFilter, Scan};
-use hourmark_model::domain::{AppId, Hour, Minute};
+use hourmark_model::domain::{AppId, Hour, Marking, Minute, OutcomeKind};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{AppFilter, Spans};
 use std::ops::Range;
@@ -59,7 +59,14 @@ impl Query {
             let scan = Scan::new(vec![AppFilter::named(app)], periods, Reduction::Totals);
             let (ends, _) = Box::pin(self.run_scan(scan, consistency)).await?;
             ends.totals.iter().for_each(|(_, rollup)| summary.add(rollup, &self.settings().sketch));
+            // The ends have their own marking, but the whole period must decide.
+            if summary.rollup.has_unknown_outcomes() && summary.rollup.count_of(OutcomeKind::Error) > 0 {
+                let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals);
+                let (mut whole, _) = Box::pin(self.run_scan(scan, consistency)).await?;
+                summary.rollup = whole.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();
+            }
         }
+        Marking::of([&summary.rollup]).apply(&mut summary.rollup, &self.settings().sketch);
         Ok((summary, as_of))
     }
 

@@ -42,11 +42,16 @@ impl Rollup {
     }
 
     /// How many values are less than `limit`. Only those in the bin of the limit are in doubt, or in its bucket if they come from histograms.
+    ///
+    /// A bucket includes its end. If the limit is such an end, the requests of exactly that time therefore count too.
     pub fn below(&self, limit: ResponseTime, config: &SketchConfig) -> Below {
         let stored = self.stored_below(limit, config);
         let Some(buckets) = self.buckets().filter(|buckets| buckets.lacks_max() || limit <= self.max()) else {
             return stored;
         };
+        if buckets.has_edge(limit) {
+            return Below { high: self.stored_below(ResponseTime(limit.0.saturating_add(1)), config).high, ..stored };
+        }
         // The casts saturate.
         let [surely, possibly] = buckets.around_ms(limit.as_ms()).map(|ms| (ms * NS_PER_MS as f64) as u64);
         Below {
@@ -79,19 +84,27 @@ impl Rollup {
 
     /// `estimate`: what the sketch says of the value of a rank.
     fn interpolated(&self, quantile: Quantile, config: &SketchConfig, estimate: impl Fn(u64) -> f64) -> Estimate {
+        let untimed = self.count() - self.timed_count();
         let stored = |rank: u64| match self.values() {
             Values::Exact(exact) => Estimate::exact(ResponseTime(exact[rank as usize])),
             Values::Sketch(_) if rank == 0 => Estimate::exact(self.min()),
             Values::Sketch(_) if rank + 1 == self.count() => Estimate::exact(self.max()),
+            Values::Sketch(_) if untimed > 0 => {
+                let min_ms = self.timed_min(config).as_ms();
+                let found = self.bounded(estimate(rank), config.relative_accuracy());
+                let value_ms = if rank == untimed { min_ms } else { found.value_ms.max(min_ms) };
+                Estimate { value_ms, low_ms: found.low_ms.min(value_ms), high_ms: found.high_ms.max(value_ms), ..found }
+            }
             Values::Sketch(_) => self.bounded(estimate(rank), config.relative_accuracy()),
         };
         let of_rank = |rank| self.buckets().map_or_else(|| stored(rank), |buckets| self.widened(stored(rank), buckets));
-        let (rank, part) = quantile.place(self.count());
+        let (rank, part) = quantile.place(self.count() - untimed);
+        let rank = untimed + rank;
         if part == 0.0 { of_rank(rank) } else { of_rank(rank).towards(of_rank(rank + 1), part) }
     }
 
     /// Returns the estimate of a request from that of the event that was generated for it.
-    fn widened(&self, event: Estimate, buckets: BucketBounds) -> Estimate {
+    fn widened(&self, event: Estimate, buckets: &BucketBounds) -> Estimate {
         // No request has taken longer than all of them together.
         let longest_ms = if buckets.lacks_max() { ms_from_ns(self.sum_ns()) } else { self.max().as_ms() };
         Estimate {

@@ -70,7 +70,7 @@ pub use quarter_hour::{QUARTERS, QuarterHour, Window};
 pub use response_time::{NS_PER_MS, ResponseTime, ms_from_ns};
 pub use retention::{Expiry, Retention};
 pub use rfc3339::{fraction_ms, parse_rfc3339};
-pub use rollup::{EXACT_VALUES_MAX, Rollup, Values};
+pub use rollup::{EXACT_VALUES_MAX, Marking, Rollup, Values};
 pub use route::{
     CAUSED_BY, MESSAGE_BYTES_MAX, NOT_FOUND_ROUTES_MAX, ROUTE_BYTES_MAX, ROUTES_MAX, Route, RouteKind, RouteTemplates,
     UNMATCHED, Url, error_group, innermost_cause, redact,

@@ -7,10 +7,16 @@
 //!
 //! A sampled event counts as many values as its weight says. [`Rollup::events`] is the number of events that were really received.
 
+mod copies;
+mod marking;
 mod outcomes;
+mod untimed;
+
+pub use marking::Marking;
 
 use super::{BucketBounds, NS_PER_MS, Outcome, QUARTERS, ResponseTime, Sketch, SketchConfig, Weight, ratio};
 use outcomes::Outcomes;
+use std::sync::Arc;
 
 /// Up to this many values are kept one by one, so that quantiles of small rollups are exact.
 pub const EXACT_VALUES_MAX: usize = 64;
@@ -35,7 +41,7 @@ pub struct Rollup {
     extrapolated: u64,
     has_minutes: bool,
     /// It is never stored or sent. The node that has received a query sets it from the cluster's settings.
-    buckets: Option<BucketBounds>,
+    buckets: Option<Arc<BucketBounds>>,
 }
 
 /// The distribution of a rollup's values.
@@ -302,12 +308,19 @@ impl Rollup {
 
     /// Returns a copy without quarters, outcomes and minutes.
     pub(crate) fn plain(&self) -> Rollup {
-        Rollup { values: self.values.clone(), quarters: None, outcomes: None, has_minutes: false, ..*self }
+        Rollup {
+            values: self.values.clone(),
+            quarters: None,
+            outcomes: None,
+            has_minutes: false,
+            buckets: self.buckets.clone(),
+            ..*self
+        }
     }
 
     fn merge_plain(&mut self, other: &Rollup, config: &SketchConfig) {
         self.extrapolated += other.extrapolated;
-        if let Some(bounds) = other.buckets {
+        if let Some(bounds) = &other.buckets {
             self.widen(bounds);
         }
         self.min = if self.count == 0 { other.min } else { self.min.min(other.min) };
@@ -353,19 +366,23 @@ impl Rollup {
     }
 
     /// Returns the bounds of the histograms that its values may come from; `None` if all were measured.
-    pub fn buckets(&self) -> Option<BucketBounds> {
-        self.buckets
+    pub fn buckets(&self) -> Option<&BucketBounds> {
+        self.buckets.as_deref()
     }
 
     /// Records that its values may come from histograms, which widens the bounds of its statistics.
-    pub fn mark_buckets(&mut self, bounds: BucketBounds) {
+    pub fn mark_buckets(&mut self, bounds: &Arc<BucketBounds>) {
         self.widen(bounds);
         self.quarters.iter_mut().flat_map(|quarters| &mut **quarters).for_each(|quarter| quarter.mark_buckets(bounds));
         self.outcomes.iter_mut().flat_map(|outcomes| outcomes.parts_mut()).for_each(|part| part.widen(bounds));
     }
 
-    fn widen(&mut self, bounds: BucketBounds) {
-        self.buckets = Some(self.buckets.map_or(bounds, |own| own.union(bounds)));
+    fn widen(&mut self, bounds: &Arc<BucketBounds>) {
+        match &self.buckets {
+            Some(own) if own == bounds => {}
+            Some(own) => self.buckets = Some(Arc::new(own.union(bounds))),
+            None => self.buckets = Some(bounds.clone()),
+        }
     }
 
     /// Returns whether each value of this hour was also stored in the rollup of its minute. The minutes may have expired since.
@@ -388,7 +405,7 @@ impl Rollup {
         self.sum_ns
     }
 
-    /// The smallest value; zero if there is none.
+    /// The smallest stored value; zero if there is none. Results show [`Rollup::timed_min`].
     pub fn min(&self) -> ResponseTime {
         self.min
     }
@@ -414,12 +431,12 @@ impl Rollup {
         matches!(self.values, Values::Sketch(_)) && self.quarters().into_iter().flatten().any(is_exact)
     }
 
-    /// The average in ms, the double nearest to the exact one; zero if there is no value.
+    /// The average of the [timed](Rollup::timed_count) values in ms, the double nearest to the exact one; zero if there is no value.
     pub fn average_ms(&self) -> f64 {
         if self.count == 0 {
             return 0.0;
         }
-        ratio::nearest(self.sum_ns, u128::from(self.count) * u128::from(NS_PER_MS))
+        ratio::nearest(self.sum_ns, u128::from(self.timed_count()) * u128::from(NS_PER_MS))
     }
 
     /// Bytes it takes in memory.

@@ -1,5 +1,6 @@
 //! Reads of one partition: from this node's replica, or from the leader through a message.
 
+mod marking;
 pub mod message;
 pub mod numbers_message;
 pub mod partitions;

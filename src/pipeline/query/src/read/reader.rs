@@ -136,8 +136,8 @@ impl PartitionReader {
         self.stored.links(partition, selection.clone(), open).await
     }
 
-    /// Returns a page of a scan, with at least what `reduction` needs of it.
-    pub(crate) async fn scan(
+    /// Like [`PartitionReader::scan`], but the events have only the outcomes that they were sent with.
+    pub(super) async fn scan_as_sent(
         &self,
         partition: PartitionId,
         selection: &SeriesSelection,

@@ -22,7 +22,7 @@ pub fn stored(stored: Arc<dyn StoredReads>) -> Arc<dyn StoredReads> {
         "ignores-after",
         "caches-erased",
         "skips-last-minute",
-        "all-succeed",
+        "all-fail",
         "skips-last-value",
     ];
     if bugs.into_iter().any(has) { Arc::new(Misread { stored, first: Mutex::default() }) } else { stored }
@@ -75,7 +75,7 @@ impl StoredReads for Misread {
 
     async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
         let mut selection = selection.clone();
-        if has("all-succeed") && selection.outcome == Some(OutcomeKind::Ok) {
+        if has("all-fail") && selection.outcome == Some(OutcomeKind::Error) {
             selection.outcome = None;
         }
         let mut found = self.stored.scan(partition, &selection).await?;

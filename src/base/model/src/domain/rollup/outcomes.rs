@@ -1,7 +1,7 @@
 //! The successes and failures among a rollup's values, and their counts by status.
 //!
 //! Values whose outcome is unknown are in neither part. Like the rollup itself, the parts do not depend on the order of recording and
-//! merging.
+//! merging. A read may count such values as successes: see [`Marking`](super::Marking).
 
 use super::Rollup;
 use crate::domain::{Outcome, OutcomeKind, SketchConfig};
@@ -56,6 +56,11 @@ impl Rollup {
         self.count_of(OutcomeKind::Ok) + self.count_of(OutcomeKind::Error)
     }
 
+    /// Returns whether some value has no known outcome.
+    pub fn has_unknown_outcomes(&self) -> bool {
+        self.outcome_count() < self.count
+    }
+
     /// Returns the number of failures; `None` if no value has a known outcome.
     pub fn error_count(&self) -> Option<u64> {
         self.outcomes.is_some().then(|| self.count_of(OutcomeKind::Error))
@@ -90,6 +95,12 @@ impl Rollup {
         });
         self.outcomes = (known > 0).then(|| Box::new(Outcomes { parts, statuses }));
         Some(self)
+    }
+
+    /// Makes a [plain](Rollup::plain) rollup the successes of a rollup that has none. `None` stands for all of its values.
+    pub(super) fn set_successes(&mut self, successes: Option<Rollup>) {
+        let part = successes.map_or(Part::Everything, |successes| Part::Some(Box::new(successes)));
+        self.outcomes.get_or_insert_default().parts[OutcomeKind::Ok as usize] = part;
     }
 
     /// Accounts for `count` values with this outcome, before they are added to the rollup itself. `add` adds them to a part.
