@@ -13,7 +13,7 @@ use crate::formats::objects::Objects;
 use crate::formats::table::Table;
 use crate::formats::wrappers::OuterFields;
 use crate::left_out::LeftOut;
-use crate::ndjson::LINE_BYTES_MAX;
+use crate::ndjson::{LINE_BYTES_MAX, Neighbors};
 use crate::optional::Optional;
 use crate::options::{LabelField, Options};
 use crate::outcome::{ErrorStatuses, HTTP_STATUSES, Status, Statuses, is_missing};
@@ -82,6 +82,7 @@ pub struct TextState<'t> {
     last_day: LastDay,
     seen: Seen,
     labels: OnceCell<Labels>,
+    neighbors: Neighbors<'t>,
     /// Scratch memory.
     name: String,
 }
@@ -331,7 +332,7 @@ impl Mapped {
         each: &mut Each<'_>,
     ) -> Result<(), Unread> {
         let Line { number, text: line, outer } = line;
-        let TextState { text, last_day, seen, labels, name } = state;
+        let TextState { text, last_day, seen, labels, neighbors, name } = state;
 
         // Split the line into cells. An error gets a message only while the list of rejections has room for it.
         let is_listed = sink.rejections.listed.len() < REJECTIONS_LISTED_MAX;
@@ -354,7 +355,8 @@ impl Mapped {
         // Add the fields from outside the line, and give a failure without a response time the value 0.
         outer.cells.iter().for_each(|(place, value)| cells[*place] = value.as_bytes().into());
         outer.labels.iter().for_each(|(name, value)| optional.labels.add_cell(name, value.as_bytes()));
-        let depends_on_value = optional.correct_unhandled(&cells[VALUE]);
+        let is_special = optional.correct_unhandled(&cells[VALUE])
+            || (self.statuses == Statuses::Native && neighbors.complete(&mut optional, line, &mut sink.rejections));
         let is_untimed = !cells[VALUE].first().is_some_and(u8::is_ascii_digit)
             && self.is_untimed_failure(line, &cells[VALUE], &optional);
         if is_untimed {
@@ -364,7 +366,7 @@ impl Mapped {
 
         // Skip the lines of other metrics.
         let is_repeatable =
-            optional.has_whole_weight() && optional.samples <= 1 && attempt != Attempt::Second && !depends_on_value;
+            optional.has_whole_weight() && optional.samples <= 1 && attempt != Attempt::Second && !is_special;
         let mut record =
             Record { number, event: Err(Skip::OtherMetric), optional: &optional, profile: None, is_repeatable };
         if !self.is_wanted_metric(cells) {
@@ -400,11 +402,12 @@ impl Mapped {
             self.doubts.check(&profile, seen, &mut sink.rejections);
             let app_id = &self.checked_app(app, detail, &mut sink.rejections)?;
             if is_untimed {
-                sink.rejections.warn("failures without a response time count with 0 ms", || {
-                    "that lowers the average and the quantiles.".to_owned()
+                sink.rejections.warn("some failures have no response time", || {
+                    "they count as requests and errors, but not in the minimum, the average and the quantiles."
+                        .to_owned()
                 });
             }
-            let outcome = self.error_statuses.apply(optional.status(), optional.evidence.outcome(statuses));
+            let outcome = self.error_statuses.apply(optional.status(), optional.outcome(statuses));
             let details = optional.details_with(outcome, number, time, response_time);
             let event = Event::new(app_id, time, response_time, details);
             let mut add = |event| each(sink, &Record { event: Ok(event), profile: Some(&profile), ..record });
@@ -516,7 +519,7 @@ impl Mapped {
 
 impl TextState<'_> {
     pub fn new(text: &[u8]) -> TextState<'_> {
-        TextState { text, ..TextState::default() }
+        TextState { text, neighbors: Neighbors::new(text), ..TextState::default() }
     }
 }
 

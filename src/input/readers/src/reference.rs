@@ -1,6 +1,6 @@
 //! The reference reader, which defines what a line means. It interprets each line from scratch, and only it rejects malformed lines.
 
-use crate::ndjson::{exact_line, warn_of_lookalikes};
+use crate::ndjson::{Neighbors, exact_line, warn_of_lookalikes};
 use crate::reader::{Reader, State};
 use crate::record::{Each, Record};
 use crate::sink::Sink;
@@ -16,6 +16,7 @@ pub enum Syntax<'a> {
 pub struct Reference<'a> {
     syntax: Syntax<'a>,
     state: State<'a>,
+    neighbors: Neighbors<'a>,
 }
 
 /// Calls `each` with every record of a text, and tells `sink` of the lines that are rejected or left out.
@@ -37,7 +38,7 @@ pub fn first_line(text: &[u8]) -> &[u8] {
 
 impl<'a> Reference<'a> {
     pub fn new(syntax: Syntax<'a>, text: &'a [u8]) -> Reference<'a> {
-        Reference { syntax, state: State::new(text) }
+        Reference { syntax, state: State::new(text), neighbors: Neighbors::new(text) }
     }
 
     /// Like [`read`] for one line, with or without its line feed.
@@ -49,8 +50,9 @@ impl<'a> Reference<'a> {
                 Ok(Some(record)) => {
                     warn_of_lookalikes(record, content, &mut sink.rejections);
                     record.optional.route_kind = sink.route_kind();
+                    let needs_neighbors = self.neighbors.complete(&mut record.optional, content, &mut sink.rejections);
                     let optional = &record.optional;
-                    let is_repeatable = optional.has_whole_weight();
+                    let is_repeatable = optional.has_whole_weight() && !needs_neighbors;
                     each(
                         sink,
                         &Record { number, event: Ok(record.event(number)), optional, profile: None, is_repeatable },

@@ -4,7 +4,7 @@
 //! elements of an array count one by one, and a single object is line 1.
 
 use super::executor::Pool;
-use super::ndjson::{exact_line, warn_of_lookalikes};
+use super::ndjson::{Neighbors, exact_line, warn_of_lookalikes};
 use super::reference::Syntax;
 use super::sink::Sink;
 use super::syntax::BYTE_ORDER_MARK;
@@ -54,16 +54,17 @@ impl<'r, 's> TextReader<'r, 's> {
                     self.sink.rejections.explain(format_args!("the array (after {complete} complete elements)"), body);
                 }
             }
-            object => self.read_object(1, object, "the body", body),
+            object => self.read_object(1, object, "the body", body, &Neighbors::default()),
         }
     }
 
     /// Gives the sink the event of a record, or its rejection. `what` is how the message names the record's `text`.
     #[inline]
-    fn read_object(&mut self, number: u64, object: &[u8], what: &str, text: &[u8]) {
-        match &exact_line(object, &self.sink.limits(), self.weight_field.as_deref()) {
+    fn read_object(&mut self, number: u64, object: &[u8], what: &str, text: &[u8], neighbors: &Neighbors<'_>) {
+        match &mut exact_line(object, &self.sink.limits(), self.weight_field.as_deref()) {
             Ok(Some(record)) => {
                 warn_of_lookalikes(record, object, &mut self.sink.rejections);
+                neighbors.complete(&mut record.optional, object, &mut self.sink.rejections);
                 push_event(self.sink, number, &record.event(number), &record.optional);
             }
             Ok(None) => {}
@@ -73,7 +74,7 @@ impl<'r, 's> TextReader<'r, 's> {
 
     /// The error has the number of the element that was being read.
     fn read_array(&mut self, body: &[u8]) -> Result<(), (u64, Reason)> {
-        let mut elements = Elements { reader: self, number: 1 };
+        let mut elements = Elements { reader: self, number: 1, neighbors: Neighbors::new(body) };
         let mut json = serde_json::Deserializer::from_slice(body);
         let read = json.deserialize_seq(&mut elements).and_then(|()| json.end());
         let reason = || if std::str::from_utf8(body).is_ok() { Reason::InvalidJson } else { Reason::InvalidUtf8 };
@@ -86,6 +87,7 @@ struct Elements<'e, 'r, 's> {
     reader: &'e mut TextReader<'r, 's>,
     /// The number of the element that is read next.
     number: u64,
+    neighbors: Neighbors<'e>,
 }
 
 impl<'a> Visitor<'a> for &mut Elements<'_, '_, '_> {
@@ -98,7 +100,7 @@ impl<'a> Visitor<'a> for &mut Elements<'_, '_, '_> {
     fn visit_seq<A: SeqAccess<'a>>(self, mut elements: A) -> Result<(), A::Error> {
         while let Some(element) = elements.next_element::<&'a RawValue>()? {
             let text = element.get().as_bytes();
-            self.reader.read_object(self.number, text, "the element", text);
+            self.reader.read_object(self.number, text, "the element", text, &self.neighbors);
             self.number += 1;
         }
         Ok(())

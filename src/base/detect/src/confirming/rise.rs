@@ -8,6 +8,7 @@ use crate::confirming::veto::Veto;
 use crate::input::history::{History, Timeline, merged};
 use crate::measures::burstiness::{lasting_minutes, usual_episode_minutes};
 use crate::measures::statistics::{Tally, change_point, highest, suffixes};
+use crate::measures::symptom::reclassified_share;
 use crate::measures::usual::{FIRST_DAY, Level, OUTAGE, Reference, Standard, levels};
 use crate::records::incident::Problem;
 use crate::tuning::{
@@ -112,7 +113,14 @@ fn levels_of(problem: Problem, references: &[&[Rollup]], history: &History, sket
     };
     let periods: Vec<_> = references.iter().copied().map(in_blocks).collect();
     let references: Vec<_> = periods.iter().map(|(whole, blocks)| Reference { whole, blocks }).collect();
-    let levels = levels(problem, &references, Standard::Median, sketch);
+    let mut levels = levels(problem, &references, Standard::Median, sketch);
+    if problem == Problem::Failing {
+        let newest = merged(history.today.within(history.now.last(LASTING_MINUTES)), sketch);
+        let shares = references.iter().map(|reference| reclassified_share(reference.whole, &newest));
+        if let Some(share) = highest(shares.filter(|share| *share > 0.0), |share| *share) {
+            levels.iter_mut().for_each(|level| *level = level.raised_by(share));
+        }
+    }
     if history.is_part { levels.into_iter().map(Level::for_part).collect() } else { levels }
 }
 

@@ -6,6 +6,9 @@ use hourmark_model::domain::{Outcome, OutcomeKind, Quantile, ResponseTime, Rollu
 /// The status that nginx and Traefik log when a client closes its connection before the response.
 const CLIENT_CLOSED_REQUEST: u16 = 499;
 
+/// gRPC's codes begin at 0.
+const GRPC_CODE_MAX: u16 = 16;
+
 /// Which requests are bad.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Symptom {
@@ -100,6 +103,19 @@ pub fn weight(rollup: &Rollup) -> f64 {
 /// Returns the quantile `q` of the response times. `rollup` must not be empty.
 pub fn quantile_ms(rollup: &Rollup, q: f64, sketch: &SketchConfig) -> f64 {
     Statistic::Quantile(Quantile::new(q).expect("the constants are from 0 to 1")).of(rollup, sketch).value
+}
+
+/// Returns the share of requests that were successes `before` only because their status 0 or their gRPC code was not read as a failure, as it
+/// is `now`. Such requests are no new failures.
+pub fn reclassified_share(before: &Rollup, now: &Rollup) -> f64 {
+    let succeeded = |rollup: &Rollup, status: u16| {
+        let success = Outcome::new(Some(status.into()), Some(false));
+        let count = rollup.statuses().iter().find(|(outcome, _)| *outcome == success).map_or(0, |(_, count)| *count);
+        count as f64 / rollup.outcome_count().max(1) as f64
+    };
+    let failures = now.statuses().iter().filter(|(outcome, _)| outcome.kind() == Some(OutcomeKind::Error));
+    let codes = failures.filter_map(|(outcome, _)| outcome.status()).filter(|status| *status <= GRPC_CODE_MAX);
+    codes.map(|code| (succeeded(before, code) - succeeded(now, code)).max(0.0)).sum()
 }
 
 /// Returns whether most rejections are clients that gave up waiting.

@@ -75,6 +75,12 @@ impl Level {
         Level { tolerated: (self.tolerated * factor).min(self.tolerated.midpoint(1.0)), ..self }
     }
 
+    /// Returns the level of a series in which `share` more of the requests are usually bad.
+    pub fn raised_by(self, share: f64) -> Level {
+        let usual = (self.usual + share).min(1.0);
+        Level { usual, tolerated: (self.tolerated + share).max(grown(usual)).min(1.0), ..self }
+    }
+
     /// Returns the evidence that a share is above the usual one.
     pub fn above_usual(&self, tally: Tally) -> f64 {
         tally.evidence_above(Tally { hits: self.usual * self.trials, trials: self.trials })

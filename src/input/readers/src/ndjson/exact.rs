@@ -30,21 +30,27 @@ pub(super) fn line<'a>(line: &'a [u8], limits: &TimeLimits, weight_field: Option
 
 /// Returns the app and the text of the time in a rejected line. Each is empty if the line lacks it.
 pub(crate) fn app_and_time(line: &[u8]) -> [Cow<'_, str>; 2] {
-    let Fields { app_id, timestamp, .. } = fields_of_rejected(line);
+    let Fields { app_id, timestamp, .. } = fields_of_any(line);
     [app_id.and_then(string), timestamp.map(|raw| string(raw).unwrap_or(raw.into()))].map(Option::unwrap_or_default)
+}
+
+/// Returns the JSON of the app in any line, which may be empty, and the status.
+pub(super) fn app_and_status(line: &[u8]) -> (&[u8], Option<u64>) {
+    let fields = fields_of_any(line);
+    (fields.app_id.unwrap_or_default().as_bytes(), fields.optional.status())
 }
 
 /// Explains what is wrong with the `app_id` of a line that was rejected for that field. Returns `None` if the general message is enough.
 pub(crate) fn explain_app(line: &[u8]) -> Option<String> {
-    let raw = fields_of_rejected(line).app_id?;
+    let raw = fields_of_any(line).app_id?;
     if !raw.starts_with('"') {
         return Some("app_id must be a JSON string".to_owned());
     }
     AppId::check(&string(raw)?).err().map(|error| format!("app_id {}", app_fault(error)))
 }
 
-/// The fields of a rejected line; none if it is not a JSON object.
-fn fields_of_rejected(line: &[u8]) -> Fields<'_> {
+/// The fields of a line that need not be valid; none if it is not a JSON object.
+fn fields_of_any(line: &[u8]) -> Fields<'_> {
     let text = std::str::from_utf8(line).ok();
     text.and_then(|text| fields(text.trim_start_matches('\u{feff}'), None).ok()).unwrap_or_default()
 }

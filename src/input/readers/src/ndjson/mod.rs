@@ -3,6 +3,7 @@
 mod exact;
 mod line;
 mod lookalikes;
+mod neighbors;
 mod rejected;
 #[cfg(test)]
 mod tests;
@@ -12,6 +13,7 @@ pub(crate) use exact::{response_time, time_ms};
 pub use line::Line;
 pub(crate) use line::check_time;
 pub(crate) use lookalikes::{Meanings, warn_of_lookalikes};
+pub(crate) use neighbors::Neighbors;
 
 use super::syntax::BYTE_ORDER_MARK;
 use crate::Reason;

@@ -81,6 +81,53 @@ fn json_has_the_same_optional_fields_under_native_and_other_names() {
 }
 
 #[test]
+fn native_events_have_the_outcomes_of_other_formats() {
+    let line = |app: &str, fields: &str| {
+        format!(r#"{{"app_id":"{app}","timestamp":1797970503,"response_time_ms":1,{fields}}}"#)
+    };
+    let kinds = |input: &str| -> String {
+        let kinds = details(input, None);
+        kinds
+            .iter()
+            .map(|event| {
+                if event.contains("|ok|") {
+                    '+'
+                } else if event.contains("|error|") {
+                    '-'
+                } else {
+                    '?'
+                }
+            })
+            .collect()
+    };
+    for (events, expected) in [
+        (&[r#""status":200,"success":true"#, r#""status":200,"success":false"#][..], "+-"),
+        (&[r#""status":"ok""#, r#""status":"error""#, r#""status":"UNAVAILABLE""#, r#""status":"new""#], "+--?"),
+        (&[r#""status":0"#, r#""status":14"#, r#""status":5"#, r#""status":14,"error":false"#], "+-++"),
+        (&[r#""status":0"#, r#""status":200"#, r#""status":0,"error":false"#, r#""status":-1"#], "-++-"),
+        (
+            &[r#""status":0,"method":"GET""#, r#""status":0,"route":"POST /pay""#, r#""status":0,"route":"/cart/7""#],
+            "---",
+        ),
+        (
+            &[
+                r#""status":200"#,
+                r#""status":0,"method":"POST","route":"/shop.Cart/Pay""#,
+                r#""status":0,"method":"Pay""#,
+            ],
+            "+++",
+        ),
+        (&[r#""status":200,"exception":"boom""#, r#""err":"boom""#, r#""err":null"#, r#""grpc_status":13"#], "--?-"),
+    ] {
+        let lines: Vec<String> = events.iter().map(|fields| line("a", fields)).collect();
+        // Repeated lines come from the executor's cache.
+        assert_eq!(kinds(&(lines.join("\n") + "\n").repeat(50)), expected.repeat(50), "{events:?}");
+        assert_eq!(kinds(&format!("[{}]", lines.join(","))), expected, "{events:?}");
+    }
+    assert_eq!(kinds(&[line("a", r#""status":200"#), line("b", r#""status":0"#)].join("\n")), "++");
+}
+
+#[test]
 fn the_text_of_an_error_means_the_same_in_all_formats() {
     let meanings = [("FALSE f No 0 0.0", "||ok|1"), (r"NULL None nil \N -", "|||1"), ("True t 1 timeout", "||error|1")];
     for (words, expected) in meanings {

@@ -83,7 +83,7 @@ fn an_option_does_not_change_the_outcomes_of_native_lines() {
         .map(|fields| format!("{{\"app_id\":\"a\",\"timestamp\":1797970503000,\"response_time_ms\":1,{fields}}}\n"))
         .concat();
     for options in ["", "exclude=/health", "fixed=b"] {
-        assert_eq!(found(&lines, options).outcomes, "++--+?", "{options}");
+        assert_eq!(found(&lines, options).outcomes, "+---+?", "{options}");
     }
 }
 
