@@ -94,6 +94,8 @@ pub struct Translation {
     pub hint: Option<String>,
     /// See [`Sent::is_strict`].
     pub is_strict: bool,
+    /// The times of its first and its last event, if it was declared as [`Declared::Other`]. The sender of such a file may not know them.
+    pub times: Option<[EventTime; 2]>,
 }
 
 /// A body whose format is known.
@@ -119,6 +121,7 @@ impl Intake {
         if weight_field.is_some() && sent.declared == Declared::Format(Format::Batch) {
             return Err(Error::Unread(FIELDS_OF_BATCH.to_owned()));
         }
+        let is_file = sent.declared == Declared::Other;
         let fixed_app = options.as_ref().and_then(|options| options.fixed_app.clone());
         let (sent, permit, identity) = self.identify(sent, deduplication, fixed_app, permit).await?;
         let (detected, mut permit, translation) = self.detect(sent, options, permit).await?;
@@ -131,8 +134,9 @@ impl Intake {
                 Arc::new(Converted { layout: layout.with_weights(weight_field.as_deref()), lines })
             }
         };
-        let receipt = self.begin(source, identity, translation.is_strict, permit).await?.deliver().await?;
-        Ok((receipt, translation))
+        let checked = self.begin(source, identity, translation.is_strict, permit).await?;
+        let times = if is_file { checked.request().times() } else { None };
+        Ok((checked.deliver().await?, Translation { times, ..translation }))
     }
 
     /// Detects the format, off the async threads unless a glance shows that it is native. `permit` must have reserved the body's bytes.
@@ -184,7 +188,7 @@ impl Intake {
             })?;
         permit.shrink(sent.bytes.len());
         self.shared.metrics.bytes.inc_by(sent.bytes.len() as u64);
-        let translation = Translation { read_as: plan.describe(), hint: None, is_strict: sent.is_strict };
+        let translation = Translation { read_as: plan.describe(), hint: None, is_strict: sent.is_strict, times: None };
         Ok((Detected::Converted(Converted { layout: plan.layout, lines }), permit, translation))
     }
 
@@ -226,7 +230,11 @@ impl Sent {
 
     fn unchanged(self, format: Format, permit: Permit, hint: Option<String>) -> Detection {
         let Sent { encoding, bytes, is_strict, .. } = self;
-        (Detected::Native(Body { format, encoding, bytes }), permit, Translation { read_as: None, hint, is_strict })
+        (
+            Detected::Native(Body { format, encoding, bytes }),
+            permit,
+            Translation { read_as: None, hint, is_strict, times: None },
+        )
     }
 
     fn plan(&self, options: Option<&Options>, now: EventTime) -> Result<Plan, Error> {
@@ -246,6 +254,10 @@ impl Sent {
                 return Err(Error::Unsupported(
                     "the content is JSON, but the Content-Type declares a table".to_owned(),
                 ));
+            }
+            _ if self.declared != Declared::Format(Format::Lines) && is_form(text) => {
+                let why = "it is a form, but events must be JSON. In Python's `requests`, pass `json=event` instead of `data=event`";
+                return Err(Error::Unread(why.to_owned()));
             }
             Declared::Form if !text.contains(&b'\n') && !matches!(text.first(), None | Some(b'{' | b'[' | b'<')) => {
                 let why = "it has no line breaks. `curl --data` removes them: use `--data-binary`, or set a \
@@ -274,4 +286,11 @@ impl Sent {
             Err(unread) => Some(unread.message),
         }
     }
+}
+
+/// Returns whether a body has only pairs such as `app_id=shop&status=200`.
+fn is_form(text: &[u8]) -> bool {
+    let is_pair = |pair: &[u8]| pair.contains(&b'=') && pair.first().is_some_and(u8::is_ascii_alphabetic);
+    !text.iter().any(|byte| byte.is_ascii_whitespace() || b"\",;{".contains(byte))
+        && text.split(|byte| *byte == b'&').all(is_pair)
 }

@@ -111,9 +111,17 @@ fn in_range(time_ms: u64) -> Option<u64> {
     (time_ms < EventTime::end().0).then_some(time_ms)
 }
 
-/// [`rfc3339`], also with the offsets of ISO 8601 that have no colon: `+0100` and `+01`.
+/// [`rfc3339`], also with the offsets of ISO 8601 that have no colon: `+0100` and `+01`. The name of a zone may follow in brackets, as in
+/// Java's `ZonedDateTime`, which also omits the seconds if they are 0.
 pub fn with_any_offset(text: &[u8]) -> Result<u64, Reason> {
     match text {
+        [.., b']'] => {
+            let time = &text[..memchr::memchr(b'[', text).ok_or(Reason::BadTimestamp)?];
+            match time.split_first_chunk::<16>() {
+                Some((minute, offset @ [b'Z' | b'+' | b'-', ..])) => rfc3339(&[minute, &b":00"[..], offset].concat()),
+                _ => rfc3339(time),
+            }
+        }
         [.., b'+' | b'-', _, _, m0, m1] if text.len() >= 24 && text[text.len() - 3] != b':' => {
             rfc3339(&[&text[..text.len() - 2], &[b':', *m0, *m1]].concat())
         }
@@ -168,6 +176,18 @@ pub fn thirteen_digits(text: &[u8]) -> Option<u64> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn a_zone_in_brackets_adds_nothing_to_the_offset() {
+        for time in [
+            "2026-12-22T21:15:00.000+01:00[Europe/Paris]",
+            "2026-12-22T21:15+01:00[Europe/Paris]",
+            "2026-12-22T20:15Z[UTC]",
+        ] {
+            assert_eq!(with_any_offset(time.as_bytes()), rfc3339(b"2026-12-22T20:15:00Z"), "{time}");
+        }
+        assert_eq!(with_any_offset(b"2026-12-22T21:15:00[Europe/Paris]"), Err(Reason::BadTimestamp));
+    }
 
     fn read(day: &mut Day, text: &[u8]) -> Option<u64> {
         text.as_array().and_then(|time| day.remembered(time)).or_else(|| day.rfc3339(text))

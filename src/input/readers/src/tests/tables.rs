@@ -231,3 +231,17 @@ fn rows_do_not_depend_on_the_size_of_the_buffer() {
         assert_eq!(ColumnsChange::of(&error).unwrap().line, header_line);
     }
 }
+
+#[test]
+fn a_start_and_an_end_give_the_response_time() {
+    let totals = |input: &str, options| super::cases::results(input.as_bytes(), options).map(|(_, found)| found.totals);
+    for table in [
+        "service,start_time,end_time\nshop,2026-12-22T20:15:03.100Z,2026-12-22T20:15:03.350Z\n",
+        "finishedAt,service,startedAt\n1797970503350,shop,1797970503100\n",
+    ] {
+        assert_eq!(totals(table, ""), Ok(vec!["shop 1 0 250 250".to_owned()]), "{table}");
+    }
+    let coarse = "service,start_time,end_time\nshop,2026-12-22T20:15:03Z,2026-12-22T20:15:03Z\n";
+    assert!(totals(coarse, "").unwrap_err().contains("--value"));
+    assert_eq!(totals(coarse, "value=end_time"), Ok(vec!["shop 1 0 0 0".to_owned()]));
+}
