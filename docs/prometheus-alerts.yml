@@ -29,7 +29,7 @@ groups:
           description: "A partition has no leader with a majority."
           runbook: docs/operations/runbook.md#the-cluster-has-no-majority
 
-      # Writes and queries continue without the metadata. If partitions have no leader either, HourmarkNoLeader reports the outage.
+      # Queries and writes other than OTLP continue without the metadata. If partitions have no leader either, HourmarkNoLeader reports the outage.
       - alert: HourmarkNoMetadataLeader
         expr: |
           count by (job) (hourmark_node_warning{job="hourmark", code="metadata_unavailable"})

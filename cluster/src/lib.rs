@@ -66,4 +66,4 @@ pub use partition::{AppendError, Appended, ReadError, Replica};
 pub use raft::seed_consensus;
 pub use router::{CallError, Target};
 pub use startup::offline;
-pub use status::{NodeStatus, PartitionStatus, Status};
+pub use status::{Agreement, NodeStatus, PartitionStatus, Status};

@@ -71,6 +71,17 @@ pub struct PartitionStatus {
     pub log_bytes: u64,
 }
 
+/// What the reports of the other members say about a node's copy of the changeable settings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Agreement {
+    /// Whether any member has reported a newer revision.
+    pub is_outdated: bool,
+    /// Whether a majority of the voters of the metadata group has reported recently. The node itself counts.
+    pub has_majority: bool,
+    /// Whether all members that are alive have reported recently.
+    pub has_all_alive: bool,
+}
+
 /// A node's periodic report to the other nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {

@@ -63,6 +63,8 @@ fn status_fails_while_only_the_metadata_has_no_majority() {
     assert!(text.contains("the metadata group has no leader"), "{text}");
     assert!(text.contains("n3 (node 3), n4 (node 4), n5 (node 5)"), "{text}");
     eventually("the metric", || node.metric(r#"node_warning{code="metadata_unavailable"}"#));
+    node.post_surely("test", 0, &crate::support::event("cart", "2026-01-01T12:00:00Z", "1"));
+    eventually("the probe", || node.get("/readyz").filter(|probe| probe.status == 200));
 
     cluster.nodes[2].start();
     eventually("the recovery", || (status(&cluster.nodes[0]).0 == Some(0)).then_some(()));

@@ -5,10 +5,12 @@ use super::Cluster;
 use crate::control::{clock, controller, removal};
 use crate::membership::enter::FORMING_MAX;
 use crate::partition::Replica;
+use crate::status::Agreement;
 use cluster_base::environment::lock;
 use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LOST_MAJORITY_ADVICE, NodeId, NodeState, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// How far a node's stamps must be ahead of the time that the node admits before the node is unready. A smaller lead comes from reading the
 /// clock twice, or from a step of the clock between the two readings.
@@ -130,16 +132,37 @@ impl Cluster {
         let own = self.node_id();
         let wanted = controller::wanted(&self.node.state(), GroupId::METADATA);
         let should_vote = wanted.is_some_and(|wanted| wanted.voters.contains(&own));
-        let is_current = |replica: Replica| {
-            let view = replica.view();
-            let applied = view.applied.map(|at| at.offset);
-            let has_all =
-                replica.leading().is_some() || replica.last_committed().is_some_and(|(_, last)| Some(last) <= applied);
-            has_all && (!should_vote || view.committed_voters.contains(&own))
-        };
-        match self.node.replica_of(GroupId::METADATA).is_some_and(is_current) {
+        let votes = |replica: Replica| replica.view().committed_voters.contains(&own);
+        match self.has_applied_metadata()
+            && (!should_vote || self.node.replica_of(GroupId::METADATA).is_some_and(votes))
+        {
             true => Ok(()),
             false => Err("this node has not caught up with the cluster metadata yet".to_owned()),
+        }
+    }
+
+    /// Returns whether this node has applied all metadata that a leader has committed, as of the last that this process heard from one.
+    pub fn has_applied_metadata(&self) -> bool {
+        self.node.replica_of(GroupId::METADATA).is_some_and(|replica| {
+            let applied = replica.view().applied.map(|at| at.offset);
+            replica.leading().is_some() || replica.last_committed().is_some_and(|(_, last)| Some(last) <= applied)
+        })
+    }
+
+    /// Compares this node's revision of the changeable settings with those that the other members have reported within `age_max`.
+    pub fn settings_agreement(&self, age_max: Duration) -> Agreement {
+        // In this order, a report that arrives meanwhile cannot count as agreeing by its older revision.
+        let recent = self.node.reports.fresh(age_max);
+        let state = self.node.state();
+        let members = state.members();
+        let mut reported = members.iter().filter_map(|id| self.node.reports.applied(*id));
+        let agrees = |id: &NodeId| *id == self.node_id() || recent.contains_key(id);
+        let is_majority = |voters: &BTreeSet<NodeId>| 2 * voters.iter().filter(|id| agrees(id)).count() > voters.len();
+        let voters = self.node.replica_of(GroupId::METADATA).map(|replica| replica.view().voters).unwrap_or_default();
+        Agreement {
+            is_outdated: reported.any(|applied| applied.settings_revision > state.features.revision),
+            has_majority: !voters.is_empty() && voters.iter().all(is_majority),
+            has_all_alive: members.iter().all(|id| agrees(id) || !self.is_alive(*id)),
         }
     }
 

@@ -14,6 +14,7 @@ mod body_identity;
 mod calls;
 mod delivery;
 mod distinctive;
+mod pieces;
 mod reading;
 mod source;
 mod stored;
@@ -21,6 +22,7 @@ mod translate;
 
 pub use body_identity::Deduplication;
 pub use calls::{CALLS_DROPPED, TOO_MANY_CALLERS};
+pub use pieces::Pieces;
 pub use source::{BodyHash, Content, Source, catching_panics};
 pub use translate::{Declared, Sent, Translation};
 
@@ -30,7 +32,7 @@ use super::body;
 use super::body::{Body, DecompressError};
 use super::buffers::{BufferPool, BuilderPool};
 use super::lane::Lane;
-use super::log::{AppendError, EventLog};
+use super::log::{AppendError, Confirmation, EventLog};
 use super::pace::Pace;
 use super::request::{BatchTooLarge, Request};
 use body_identity::Identity;
@@ -49,13 +51,18 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// Bodies up to this size are read on the async thread: 32 KiB are 400 events, some 50 µs.
 const INLINE_BYTES_MAX: usize = 32 * 1024;
 
 /// Requests that wait for a tick may use at most 1 / `WAITING_SHARE` of [`Settings::in_flight_requests_max`].
 const WAITING_SHARE: u64 = 8;
+
+/// How often a write that waits for the confirmation of the settings looks again. Nodes report to each other twice a second.
+const CONFIRMATION_POLL: Duration = Duration::from_millis(25);
+
+const NOT_READ_IN_TIME: &str = "this node was too busy to read the request before its deadline";
 
 /// The limits of ingestion.
 #[derive(Debug, Clone)]
@@ -255,6 +262,21 @@ impl Intake {
         self.begin(source, key.map_or(Identity::None, Identity::Certain), is_strict, permit).await
     }
 
+    /// Waits until this node's settings have the `needed` confirmation, and returns the one that they have. A write must read the
+    /// settings only after this. [`Intake::submit`] does it for events, so only a protocol that needs more, or that has its own sink,
+    /// calls it.
+    pub async fn confirm_settings(&self, needed: Confirmation, deadline: Instant) -> Result<Confirmation, Error> {
+        loop {
+            let confirmation = self.shared.log.confirmation();
+            match confirmation.check(needed) {
+                Ok(()) => return Ok(confirmation),
+                Err(reason) if Instant::now() >= deadline => return Err(AppendError::Unavailable(reason).into()),
+                // Boxed, so that the futures of ordinary requests do not grow by a timer.
+                Err(_) => Box::pin(tokio::time::sleep(CONFIRMATION_POLL)).await,
+            }
+        }
+    }
+
     /// Reads and checks a request.
     async fn begin(
         &self,
@@ -264,17 +286,24 @@ impl Intake {
         permit: Permit,
     ) -> Result<Checked<'_>, Error> {
         let deadline = Instant::now() + self.shared.settings.deadline;
+        self.confirm_settings(Confirmation::ByReachableNodes, deadline).await?;
         let delivery = Delivery {
             intake: self,
             content: source.content(),
             is_strict,
+            is_prepaid: false,
             deadline,
             events: 0,
             is_paced: AtomicBool::new(false),
             permit: Arc::new(permit),
         };
+        delivery.check(source, self.parsing(), identity).await
+    }
+
+    /// Returns how a first attempt is parsed now.
+    fn parsing(&self) -> Parsing {
         let naming = if self.shared.log.splits_environments() { Naming::ByEnvironment } else { Naming::AsSent };
-        delivery.check(source, Parsing { limits: self.time_limits(), naming }, identity).await
+        Parsing { limits: self.time_limits(), naming }
     }
 
     /// Runs `work` on the threads for writes, for a protocol that has to decompress or convert a request before [`Intake::submit`].
@@ -317,6 +346,7 @@ impl Intake {
         parsing: Parsing,
         slots: Arc<[PartitionId]>,
         permit: &Arc<Permit>,
+        deadline: Instant,
     ) -> Result<(Request, u64, Naming), Error> {
         if source.bytes() <= INLINE_BYTES_MAX {
             return self.shared.read(&*source, hashing, parsing, &slots, permit);
@@ -324,7 +354,10 @@ impl Intake {
         let shared = self.shared.clone();
         // Boxed, so that the futures of small requests do not grow by the state of this path.
         Box::pin(async {
-            let worker = self.shared.workers.acquire(permit.allowance().key_name()).await;
+            let worker = timeout_at(deadline, self.shared.workers.acquire(permit.allowance().key_name())).await;
+            // Nothing that is read after the deadline could be stored.
+            let worker = worker.ok().filter(|_| Instant::now() < deadline);
+            let worker = worker.ok_or_else(|| AppendError::Unavailable(NOT_READ_IN_TIME.to_owned()))?;
             // The worker holds the permit too, because it keeps using the memory if the request is dropped.
             let permit = permit.clone();
             worker.run(move || shared.read(&*source, hashing, parsing, &slots, &permit)).await

@@ -30,6 +30,6 @@ pub use body::{DecompressError, append_snappy_block, collect, decompress};
 pub use buffers::POOLED_BYTES_MIN;
 pub use intake::{BodyHash, Error, Intake, Receipt, Settings, Source, Submission};
 pub use lane::Lane;
-pub use log::{AppendError, EventLog};
+pub use log::{AppendError, Confirmation, EventLog};
 pub use pace::until_paced_reading;
 pub use request::{BatchTooLarge, PartitionEvents, Request};

@@ -17,6 +17,9 @@ pub trait EventLog: Send + Sync + 'static {
     /// Returns the partition of each slot, [`hourmark_model::domain::SLOTS`] of them.
     fn slots(&self) -> Arc<[PartitionId]>;
 
+    /// Returns who has confirmed that this node's settings are current. Every write calls this, so it must be cheap.
+    fn confirmation(&self) -> Confirmation;
+
     /// Returns which hours the replicas no longer keep; `None` if they keep all.
     fn expiry(&self) -> Option<Arc<Expiry>>;
 
@@ -57,6 +60,35 @@ pub trait EventLog: Send + Sync + 'static {
         entry: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, AppendError>;
+}
+
+/// How sure a node is that it has the cluster's current settings, from least to most. The settings decide what a write means.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Confirmation {
+    /// Another node has newer settings.
+    Outdated,
+    /// The node has just started, or is cut off.
+    Missing,
+    /// No node that it reaches has newer settings, but these nodes are no majority. That suffices for events, which must keep
+    /// working while the metadata has no majority.
+    ByReachableNodes,
+    /// A majority has no newer settings. OTLP needs this, because its settings decide whether a request counts at all.
+    #[default]
+    ByMajority,
+}
+
+impl Confirmation {
+    /// Checks that this is at least `needed`. The error gives the reason.
+    pub fn check(self, needed: Confirmation) -> Result<(), String> {
+        let why = match self {
+            _ if self >= needed => return Ok(()),
+            Confirmation::Outdated => {
+                "another node has newer ones, and this node has not caught up with the metadata yet"
+            }
+            _ => "it has just started, or a majority of the nodes is unreachable",
+        };
+        Err(format!("this node cannot confirm that its settings are current, because {why}"))
+    }
 }
 
 // The message of `ClockSkew` names this limit.

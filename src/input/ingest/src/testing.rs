@@ -65,6 +65,8 @@ pub struct FakeLog {
     pub latency_us: AtomicU64,
     /// The setting `split_environments`.
     pub splits_environments: AtomicBool,
+    /// See [`EventLog::confirmation`].
+    pub confirmation: tokio::sync::watch::Sender<crate::Confirmation>,
     /// See [`EventLog::needs_handover`].
     pub needs_handover: AtomicBool,
     /// Bulk appends wait while this is true.
@@ -230,6 +232,10 @@ impl EventLog for FakeLog {
 
     fn retains_events(&self) -> bool {
         false
+    }
+
+    fn confirmation(&self) -> crate::Confirmation {
+        *self.confirmation.borrow()
     }
 
     fn stores_calls(&self) -> bool {

@@ -4,12 +4,14 @@ mod quarantine;
 
 use super::checks::Checks;
 use super::exposure::Exposure;
+use crate::confirmation::SettingsCheck;
 use crate::notice::Notices;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{DiskUsage, Environment};
 use cluster::{Cluster, NodeId, Offset, PartitionId};
 use hourmark_admin_api::{Digest, FileCheck, QuarantinedEntry, SecurityResponse, SettingsResponse};
+use hourmark_ingest::Confirmation;
 use hourmark_metrics::{Gauges, HealthGauges, MemberGauges, MinuteGauges, PartitionGauges, ReplicationGauges};
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
@@ -36,6 +38,8 @@ pub struct NodeSource {
     pub checks: Checks,
     /// Settings that all nodes share.
     pub settings: ClusterSettings,
+    /// Knows whether the changeable settings are current.
+    pub settings_check: Arc<SettingsCheck>,
     /// Knows what is open to the network.
     pub exposure: Exposure,
     /// The dashboard's notice.
@@ -90,7 +94,9 @@ impl Source for NodeSource {
     }
 
     fn ready(&self) -> Result<(), String> {
-        self.cluster.ready()
+        self.cluster.ready()?;
+        // With the rule of OTLP, a load balancer would cut off all events while the metadata has no majority.
+        self.settings_check.confirmation().check(Confirmation::ByReachableNodes)
     }
 
     async fn progress(&self, partition: PartitionId) -> Option<Progress> {
@@ -256,7 +262,7 @@ impl Source for NodeSource {
                 .map(|node| (node.id.0, member(node)))
                 .collect(),
             replicas_wanted: status.nodes.len().min(self.cluster.replication_factor().into()) as u64,
-            is_ready: self.cluster.ready().is_ok(),
+            is_ready: self.ready().is_ok(),
             memory_bytes: self.environment.tasks.resident_bytes(),
             disk_free_bytes: disk.as_ref().map(|disk| disk.free_bytes),
             partitions: replication.collect(),

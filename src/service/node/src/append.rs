@@ -1,12 +1,13 @@
 //! Implements the log that `ingest` appends to.
 
+use crate::confirmation::SettingsCheck;
 use crate::setting_changes;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, Tasks};
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{AppendError, EventLog, Lane};
+use hourmark_ingest::{AppendError, Confirmation, EventLog, Lane};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use hourmark_model::format::{RESTORING_MESSAGE, RESTORING_RESPONSE};
 use hourmark_settings::{CurrentSettings, Settings};
@@ -18,6 +19,7 @@ pub struct ClusterAppend {
     pub cluster: Cluster,
     pub settings: CurrentSettings,
     pub apps: KnownApps,
+    check: Arc<SettingsCheck>,
     tasks: Tasks,
 }
 
@@ -25,6 +27,10 @@ pub struct ClusterAppend {
 impl EventLog for ClusterAppend {
     fn slots(&self) -> Arc<[PartitionId]> {
         self.cluster.slots()
+    }
+
+    fn confirmation(&self) -> Confirmation {
+        self.check.confirmation()
     }
 
     fn expiry(&self) -> Option<Arc<Expiry>> {
@@ -93,9 +99,16 @@ impl ClusterAppend {
         environment: &Environment,
         cluster: &Cluster,
         settings: &CurrentSettings,
+        check: Arc<SettingsCheck>,
         apps: KnownApps,
     ) -> ClusterAppend {
-        ClusterAppend { cluster: cluster.clone(), settings: settings.clone(), apps, tasks: environment.tasks.clone() }
+        ClusterAppend {
+            cluster: cluster.clone(),
+            settings: settings.clone(),
+            apps,
+            check,
+            tasks: environment.tasks.clone(),
+        }
     }
 
     /// Runs an append and translates the outcome. Kafka's records do not pass the HTTP gate, so a conflict is checked here too.

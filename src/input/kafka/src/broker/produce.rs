@@ -10,7 +10,7 @@ use bytes::Bytes;
 use cluster_base::environment::lock;
 use futures::future::join_all;
 use hourmark_auth::{Account, Denied, RequestQuota};
-use hourmark_ingest::{AppendError, Error, Overloaded, Permit, Request, Source, Submission};
+use hourmark_ingest::{AppendError, Confirmation, Error, Overloaded, Permit, Request, Source, Submission};
 use hourmark_metrics::Resource;
 use hourmark_readers::Reason;
 use std::sync::Arc;
@@ -169,6 +169,9 @@ impl Target<'_> {
             return Err(Failure::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, NO_TRANSACTIONS));
         }
         let (values, mut permit) = self.convert(batch).await?;
+        if values.has_spans() {
+            intake.confirm_settings(Confirmation::ByMajority, deadline).await?;
+        }
         let values = Arc::new(values);
         permit.allowance().count_rejected_lines(values.unreadable().values().map(|skipped| skipped.count).sum());
         let checked = loop {

@@ -22,7 +22,7 @@ use cluster_base::PartitionId;
 use cluster_base::environment::{Backoff, lock};
 use futures::FutureExt as _;
 use futures::future::{join, join_all};
-use hourmark_ingest::Permit;
+use hourmark_ingest::{Confirmation, Permit};
 use hourmark_model::format::{Part, RecordCounts, RecordOrigin, SourceDefinition, SourceId, TopicOffsets, WriteId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -376,6 +376,7 @@ impl Reader {
         if readable.is_empty() {
             return Ok(round);
         }
+        let confirmation = self.writer.confirm_settings().await?;
         let budget_bytes = ROUND_DECOMPRESSED_BYTES / fetch.leader_count;
         let mut decoder = self.writer.decoder(fetch.mapper.clone(), self.definition.counted.clone(), budget_bytes);
         let work = move |permit: &mut Permit| {
@@ -407,6 +408,9 @@ impl Reader {
         // A panic of the decoder is a crash of this reader, and must not end the thread that all writes share.
         let (mut round, permit) =
             self.writer.intake.prepare(permit, work).await.unwrap_or_else(|panic| resume_unwind(panic));
+        if round.chunks.iter().any(|chunk| chunk.values.has_spans()) {
+            confirmation.check(Confirmation::ByMajority)?;
+        }
         round.permits.push(permit);
         self.load_schemas(fetch.mapper, &mut round).await;
         Ok(round)

@@ -10,7 +10,7 @@ use cluster_base::environment::{Environment, lock};
 use futures::TryFutureExt;
 use futures::future::join_all;
 use hourmark_auth::{KnownApps, RequestQuota};
-use hourmark_ingest::{AppendError, EventLog, Intake, Lane};
+use hourmark_ingest::{AppendError, Confirmation, EventLog, Intake, Lane};
 use hourmark_metrics::RecordMetrics;
 use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits, is_companion};
 use hourmark_model::format::{
@@ -108,6 +108,12 @@ impl Writer {
     /// Returns the cluster's setting. Readers must not use it: they name apps as their definition says.
     pub fn splits_environments(&self) -> bool {
         self.log.splits_environments()
+    }
+
+    /// Waits until the node's settings may be used for events, and returns how well they are confirmed.
+    pub(super) async fn confirm_settings(&self) -> Result<Confirmation, String> {
+        let deadline = Instant::now() + self.intake.settings().deadline;
+        self.intake.confirm_settings(Confirmation::ByReachableNodes, deadline).await.map_err(|error| error.to_string())
     }
 
     /// Returns a decoder with the time limits and the retention that apply now.

@@ -7,7 +7,7 @@ use cluster::PartitionId;
 use cluster::environment::Tasks;
 use cluster::planted::has;
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{AppendError, EventLog, Lane};
+use hourmark_ingest::{AppendError, Confirmation, EventLog, Lane};
 use hourmark_model::domain::{AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, RouteTemplates};
 use hourmark_model::format::Entry;
 use std::sync::Arc;
@@ -82,6 +82,10 @@ impl EventLog for Faulty {
 
     fn retains_events(&self) -> bool {
         self.append.retains_events()
+    }
+
+    fn confirmation(&self) -> Confirmation {
+        self.append.confirmation()
     }
 
     fn stores_calls(&self) -> bool {

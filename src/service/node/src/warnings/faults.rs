@@ -83,7 +83,7 @@ pub fn no_metadata_leader(cluster: &Cluster) -> String {
     };
     format!(
         "the metadata group has no leader with a majority, so no node can join or leave, settings cannot change, and erasures, backups and \
-         the checks for incidents stop; {remedy}, or see \"The metadata has no majority\" in the runbook"
+         the checks for incidents stop. Nodes that reach no majority also reject OTLP; {remedy}, or see \"The metadata has no majority\" in the runbook"
     )
 }
 

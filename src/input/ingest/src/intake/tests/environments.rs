@@ -75,3 +75,23 @@ async fn a_batch_that_is_sent_again_with_other_labels_counts_once() {
         assert_counted_once(&site, std::iter::once(name.to_owned()));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn events_wait_for_confirmed_settings_and_are_read_with_them() {
+    let site = Site::new();
+    let body = lines(APPS).replace('}', r#","labels":{"environment":"prod"}}"#);
+    for confirmation in [Confirmation::Outdated, Confirmation::Missing] {
+        site.log.confirmation.send_replace(confirmation);
+        let error = site.send_as(&body, None).await.unwrap_err();
+        assert!(matches!(error, Error::Append(AppendError::Unavailable(_))), "{error}");
+    }
+    assert_eq!(site.log.appends(), 0);
+
+    let catch_up = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        site.log.splits_environments.store(true, Ordering::Relaxed);
+        site.log.confirmation.send_replace(Confirmation::ByReachableNodes);
+    };
+    tokio::join!(site.send_as(&body, None), catch_up).0.unwrap();
+    assert_counted_once(&site, names(true));
+}

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{AppendError, EventLog, Lane};
+use hourmark_ingest::{AppendError, Confirmation, EventLog, Lane};
 use hourmark_model::domain::{AnnotationPolicy, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS};
 use hourmark_model::format::{
     Batch, EventsEntry, Part, SourceId, TopicOffsets, TopicPosition, WriteId, topic_positions,
@@ -90,6 +90,10 @@ impl EventLog for Log {
 
     fn retains_events(&self) -> bool {
         false
+    }
+
+    fn confirmation(&self) -> Confirmation {
+        Confirmation::ByMajority
     }
 
     fn stores_calls(&self) -> bool {
