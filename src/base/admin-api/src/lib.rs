@@ -33,7 +33,7 @@ pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use command_error::CommandError;
 pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX, parse_retention};
 pub use error_cause::ErrorCause;
-pub use histograms::{HistogramPeriodView, HistogramSender, HistogramSwitch};
+pub use histograms::{HistogramPeriodView, HistogramSender, HistogramSwitch, RejectedPoints};
 pub use incidents::{
     AlertingRequest, AlertingResponse, AppBudget, CreatedReceiver, DetectionWarning, Difference, ErrorBudget,
     FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver, NotificationHealth,

@@ -22,6 +22,7 @@ mod memo;
 mod namespaces;
 mod protobuf;
 mod protocol;
+mod rejected;
 mod relatives;
 mod resource;
 mod response;
@@ -30,11 +31,13 @@ mod span;
 #[cfg(test)]
 mod tests;
 mod traces;
+mod weights;
 mod wire;
 
 pub use export::{Exported, export};
 pub use namespaces::Namespaces;
 pub use protocol::{Encoding, Malformed, Signal};
+pub use rejected::{RejectedSender, rejected_senders};
 pub use response::{Code, PartialSuccess, Status};
 pub use rules::{AppTemplate, Rules};
 pub use traces::{Remarks, read_exports, read_traces};

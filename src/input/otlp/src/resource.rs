@@ -77,6 +77,12 @@ impl Resource<'_> {
         (!self.app.ends_with(UNKNOWN_SERVICE) && AppId::check(&self.app).is_ok()).then(|| self.stored_app(rules))
     }
 
+    /// Returns its label `instance`.
+    pub fn instance<'s>(&'s self, rules: &'s Rules) -> Option<&'s str> {
+        let mut pairs = self.selected.pairs(&rules.labels).chain(self.standard.pairs());
+        pairs.find(|(name, _)| *name == LabelName::INSTANCE).map(|(_, value)| value)
+    }
+
     /// Returns the rate that the cluster declares for it. All calls must pass the same `rules`.
     #[inline]
     pub fn sampling_rate(&self, rules: &Rules) -> Option<SamplingRate> {

@@ -3,7 +3,7 @@
 use crate::queries::client::{LabelList, QueryClient, QueryFlags};
 use crate::queries::flags::Range;
 use crate::queries::hints;
-use crate::queries::notes;
+use crate::queries::uncounted::Uncounted;
 use clap::builder::NonEmptyStringValueParser;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
@@ -85,10 +85,18 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if pair.current.has_overflow || pair.baseline.has_overflow {
         tell("note: some events of the app count in (other) instead of their route or version");
     }
-    if let Some(buckets) = pair.buckets {
-        tell(notes::FROM_BUCKETS);
-        let factor = buckets.width().powi(2);
-        tell(format!("note: a percentile must change about {factor:.1}-fold to count; the average has no such limit"));
+    let uncounted = Uncounted::of_app(&client, app).await;
+    if pair.buckets.is_some() {
+        uncounted.tell_with_buckets()
+    } else {
+        uncounted.tell()
+    }
+    // The rejected instance may be the canary.
+    if uncounted.has_rejections() && !fail_if.is_empty() {
+        return Err(Failure::new(
+            Exit::Failed,
+            "the conditions cannot be checked while points of the app are rejected",
+        ));
     }
     match compare_versions(pair, &arguments.noise.applied_to(fail_if), arguments.format) {
         Err(Failure { exit: Exit::NotFound, message }) => {

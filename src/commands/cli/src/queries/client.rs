@@ -110,6 +110,11 @@ impl<'a> QueryClient<'a> {
         self.client.lacks_quarantined()
     }
 
+    /// Returns the client for routes that are not queries.
+    pub fn plain(&self) -> &Client {
+        &self.client
+    }
+
     /// Returns the names of the nodes, or none if the key may not read them.
     pub async fn node_names(&self) -> NodeNames {
         NodeNames::fetch(&self.client).await

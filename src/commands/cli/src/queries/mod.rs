@@ -4,3 +4,4 @@ pub mod client;
 pub mod flags;
 pub mod hints;
 pub mod notes;
+pub mod uncounted;

@@ -9,6 +9,7 @@ mod routes;
 
 pub use disk::DiskOutlook;
 
+use super::otlp::Otlp;
 use super::peers;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -50,6 +51,7 @@ pub struct Warnings {
     cluster: Cluster,
     store: Store,
     apps: KnownApps,
+    otlp: Arc<Otlp>,
     disk: Arc<DiskOutlook>,
     metrics: Metrics,
     /// The result of the last survey of routes. Only the leader of the metadata group has one.
@@ -77,7 +79,7 @@ impl Warnings {
         cluster: &Cluster,
         store: &Store,
         query: &Query,
-        apps: KnownApps,
+        otlp: Arc<Otlp>,
         disk: &Arc<DiskOutlook>,
         metrics: &Metrics,
     ) -> Arc<Warnings> {
@@ -85,13 +87,15 @@ impl Warnings {
             clock: environment.clock.clone(),
             cluster: cluster.clone(),
             store: store.clone(),
-            apps,
+            apps: otlp.apps.clone(),
+            otlp: otlp.clone(),
             disk: disk.clone(),
             metrics: metrics.clone(),
             route_overflow: Mutex::default(),
             leaderless_since: Mutex::default(),
         });
         environment.tasks.spawn("held expiry", faults::log_held_expiry(environment.clock.clone(), cluster.clone()));
+        environment.tasks.spawn("uncounted histograms", otlp.watch_uncounted());
         environment.tasks.spawn("warning metrics", warnings.clone().update_metrics());
         environment.tasks.spawn("survey of apps", warnings.clone().survey(query.clone()));
         warnings
@@ -194,7 +198,7 @@ impl WarningSource for Warnings {
         let short = limits::short_windows(table.producers.get(), table.sequences.get(), table.sequences_max.get());
         let faults = faults.chain(short.map(|detail| ("retries_limited", detail)));
         let rejections = self.metrics.rejected_writes.warnings().into_iter();
-        let faults = faults.chain(rejections.map(|detail| ("senders_rejected", detail)));
+        let faults = faults.chain(rejections.map(|detail| ("senders_rejected", detail))).chain(self.otlp.warnings());
         let is_leaderless = self.is_metadata_unavailable();
         let faults =
             faults.chain(is_leaderless.then(|| (METADATA_UNAVAILABLE, faults::no_metadata_leader(&self.cluster))));

@@ -7,6 +7,7 @@ mod tests;
 
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Compare, Filter, Measures, Range};
+use crate::queries::uncounted::Uncounted;
 use crate::queries::{hints, notes};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
@@ -93,7 +94,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let found = match fetch::rollups(&client, arguments, step).await {
         Err(Failure { exit: exit @ Exit::NotFound, message }) => {
             let hint = hints::for_events(&client, app, filter, fetch::time_range(arguments, step), &clock).await;
-            return Err(Failure::new(exit, message + &hint));
+            return Err(Failure::new(exit, message + &Uncounted::of_app(&client, app).await.hint() + &hint));
         }
         found => found?,
     };
@@ -114,7 +115,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if let Some(incomplete) = rows.first().and_then(|row| row.context.compared_incomplete.as_ref()) {
         tell(notes::incomplete(incomplete, &clock));
     }
-    let notes = [notes::estimates(&rows), notes::buckets(&rows), notes::overflow(found.overflowed, filter, None)];
+    let notes = [notes::estimates(&rows), notes::overflow(found.overflowed, filter, None)];
     notes.into_iter().flatten().for_each(tell);
+    let uncounted = Uncounted::of_app(&client, app).await;
+    if rows.iter().any(|row| row.measured.numbers.from_buckets) {
+        uncounted.tell_with_buckets()
+    } else {
+        uncounted.tell()
+    }
     Ok(())
 }

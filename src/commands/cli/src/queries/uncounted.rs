@@ -1,0 +1,79 @@
+//! Warns of requests that services have reported in metrics, and that a result lacks.
+
+use super::client::QueryClient;
+use super::notes;
+use hourmark_admin_api::MetricsOnlyResponse;
+use hourmark_client::Client;
+use hourmark_console::process::tell;
+use std::time::Duration;
+
+/// A node waits up to four seconds for the others.
+const TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The apps that get a line of each kind.
+const NAMED_APPS_MAX: usize = 5;
+
+const PERHAPS_INCOMPLETE: &str = "note: some numbers come from histogram buckets: they lack the requests of rejected \
+                                  points, and their percentiles are estimates";
+
+/// What the cluster has not counted of some apps in the last 10 minutes.
+pub struct Uncounted(Option<MetricsOnlyResponse>);
+
+impl Uncounted {
+    /// Asks the cluster about the selected apps.
+    pub async fn fetch(client: &Client, is_selected: impl Fn(&str) -> bool) -> Uncounted {
+        let mut response = client.ask::<MetricsOnlyResponse>("/v1/otlp/metrics-only", TIME_MAX).await.ok();
+        if let Some(response) = &mut response {
+            response.apps.retain(|app| is_selected(app));
+            response.histograms.retain(|app, _| is_selected(app));
+            response.rejected.retain(|app, _| is_selected(app));
+        }
+        Uncounted(response)
+    }
+
+    /// Asks the cluster about one app.
+    pub async fn of_app(client: &QueryClient<'_>, app: &str) -> Uncounted {
+        Uncounted::fetch(client.plain(), |other| other == app).await
+    }
+
+    /// Returns whether points are known to have been rejected.
+    pub fn has_rejections(&self) -> bool {
+        self.0.as_ref().is_some_and(|response| !response.rejected.is_empty())
+    }
+
+    /// Prints the note of a result that comes from histograms, and the warnings. Only counts that lack nothing are called exact.
+    pub fn tell_with_buckets(&self) {
+        tell(if self.0.is_none() || self.has_rejections() { PERHAPS_INCOMPLETE } else { notes::FROM_BUCKETS });
+        self.tell();
+    }
+
+    /// Prints the warnings about request histograms.
+    pub fn tell(&self) {
+        self.warnings().into_iter().for_each(tell);
+    }
+
+    /// Returns lines for a result without events, which also name the services without request histograms. Each begins with its line
+    /// break.
+    pub fn hint(&self) -> String {
+        let mut lines = self.warnings();
+        if let Some(MetricsOnlyResponse { apps, histograms, .. }) = &self.0 {
+            let others = apps.iter().filter(|app| !histograms.contains_key(*app));
+            lines.extend(first_few(
+                others.map(|app| format!("{app:?} sends metrics, but no spans or request histograms")),
+            ));
+        }
+        lines.iter().flat_map(|line| ["\n", line]).collect()
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let Some(MetricsOnlyResponse { histograms, rejected, .. }) = &self.0 else { return Vec::new() };
+        let rejected = first_few(rejected.iter().map(|(app, points)| points.warning(app)));
+        [rejected, first_few(histograms.iter().filter_map(|(app, sender)| sender.warning(app)))].concat()
+    }
+}
+
+fn first_few(mut texts: impl Iterator<Item = String>) -> Vec<String> {
+    let mut lines = Vec::from_iter(texts.by_ref().take(NAMED_APPS_MAX).map(|text| format!("warning: {text}")));
+    lines.extend(texts.next().map(|_| "warning: further apps are affected: see GET /v1/otlp/metrics-only".to_owned()));
+    lines
+}
