@@ -17,7 +17,7 @@ use hourmark_model::domain::{
     LABEL_NAME_BYTES_MAX, LossRisk, Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight,
     app_in_environment,
 };
-use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets, Overflow};
+use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets, Overflow, Repetitions};
 use std::collections::BTreeMap;
 
 /// The partition, the number of events and the batch of each partition that has events, ascending by partition.
@@ -154,6 +154,17 @@ impl<'s> Sink<'s> {
         }
         self.link_last(link);
         Some(self.builder.details().get(index).map_or(0, |detail| detail.route))
+    }
+
+    /// Like [`Sink::push`] for equal events, whose route has a number from [`Sink::route_number`]. Returns whether they were accepted.
+    #[inline]
+    pub fn push_repeated(&mut self, record: u64, event: &Event<'_>, route: u32, repetitions: Repetitions) -> bool {
+        let is_accepted = self.push(record, event).is_some();
+        if is_accepted {
+            self.builder.route_last(route);
+            self.builder.repeat_last(repetitions);
+        }
+        is_accepted
     }
 
     #[inline]
@@ -306,7 +317,7 @@ impl<'s> Sink<'s> {
 
     /// Like [`Sink::push_batch`] for a decoded batch.
     pub fn push_decoded(&mut self, mut batch: Batch<'_>) {
-        if batch.has_calls_or_links() {
+        if batch.has_calls_or_links() || Batch::has_repetitions(batch.bytes()) {
             return self.reject(1, Reason::InvalidBatch, "");
         }
         batch.restrict_annotations(self.annotations);

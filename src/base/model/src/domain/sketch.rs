@@ -232,6 +232,14 @@ impl Sketch {
         }
     }
 
+    /// Adds a value `count` times, which must be at least once.
+    pub(super) fn add_copies(&mut self, value: ResponseTime, count: u64, config: &SketchConfig) {
+        match config.bin(value) {
+            Some(key) => self.add_to_bin(key, count),
+            None => self.zeros += count,
+        }
+    }
+
     /// Adds all values of `other`, which must be of the same configuration.
     pub fn merge(&mut self, other: &Sketch) {
         self.zeros += other.zeros;

@@ -35,7 +35,8 @@ pub use backup::{
     RollupsRecord,
 };
 pub use batch::{
-    BATCH_BYTES_MAX, Batch, BatchBuilder, Detail, LabelSet, LabelSets, LabelTable, Overflow, WEIGHTED_BATCH_BYTES_MAX,
+    BATCH_BYTES_MAX, Batch, BatchBuilder, Detail, LabelSet, LabelSets, LabelTable, Overflow, Repetitions,
+    WEIGHTED_BATCH_BYTES_MAX,
 };
 pub use block::{Block, Encoded, Unpacked};
 pub use cell::{Breakdowns, Cell, MinuteLimits};

@@ -8,7 +8,7 @@
 use super::cells::{CellKey, Cells, Pending, WindowKey};
 use super::series::SeriesNumbers;
 use hourmark_model::domain::{AppId, Hour, Outcome, ResponseTime, Rollup, SketchConfig, Weight};
-use hourmark_model::format::Detail;
+use hourmark_model::format::{Detail, Repetitions};
 
 /// Events buffered for one app at most: ten for each of 24 hours. They take 4 KiB, less than the windows of most such apps.
 pub const PENDING_MAX: usize = 256;
@@ -101,21 +101,28 @@ impl Breakdown {
         }
     }
 
-    /// Buffers an event with details, or records it if it is sampled. Returns about how many more bytes its cell takes in a checkpoint.
+    /// Buffers an event with details, or records it if it is sampled or repeated. Returns about how many more bytes its cell takes in a
+    /// checkpoint.
     #[inline(always)]
     pub fn add_detailed(
         &mut self,
         cell: CellKey,
         value: ResponseTime,
         detail: Detail,
+        repetitions: Repetitions,
         is_late: bool,
         config: &SketchConfig,
     ) -> usize {
-        if detail.weight == Weight::ONE {
+        if detail.weight == Weight::ONE && repetitions == Repetitions::ONE {
             self.add(Pending::new(cell, detail.outcome, is_late, value));
             return 0;
         }
         self.note_hour(cell.window());
+        if repetitions != Repetitions::ONE {
+            let record =
+                |rollup: &mut Rollup| rollup.record_copies(detail.outcome, value, repetitions.0, is_late, config);
+            return self.cells.change(cell, record);
+        }
         let event = Rollup::weighted(value, detail.weight, detail.outcome, is_late, config);
         self.cells.change(cell, |rollup| rollup.merge_whole(&event, config))
     }

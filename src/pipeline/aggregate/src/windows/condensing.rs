@@ -9,7 +9,7 @@
 
 use cluster_base::Offset;
 use hourmark_model::domain::{Acceptance, ResponseTime, Selection};
-use hourmark_model::format::{BATCH_BYTES_MAX, Batch, BatchBuilder, EventsEntry, Part};
+use hourmark_model::format::{Batch, BatchBuilder, EventsEntry, Part};
 use std::sync::Arc;
 
 /// The committed erasures whose events are condensed, each with the offset of its command, in the order of the log. Cheap to clone.
@@ -49,16 +49,22 @@ impl Condensing {
 fn split_off(part: &mut Part, selection: &Selection) -> Option<Part> {
     let batch = Batch::decode(&part.batch).ok().filter(|batch| batch.events() == u64::from(part.events))?;
     let mut builder = BatchBuilder::default();
+    let mut repetitions = batch.repetitions().iter().copied();
     batch.for_each_app(|app, events| {
         let mut first = None;
-        for (time, _) in events.iter().filter(|(time, _)| selection.contains(app, time.hour())) {
-            builder.add(app, *first.get_or_insert(*time), ResponseTime(0));
+        for (time, _) in events {
+            let repetitions = repetitions.next().unwrap_or_default();
+            if selection.contains(app, time.hour()) {
+                builder.add(app, *first.get_or_insert(*time), ResponseTime(0));
+                builder.repeat_last(repetitions);
+            }
         }
     });
     let rest = batch.after_erasing(selection, None)?;
-    let condensed = Part { identity: part.identity.clone(), events: builder.len() as u32, batch: builder.finish() };
+    let (_, events, batch) = builder.finish_by(|_| 0).pop()?;
+    let condensed = Part { identity: part.identity.clone(), events, batch };
     // The differences between the times have changed, so a batch at the limit may have grown beyond it.
-    if rest.len() > Batch::bytes_max(&rest) || condensed.batch.len() > BATCH_BYTES_MAX {
+    if rest.len() > Batch::bytes_max(&rest) || condensed.batch.len() > Batch::bytes_max(&condensed.batch) {
         return None;
     }
     part.events -= condensed.events;
@@ -102,5 +108,18 @@ mod tests {
         assert_eq!(at(4).unwrap(), ["a 1 7", "a 9 7", "b 3 0", "a 3 0", "a 3 0"]);
         assert_eq!(at(6).unwrap(), ["a 1 7", "a 9 7", "b 3 7", "a 3 0", "a 3 0"]);
         assert_eq!(at(10), None);
+    }
+
+    #[test]
+    fn repeated_events_all_count_after_condensing() {
+        let mut builder = BatchBuilder::default();
+        for (hour, repetitions) in [(1, 5), (3, 700)] {
+            builder.add("a", Hour(hour).start(), ResponseTime(7));
+            builder.repeat_last(hourmark_model::format::Repetitions(repetitions.try_into().unwrap()));
+        }
+        let mut rest = Part { identity: None, events: 705, batch: builder.finish() };
+        let condensed = split_off(&mut rest, &Selection::Prefix("a".to_owned(), Hour(2)..Hour(5))).unwrap();
+        let counts = [rest, condensed].map(|part| (part.events, Batch::decode(&part.batch).unwrap().events()));
+        assert_eq!(counts, [(5, 5), (700, 700)]);
     }
 }

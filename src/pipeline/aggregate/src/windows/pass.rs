@@ -9,7 +9,7 @@ use super::routes::RouteName;
 use super::series::{Admission, SeriesName};
 use super::watermark::Watermark;
 use hourmark_model::domain::{EventTime, Exemplar, Hour, Link, Minute, ResponseTime, SketchConfig, is_companion};
-use hourmark_model::format::{Batch, Detail, LabelSet};
+use hourmark_model::format::{Batch, Detail, LabelSet, Repetitions};
 use std::ops::Range;
 
 /// What is needed to aggregate the events of one part.
@@ -27,6 +27,8 @@ pub struct Pass<'a> {
     pub app_number: u32,
     /// The label sets of its batch.
     pub label_sets: ResolvedSets<'a>,
+    /// The repetitions of the rows that are still to come, if its batch has any.
+    pub repetitions: &'a [Repetitions],
     /// The time of its newest event so far.
     pub newest_ms: u64,
     /// Its batch, if that has annotations.
@@ -58,6 +60,7 @@ impl Pass<'_> {
             CellKey::new(event.window, series),
             event.value,
             event.detail,
+            event.repetitions,
             event.is_late,
             self.config,
         )
@@ -155,7 +158,7 @@ impl Pass<'_> {
         let all_series = self.label_sets.series(event.labels, context, &app.id, &mut by_label.series, admission);
         for series in all_series.iter().filter(|series| **series != 0) {
             let cell = CellKey::new(event.window, *series);
-            by_label.add_detailed(cell, event.value, event.detail, event.is_late, self.config);
+            by_label.add_detailed(cell, event.value, event.detail, event.repetitions, event.is_late, self.config);
         }
         by_label.record_if_full(pending_max, self.config);
     }
@@ -169,4 +172,5 @@ pub struct Placed {
     pub value: ResponseTime,
     pub detail: Detail,
     pub labels: LabelSet,
+    pub repetitions: Repetitions,
 }

@@ -181,6 +181,7 @@ impl WindowTable {
                 last_series: vec![None; batch.routes().len()],
                 app_number: 0,
                 label_sets: ResolvedSets::new(batch.labels()),
+                repetitions: batch.repetitions(),
                 newest_ms: 0,
                 annotated: Batch::has_annotations(&part.batch).then_some(&batch),
                 series: Vec::new(),
@@ -339,6 +340,7 @@ impl WindowTable {
             self.bytes += app_id.len() + 4;
         }
         pass.begin_app(app_id);
+        let repetitions = pass.repetitions.split_off(..events.len()).unwrap_or_default();
 
         // Advance the watermark. The newest event moves it furthest, unless that event is ahead of the clock and may not count. Calls
         // do not move it, because they must not make a request late.
@@ -372,8 +374,9 @@ impl WindowTable {
         let mut late = 0;
         let minutes = pass.minutes.clone();
         let window_at = |time_ms: u64| WindowKey::at(EventTime(time_ms), length, &minutes);
-        // Live events of one request are nearly always in one window, which then is computed once.
-        let is_one_window = window_at(oldest) == window_at(newest);
+        // Live events of one request are nearly always in one window, which then is computed once. Repeated events are counted one
+        // row at a time.
+        let is_one_window = repetitions.is_empty() && window_at(oldest) == window_at(newest);
         let mut place = |time: EventTime, events: usize| {
             let window = window_at(time.0);
             let is_late = is_late(window.hour(), sealed_hours, gaps);
@@ -411,9 +414,10 @@ impl WindowTable {
                 }
             } else {
                 for ((index, (time, value)), detail) in next.clone().zip(&events[next.clone()]).zip(&details[next]) {
-                    let (window, is_late) = common.unwrap_or_else(|| place(*time, 1));
+                    let repetitions = repetitions.get(index).copied().unwrap_or_default();
+                    let (window, is_late) = common.unwrap_or_else(|| place(*time, repetitions.get() as usize));
                     let labels = labels.get(index).copied().unwrap_or_default();
-                    let event = Placed { window, is_late, value: *value, detail: *detail, labels };
+                    let event = Placed { window, is_late, value: *value, detail: *detail, labels, repetitions };
                     self.bytes += pass.add_to_route(app, event, &mut history.admission);
                     if labels != LabelSet::EMPTY {
                         pass.add_to_labels(app, event, &mut history.admission, self.pending_max);

@@ -9,6 +9,7 @@ use hourmark_model::format::{Batch, Detail, LabelSet};
 use hourmark_scan::AppFilter;
 use std::collections::VecDeque;
 use std::io::Write as _;
+use std::num::NonZeroU16;
 
 /// A chunk ends once it has this many bytes. A batch can be a thousand times as large as text, so it may take many chunks.
 const CHUNK_BYTES: usize = 2 << 20;
@@ -59,7 +60,7 @@ impl Lines {
         {
             let batch = Batch::decode(&bytes).map_err(|error| Error::Failed(error.to_string()))?;
             self.write(&batch, &mut out);
-            if self.done as u64 == batch.events() {
+            if self.done == batch.rows() {
                 self.batches.pop_front();
                 self.done = 0;
             }
@@ -89,7 +90,12 @@ impl Lines {
                 let (time, duration) = events[self.done - start];
                 let detail = details.get(self.done - start).copied().unwrap_or_default();
                 let labels = labels.get(self.done - start).copied().unwrap_or_default();
-                if self.filter.has(batch, duration, detail, labels) {
+                let repetitions = batch.repetitions().get(self.done).copied().unwrap_or_default();
+                let mut left = if self.filter.has(batch, duration, detail, labels) { repetitions.get() } else { 0 };
+                // A line for each repetition could make one page gigabytes large, so they are written as weights.
+                while let Some(copies) = NonZeroU16::new(u16::try_from(left).unwrap_or(u16::MAX)) {
+                    left -= u32::from(copies.get());
+                    let detail = Detail { weight: Weight(copies.max(detail.weight.0)), ..detail };
                     writer.put(&head);
                     writer.put_time(time);
                     writer.put_duration(duration);

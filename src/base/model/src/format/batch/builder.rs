@@ -6,8 +6,12 @@ use super::details::{self, Detail};
 use super::label_sets::{LabelSet, LabelSets, LabelTable};
 use super::labels;
 use super::names::Names;
+use super::repetitions::{self, Repetitions};
 use super::routes::Routes;
-use super::{Batch, SCALE_AT, SCALES, VERSION, VERSION_WITH_ANNOTATIONS, VERSION_WITH_DETAILS};
+use super::{
+    Batch, SCALE_AT, SCALES, VERSION, VERSION_WITH_ANNOTATIONS, VERSION_WITH_BOTH, VERSION_WITH_DETAILS,
+    VERSION_WITH_REPETITIONS,
+};
 use crate::domain::{self, Annotation, Details, EventTime, ResponseTime, RouteKind};
 use crate::format::codec::{self, VARINT_BYTES_MAX, put_bytes, put_varint, zigzag};
 use bytes::Bytes;
@@ -34,6 +38,8 @@ pub struct BatchBuilder {
     /// The annotations of the events, up to the last one that has any.
     annotation_refs: Vec<AnnotationRef>,
     annotations: Annotations,
+    /// The repetitions of the rows, up to the last one that has any.
+    repetitions: Vec<Repetitions>,
     keeps_all_annotations: bool,
     keeps_label_sets: bool,
     is_retained: bool,
@@ -46,6 +52,8 @@ pub struct BatchBuilder {
     grouped_labels: Vec<LabelSet>,
     /// Scratch memory: the same for annotations.
     grouped_annotations: Vec<AnnotationRef>,
+    /// Scratch memory: the same for repetitions.
+    grouped_repetitions: Vec<Repetitions>,
     /// Scratch memory: share and number of each app, in the order in which apps are written.
     order: Vec<(u16, u32)>,
     /// Scratch memory: where the next event of each app goes.
@@ -82,6 +90,7 @@ pub(super) struct Optional<'a> {
     pub labels: &'a [LabelSet],
     pub label_table: &'a LabelTable<'a>,
     pub annotations: Option<(&'a AnnotationTable<'a>, &'a [AnnotationRef])>,
+    pub repetitions: &'a [Repetitions],
     pub overflow: Overflow,
 }
 
@@ -169,8 +178,22 @@ impl BatchBuilder {
     pub fn name_last(&mut self, route: &str) -> [u32; 2] {
         let app = self.events.last().expect("an event was added").app;
         let route = self.routes.number_of_name(route);
-        self.set_last_detail(Detail { route, ..self.details.get(self.events.len() - 1).copied().unwrap_or_default() });
+        self.route_last(route);
         [app, route]
+    }
+
+    /// Gives the last event the route with this number in [`BatchBuilder::routes`].
+    #[inline]
+    pub fn route_last(&mut self, route: u32) {
+        self.set_last_detail(Detail { route, ..self.details.get(self.events.len() - 1).copied().unwrap_or_default() });
+    }
+
+    /// Makes the last event a row of so many equal events. If any row repeats, no event may have a weight.
+    #[inline]
+    pub fn repeat_last(&mut self, repetitions: Repetitions) {
+        if repetitions != Repetitions::ONE {
+            set_last(&mut self.repetitions, self.events.len(), repetitions);
+        }
     }
 
     /// Adds an event whose app and route have these numbers in this builder.
@@ -205,7 +228,7 @@ impl BatchBuilder {
         self.annotations.add_link(self.annotation_refs.last_mut().expect("an event was added"), hash);
     }
 
-    /// How many events it holds.
+    /// How many events it holds, without their repetitions.
     pub fn len(&self) -> usize {
         self.events.len()
     }
@@ -247,6 +270,7 @@ impl BatchBuilder {
             + (self.annotation_refs.capacity() + self.grouped_annotations.capacity()) * size_of::<AnnotationRef>()
             + (self.labels.capacity() + self.grouped_labels.capacity()) * size_of::<LabelSet>()
             + (self.details.capacity() + self.grouped_details.capacity()) * size_of::<Detail>()
+            + (self.repetitions.capacity() + self.grouped_repetitions.capacity()) * size_of::<Repetitions>()
             + self.grouped.capacity() * size_of::<Grouped>()
             + self.order.capacity() * size_of::<(u16, u32)>()
             + self.places.capacity() * size_of::<u32>()
@@ -261,6 +285,7 @@ impl BatchBuilder {
             labels: &[],
             label_table: &LabelTable::default(),
             annotations: None,
+            repetitions: &[],
             overflow: self.overflow,
         };
         batches.pop().map_or_else(|| encode(std::iter::empty(), &[], 0, none), |(_, _, batch)| batch)
@@ -305,10 +330,11 @@ impl BatchBuilder {
                 labels: self.grouped_labels.get(places.clone()).unwrap_or_default(),
                 label_table: &label_table,
                 annotations: Some(&annotation_table).zip(self.grouped_annotations.get(places.clone())),
+                repetitions: self.grouped_repetitions.get(places.clone()).unwrap_or_default(),
                 overflow: self.overflow,
             };
             let batch = encode(directory, &self.grouped[places], self.names.total_bytes(), optional);
-            batches.push((apps[0].0, count, batch));
+            batches.push((apps[0].0, repetitions::events(count, optional.repetitions), batch));
         }
         self.clear();
         batches
@@ -327,6 +353,7 @@ impl BatchBuilder {
         }
         self.annotation_refs.clear();
         self.annotations.clear();
+        self.repetitions.clear();
     }
 
     #[inline(always)]
@@ -358,6 +385,7 @@ impl BatchBuilder {
         self.grouped.resize(self.events.len(), (EventTime(0), ResponseTime(0)));
         group_column(&self.labels, &self.events, &self.places, &mut self.grouped_labels);
         group_column(&self.annotation_refs, &self.events, &self.places, &mut self.grouped_annotations);
+        group_column(&self.repetitions, &self.events, &self.places, &mut self.grouped_repetitions);
         self.grouped_details.clear();
         if !self.details.is_empty() {
             self.grouped_details.resize(self.events.len(), Detail::default());
@@ -425,8 +453,13 @@ pub(super) fn encode_with<'a>(
     let details = optional.details;
     let counts = directory.clone().map(|(_, count)| count);
     let columns = details::columns(details);
-    let version = if columns == 0 { VERSION } else { VERSION_WITH_DETAILS };
-    let bytes = plain_bytes + directory.len() * 4 + details.len() * 3 + HEAD_BYTES;
+    let repetitions = repetitions::encode(optional.repetitions);
+    let version = match columns {
+        _ if !repetitions.is_empty() => VERSION_WITH_REPETITIONS,
+        0 => VERSION,
+        _ => VERSION_WITH_DETAILS,
+    };
+    let bytes = plain_bytes + directory.len() * 4 + details.len() * 3 + repetitions.len() + HEAD_BYTES;
     let mut out = codec::begin_for(version, bytes);
     out.push(u8::try_from(scale).expect("a scale index") | columns << 4);
     put_varint(&mut out, directory.len() as u128);
@@ -437,21 +470,22 @@ pub(super) fn encode_with<'a>(
     put_events(&mut out);
     let bytes_max = Batch::bytes_max(&out);
     let names_end_max = match optional.overflow {
-        Overflow::Merge => bytes_max,
+        Overflow::Merge => bytes_max.saturating_sub(repetitions.len()),
         Overflow::Exceed => usize::MAX,
     };
     // The URLs of a scanner must leave room for the labels.
     let reserved = if optional.labels.is_empty() { 0 } else { bytes_max / 4 };
-    details::put(&mut out, details, columns, optional.routes, names_end_max - reserved);
+    details::put(&mut out, details, columns, optional.routes, names_end_max.saturating_sub(reserved));
     if let Some(column) =
         labels::encode(optional.label_table, optional.labels, &counts, names_end_max.saturating_sub(out.len()))
     {
-        out[0] = VERSION_WITH_DETAILS;
+        out[0] = version.max(VERSION_WITH_DETAILS);
         out[SCALE_AT] |= labels::LABELS << 4;
         out.extend(column);
     }
+    out.extend_from_slice(&repetitions);
     if optional.annotations.is_some_and(|(table, column)| table.put(&mut out, column, details, bytes_max)) {
-        out[0] = VERSION_WITH_ANNOTATIONS;
+        out[0] = if repetitions.is_empty() { VERSION_WITH_ANNOTATIONS } else { VERSION_WITH_BOTH };
     }
     codec::seal(out)
 }

@@ -136,7 +136,7 @@ impl LabelSets {
     }
 
     /// Returns what the sets so far stand for.
-    pub(super) fn table(&self) -> LabelTable<'_> {
+    pub fn table(&self) -> LabelTable<'_> {
         let mut table = LabelTable::default();
         for label in self.labels.iter() {
             let parts = str::from_utf8(label).ok().and_then(|label| label.split_once(SEPARATOR));

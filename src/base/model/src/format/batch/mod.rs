@@ -2,7 +2,7 @@
 //!
 //! | field | size | meaning |
 //! |---|---|---|
-//! | version | 1 | 1; 2 if it has optional columns; 3 if it has further columns |
+//! | version | 1 | 1; 2 if it has optional columns; 3 if it has annotations; 4 if it has repetitions; 5 if it has both |
 //! | checksum | 4 | CRC32C of the version and of all that follows, little endian |
 //! | scale | 1 | 0..=6: values are in units of 10^scale ns; from version 2 on, plus 16 times the bits of the optional columns |
 //! | apps | varint | how many groups follow in the directory |
@@ -10,10 +10,10 @@
 //! | times | per event | ms since the epoch, difference to the one before (first: to 0), zigzag varint; app by app |
 //! | values | per event | response time in units of the scale, varint; app by app |
 //! | optional columns | | [outcomes, weights and routes](details), and [labels] |
-//! | further columns | | in version 3: [annotations] |
+//! | further columns | | in versions 4 and 5: [repetitions]; then, in versions 3 and 5: [annotations] |
 //!
 //! The events of an app are in the order in which they were added. The builder lists each app once, but readers do not rely on
-//! it.
+//! it. With repetitions, the directory and the columns have *rows*, each of which holds one or more equal events.
 
 mod annotations;
 mod builder;
@@ -24,12 +24,14 @@ mod label_sets;
 mod labels;
 mod names;
 mod repeats;
+mod repetitions;
 mod routes;
 mod split;
 
 pub use builder::{BatchBuilder, Overflow};
 pub use details::Detail;
 pub use label_sets::{LabelSet, LabelSets, LabelTable};
+pub use repetitions::Repetitions;
 
 use super::codec::{self, Error, Reader, unzigzag};
 use crate::domain::{AnnotationPolicy, AppId, EventTime, ResponseTime, TraceId, is_companion, owner_of, redact};
@@ -39,6 +41,9 @@ const LAYOUT: &str = "batch";
 const VERSION: u8 = 1;
 const VERSION_WITH_DETAILS: u8 = 2;
 const VERSION_WITH_ANNOTATIONS: u8 = 3;
+/// This version and the next need [`Feature::Repetitions`](crate::features::Feature::Repetitions).
+const VERSION_WITH_REPETITIONS: u8 = 4;
+const VERSION_WITH_BOTH: u8 = 5;
 
 /// The position of the scale, after the version and the checksum.
 const SCALE_AT: usize = 5;
@@ -47,7 +52,7 @@ const SCALE_AT: usize = 5;
 /// many long app ids of one partition takes more, and is refused as too large.
 pub const BATCH_BYTES_MAX: usize = 4 << 20;
 
-/// The largest batch that has weights: about 100,000 events. A weighted event takes more space in a checkpoint than any other.
+/// The largest batch that has weights or repetitions: about 100,000 rows. Such a row takes more space in a checkpoint than any other.
 pub const WEIGHTED_BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// The size of an app with a name of one byte and one event.
@@ -81,6 +86,8 @@ pub struct Batch<'a> {
     /// One for each event, or none at all.
     annotations: Vec<AnnotationRef>,
     annotation_table: AnnotationTable<'a>,
+    /// One for each row, or none at all.
+    repetitions: Vec<Repetitions>,
 }
 
 impl<'a> Batch<'a> {
@@ -119,10 +126,15 @@ impl<'a> Batch<'a> {
         let (details, routes) = details::take(
             &mut reader,
             columns,
-            if columns == 0 && !Batch::has_annotations(bytes) { 0 } else { events.len() },
+            if columns == 0 && bytes[0] <= VERSION_WITH_DETAILS { 0 } else { events.len() },
         )?;
         let (label_table, labels) =
             if Batch::has_labels(bytes) { labels::take(&mut reader, events.len())? } else { Default::default() };
+        let repetitions = match Batch::has_repetitions(bytes) {
+            true if Batch::has_weights(bytes) => return Err(reader.invalid("columns")),
+            true => repetitions::take(&mut reader, events.len())?,
+            false => Vec::new(),
+        };
         let (annotation_table, annotations) = if Batch::has_annotations(bytes) {
             annotations::take(&mut reader, events.len())?
         } else {
@@ -145,17 +157,28 @@ impl<'a> Batch<'a> {
             label_table,
             annotations,
             annotation_table,
+            repetitions,
         })
     }
 
     /// Returns whether an encoded batch has the version with optional columns.
     pub fn has_details(bytes: &[u8]) -> bool {
-        matches!(bytes, [VERSION_WITH_DETAILS | VERSION_WITH_ANNOTATIONS, ..])
+        matches!(bytes, [VERSION_WITH_DETAILS..=VERSION_WITH_BOTH, ..])
     }
 
     /// Returns whether an encoded batch has trace IDs or error messages.
     pub fn has_annotations(bytes: &[u8]) -> bool {
-        bytes.first() == Some(&VERSION_WITH_ANNOTATIONS)
+        matches!(bytes, [VERSION_WITH_ANNOTATIONS | VERSION_WITH_BOTH, ..])
+    }
+
+    /// Returns whether an encoded batch has the column of repetitions, which only nodes may write.
+    pub fn has_repetitions(bytes: &[u8]) -> bool {
+        matches!(bytes, [VERSION_WITH_REPETITIONS | VERSION_WITH_BOTH, ..])
+    }
+
+    /// Returns the repetitions of each row, app by app, or none if each row is one event.
+    pub fn repetitions(&self) -> &[Repetitions] {
+        &self.repetitions
     }
 
     /// Returns the trace ID and the message of an event. Events are numbered from 0, app by app.
@@ -198,7 +221,11 @@ impl<'a> Batch<'a> {
 
     /// Returns the size limit of an encoded batch that begins with these bytes.
     pub fn bytes_max(bytes: &[u8]) -> usize {
-        if Batch::has_weights(bytes) { WEIGHTED_BATCH_BYTES_MAX } else { BATCH_BYTES_MAX }
+        if Batch::has_weights(bytes) || Batch::has_repetitions(bytes) {
+            WEIGHTED_BATCH_BYTES_MAX
+        } else {
+            BATCH_BYTES_MAX
+        }
     }
 
     /// Says what becomes of the routes and labels that no longer fit when it is encoded again.
@@ -237,9 +264,14 @@ impl<'a> Batch<'a> {
         (0..directory.length().expect(OWN)).map(move |_| (directory.text().expect(OWN), directory.varint().expect(OWN)))
     }
 
-    /// How many events it holds.
+    /// How many events it holds, with their repetitions.
     pub fn events(&self) -> u64 {
-        self.events.len() as u64
+        repetitions::events(self.events.len() as u32, &self.repetitions).into()
+    }
+
+    /// How many entries each of its columns has.
+    pub fn rows(&self) -> usize {
+        self.events.len()
     }
 
     /// The times of all events, app by app.
@@ -448,7 +480,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_behind_a_good_checksum_are_read_without_panic(bytes: Vec<u8>, version in 1u8..=2) {
+        fn any_bytes_behind_a_good_checksum_are_read_without_panic(bytes: Vec<u8>, version in 1u8..=5) {
             let mut sealed = codec::begin(version);
             sealed.extend_from_slice(&bytes);
             let _ = decode(&codec::seal(sealed));

@@ -3,9 +3,9 @@
 //! Each number has only one valid encoding, so the bytes of times and values can be copied.
 
 use super::builder::{Optional, encode, encode_with, put_values, scale_of, time_delta};
-use super::column;
 use super::label_sets::LabelTable;
 use super::{Batch, SCALE_AT, VERSION};
+use super::{column, repetitions};
 use crate::domain::{ErasedSeries, EventTime, Route, RouteKind, RouteTemplates};
 use crate::format::codec::{self, VARINT_BYTES_MAX, put_varint};
 use bytes::Bytes;
@@ -48,6 +48,7 @@ impl Batch<'_> {
                 labels: &[],
                 label_table: &LabelTable::default(),
                 annotations: None,
+                repetitions: &[],
                 overflow: self.overflow,
             };
             return Some(encode(
@@ -97,7 +98,7 @@ impl Batch<'_> {
         let is_unchanged = !self.is_changed && self.labels.is_empty() && routes == self.routes;
         let routes: Vec<&[u8]> = routes.iter().map(String::as_bytes).collect();
         let batch_of = |runs: &[Run<'_>]| {
-            let count = count_events(runs);
+            let count = repetitions::events(count_rows(runs), &select(&self.repetitions, runs));
             let is_copy = is_unchanged && u64::from(count) == self.events();
             (runs[0].share, count, if is_copy { Bytes::copy_from_slice(self.bytes) } else { self.join(runs, &routes) })
         };
@@ -133,7 +134,7 @@ impl Batch<'_> {
     fn join(&self, runs: &[Run<'_>], routes: &[&[u8]]) -> Bytes {
         let apps = runs.chunk_by(|one, other| one.app == other.app);
         let directory: Vec<_> =
-            apps.map(|runs| (self.apps[runs[0].app as usize].0.as_bytes(), count_events(runs))).collect();
+            apps.map(|runs| (self.apps[runs[0].app as usize].0.as_bytes(), count_rows(runs))).collect();
         let plain_bytes = directory.iter().map(|(name, _)| name.len()).sum::<usize>()
             + runs.iter().map(|run| VARINT_BYTES_MAX + run.times.len() + run.values.len()).sum::<usize>();
         let annotations = select(&self.annotations, runs);
@@ -143,6 +144,7 @@ impl Batch<'_> {
             labels: &select(&self.labels, runs),
             label_table: &self.label_table,
             annotations: Some((&self.annotation_table, &annotations)),
+            repetitions: &select(&self.repetitions, runs),
             overflow: self.overflow,
         };
         // A part of the values may allow a larger scale than all of them. Usually the first run rules that out.
@@ -168,7 +170,7 @@ impl Batch<'_> {
     }
 }
 
-fn count_events(runs: &[Run<'_>]) -> u32 {
+fn count_rows(runs: &[Run<'_>]) -> u32 {
     runs.iter().map(|run| run.places.len()).sum::<usize>().try_into().expect("fewer events than a batch has bytes")
 }
 
