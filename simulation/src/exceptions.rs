@@ -56,11 +56,11 @@ pub(crate) enum Subject {
     FullTable,
     /// Full disks and damage that outlast the other faults.
     LastingFaults,
-    /// The clients for exemplars, retained events, calls and the erasure of names.
+    /// The clients for exemplars, retained events, calls, histograms and the erasure of names.
     AllFeatures,
     ImpatientOperator,
     Kafka,
-    /// The clients that send spans, whose retries are recognised by their body.
+    /// The clients that send spans or histograms, whose retries are recognised by their body.
     Exporters,
     /// Replacements, empty directories, sleeps, abandoned members and clocks that are behind together.
     Mistakes,

@@ -101,6 +101,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: network::otlp_retries,
     },
     Scenario {
+        name: "missed-switch",
+        about: "apps are switched to histograms while a node that gets their exports is cut off or down",
+        plan: network::missed_switch,
+    },
+    Scenario {
         name: "full-producer-table",
         about: "a tiny table of producers forgets sequences while requests are retried, a leader fails and power fails",
         plan: processes::full_producer_table,

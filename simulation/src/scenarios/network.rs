@@ -71,6 +71,16 @@ pub(super) fn lossy_network(seed: u64) -> Plan {
         .at(25_000, Fault::Loss { permille: 500, ms: 8000 })
 }
 
+pub(super) fn missed_switch(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("missed-switch", seed, 70_000);
+    plan.load = Load { producers: 2, exporters: 1, meters: true, erases: true, careless: 0, ..Load::default() };
+    let who = Who::Node(random.random_range(1..=3));
+    plan.at(random.random_range(2000..4000), Fault::Split { who, ms: 40_000 })
+        .at(random.random_range(48_000..50_000), Fault::Kill { who: leader(&mut random), down_ms: 12_000 })
+        .at(random.random_range(65_000..67_000), Fault::PowerCutAll { down_ms: 500 })
+}
+
 pub(super) fn otlp_retries(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("otlp-retries", seed, 15_000);

@@ -30,6 +30,7 @@ pub(super) fn add_features(random: &mut StdRng, plan: &mut Plan) {
         annotates: true,
         replays: true,
         traces: plan.allows(Subject::Exporters),
+        meters: plan.allows(Subject::Exporters),
         forgets: true,
         rest_ms: plan.load_ms / ROUNDS,
         // Exemplars and the links between apps expire with the minutes.

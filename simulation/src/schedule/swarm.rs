@@ -322,7 +322,6 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         annotates: false,
         replays: false,
         traces: false,
-        // Histograms change the settings, whose revisions the eraser counts as its own. The scenario `otlp-retries` has them.
         meters: false,
         forgets: false,
         rest_ms: 0,

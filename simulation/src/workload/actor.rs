@@ -19,6 +19,9 @@ const BURST_ONE_IN: u32 = 100;
 /// Number of requests in a burst.
 const BURST: u32 = 20;
 
+/// The code of the error for settings that have another revision than expected.
+const CONFLICT: &str = "settings_changed";
+
 /// One client with its own random numbers.
 pub struct Actor {
     /// What it shares with the other clients and the world.
@@ -77,10 +80,29 @@ impl Actor {
         headers: &[(&str, &str)],
         body: &str,
     ) -> Result<Value, Violation> {
+        self.request_until(method, path, headers, body, Some("all_lines_rejected")).await
+    }
+
+    /// Like [`Actor::request`], for a change of the settings. Returns `None` if the meter, which changes them all the time, came first.
+    pub async fn change_settings(&mut self, method: &str, path: &str, body: &str) -> Result<Option<Value>, Violation> {
+        let conflict = self.shared.plan.load.meters.then_some(CONFLICT);
+        let answer = self.request_until(method, path, &[("content-type", "application/json")], body, conflict).await?;
+        Ok(Some(answer).filter(|answer| answer["code"] != CONFLICT))
+    }
+
+    /// An error with the code `expected` counts as an answer.
+    async fn request_until(
+        &mut self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+        expected: Option<&str>,
+    ) -> Result<Value, Violation> {
         loop {
             let host = self.any_host();
             match self.client.send(&host, method, path, headers, body.to_owned()).await {
-                Ok(answer) if answer.status == 200 || answer.body["code"] == "all_lines_rejected" => {
+                Ok(answer) if answer.status == 200 || expected.is_some_and(|code| answer.body["code"] == code) => {
                     return Ok(answer.body);
                 }
                 Ok(answer) if !may_try_again(answer.status) && !self.client.is_about_disk(&host, &answer) => {

@@ -31,8 +31,8 @@ struct Eraser {
     left: BTreeMap<Key, Tally>,
     /// Numbers its requests.
     sequence: u64,
-    /// The revision of the settings. In odd ones old hours are kept.
-    revision: u64,
+    /// How often it has changed the settings. After an odd number of changes, old hours are kept.
+    changes: u64,
     /// The last erasure: its path and key, and the hours and events that it took.
     last: Option<(String, String, (u64, u64))>,
 }
@@ -41,7 +41,7 @@ struct Eraser {
 pub(super) async fn run(actor: Actor) {
     let shared = actor.shared.clone();
     shared.begun().await;
-    let mut eraser = Eraser { actor, left: BTreeMap::new(), sequence: 0, revision: 0, last: None };
+    let mut eraser = Eraser { actor, left: BTreeMap::new(), sequence: 0, changes: 0, last: None };
     shared.report(eraser.work().await);
 }
 
@@ -91,7 +91,7 @@ impl Eraser {
 
     /// Each time that old hours are kept again they get another app: an attempt that was given up may arrive at any time.
     fn old_key(&self) -> Key {
-        (format!("{ERASED_PREFIX}old-{}", self.revision.div_ceil(2)), self.hour(KEPT_HOURS * 3 / 2))
+        (format!("{ERASED_PREFIX}old-{}", self.changes.div_ceil(2)), self.hour(KEPT_HOURS * 3 / 2))
     }
 
     async fn add(&mut self, key: &Key, count: u64) -> Result<(), Violation> {
@@ -166,7 +166,7 @@ impl Eraser {
     /// Sends events for an hour that has expired, which must not come back, or for one that is kept again, which must count.
     async fn send_old(&mut self) -> Result<(), Violation> {
         let (mut key, host, is_kept) =
-            (self.old_key(), self.actor.any_host(), self.revision % 2 == 1 || !self.has_retention());
+            (self.old_key(), self.actor.any_host(), self.changes % 2 == 1 || !self.has_retention());
         if is_kept {
             key.0 += &format!("-{}", self.sequence);
         }
@@ -184,20 +184,25 @@ impl Eraser {
     /// hour of any app.
     async fn change_retention(&mut self) -> Result<(), Violation> {
         let kept = if self.has_retention() { format!("{KEPT_HOURS}h") } else { "forever".to_owned() };
-        let expires = self.revision % 2 == 1 && self.has_retention();
+        let expires = self.changes % 2 == 1 && self.has_retention();
         let rules =
             json!({ ERASED_PREFIX: kept, format!("{ERASED_PREFIX}old-"): if expires { &kept } else { "forever" } });
         // Each request has to change something, because only a change counts as a revision.
-        let is_hourly = if self.has_retention() { self.revision % 3 == 2 } else { self.revision % 2 == 1 };
+        let is_hourly = if self.has_retention() { self.changes % 3 == 2 } else { self.changes % 2 == 1 };
         let window = if is_hourly { "1h" } else { "15m" };
-        let settings =
-            json!({"retention": "forever", "window": window, "retention_by_prefix": rules, "revision": self.revision});
-        let settings = self.actor.shared.with_limits(settings);
-        let answer = self
-            .actor
-            .request("PUT", "/v1/settings", &[("content-type", "application/json")], &settings.to_string())
-            .await?;
-        self.revision += 1;
+        let settings = json!({"retention": "forever", "window": window, "retention_by_prefix": rules});
+        let mut settings = self.actor.shared.with_limits(settings);
+        let answer = loop {
+            // The revision keeps an attempt that arrives late from undoing a later change. The meter's changes are revisions too.
+            settings["revision"] = match self.actor.shared.plan.load.meters {
+                true => self.actor.request("GET", "/v1/settings", &[], "").await?["revision"].take(),
+                false => self.changes.into(),
+            };
+            if let Some(answer) = self.actor.change_settings("PUT", "/v1/settings", &settings.to_string()).await? {
+                break answer;
+            }
+        };
+        self.changes += 1;
         self.actor.shared.retains_events.set(self.actor.shared.plan.load.replays);
         let old = self.old_key().1;
         let gone: Vec<_> = self.left.extract_if(.., |key, _| expires && key.1 == old).collect();

@@ -1,5 +1,5 @@
 //! A client that switches its own apps to histograms, and exports their requests with retries. It waits for each response, so it always
-//! knows their counts and sums.
+//! knows their counts and sums. It keeps switching new apps, and exports to any node, also to one that has missed the switch.
 
 use super::actor::{Actor, may_try_again};
 use crate::answer::hour_text;
@@ -8,8 +8,14 @@ use crate::oracle::{METERED_PREFIX, hour_of};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
 
-const APPS: u64 = 4;
+/// The apps of each switch.
+const APPS: u64 = 2;
+
+/// The most switches, which are spread over the load.
+const SWITCHES: u64 = 8;
 
 /// In whole ms, so that the sums are exact as doubles. A request can also be slower than the last bound.
 const BOUNDS_MS: [u64; 5] = [5, 10, 25, 50, 100];
@@ -28,6 +34,7 @@ struct Meter {
     hour: u64,
     expected: Totals,
     exports: u64,
+    switches: u64,
 }
 
 /// Runs until the load ends and the last export is answered.
@@ -35,20 +42,31 @@ pub(super) async fn run(actor: Actor) {
     let shared = actor.shared.clone();
     shared.begun().await;
     let hour = hour_of(shared.plan.began_ms) - 3;
-    shared.report(Meter { actor, hour, expected: Totals::new(), exports: 0 }.work().await);
+    shared.report(Meter { actor, hour, expected: Totals::new(), exports: 0, switches: 0 }.work().await);
 }
 
 impl Meter {
     async fn work(&mut self) -> Result<(), Violation> {
-        let switch = json!({"enabled": true, "from": hour_text(self.hour)});
-        let change = json!({"histograms": {format!("{METERED_PREFIX}*"): switch}}).to_string();
-        self.actor.request("POST", SETTINGS, &JSON, &change).await?;
+        let (began, load_ms) = (Instant::now(), self.actor.shared.plan.load_ms);
         while !self.actor.shared.has_ended.get() {
+            if self.switches < SWITCHES && began.elapsed() >= Duration::from_millis(self.switches * load_ms / SWITCHES)
+            {
+                self.switch().await?;
+            }
             self.export().await?;
             self.check().await?;
             self.actor.pause().await;
             self.actor.rest().await;
         }
+        Ok(())
+    }
+
+    /// Switches the apps that the next exports are about.
+    async fn switch(&mut self) -> Result<(), Violation> {
+        self.switches += 1;
+        let switch = json!({"enabled": true, "from": hour_text(self.hour)});
+        let change = json!({"histograms": {format!("{METERED_PREFIX}{}-*", self.switches): switch}}).to_string();
+        while self.actor.change_settings("POST", SETTINGS, &change).await?.is_none() {}
         Ok(())
     }
 
@@ -58,22 +76,24 @@ impl Meter {
         let resources: Vec<Value> = (0..self.actor.random.random_range(1..6)).map(|_| self.resource()).collect();
         let body = json!({"resourceMetrics": resources}).to_string();
         for _ in 0..self.actor.random.random_range(1..=2) {
-            self.request("POST", "/v1/metrics", &body).await?;
+            self.actor.request("POST", "/v1/metrics", &JSON, &body).await?;
         }
         Ok(())
     }
 
-    /// Like [`Actor::request`], but only to nodes that know of the switch. For a user, the minute until a switch begins ensures that.
-    async fn request(&mut self, method: &str, path: &str, body: &str) -> Result<Value, Violation> {
+    /// Like [`Actor::request`], but only to nodes that know of all switches, from which results get their `from_buckets`.
+    async fn query(&mut self, path: &str) -> Result<Value, Violation> {
         loop {
             let host = self.actor.any_host();
             let client = &self.actor.client;
             let settings = client.send(&host, "GET", SETTINGS, &[], String::new()).await;
-            if settings.is_ok_and(|answer| answer.body["histograms"].is_array()) {
-                match client.send(&host, method, path, &JSON, body.to_owned()).await {
+            if settings
+                .is_ok_and(|answer| answer.body["histograms"].as_array().map_or(0, Vec::len) as u64 >= self.switches)
+            {
+                match client.send(&host, "GET", path, &[], String::new()).await {
                     Ok(answer) if answer.status == 200 => return Ok(answer.body),
                     Ok(answer) if !may_try_again(answer.status) && !client.is_about_disk(&host, &answer) => {
-                        let detail = format!("{method} {path} returned {} {}", answer.status, answer.body);
+                        let detail = format!("GET {path} returned {} {}", answer.status, answer.body);
                         return Err(Violation::new("receipts-stable", detail));
                     }
                     _ => {}
@@ -85,7 +105,7 @@ impl Meter {
 
     fn resource(&mut self) -> Value {
         let random = &mut self.actor.random;
-        let app = format!("{METERED_PREFIX}{}", random.random_range(0..APPS));
+        let app = format!("{METERED_PREFIX}{}-{}", self.switches, random.random_range(0..APPS));
         let times_ms: Vec<u64> = (0..random.random_range(1..40)).map(|_| random.random_range(1..=SLOWEST_MS)).collect();
         let (count, sum_ms, has_failed) =
             (times_ms.len() as u64, times_ms.iter().sum::<u64>(), random.random_bool(0.2));
@@ -109,8 +129,8 @@ impl Meter {
 
     async fn check(&mut self) -> Result<(), Violation> {
         let (from, to) = (hour_text(self.hour), hour_text(self.hour + 2));
-        let path = format!("/v1/top?prefix={METERED_PREFIX}&from={from}&to={to}");
-        let top = self.request("GET", &path, "").await?;
+        let path = format!("/v1/top?prefix={METERED_PREFIX}&from={from}&to={to}&limit={}", SWITCHES * APPS);
+        let top = self.query(&path).await?;
         let rows = top["apps"].as_array().map(Vec::as_slice).unwrap_or_default();
         let totals_of = |row: &Value| {
             let whole = |field| row[field].as_f64().filter(|number| number.fract() == 0.0).map(|number| number as u64);

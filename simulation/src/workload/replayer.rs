@@ -68,7 +68,7 @@ impl Replayer {
         let shared = self.actor.shared.clone();
         if !shared.has_eraser() {
             let settings = shared.with_limits(json!({"retention": "forever", "retention_by_prefix": {}})).to_string();
-            self.actor.request("PUT", "/v1/settings", &[("content-type", "application/json")], &settings).await?;
+            while self.actor.change_settings("PUT", "/v1/settings", &settings).await?.is_none() {}
             shared.retains_events.set(true);
         }
         while !shared.retains_events.get() {

@@ -181,7 +181,7 @@ impl Shared {
         self.faults_are_over.set(true);
     }
 
-    /// Whether the eraser runs. It expects that no other client changes the settings.
+    /// Whether the eraser runs. It expects that no client but the meter changes the settings.
     pub fn has_eraser(&self) -> bool {
         self.plan.load.erases && !self.may_miss
     }
