@@ -1,5 +1,6 @@
 //! Appends commands to the logs of partitions, and waits for their outcome.
 
+use super::erased_periods;
 use super::outcomes::{self, OutcomeRequest};
 use super::rehearsal::{self, Query, REHEARSAL_MAX, Verdict};
 use async_trait::async_trait;
@@ -14,6 +15,7 @@ use hourmark_model::format::{
 };
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
+use hourmark_settings::CurrentSettings;
 use hourmark_store::Store;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,9 +31,15 @@ const OUTCOME_TIMEOUT: Duration = Duration::from_secs(90);
 pub const REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long erasing incidents may take, before and again after the command.
 const INCIDENTS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long erasing the periods of histograms may take.
+const PERIODS_TIMEOUT: Duration = Duration::from_secs(4);
 // The client must get the outcome, or an error that says what is known about it, before the server's request timeout.
 const _: () = assert!(
-    APPEND_TIMEOUT.as_secs() + OUTCOME_TIMEOUT.as_secs() + REPLICAS_TIMEOUT.as_secs() + 2 * INCIDENTS_TIMEOUT.as_secs()
+    APPEND_TIMEOUT.as_secs()
+        + OUTCOME_TIMEOUT.as_secs()
+        + REPLICAS_TIMEOUT.as_secs()
+        + 2 * INCIDENTS_TIMEOUT.as_secs()
+        + PERIODS_TIMEOUT.as_secs()
         < http::REQUEST_TIMEOUT.as_secs()
 );
 // A dry run erases no incidents, and counts the details in that time.
@@ -43,6 +51,7 @@ pub struct Commands {
     environment: Environment,
     store: Store,
     incidents: Incidents,
+    settings: CurrentSettings,
     /// Identifies this process in its commands, which are numbered apart from its entries of events.
     ingest_node: u128,
     sequences: BTreeMap<PartitionId, AtomicU64>,
@@ -59,6 +68,7 @@ impl Commands {
             environment: environment.clone(),
             store: store.clone(),
             incidents,
+            settings: CurrentSettings::new(cluster, environment),
             ingest_node,
             rehearsals: AtomicU64::new(0),
             sequences,
@@ -142,6 +152,11 @@ impl Commands {
             all.is_repeat |= outcome.is_repeat;
             outcome.token.offsets().for_each(|(partition, offset)| all.token.add(partition, offset));
             all.pending_nodes.extend(outcome.pending_nodes);
+        }
+        // Until the events are gone, results need the periods to say that they are from buckets.
+        if let (Command::Erase(selection), None) = (&command, series) {
+            erased_periods::drop_ended(&self.cluster, &self.settings, selection, Instant::now() + PERIODS_TIMEOUT)
+                .await?;
         }
         // The evaluator may have read the names again in the meantime.
         self.erase_incidents(&command, series).await?;

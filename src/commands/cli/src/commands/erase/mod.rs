@@ -137,12 +137,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
         arguments.name_apps(&client).await?;
         if confirmation.dry_run || is_empty(&found) {
             found.dry_run = confirmation.dry_run;
+            arguments.tell_periods(&client).await;
             return arguments.show(&client, &found).await;
         }
         confirmation.prompt(&arguments.what(&found))?;
     }
     let erased = EraseResponse { details: found.details, ..send(&client, &requests, false, arguments).await? };
     arguments.show(&client, &erased).await?;
+    arguments.tell_periods(&client).await;
     if arguments.file.is_some() {
         tell("To import this file again, use `hourmark send` with --again.");
     }
@@ -278,6 +280,26 @@ impl Arguments {
             tell(
                 "warning: an objective keeps the name of this route; find it with `hourmark slo list`, and remove it first",
             );
+        }
+    }
+
+    /// Warns of the periods of histograms that have the name of a completely erased app.
+    async fn tell_periods(&self, client: &Client) {
+        let is_partial = self.from.is_some() || self.to.is_some() || self.route.is_some();
+        if is_partial || self.file.is_some() || !self.erased_labels.is_empty() {
+            return;
+        }
+        let is_erased = |apps: &str| match &self.app {
+            Some(app) => app == apps,
+            None => apps.starts_with(self.prefix.as_deref().unwrap_or_default()) && !apps.ends_with('*'),
+        };
+        let settings = client.ask::<serde_json::Value>("/v1/otlp/settings", OBJECTIVES_TIMEOUT).await;
+        let periods = settings.iter().filter_map(|settings| settings["histograms"].as_array()).flatten();
+        if let Some(app) = periods.filter_map(|period| period["apps"].as_str()).find(|apps| is_erased(apps)) {
+            tell(format_args!(
+                "warning: a switch to histograms keeps the name {app:?}; end it with `hourmark otlp histograms --off`, and erase \
+                 the app with --yes once it has ended"
+            ));
         }
     }
 
