@@ -61,7 +61,12 @@ impl<'a> Cell<'a> {
 
     /// Returns a cell of a column such as `q0.99`.
     pub(crate) fn quantile(quantile: f64, value: Milliseconds) -> Cell<'a> {
-        Cell { quantile: Some(quantile), ..Cell::new("q", Value::Ms(value)) }
+        Cell::new("q", Value::Ms(value)).of_quantile(quantile)
+    }
+
+    /// Appends a quantile to the name of its column.
+    pub(crate) fn of_quantile(self, quantile: f64) -> Cell<'a> {
+        Cell { quantile: Some(quantile), ..self }
     }
 
     /// Returns the name of its column.

@@ -1,20 +1,21 @@
 //! Checks a condition against a run and its baseline. A condition that cannot be checked fails.
 
 use super::baseline::Baseline;
+use super::buckets::TOO_COARSE;
 use super::condition::{Condition, Measure, Scope};
 use super::matching::{mismatch, missing_rows};
-use super::run::{Row, Run, measures};
+use super::run::{Row, Run};
 use hourmark_model::domain::{Quantile, Rollup, Route, SketchConfig, Statistic};
+use hourmark_query::judge::{Judge, TAIL_REQUESTS_MIN};
 use hourmark_query::noise::Noise;
+use hourmark_query::request::measures::count_change;
+use hourmark_query::route_mix::{Expected, RouteMix};
 use hourmark_query::scan::accumulator::Criterion;
-use hourmark_query::versions::{Expected, RouteMix};
+use hourmark_table::Verdict;
 use serde::Serialize;
 
 /// A failed condition names at most this many apps or routes.
 const REASONS_MAX: usize = 20;
-
-/// With fewer requests beyond a percentile, chance can explain almost any change of it.
-const TAIL_REQUESTS_MIN: f64 = 5.0;
 
 /// Fewer baselines say too little about the variation between runs.
 const BASELINES_ADVISED: usize = 3;
@@ -37,6 +38,12 @@ struct Pair<'a> {
     mix: Option<&'a RouteMix<'a>>,
     /// What the count of `before` must be multiplied by, to be comparable.
     span_ratio: f64,
+}
+
+impl Pair<'_> {
+    fn judge(&self) -> Judge<'_> {
+        Judge { before: self.before, noise: &self.noise, mix: self.mix }
+    }
 }
 
 /// The result of checking a condition.
@@ -71,7 +78,7 @@ impl Condition {
                 evaluation.cannot_check("", &why)
             }
             Some(baseline) => self.check_changes(&subjects, run, baseline, sketch, &mut evaluation),
-            None => self.check_values(&subjects, run, sketch, &mut evaluation),
+            None => self.check_values(&subjects, run, baseline, sketch, &mut evaluation),
         }
         if evaluation.reasons.is_empty() && matches!(self.measure, Measure::ErrorRate | Measure::ErrorCount) {
             evaluation.note_unknown_outcomes(run, &subjects);
@@ -97,7 +104,7 @@ impl Condition {
         let from = expected.map_or(from, |expected| expected.value);
         tail < TAIL_REQUESTS_MIN
             && (self.is_true)(&((to - from) / from), &self.limit)
-            && Measure::Time(median).differs(pair, expected)
+            && Measure::Time(median).differs(pair)
     }
 
     /// Returns the largest relative change that noise may excuse; `None` if there is no such limit. Rows have none, because one of many
@@ -108,20 +115,13 @@ impl Condition {
     }
 
     /// Judges a relative change beyond the limit, which `text` describes.
-    fn judge_change(
-        &self,
-        pair: &Pair<'_>,
-        expected: Option<Expected>,
-        change: f64,
-        text: &str,
-        evaluation: &mut Evaluation,
-    ) {
-        if self.measure.differs(pair, expected) || self.is_confirmed_by_median(pair) {
+    fn judge_change(&self, pair: &Pair<'_>, change: f64, text: &str, evaluation: &mut Evaluation) {
+        if self.measure.differs(pair) || self.is_confirmed_by_median(pair) {
             return evaluation.reasons.push(text.to_owned());
         }
         let Noise { now, threshold, sketch, .. } = pair.noise;
         let noise = Noise::between((pair.before, &[]), (now.whole, &[]), threshold, sketch);
-        let is_only_noise = || self.measure.differs(&Pair { noise, ..*pair }, expected);
+        let is_only_noise = || self.measure.differs(&Pair { noise, ..*pair });
         let Some(excusable) = self.excusable_change().filter(|_| is_only_noise()) else {
             return evaluation.notes.push(format!("{text}, but chance can explain that"));
         };
@@ -145,11 +145,17 @@ impl Condition {
     /// Returns about the nearest value to `from` that is beyond chance, for a response time or an error rate.
     fn detectable_value(&self, pair: &Pair<'_>, from: f64) -> Option<f64> {
         let Pair { before, noise, .. } = pair;
-        let direction = if (self.is_true)(&f64::INFINITY, &self.limit) { 1.0 } else { -1.0 };
+        let direction = self.direction();
         let of_noise = (noise.reach(self.measure.criterion()?, from, direction) - from).abs();
         let of_noise = self.excusable_change().map_or(of_noise, |change| of_noise.min(change * from));
         let Noise { threshold, sketch, now, .. } = *noise;
         let least = match self.measure {
+            // The counts of the buckets decide, and they depend on where the edges are.
+            Measure::Time(Statistic::Quantile(_))
+                if pair.judge().rollups().iter().any(|one| one.buckets().is_some()) =>
+            {
+                return None;
+            }
             Measure::Time(statistic @ Statistic::Quantile(quantile)) => {
                 threshold.detectable_quantile([before, now.whole], quantile, direction, sketch)?
                     - statistic.of(before, sketch).value
@@ -178,16 +184,66 @@ impl Condition {
         evaluation.notes.insert(0, format!("{} must {needed}{place} to be beyond chance", self.name));
     }
 
-    fn check_values(&self, subjects: &Subjects<'_>, run: &Run, sketch: &SketchConfig, evaluation: &mut Evaluation) {
-        for (place, _, rollup) in subjects {
+    fn check_values(
+        &self,
+        subjects: &Subjects<'_>,
+        run: &Run,
+        baseline: Option<&Baseline>,
+        sketch: &SketchConfig,
+        evaluation: &mut Evaluation,
+    ) {
+        for (place, row, rollup) in subjects {
             match self.measure.of(rollup, run, sketch) {
                 Ok(value) if (self.is_true)(&value, &self.limit) => {
                     evaluation.reasons.push(format!("{} = {}{place}", self.name, self.measure.text(value)))
+                }
+                Ok(value)
+                    if let Measure::Time(statistic) = self.measure
+                        && rollup.buckets().is_some()
+                        && self.is_value_open(statistic.of(rollup, sketch)) =>
+                {
+                    let text = format!("{} is about {}{place}", self.name, self.measure.text(value));
+                    let evidence = baseline.and_then(|baseline| {
+                        let mix = self.scope.route_mix(baseline, run, sketch);
+                        self.exact_evidence(self.pair(run, baseline, *row, subjects.len(), mix.as_ref())?.judge())
+                    });
+                    match evidence {
+                        Some(evidence) => evaluation.reasons.push(format!("{text}; {evidence}")),
+                        None => evaluation.notes.push(format!("{text}, but {TOO_COARSE}")),
+                    }
                 }
                 Ok(_) => {}
                 Err(why) => evaluation.cannot_check(place, why),
             }
         }
+    }
+
+    /// Returns a row that is one of `rows` compared ones; `None` if the baseline lacks it.
+    fn pair<'a>(
+        &self,
+        run: &'a Run,
+        baseline: &'a Baseline,
+        row: Row<'_>,
+        rows: usize,
+        mix: Option<&'a RouteMix<'a>>,
+    ) -> Option<Pair<'a>> {
+        let sum = baseline.sum();
+        let mut pair = Pair {
+            before: sum.row(row)?.0,
+            noise: baseline.noise(run, row, rows)?,
+            mix,
+            span_ratio: run.span_ratio(sum),
+        };
+        if let Some(paired) = self.measure.criterion().and_then(|_| baseline.paired_noise(run, row, rows)) {
+            pair.before = paired.baselines[0].whole;
+            pair.noise = paired;
+        }
+        // Unlike a rate, a count is compared with that of an average run, however long each run took.
+        if self.measure == Measure::Count {
+            pair.noise.baselines.iter_mut().for_each(|run| run.divisor = 1.0);
+            pair.span_ratio = 1.0 / baseline.runs.len() as f64;
+        }
+        Some(pair)
     }
 
     fn check_changes(
@@ -203,29 +259,19 @@ impl Condition {
         if rows == 0 {
             return evaluation.cannot_check("", "the baseline has no such row");
         }
-        let mix = self.scope.route_mix(baseline.concurrent.as_ref().unwrap_or(sum), run, sketch);
+        let mix = self.scope.route_mix(baseline, run, sketch);
         let expected = self.measure.expected(mix.as_ref());
         let basis = if expected.is_some() { " for the same mix of routes" } else { "" };
-        // Unlike a rate, a count is compared with that of an average run, however long each run took.
-        let of_one_run = (self.measure == Measure::Count).then(|| 1.0 / baseline.runs.len() as f64);
         let mut detectable = Vec::new();
         for (place, row, now) in subjects {
-            let Some(((mut before, _), mut noise)) = sum.row(*row).zip(baseline.noise(run, *row, rows)) else {
+            let Some(pair) = self.pair(run, baseline, *row, rows, mix.as_ref()) else {
                 evaluation.notes.push(format!("nothing to compare{place}"));
                 continue;
             };
-            if let Some(paired) = self.measure.criterion().and_then(|_| baseline.paired_noise(run, *row, rows)) {
-                before = paired.baselines[0].whole;
-                noise = paired;
-            }
-            if of_one_run.is_some() {
-                noise.baselines.iter_mut().for_each(|run| run.divisor = 1.0);
-            }
-            let pair = Pair { before, noise, mix: mix.as_ref(), span_ratio: of_one_run.unwrap_or(run.span_ratio(sum)) };
+            let before = pair.before;
+            let scale = if self.measure == Measure::Count { pair.span_ratio } else { 1.0 };
             let (from, to) = match (self.measure.of(before, sum, sketch), self.measure.of(now, run, sketch)) {
-                (Ok(from), Ok(to)) => {
-                    (expected.map_or(from * of_one_run.unwrap_or(1.0), |expected| expected.value), to)
-                }
+                (Ok(from), Ok(to)) => (expected.map_or(from * scale, |expected| expected.value), to),
                 (Err(why), _) | (_, Err(why)) => {
                     evaluation.cannot_check(place, why);
                     continue;
@@ -238,11 +284,18 @@ impl Condition {
             }
             // An increase from 0 is infinite, and exceeds every limit.
             let change = (to - from) / from;
-            if (self.is_true)(&change, &self.limit) {
-                let [from, to] = [from, to].map(|value| self.measure.text(value));
-                let time = if pair.noise.is_paired { " in the same minutes" } else { "" };
-                let text = format!("{} changed from {from} to {to}{place}{time}{basis}", self.name);
-                self.judge_change(&pair, expected, change, &text, evaluation);
+            let is_open = self.is_change_open(pair.judge(), from);
+            let about = if is_open { "about " } else { "" };
+            let [from, to] = [from, to].map(|value| self.measure.text(value));
+            let time = if pair.noise.is_paired { " in the same minutes" } else { "" };
+            let text = format!("{} changed from {about}{from} to {about}{to}{place}{time}{basis}", self.name);
+            if is_open && let Some(evidence) = self.exact_evidence(pair.judge()) {
+                evaluation.reasons.push(format!("{text}; {evidence}"));
+            } else if (self.is_true)(&change, &self.limit) {
+                self.judge_change(&pair, change, &text, evaluation);
+            } else if is_open {
+                let passes = "neither their exact counts nor the exact average have moved towards it";
+                evaluation.notes.push(format!("{text}; {TOO_COARSE}, but {passes}"));
             }
         }
         self.note_detectable(detectable, evaluation);
@@ -280,10 +333,11 @@ impl Scope {
     }
 
     /// Returns `None` unless the subject is the total of a version.
-    fn route_mix<'a>(&self, baseline: &'a Run, run: &'a Run, sketch: &'a SketchConfig) -> Option<RouteMix<'a>> {
+    fn route_mix<'a>(&self, baseline: &'a Baseline, run: &'a Run, sketch: &'a SketchConfig) -> Option<RouteMix<'a>> {
         if !run.is_version || matches!(self, Scope::Routes(_)) {
             return None;
         }
+        let baseline = baseline.concurrent.as_ref().unwrap_or(baseline.sum());
         let (before, now) = baseline.apps.values().zip(run.apps.values()).next()?;
         RouteMix::new(
             (&before.rollup, before.routes.iter().collect()),
@@ -351,34 +405,21 @@ impl Measure {
     }
 
     fn expected(self, mix: Option<&RouteMix<'_>>) -> Option<Expected> {
-        match self {
-            Measure::Time(Statistic::Quantile(quantile)) => Some(mix?.quantile(quantile)),
-            Measure::Time(_) => Some(mix?.average()),
-            Measure::ErrorRate => mix?.error_rate(),
-            Measure::ErrorCount | Measure::Count | Measure::Rate => None,
-        }
+        mix?.expected(self.criterion()?)
     }
 
-    /// Returns whether the change is beyond chance, from `expected` if the mix of routes gives one.
-    fn differs(self, pair: &Pair<'_>, expected: Option<Expected>) -> bool {
-        if let Some((expected, criterion)) = expected.zip(self.criterion()) {
-            let value = criterion.of(pair.noise.now.whole, pair.noise.sketch);
-            return expected.differs
-                && value.is_some_and(|value| !pair.noise.explains(criterion, expected.value, value));
-        }
-        let mut measures = measures(None, pair.noise.sketch);
-        if let Measure::Time(Statistic::Quantile(quantile)) = self {
-            measures.quantiles = vec![quantile];
-        }
-        let comparison = measures.compare_beyond(&pair.noise, pair.before, pair.span_ratio);
-        match self {
-            Measure::Time(Statistic::Average) => comparison.average.is_significant,
-            Measure::Time(_) => comparison.quantiles[0].is_significant,
-            Measure::ErrorRate | Measure::ErrorCount => {
-                comparison.error_rate.is_some_and(|change| change.is_significant)
+    /// Returns whether the change is beyond chance.
+    fn differs(self, pair: &Pair<'_>) -> bool {
+        let verdict = match self {
+            Measure::Time(statistic) => pair.judge().verdict(Criterion::Latency(statistic)),
+            Measure::ErrorRate => pair.judge().verdict(Criterion::ErrorRate),
+            // Their number is not weighted to the mix of routes.
+            Measure::ErrorCount => Judge { mix: None, ..pair.judge() }.verdict(Criterion::ErrorRate),
+            Measure::Count | Measure::Rate => {
+                return count_change(&pair.noise, pair.before, pair.span_ratio).is_significant;
             }
-            Measure::Count | Measure::Rate => comparison.count.is_significant,
-        }
+        };
+        verdict.is_some_and(Verdict::is_difference)
     }
 
     fn text(self, value: f64) -> String {

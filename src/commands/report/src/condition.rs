@@ -162,4 +162,9 @@ impl Condition {
     pub fn is_relative(&self) -> bool {
         self.is_relative
     }
+
+    /// Returns 1 if high values make it true, and -1 if low values do.
+    pub(crate) fn direction(&self) -> f64 {
+        if (self.is_true)(&f64::INFINITY, &self.limit) { 1.0 } else { -1.0 }
+    }
 }

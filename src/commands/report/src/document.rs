@@ -174,7 +174,7 @@ impl Meter<'_> {
     fn change(&self, row: Row<'_>, rows: usize) -> Option<Comparison> {
         let noise = self.baseline?.noise(self.run, row, rows)?;
         let sum = self.baseline?.sum();
-        Some(self.measures.compare_beyond(&noise, sum.row(row)?.0, self.run.span_ratio(sum)))
+        Some(self.measures.compare(&noise, sum.row(row)?.0, self.run.span_ratio(sum)))
     }
 }
 

@@ -8,11 +8,18 @@ use hourmark_console::output::screen::Screen;
 use hourmark_console::output::statistics::{Statistic, decimals};
 use hourmark_console::output::table::{self, Cell, Color, Column, NEEDED};
 use hourmark_table::csv::Dialect;
-use hourmark_table::{Comparison, Value, to_csv};
+use hourmark_table::{Comparison, Value, Verdict, to_csv};
 
 const P95: Statistic = Statistic::Quantile(0.95);
 const P99: Statistic = Statistic::Quantile(0.99);
 const LEGEND: &str = "Changes with * are beyond chance.";
+
+/// Explains the other marks.
+const UNDECIDED: [(Verdict, &str); 3] = [
+    (Verdict::UndecidedBuckets, "Without *, they are undecided where the buckets are too coarse."),
+    (Verdict::UndecidedFewRequests, "Changes with ? are undecided, because there are too few requests."),
+    (Verdict::UndecidedChance, "Unmarked changes of errors and times are undecided, because chance can explain them."),
+];
 
 /// A file has no width, so no name is clipped.
 const UNLIMITED_WIDTH: usize = 10_000;
@@ -50,10 +57,12 @@ pub fn text(document: &Document<'_>, mut screen: Screen) -> String {
     let mut text: String = document.mismatch.iter().map(|mismatch| screen.wrap(mismatch) + "\n").collect();
     text += &screen.wrap(&format!("{}, times in ms", describe(&document.source, escaped)));
     text += &draw(statistics(&lines));
+    text.extend(sampling_note(&lines).map(|note| screen.wrap(note)));
     if let Some(baseline) = &document.compared {
         text += "\n";
         text += &screen.wrap(&format!("Compared with {}. {LEGEND}", describe(baseline, escaped)));
         text += &draw(changes(&lines));
+        text.extend(legend(&lines).map(|note| screen.wrap(note)));
         text.extend(document.caveat.map(|caveat| screen.wrap(caveat)));
         text.extend(missing(&document.missing, escaped).map(|note| screen.wrap(&note)));
     }
@@ -70,9 +79,11 @@ pub fn markdown(document: &Document<'_>) -> String {
     let mut text = document.mismatch.as_ref().map_or(String::new(), |mismatch| format!("**{mismatch}**\n\n"));
     text += &format!("{}, times in ms\n\n", describe(&document.source, code));
     text += &markdown_table(&lines, &statistics(&lines));
+    text.extend(sampling_note(&lines).map(|note| format!("\n{note}\n")));
     if let Some(baseline) = &document.compared {
         text += &format!("\nCompared with {}. {LEGEND}\n\n", describe(baseline, code));
         text += &markdown_table(&lines, &changes(&lines));
+        text.extend(legend(&lines).map(|note| format!("\n{note}\n")));
         text.extend(document.caveat.map(|caveat| format!("\n{caveat}\n")));
         text.extend(missing(&document.missing, code).map(|note| format!("\n{note}\n")));
     }
@@ -106,6 +117,7 @@ pub fn csv<'a>(document: &Document<'a>) -> String {
             let significant = COMPARED.iter().filter(|(_, statistic)| change(*statistic, &line.row).1);
             let names: Vec<&str> = significant.map(|(name, _)| *name).collect();
             cells.push(Cell::new("beyond_chance", Value::text(names.join(" "))));
+            cells.extend(Comparison::change_cells(line.row.context.change.as_deref(), &line.row.measured));
         }
         cells
     };
@@ -157,6 +169,12 @@ impl<'a> Line<'a> {
     }
 }
 
+/// Returns the sentence that weights have contributed to these lines, if they have.
+fn sampling_note(lines: &[Line<'_>]) -> Option<&'static str> {
+    let is_estimated = lines.iter().any(|line| line.row.measured.numbers.sample_count.is_some());
+    is_estimated.then_some("These numbers are estimates from weighted samples.")
+}
+
 fn statistics(lines: &[Line<'_>]) -> Vec<Cells> {
     let column = |title: &str, statistic: Statistic| -> Cells {
         let decimals = decimals(lines.iter().filter_map(|line| statistic.of(&line.row.measured)));
@@ -193,11 +211,28 @@ fn changes(lines: &[Line<'_>]) -> Vec<Cells> {
         }
         let marked = |line: &Line<'_>| {
             let (cell, is_significant) = change(statistic, &line.row);
-            Cell { text: format!("{}{}", cell.text, if is_significant { "*" } else { " " }), ..cell }
+            let mark = match statistic.verdict(&line.row) {
+                _ if is_significant => '*',
+                Some(Verdict::UndecidedFewRequests) => '?',
+                _ => ' ',
+            };
+            Cell { text: format!("{}{mark}", cell.text), ..cell }
         };
         columns.push((format!("{name} "), lines.iter().map(marked).collect()));
     }
     columns
+}
+
+/// Returns the sentences that explain the estimated and the undecided changes in these lines.
+fn legend(lines: &[Line<'_>]) -> impl Iterator<Item = &'static str> {
+    let has = |verdict: Verdict| {
+        lines.iter().any(|line| COMPARED.iter().any(|(_, statistic)| statistic.verdict(&line.row) == Some(verdict)))
+    };
+    let has_buckets = |line: &Line<'_>| {
+        line.row.before().into_iter().chain([&line.row.measured]).any(|side| side.numbers.from_buckets)
+    };
+    let estimates = lines.iter().any(has_buckets).then_some("Changes with ≈ are estimated from histogram buckets.");
+    estimates.into_iter().chain(UNDECIDED.map(|(verdict, note)| has(verdict).then_some(note)).into_iter().flatten())
 }
 
 /// Returns the change of a statistic, and whether it is beyond chance.

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
     use crate::run::measures;
     use hourmark_model::domain::{self, Minute, NS_PER_MS, ResponseTime, Rollup};
-    use hourmark_query::versions::{CompareResponse, Verdict};
+    use hourmark_query::versions::{CompareResponse, Difference};
     use hourmark_table::Times;
 
     /// Each stratum is given as `(slow errors, requests)`. The first one has no route.
@@ -110,7 +110,7 @@ mod tests {
                 concurrent: None,
             };
             let verdicts = CompareResponse::new(pair, &measures(None, &sketch), &sketch).total.significant;
-            assert_eq!(verdicts.errors, is_worse.then_some(Verdict::Worse), "{case}");
+            assert_eq!(verdicts.errors, is_worse.then_some(Difference::Worse), "{case}");
             assert!(is_worse || verdicts.p95.is_none(), "{case}");
         }
     }

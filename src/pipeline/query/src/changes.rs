@@ -13,7 +13,7 @@ use crate::scan::{Scan, SeriesKey, named};
 use crate::significance::Threshold;
 use hourmark_model::domain::Rollup;
 use hourmark_scan::SeriesRollups;
-use hourmark_table::Comparison;
+use hourmark_table::{Comparison, Verdict};
 use std::sync::Arc;
 
 /// The periods of each range. More would estimate the noise better, but a ranking holds them for up to 1,000 series.
@@ -79,7 +79,7 @@ impl Query {
         let compare_all = move || {
             let compare = |[before, now]: [Option<&Rollup>; 2], periods: [&[Rollup]; 2], threshold: Threshold| {
                 let noise = Noise::between((before?, periods[0]), (now?, periods[1]), threshold, &sketch);
-                Some(measures.compare_beyond(&noise, before?, span_ratio))
+                Some(measures.compare(&noise, before?, span_ratio))
             };
             let of_series = |series: &SeriesRollups| {
                 let key = key_of(series);
@@ -104,14 +104,7 @@ fn key_of(series: &SeriesRollups) -> SeriesKey {
     (series.app.clone(), series.route.clone())
 }
 
-/// Returns whether a change that noise could explain is significant.
+/// Returns whether it has a difference that noise could explain.
 fn is_marked(comparison: &Comparison) -> bool {
-    let Comparison { average, median, quantiles, below, apdex, error_rate, .. } = comparison;
-    [average, median]
-        .into_iter()
-        .chain(quantiles)
-        .chain(below)
-        .chain(apdex)
-        .chain(error_rate)
-        .any(|change| change.is_significant)
+    comparison.verdict.is_some_and(Verdict::is_difference)
 }

@@ -140,7 +140,7 @@ impl Threshold {
         (now_low - before_high).max(before_low - now_high) > tick_ms([before, now])
     }
 
-    fn shares_differ(self, before: (u64, u64), now: (u64, u64)) -> bool {
+    pub(crate) fn shares_differ(self, before: (u64, u64), now: (u64, u64)) -> bool {
         let as_floats = |(hits, trials): (u64, u64)| (hits.min(trials) as f64, trials as f64);
         2.0 * log_likelihood_ratio(as_floats(before), as_floats(now)) > self.0.powi(2)
     }

@@ -2,9 +2,10 @@
 
 use super::parse_quantiles;
 use crate::error::InvalidParameter;
+use crate::judge::Judge;
 use crate::noise::Noise;
 use crate::scan::accumulator::Criterion;
-use crate::significance::{Threshold, counts_differ, shares_differ};
+use crate::significance::counts_differ;
 use hourmark_detect::count_good;
 use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
 use hourmark_table::{ApdexResponse, BelowResponse, Change, Comparison, Measured, Numbers, SloResponse, histogram};
@@ -128,73 +129,47 @@ impl Measures {
         Measured { numbers: Numbers::in_table(rollup, &self.quantiles, &self.sketch), below, apdex, slo, histogram }
     }
 
-    /// Compares two rollups that are not empty. `now` covers `span_ratio` times as much time as `before`.
-    pub fn compare(&self, before: &Rollup, now: &Rollup, span_ratio: f64) -> Comparison {
-        self.compare_at(Threshold::SINGLE, before, now, span_ratio)
-    }
-
-    /// Like [`Measures::compare`], but a change is significant only if it also exceeds the noise. `before` is the sum of its baselines.
-    pub fn compare_beyond(&self, noise: &Noise<'_>, before: &Rollup, span_ratio: f64) -> Comparison {
+    /// Compares a run with `before`, the sum of its baselines, which is not empty. The run covers `span_ratio` times as much time.
+    pub fn compare(&self, noise: &Noise<'_>, before: &Rollup, span_ratio: f64) -> Comparison {
         let now = noise.now.whole;
-        let mut comparison = self.compare_at(noise.threshold, before, now, span_ratio);
-        let Comparison { count, average, median, quantiles, error_rate, below, apdex, .. } = &mut comparison;
-        let statistics = [Statistic::Count, Statistic::Average, Statistic::Quantile(Quantile::MEDIAN)];
-        let statistics = statistics.into_iter().chain(self.quantiles.iter().copied().map(Statistic::Quantile));
-        let statistics = statistics
-            .chain(self.below.map(|limit| Statistic::Below(limit.0)))
-            .chain(self.apdex.map(|target| Statistic::Apdex(target.0)));
-        let changes = [count, average, median]
-            .into_iter()
-            .chain(quantiles)
-            .chain(below)
-            .chain(apdex)
-            .zip(statistics.map(Criterion::Latency));
-        for (change, criterion) in changes.chain(error_rate.as_mut().zip(Some(Criterion::ErrorRate))) {
-            if change.is_significant
-                && let Some((from, ratio)) = criterion.of(before, &self.sketch).zip(change.ratio)
-            {
-                change.is_significant = !noise.explains(criterion, from, from * ratio);
-            }
-        }
-        comparison
-    }
-
-    fn compare_at(&self, threshold: Threshold, before: &Rollup, now: &Rollup, span_ratio: f64) -> Comparison {
-        let sketch = &self.sketch;
-        let change = |statistic: Statistic, is_beyond_chance: bool| {
-            Change::new(statistic.of(before, sketch), statistic.of(now, sketch), is_beyond_chance)
+        let judge = Judge { before, noise, mix: None };
+        let change = |statistic: Statistic| {
+            let verdict = judge.verdict(Criterion::Latency(statistic)).expect("neither rollup is empty");
+            Change::judged(statistic.of(before, &self.sketch), statistic.of(now, &self.sketch), verdict)
         };
-        let quantile = |q: Quantile| change(Statistic::Quantile(q), threshold.quantiles_differ(before, now, q, sketch));
-        // An Apdex score varies less by chance than a share of the same value, so the test for shares is safe for it.
-        let share = |statistic: Statistic| {
-            let samples = |rollup: &Rollup| in_samples(statistic.of(rollup, sketch).value, rollup.count(), rollup);
-            change(statistic, shares_differ(samples(before), samples(now)))
+        let error_rate = || {
+            let verdict = judge.verdict(Criterion::ErrorRate)?;
+            Some(Change::judged(exactly(before.error_rate()?), exactly(now.error_rate()?), verdict))
         };
-        let error_rate = before.error_rate().zip(now.error_rate()).map(|(rate_before, rate_now)| {
-            Change::new(exactly(rate_before), exactly(rate_now), threshold.error_rates_differ(before, now))
-        });
-        Comparison {
+        let comparison = Comparison {
             before: self.of(before),
-            count: count_change(threshold, before, now, span_ratio),
-            average: change(Statistic::Average, threshold.averages_differ(before, now, sketch)),
-            median: quantile(Quantile::MEDIAN),
-            quantiles: self.quantiles.iter().copied().map(quantile).collect(),
-            below: self.below.map(|limit| share(Statistic::Below(limit.0))),
-            apdex: self.apdex.map(|target| share(Statistic::Apdex(target.0))),
-            error_rate,
-        }
+            count: count_change(noise, before, span_ratio),
+            average: change(Statistic::Average),
+            median: change(Statistic::Quantile(Quantile::MEDIAN)),
+            quantiles: self.quantiles.iter().map(|quantile| change(Statistic::Quantile(*quantile))).collect(),
+            below: self.below.map(|limit| change(Statistic::Below(limit.0))),
+            apdex: self.apdex.map(|target| change(Statistic::Apdex(target.0))),
+            error_rate: error_rate(),
+            verdict: None,
+        };
+        let verdict = comparison.judged().filter_map(|change| change.verdict).min();
+        Comparison { verdict, ..comparison }
     }
 }
 
-/// Scales the count of the longer span down to the shorter one. Scaling up would claim events that were never observed.
-fn count_change(threshold: Threshold, before: &Rollup, now: &Rollup, span_ratio: f64) -> Change {
+/// Compares the counts of a run and of `before`, like [`Measures::compare`].
+pub fn count_change(noise: &Noise<'_>, before: &Rollup, span_ratio: f64) -> Change {
+    let now = noise.now.whole;
+    // The count of the longer span is scaled down. Scaling up would claim events that were never observed.
     let count_before = before.count() as f64 * span_ratio.min(1.0);
     let count_now = now.count() as f64 / span_ratio.max(1.0);
     // With one weight for both, a new sampling rate is not mistaken for a change in traffic.
     let weight = average_weight(before).max(average_weight(now));
     // The evidence grows with the square root of the samples.
-    let divisor = weight * threshold.factor().powi(2);
-    Change::new(exactly(count_before), exactly(count_now), counts_differ(count_before / divisor, count_now / divisor))
+    let divisor = weight * noise.threshold.factor().powi(2);
+    let differs = counts_differ(count_before / divisor, count_now / divisor)
+        && !(count_before > 0.0 && noise.explains(Criterion::Latency(Statistic::Count), count_before, count_now));
+    Change::new(exactly(count_before), exactly(count_now), differs)
 }
 
 fn exactly(value: f64) -> Bounded {
@@ -203,12 +178,6 @@ fn exactly(value: f64) -> Bounded {
 
 fn average_weight(rollup: &Rollup) -> f64 {
     rollup.count() as f64 / rollup.events().max(1) as f64
-}
-
-/// Converts a share of `count` weighted events of a rollup to `(hits, trials)` in received events.
-fn in_samples(share: f64, count: u64, rollup: &Rollup) -> (u64, u64) {
-    let trials = count as f64 / average_weight(rollup);
-    ((share * trials).round() as u64, trials.round() as u64)
 }
 
 /// `300`, `300ms` or `0.3s`.

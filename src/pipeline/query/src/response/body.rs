@@ -3,7 +3,7 @@
 use crate::cache::responses::SerializedResponse;
 use hourmark_model::zone::Zone;
 use hourmark_table::csv::Dialect;
-use hourmark_table::{Cell, Row, Value, to_csv};
+use hourmark_table::{Cell, Comparison, Measured, Row, Times, Value, to_csv};
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -64,6 +64,27 @@ impl<R: Row> Row for WithLocalTime<R> {
     }
 }
 
+/// A row that can be compared with an earlier time range.
+pub(super) trait ComparedRow: Row {
+    /// Returns its statistics, and their comparison if the earlier range has events.
+    fn comparison(&self) -> (&Measured, Option<&Comparison>);
+}
+
+/// A row whose CSV ends with its earlier statistics and their changes. Its JSON is that of the row.
+#[derive(Serialize)]
+#[serde(transparent)]
+struct WithChanges<'a, R>(&'a R);
+
+impl<R: ComparedRow> Row for WithChanges<'_, R> {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        let (now, comparison) = self.0.comparison();
+        let mut cells = self.0.cells();
+        cells.extend(Comparison::earlier_cells(comparison, now));
+        cells.extend(Comparison::change_cells(comparison, now));
+        cells
+    }
+}
+
 /// A response that has rows.
 pub trait Tabular: Serialize {
     /// Returns its rows.
@@ -89,6 +110,14 @@ impl Csv {
         match rows.first() {
             Some(first) => Csv::from_text(to_csv(Dialect::Spreadsheet, &first.cells(), rows.iter().map(Row::cells))),
             None => Csv::empty(empty_columns),
+        }
+    }
+
+    /// Like [`Csv::of`], with the columns of the comparison if the query has an `earlier` range.
+    pub(super) fn compared(rows: &[impl ComparedRow], earlier: Option<&Times>, empty_columns: &[&str]) -> Csv {
+        match earlier {
+            Some(_) => Csv::of(&Vec::from_iter(rows.iter().map(WithChanges)), empty_columns),
+            None => Csv::of(rows, empty_columns),
         }
     }
 

@@ -193,9 +193,15 @@ impl Row for SummaryResponse {
     }
 }
 
+impl body::ComparedRow for SummaryResponse {
+    fn comparison(&self) -> (&Measured, Option<&Comparison>) {
+        (&self.measured, self.change.as_ref())
+    }
+}
+
 impl Tabular for SummaryResponse {
     fn to_csv(&self) -> Csv {
-        Csv { overflowed: self.overflowed, ..Csv::of(std::slice::from_ref(self), &[]) }
+        Csv { overflowed: self.overflowed, ..Csv::compared(std::slice::from_ref(self), self.compared.as_ref(), &[]) }
     }
 }
 

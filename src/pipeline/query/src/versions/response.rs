@@ -1,16 +1,17 @@
 //! The JSON response that compares two versions. Pure.
 
-use super::mix::{Expected, RouteMix};
 use super::rollups::{VersionPair, VersionRollups};
+use crate::judge::Judge;
 use crate::noise::Noise;
 use crate::request::measures::Measures;
 use crate::response::AsOf;
 use crate::response::body::{Csv, FIXED_COLUMNS, Tabular};
+use crate::route_mix::RouteMix;
 use crate::scan::accumulator::Criterion;
 use crate::significance::Threshold;
 use hourmark_model::domain::{Quantile, SketchConfig, Statistic};
-use hourmark_table::{Cell, Comparison, Cut, Measured, Row, Times, Value};
-use serde::Serialize;
+use hourmark_table::{Cell, Comparison, Cut, Measured, Row, Times, Value, Verdict};
+use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use utoipa::ToSchema;
@@ -27,11 +28,14 @@ pub struct CompareResponse {
     pub version: String,
     /// The version that it is compared with.
     pub baseline: String,
-    /// Whether the versions ran at the same time. `significant` then compares them minute by minute, and ignores the baseline's other
-    /// events.
+    /// Whether the versions ran at the same time. `verdicts` and `significant` then compare them minute by minute, and ignore the
+    /// baseline's other events.
     pub side_by_side: bool,
-    /// All events of the two versions, including those without a route. For `significant`, the baseline is weighted to the new
-    /// version's mix of routes. The other fields are not weighted.
+    /// The verdict on the new version: `worse` or else `better` if that is the verdict on the total or on any route, and otherwise the
+    /// verdict on the total. Null unless both versions have events.
+    pub verdict: Option<Verdict>,
+    /// All events of the two versions, including those without a route. For `verdicts` and `significant`, the baseline is weighted to
+    /// the new version's mix of routes. The other fields are not weighted.
     pub total: ComparedVersions,
     /// The routes of either version. Those with the most events in the new version come first.
     pub routes: Vec<ComparedRoute>,
@@ -66,27 +70,50 @@ pub struct ComparedVersions {
     pub baseline: Option<Measured>,
     /// The changes from the baseline, each tested by itself. Null unless both versions have events.
     pub change: Option<Comparison>,
-    /// The differences that are beyond chance. The more routes are compared, the more evidence each route needs.
-    pub significant: Verdicts,
+    /// How the new version compares. The more routes are compared, the more evidence each route needs. Null unless both versions have
+    /// events.
+    pub verdicts: Option<Verdicts>,
+    /// Those of the `verdicts` on the error rate and the percentiles that are `worse` or `better`.
+    pub significant: Differences,
 }
 
-/// How the new version differs. A statistic is null if chance can explain its difference, or if it cannot be compared.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, ToSchema)]
+/// The verdicts on the statistics of a new version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = VersionVerdicts)]
 pub struct Verdicts {
-    /// The error rate.
+    /// All statistics together: the first of their verdicts in the order of the type's values.
+    pub overall: Verdict,
+    /// The error rate. Null unless both versions have events with an outcome.
     pub errors: Option<Verdict>,
+    /// The average.
+    pub average: Verdict,
     /// The median.
-    pub median: Option<Verdict>,
+    pub median: Verdict,
     /// The 95th percentile.
-    pub p95: Option<Verdict>,
+    pub p95: Verdict,
     /// The 99th percentile.
-    pub p99: Option<Verdict>,
+    pub p99: Verdict,
+}
+
+/// How the new version differs. A statistic is null if it is the same, is undecided, or cannot be compared.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, ToSchema)]
+#[schema(as = Verdicts)]
+pub struct Differences {
+    /// The error rate.
+    pub errors: Option<Difference>,
+    /// The median.
+    pub median: Option<Difference>,
+    /// The 95th percentile.
+    pub p95: Option<Difference>,
+    /// The 99th percentile.
+    pub p99: Option<Difference>,
 }
 
 /// Whether a statistic is higher (`worse`) or lower (`better`) in the new version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
+#[schema(as = Verdict)]
+pub enum Difference {
     /// It is higher.
     Worse,
     /// It is lower.
@@ -99,6 +126,7 @@ struct Line<'a> {
     route: Option<&'a str>,
     current: &'a Measured,
     baseline: Option<&'a Measured>,
+    verdicts: Option<Verdicts>,
 }
 
 impl CompareResponse {
@@ -110,20 +138,19 @@ impl CompareResponse {
             let before = baseline.row(route);
             let now = current.row(route);
             let change = before.zip(now).map(|(before, now)| {
-                measures.compare_beyond(&Noise::between(before, now, Threshold::SINGLE, sketch), before.0, 1.0)
+                measures.compare(&Noise::between(before, now, Threshold::SINGLE, sketch), before.0, 1.0)
             });
             let paired = concurrent.as_ref().and_then(|concurrent| concurrent.row(route));
-            let verdicts = paired.or(before).zip(now).map(|(before, now)| {
-                Verdicts::new(
-                    &Noise { is_paired: paired.is_some(), ..Noise::between(before, now, threshold, sketch) },
-                    mix,
-                )
+            let verdicts = paired.or(before).zip(now).and_then(|(before, now)| {
+                let noise = Noise { is_paired: paired.is_some(), ..Noise::between(before, now, threshold, sketch) };
+                Verdicts::new(Judge { before: before.0, noise: &noise, mix })
             });
             ComparedVersions {
                 current: now.map(|now| measures.of(now.0)),
                 baseline: before.map(|before| measures.of(before.0)),
                 change,
-                significant: verdicts.unwrap_or_default(),
+                verdicts,
+                significant: verdicts.map(Differences::of).unwrap_or_default(),
             }
         };
         let names: BTreeSet<&String> = current.routes.keys().chain(baseline.routes.keys()).collect();
@@ -135,7 +162,11 @@ impl CompareResponse {
         }
         routes.sort_by_key(|route| Reverse(route.versions.current.as_ref().map(|current| current.numbers.count)));
         let total = compare("", Threshold::SINGLE, route_mix(tested, &current, sketch).as_ref());
+        let overall = |row: &ComparedVersions| row.verdicts.map(|verdicts| verdicts.overall);
+        let of_routes = routes.iter().filter_map(|route| overall(&route.versions));
+        let verdict = of_routes.filter(|verdict| verdict.is_difference()).chain(overall(&total)).min();
         CompareResponse {
+            verdict,
             times,
             app_id,
             version: current.version,
@@ -151,27 +182,25 @@ impl CompareResponse {
 }
 
 impl Verdicts {
-    fn new(noise: &Noise<'_>, mix: Option<&RouteMix<'_>>) -> Verdicts {
-        let Noise { threshold, sketch, .. } = *noise;
-        let before = noise.baselines[0].whole;
-        let now = noise.now.whole;
-        let verdict = |criterion: Criterion, for_mix: Option<Expected>, differs: bool| {
-            let expected = for_mix.unwrap_or(Expected { value: criterion.of(before, sketch)?, differs });
-            let value = criterion.of(now, sketch)?;
-            (expected.differs && !noise.explains(criterion, expected.value, value))
-                .then_some(if value > expected.value { Verdict::Worse } else { Verdict::Better })
+    fn new(judge: Judge<'_>) -> Option<Verdicts> {
+        let percentile = |q: f64| judge.verdict(Criterion::Latency(Statistic::Quantile(Quantile::new(q)?)));
+        let errors = judge.verdict(Criterion::ErrorRate);
+        let average = judge.verdict(Criterion::Latency(Statistic::Average))?;
+        let [median, p95, p99] = [percentile(0.5)?, percentile(0.95)?, percentile(0.99)?];
+        let overall = [average, median, p95, p99].into_iter().chain(errors).min()?;
+        Some(Verdicts { overall, errors, average, median, p95, p99 })
+    }
+}
+
+impl Differences {
+    fn of(Verdicts { errors, median, p95, p99, .. }: Verdicts) -> Differences {
+        let difference = |verdict: Verdict| match verdict {
+            Verdict::Worse => Some(Difference::Worse),
+            Verdict::Better => Some(Difference::Better),
+            _ => None,
         };
-        let [median, p95, p99] = [0.5, 0.95, 0.99].map(|q| {
-            let quantile = Quantile::new(q).expect("the constants are quantiles");
-            let differs = threshold.quantiles_differ(before, now, quantile, sketch);
-            verdict(Criterion::Latency(Statistic::Quantile(quantile)), mix.map(|mix| mix.quantile(quantile)), differs)
-        });
-        let errors = verdict(
-            Criterion::ErrorRate,
-            mix.and_then(RouteMix::error_rate),
-            threshold.error_rates_differ(before, now),
-        );
-        Verdicts { errors, median, p95, p99 }
+        let [median, p95, p99] = [median, p95, p99].map(difference);
+        Differences { errors: errors.and_then(difference), median, p95, p99 }
     }
 }
 
@@ -190,7 +219,12 @@ impl Tabular for CompareResponse {
     fn to_csv(&self) -> Csv {
         let routes = self.routes.iter().map(|route| (Some(route.route.as_str()), &route.versions));
         let lines = std::iter::once((None, &self.total)).chain(routes).filter_map(|(route, versions)| {
-            Some(Line { route, current: versions.current.as_ref()?, baseline: versions.baseline.as_ref() })
+            Some(Line {
+                route,
+                current: versions.current.as_ref()?,
+                baseline: versions.baseline.as_ref(),
+                verdicts: versions.verdicts,
+            })
         });
         Csv { overflowed: Some(self.overflowed), ..Csv::of(&lines.collect::<Vec<_>>(), &["route", FIXED_COLUMNS]) }
     }
@@ -198,7 +232,10 @@ impl Tabular for CompareResponse {
 
 impl Row for Line<'_> {
     fn cells(&self) -> Vec<Cell<'_>> {
-        self.current.compared_cells(vec![Cell::nullable("route", self.route, Value::text)], self.baseline)
+        let mut cells =
+            self.current.compared_cells(vec![Cell::nullable("route", self.route, Value::text)], self.baseline);
+        cells.push(Cell::nullable("verdict", self.verdicts.map(|verdicts| verdicts.overall.name()), Value::text));
+        cells
     }
 }
 
@@ -238,11 +275,11 @@ mod tests {
 
     #[test]
     fn a_route_needs_more_evidence_among_many() {
-        let worse = Some(Verdict::Worse);
+        let worse = Some(Difference::Worse);
         for (routes, errors, expected) in [(1, 30, worse), (50, 30, None), (50, 60, worse)] {
             let response = compare(version(routes, 10, 100), version(routes, errors, 50));
             let verdicts = response.routes[0].versions.significant;
-            assert_eq!((verdicts.errors, verdicts.median), (expected, Some(Verdict::Better)), "{routes} {errors}");
+            assert_eq!((verdicts.errors, verdicts.median), (expected, Some(Difference::Better)), "{routes} {errors}");
             assert_eq!(response.total.significant.errors, worse);
         }
     }
@@ -251,6 +288,7 @@ mod tests {
     fn a_route_of_only_one_version_is_listed_without_a_verdict() {
         let removed = compare(version(2, 10, 100), version(1, 500, 900)).routes.remove(1).versions;
         assert!(removed.baseline.is_some());
-        assert_eq!((removed.current, removed.change, removed.significant), (None, None, Verdicts::default()));
+        assert_eq!((removed.current, removed.change, removed.verdicts), (None, None, None));
+        assert_eq!(removed.significant, Differences::default());
     }
 }

@@ -5,12 +5,12 @@ use crate::queries::flags::Filter;
 use hourmark_console::failure::Failure;
 use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::screen::Screen;
-use hourmark_console::output::statistics::{Statistic, decimals, status_column};
+use hourmark_console::output::statistics::{Statistic, decimals, status_column, undecided_column};
 use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::{Clock, Step};
 use hourmark_console::output::{Format, chart, json, table};
 use hourmark_table::csv::Dialect;
-use hourmark_table::{Cell, Cut, Times, Value, to_csv};
+use hourmark_table::{Cell, Comparison, Cut, Times, Value, to_csv};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
@@ -124,6 +124,7 @@ impl View<'_> {
         if before.is_some() {
             columns.push(values("before", before));
             columns.push(Column::right("change", NEEDED, statistics.iter().map(|statistic| statistic.change(row))));
+            columns.extend(undecided_column(statistics.iter().map(|statistic| statistic.verdict(row))));
         }
         let bounds: Vec<_> = statistics.iter().map(|statistic| bounds(*statistic, row).unwrap_or_default()).collect();
         if bounds.iter().any(|bounds| !bounds.is_empty()) {
@@ -151,7 +152,7 @@ fn bounds(statistic: Statistic, row: &Row) -> Option<String> {
     (low != high).then(|| format!("{low} to {high}"))
 }
 
-/// With a `clock`, the last cell names the local day, because the times are in UTC.
+/// With a `clock`, a cell names the local day, because the times are in UTC.
 fn cells<'a>(row: &'a Row, clock: Option<&Clock>) -> Vec<Cell<'a>> {
     let Context { from, to, state, hours, compared, .. } = &row.context;
     let mut keys = vec![Cell::new(if state.is_some() { "hour" } else { "from" }, Value::TimeText(from))];
@@ -160,5 +161,8 @@ fn cells<'a>(row: &'a Row, clock: Option<&Clock>) -> Vec<Cell<'a>> {
     keys.extend(hours.map(|hours| Cell::new("hours", Value::Count(hours))));
     let mut cells = row.cells(keys, compared.is_some());
     cells.extend(clock.map(|clock| Cell::new("day", Value::text(clock.at(from).date().to_string()))));
+    if compared.is_some() {
+        cells.extend(Comparison::change_cells(row.context.change.as_deref(), &row.measured));
+    }
     cells
 }

@@ -1,8 +1,8 @@
 // The panel that compares two versions of an app, route by route.
 
 import { h } from "./components/dom.js";
-import { compact, counted, durationText, moment, shortName, visibleName, whole } from "./components/format.js";
-import { BUCKETS_NOTE, bucketMark, errorRateText } from "./components/statistics.js";
+import { countText, counted, durationText, moment, shortName, visibleName, whole } from "./components/format.js";
+import { BUCKETS_NOTE, VERDICT_TITLES, bucketMark, errorRateText, isDifference } from "./components/statistics.js";
 import { hasOtherStatuses, rejectsMore } from "./components/statuses.js";
 import { card, dropdown, head, nameText, table } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
@@ -17,32 +17,33 @@ function quantileText(statistics, q) {
   return found ? bucketMark(statistics) + durationText(found.value_ms) : "–";
 }
 
-/** @type {{label: string, text: (statistics: Statistics) => string, test?: keyof VersionRow["significant"]}[]} */
+/** @type {{label: string, text: (statistics: Statistics) => string, test?: keyof NonNullable<VersionRow["verdicts"]>}[]} */
 const VERSION_COLUMNS = [
-  { label: "Requests", text: statistics => compact(statistics.count) },
+  { label: "Requests", text: statistics => countText(statistics) },
   { label: "Errors", text: errorRateText, test: "errors" },
+  { label: "Average", text: statistics => durationText(statistics.average_ms), test: "average" },
   { label: "Median", text: statistics => bucketMark(statistics) + durationText(statistics.median_ms), test: "median" },
   { label: "p95", text: statistics => quantileText(statistics, 0.95), test: "p95" },
   { label: "p99", text: statistics => quantileText(statistics, 0.99), test: "p99" },
 ];
 
-/** @param {VersionRow} row @param {"worse" | "better"} verdict */
+/** @param {VersionRow} row @param {Verdict} verdict */
 function hasVerdict(row, verdict) {
-  return Object.values(row.significant).includes(verdict);
+  return row.verdicts?.overall === verdict;
 }
 
 /** @param {VersionRow} row @param {string} app */
-function versionRow({ route, current, baseline, significant }, app) {
+function versionRow({ route, current, baseline, verdicts }, app) {
   const name = route === undefined ? "All requests" : h("a", { href: subjectLink(app, route), title: visibleName(route) }, nameText(route));
   const cells = VERSION_COLUMNS.map(({ text, test }) => {
-    const verdict = test && significant[test];
+    const verdict = test && verdicts?.[test];
     // Requests that fail or are rejected quickly make a version faster, which is not good news.
     const isMisleading = test === "errors" ? rejectsMore(current, baseline) : hasOtherStatuses(current, baseline);
-    const betterTone = significant.errors === "worse" || isMisleading ? "plain" : "good";
+    const betterTone = verdicts?.errors === "worse" || isMisleading ? "plain" : "good";
     return h(
       "td.number",
-      {},
-      verdict && [h(`span.change.${verdict === "worse" ? "bad" : betterTone}`, {}, verdict), " "],
+      { title: verdict ? VERDICT_TITLES[verdict] : undefined },
+      isDifference(verdict) && [h(`span.change.${verdict === "worse" ? "bad" : betterTone}`, {}, verdict), " "],
       h("span.unit", {}, baseline ? text(baseline) : "–", " → "),
       current ? text(current) : "–",
     );
@@ -50,16 +51,20 @@ function versionRow({ route, current, baseline, significant }, app) {
   return h("tr", {}, h("th.name", { scope: "row" }, h("div", {}, name)), cells);
 }
 
-/** @param {VersionRow[]} rows @param {VersionPair} pair */
-function versionVerdict(rows, pair) {
+/**
+ * Puts the node's verdict on these rows into words.
+ * @param {Verdict | null | undefined} verdict @param {VersionRow[]} rows @param {VersionPair} pair
+ */
+function verdictText(verdict, rows, pair) {
   const version = shortName(pair.version);
   const baseline = shortName(pair.baseline);
   if (!rows.some(row => row.current)) return `${version} has no requests here in this time range.`;
-  if (!rows.some(row => row.baseline)) return `${baseline} has no requests here in this time range.`;
-  const verdict = /** @type {const} */ (["worse", "better"]).find(one => rows.some(row => hasVerdict(row, one)));
+  if (!verdict) return `${baseline} has no requests here in this time range.`;
   // The first row covers all others.
   if (verdict !== "worse" && rejectsMore(rows[0].current, rows[0].baseline)) return `${version} has a higher 4xx rate than ${baseline}.`;
-  if (!verdict) return `No difference between ${version} and ${baseline} is beyond chance.`;
+  if (verdict === "same") return `${version} performs the same as ${baseline}.`;
+  if (verdict === "undecided_chance") return `Undecided: chance can explain the differences between ${version} and ${baseline}.`;
+  if (!isDifference(verdict)) return `${VERDICT_TITLES[verdict]} to rule out a difference between ${version} and ${baseline}.`;
   const routes = rows.filter(row => row.route !== undefined && hasVerdict(row, verdict));
   return `${version} is ${verdict} than ${baseline}${routes.length ? ` on ${counted(routes.length, "route")}` : ""}.`;
 }
@@ -88,6 +93,7 @@ export function versionsCard(state, versions) {
   if (!comparison) return card("Compare versions", selectors, h("p.remark", {}, "The comparison is unavailable at the moment."));
   const routes = comparison.routes.toSorted((one, other) => Number(hasVerdict(other, "worse")) - Number(hasVerdict(one, "worse")));
   const rows = state.route ? routes.filter(row => row.route === state.route) : [comparison.total, ...routes];
+  const verdict = state.route ? rows[0]?.verdicts?.overall : comparison.verdict;
   const limit = Number(state.rows) || VERSION_ROWS;
   const isCut = rows.length > limit + 1;
   const deploy = deploys.findLast(({ version }) => version === pair.version);
@@ -99,7 +105,7 @@ export function versionsCard(state, versions) {
   return card(
     "Compare versions",
     selectors,
-    h("p.remark", {}, h("b", {}, versionVerdict(rows, pair)), deploy && deployText(deploy)),
+    h("p.remark", {}, h("b", {}, verdictText(verdict, rows, pair)), deploy && deployText(deploy)),
     h("div.versions", {}, table("Version comparison", heads, body)),
     h("footer", {}, h("span", {}, showing, `Marked differences are beyond chance, ${basis}.`, estimates), isCut && moreRowsLink(limit)),
   );

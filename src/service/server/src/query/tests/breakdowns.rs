@@ -161,6 +161,12 @@ async fn apps_without_outcomes_rank_last_by_errors() {
         summary["change"]["error_rate"],
         json!({"ratio": null, "direction": "higher", "is_significant": false, "verdict": "undecided_few_requests"})
     );
+    for path in ["/v1/apps/shop/summary?", "/v1/top?by=error_rate_change&"] {
+        let seen = get(&fake, &format!("{path}last=1h&compare=hour&q=0.95&format=csv")).await;
+        let header = lines(&seen)[0].to_string();
+        assert!(header.contains(",sample_count,before_count,") && header.contains(",change_q0.95,"), "{header}");
+        assert!(header.ends_with(",change_error_rate,verdict_error_rate,verdict"), "{header}");
+    }
 }
 
 #[tokio::test]

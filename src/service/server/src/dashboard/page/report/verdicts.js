@@ -2,7 +2,7 @@
 
 import { h } from "../components/dom.js";
 import { counted, durationText, visibleName, whole } from "../components/format.js";
-import { PERCENTILES, errorRateBadge, errorRateText, latencyBadge } from "../components/statistics.js";
+import { PERCENTILES, errorRateBadge, errorRateText, isDifference, latencyBadge } from "../components/statistics.js";
 import { card, head, nameText, statusText, table } from "../components/widgets.js";
 
 /** The limit never cuts what got worse. */
@@ -39,14 +39,19 @@ function differencesOf(name, now) {
   }));
   if (errors) all.unshift({ change: errors, cells: ["Error rate", errorRateText(before), errorRateText(now), errorRateBadge(now)] });
   return all
-    .filter(one => one.change.is_significant)
-    .map(({ change: { direction, ratio }, cells }) => ({
+    .filter(one => isDifference(one.change.verdict))
+    .map(({ change: { verdict, ratio }, cells }) => ({
       name,
       cells,
-      isWorse: direction === "higher",
+      isWorse: verdict === "worse",
       // A rise from zero has no ratio, and a fall to zero has no logarithm.
       size: ratio ? Math.abs(Math.log(ratio)) : Number.MAX_VALUE,
     }));
+}
+
+/** @param {Comparison | undefined} change */
+function hasFewRequests(change) {
+  return change && [change.median, ...change.quantiles, change.error_rate].some(one => one?.verdict === "undecided_few_requests");
 }
 
 /** @param {Difference} difference */
@@ -66,7 +71,9 @@ export function differencesCard(subjects, missing, caveats) {
   const shown = rows.slice(0, Math.max(worse, DIFFERENCES_MAX));
   const heads = [head("Name", "name"), ["Statistic", "Baseline", "This run", "Change"].map(label => head(label))];
   const more = missing.length > DIFFERENCES_MAX ? ` and ${whole(missing.length - DIFFERENCES_MAX)} more` : "";
+  const undecided = subjects.filter(([, statistics]) => hasFewRequests(statistics.change)).length;
   const remarks = [
+    undecided > 0 && `Some changes of ${counted(undecided, "row")} are undecided, because there are too few requests.`,
     shown.length < rows.length && `Not shown: ${counted(rows.length - shown.length, "smaller improvement")}.`,
     missing.length > 0 && `Only in the baseline: ${missing.slice(0, DIFFERENCES_MAX).map(visibleName).join(", ")}${more}.`,
     ...caveats,

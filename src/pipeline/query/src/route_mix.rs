@@ -3,6 +3,7 @@
 //! A canary often gets other routes than the baseline, so the plain totals can hide a regression or show a false one. Each route is a
 //! stratum, and so are the events without a route. A stratum that the baseline lacks is compared with the whole baseline.
 
+use crate::scan::accumulator::Criterion;
 use crate::significance::{means_differ, outcome_samples, shares_differ, tick_ms};
 use hourmark_model::domain::{
     BINS_MAX, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic, Values, value_of_bin,
@@ -62,8 +63,29 @@ impl<'a> RouteMix<'a> {
         (strata.len() > 1).then_some(mix)
     }
 
+    /// Returns `None` for a statistic that is not weighted, or that a version lacks.
+    pub fn expected(&self, criterion: Criterion) -> Option<Expected> {
+        match criterion {
+            Criterion::Latency(Statistic::Quantile(quantile)) => Some(self.quantile(quantile)),
+            Criterion::Latency(Statistic::Average) => Some(self.average()),
+            Criterion::ErrorRate => self.error_rate(),
+            Criterion::Latency(_) | Criterion::ErrorCount => None,
+        }
+    }
+
+    /// Returns whether the new version has a larger share above a limit if `direction` is 1, or a smaller one if it is -1, beyond chance
+    /// and wherever in its bin the limit is.
+    pub(crate) fn is_shifted_at(&self, limit: ResponseTime, direction: f64) -> bool {
+        let key = self.key(limit);
+        let [before_key, now_key] = if direction > 0.0 { [key - 1, key] } else { [key, key - 1] };
+        let before = self.share_up_to(before_key);
+        let now = self.sums(self.totals[1], |key| f64::from(key <= now_key));
+        let share = now.sum / now.count;
+        (before.value - share) * direction > 0.0 && before.differs_from_share(share, now.samples)
+    }
+
     /// Returns `None` unless both versions have outcomes.
-    pub fn error_rate(&self) -> Option<Expected> {
+    fn error_rate(&self) -> Option<Expected> {
         let [before, now] = self.totals;
         let rate = before.error_rate().and(now.error_rate())?;
         let errors = |rollup: &Rollup| Sums {
@@ -75,7 +97,7 @@ impl<'a> RouteMix<'a> {
     }
 
     /// Tests which share of the baseline lies below the new version's quantile, as Mood's median test does.
-    pub fn quantile(&self, quantile: Quantile) -> Expected {
+    fn quantile(&self, quantile: Quantile) -> Expected {
         let now = self.totals[1];
         let q = quantile.value();
         let keys: Vec<i32> = (ZERO_KEY..self.key(self.totals[0].max())).collect();
@@ -94,10 +116,10 @@ impl<'a> RouteMix<'a> {
     }
 
     /// Tests the average by Welch's test, as for a single route.
-    pub fn average(&self) -> Expected {
+    fn average(&self) -> Expected {
         let times = |rollup: &Rollup| Sums {
             sum: rollup.sum_ns() as f64 / NS_PER_MS as f64,
-            ..Sums::of_share(rollup, 0, rollup.count())
+            ..Sums::of_share(rollup, 0, rollup.count() - self.untimed(rollup))
         };
         let value = Mean::of(&self.strata(times)).value;
         // A variance needs sums and squares of the same values, so both come from the bins.
@@ -132,8 +154,10 @@ impl<'a> RouteMix<'a> {
 
     /// Sums a function of each event's bin. Exact values are binned too, so that routes add up to their total.
     fn sums(&self, rollup: &Rollup, of_key: impl Fn(i32) -> f64) -> Sums {
-        let mut sums = Sums::of_share(rollup, 0, rollup.count());
+        let untimed = self.untimed(rollup);
+        let mut sums = Sums::of_share(rollup, 0, rollup.count() - untimed);
         let mut add = |key: i32, count: u64| {
+            let count = if key == ZERO_KEY && untimed > 0 { 0 } else { count };
             let value = of_key(key);
             sums.sum += count as f64 * value;
             sums.squares += count as f64 * value * value;
@@ -146,6 +170,12 @@ impl<'a> RouteMix<'a> {
             }
         }
         sums
+    }
+
+    /// Returns how many events have no duration. The totals decide, so that routes add up to them.
+    fn untimed(&self, rollup: &Rollup) -> u64 {
+        let untimed = self.totals.map(|total| total.count() - total.timed_count());
+        if untimed != [0; 2] && untimed == self.totals.map(Rollup::zeros) { rollup.zeros() } else { 0 }
     }
 
     fn key(&self, value: ResponseTime) -> i32 {
