@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use hourmark_detect::{Edge, Error, Forgotten, Group, RollupPage, RollupPages, RollupSource, Selection};
 use hourmark_model::domain::{
-    AppId, Hour, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig, is_companion,
+    AppId, Hour, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig, Weight, is_companion,
 };
 use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, Spans, group_name};
 use std::collections::BTreeMap;
@@ -21,6 +21,8 @@ pub struct Memory {
     sketch: SketchConfig,
     /// Whether all apps are counted from histograms.
     pub has_histograms: bool,
+    /// The weight of the events that are recorded from now on.
+    pub weight: Weight,
 }
 
 #[derive(Default)]
@@ -55,6 +57,7 @@ impl Memory {
             operations.entry((target.clone(), operation.value.clone())).or_default().record(
                 minute,
                 &[(outcome, time)],
+                self.weight,
                 &self.sketch,
             );
         }
@@ -79,7 +82,7 @@ impl Memory {
             Some(group) => app.groups.entry(group.clone()).or_default(),
             None => &mut app.total,
         };
-        series.record(minute, events, &self.sketch);
+        series.record(minute, events, self.weight, &self.sketch);
     }
 
     fn rollups(&self, parts: &[&Series], periods: &Spans) -> Vec<(usize, Rollup)> {
@@ -199,10 +202,15 @@ impl App {
 }
 
 impl Series {
-    fn record(&mut self, minute: Minute, events: &[(Outcome, ResponseTime)], sketch: &SketchConfig) {
+    fn record(&mut self, minute: Minute, events: &[(Outcome, ResponseTime)], weight: Weight, sketch: &SketchConfig) {
         let rollup = self.minutes.entry(minute.0).or_default();
         for alike in events.chunk_by(|one, next| one.0 == next.0) {
-            rollup.record_with(alike[0].0, alike.iter().map(|(_, time)| *time), 0, sketch);
+            let (outcome, times) = (alike[0].0, alike.iter().map(|(_, time)| *time));
+            if weight == Weight::ONE {
+                rollup.record_with(outcome, times, 0, sketch);
+            } else {
+                times.for_each(|time| rollup.merge(&Rollup::weighted(time, weight, outcome, false, sketch), sketch));
+            }
         }
         for (windows, width) in self.windows.iter_mut().zip(WINDOW_MINUTES) {
             windows.insert(minute.0 / width * width, OnceLock::new());

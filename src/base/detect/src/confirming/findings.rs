@@ -101,6 +101,9 @@ impl Confirmation<'_> {
         correct: impl FnOnce(&mut Finding),
     ) -> Result<Option<Finding>, Error> {
         let Reader { known, now, .. } = *self.reader;
+        if Box::pin(self.reader.is_continuation(&finding)).await? {
+            return Ok(None);
+        }
         let Some(mut finding) = known.admit(finding, now) else { return Ok(None) };
         if known.vetoes.apply(Veto::LateSender, self.reader.awaits_export(&finding)) {
             return Ok(None);

@@ -211,8 +211,10 @@ impl Reader<'_> {
             return Ok(None);
         }
         let mut days = self.days(app, scope.as_ref(), now.ago(HISTORY_MINUTES)..now.end() + JITTER_MINUTES, 0).await?;
+        let recount = gap.map_or(1.0, |gap| traffic::daily_recount(&days, &today, gap.start));
+        let as_on_earlier_days = |gap: Gap| Gap { rate: gap.rate / recount, ..gap };
         if let Some(gap) = gap {
-            traffic::remove_days_off(&mut days, gap);
+            traffic::remove_days_off(&mut days, as_on_earlier_days(gap));
         }
         let history = History {
             now,
@@ -235,17 +237,17 @@ impl Reader<'_> {
         let finding =
             Finding { scope, began_earlier: start == history.today.start, excess: rate * (1.0 - left), ..finding };
 
-        let mut is_daily = gap.is_some() && traffic::is_expected(found, &history);
+        let mut is_daily = gap.is_some() && traffic::is_expected(as_on_earlier_days(found), &history);
         // A single earlier outage at this time must not hide a crash. Unlike a crash, an early close on Fridays begins with a decline.
-        let usual_rate = traffic::daily_rate(&history.days, &(start..now.end())).unwrap_or(0.0);
+        let usual_rate = recount * traffic::daily_rate(&history.days, &(start..now.end())).unwrap_or(0.0);
         let is_dead = problem == Problem::Silent && finding.scope.is_none();
-        let may_be_crash = scale.is_some_and(|scale| scale >= TOLERATED_FRACTION)
+        let may_be_crash = scale.is_some_and(|scale| scale >= TOLERATED_FRACTION * recount)
             && usual_rate > 0.0
             && (is_dead
                 || (traffic::is_sudden(found, &history.today) && left * rate <= TOLERATED_FRACTION * usual_rate));
         // The harm of a crash loop shows only after several silences, so last week's loop must not hide today's first silence.
         if is_daily && may_be_crash && is_dead && self.known.judges_harm {
-            is_daily = traffic::is_expected_without_last_week(found, history);
+            is_daily = traffic::is_expected_without_last_week(as_on_earlier_days(found), history);
         }
         let is_vetoed = if may_be_crash {
             self.vetoes_if_harmless(Veto::DailyGap, is_daily, &finding).await?

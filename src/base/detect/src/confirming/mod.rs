@@ -1,6 +1,7 @@
 //! Confirms or refutes each suspect with its minutes, today and on earlier days.
 
 pub(crate) mod burn;
+pub(crate) mod continuing;
 pub(crate) mod coverage;
 pub(crate) mod findings;
 pub(crate) mod forgotten;

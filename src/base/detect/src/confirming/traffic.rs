@@ -5,6 +5,7 @@
 use crate::confirming::veto::{Veto, Vetoes};
 use crate::input::history::{History, Now, Timeline, WEEK_DAYS};
 use crate::measures::burstiness::{Burstiness, lasting_minutes};
+use crate::measures::recount;
 use crate::measures::statistics::{evidence_below, highest, median};
 use crate::tuning::{
     ALIKE_DROP_EXPONENT, ALIKE_RATE_FACTOR, BEFORE_MINUTES, BUSY_SILENCE_SAMPLES, CERTAIN, CURRENT_MINUTES,
@@ -79,7 +80,10 @@ pub fn drop(today: &Timeline, now: Now, burstiness: &Burstiness, vetoes: &Vetoes
             && evidence_below(left * independent, TOLERATED_FRACTION * independent) >= LIKELY
             && is_low(rate_in(start))
             && is_low(newest_rate)
-            && median((start..end).map(rate_in)).is_some_and(is_low);
+            && median((start..end).map(rate_in)).is_some_and(is_low)
+            && left
+                <= TOLERATED_FRACTION
+                    * recount::factor_of_minutes(today.within(before(start)), today.within(start..end));
         let is_below_usual =
             || median(earlier_rates).is_some_and(is_below) && median(before(start).map(rate_in)).is_some_and(is_below);
         (has_dropped && !vetoes.apply(Veto::EndOfSpike, !is_below_usual()))
@@ -87,6 +91,12 @@ pub fn drop(today: &Timeline, now: Now, burstiness: &Burstiness, vetoes: &Vetoes
     };
     let (gap, _) = highest((steady_from..=end - LASTING_MINUTES).filter_map(test), |(_, evidence)| *evidence)?;
     (end - gap.start >= lasting_minutes(burstiness.dip_minutes)).then_some(gap)
+}
+
+/// Returns the factor by which today's counts before a gap exceed those of earlier days only because their weights differ.
+pub fn daily_recount(days: &[Timeline], today: &Timeline, start: u32) -> f64 {
+    let factor = |day: &Timeline| recount::factor_of_minutes(day.within(before(start)), today.within(before(start)));
+    median(days.iter().map(factor)).unwrap_or(1.0)
 }
 
 /// Removes the days that had hardly any traffic, unless all did. Otherwise a weekend would explain any gap on Monday and Tuesday.

@@ -13,7 +13,7 @@ use crate::records::incident::{Criterion, Ending, Finding, Group};
 use crate::tuning::{
     CERTAIN, CLEAR, CURRENT_MINUTES, FOLLOWED_MINUTES, MISSING_DAYS_MAX, RELAPSE_MINUTES, RETURN_DEVIATIONS,
 };
-use hourmark_model::domain::{Minute, SketchConfig};
+use hourmark_model::domain::{Minute, Rollup, SketchConfig};
 
 // A check must read enough minutes to see that a recovery has lasted.
 const _: () = assert!(CURRENT_MINUTES < FOLLOWED_MINUTES && RELAPSE_MINUTES <= FOLLOWED_MINUTES);
@@ -189,6 +189,20 @@ fn end(finding: &Finding, history: &History, sketch: &SketchConfig) -> Option<En
         }
         Criterion::Budget { .. } => None,
     }
+}
+
+/// Returns whether an open incident would have ended within these minutes; `None` unless its criterion is a share of bad requests.
+pub fn has_recovered_in(criterion: Criterion, minutes: &[Rollup], sketch: &SketchConfig) -> Option<bool> {
+    let Criterion::Share { symptom, usual, tolerated, found } = criterion else { return None };
+    let tallies = symptom.tallies(minutes, sketch);
+    Some((1..=tallies.len()).any(|end| {
+        let followed = &tallies[end.saturating_sub(FOLLOWED_MINUTES as usize)..end];
+        let has_expired =
+            followed.len() == FOLLOWED_MINUTES as usize && followed.iter().all(|tally| tally.trials == 0.0);
+        has_expired
+            || healthy_from(followed, Shares { usual, tolerated, found })
+                .is_some_and(|index| followed.len() - index >= CURRENT_MINUTES as usize)
+    }))
 }
 
 /// Returns the minute since which a finding's symptom is clearly absent, however short that time is.

@@ -3,6 +3,7 @@
 use super::shift::Shift;
 use crate::input::reader::{Reader, select};
 use crate::input::source::{Edge, Error, Selection};
+use crate::measures::recount;
 use crate::records::incident::Group;
 use crate::records::place::environment_in_name;
 use crate::trace::topology::Topology;
@@ -135,7 +136,9 @@ impl<'a> Graph<'a> {
                 let before = sum_from(0);
                 let shortly_before = sum_from(last.saturating_sub(NEWEST_MINUTES as usize));
                 let during = series.of(last).cloned().unwrap_or_default();
-                (series.route, Shift { before, shortly_before, during, scale })
+                let minutes = Vec::from_iter((0..last).filter_map(|place| series.of(place)));
+                let recount = Some(recount::factor(&minutes, &[&during], scale));
+                (series.route, Shift { before, shortly_before, during, scale, recount })
             });
             shifts.collect()
         });

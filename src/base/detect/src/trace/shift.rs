@@ -28,6 +28,8 @@ pub struct Shift {
     pub during: Rollup,
     /// The length of the second period, divided by that of the first.
     pub scale: f64,
+    /// The factor by which the counts have grown only because their weights have changed. `None` stands for 1.
+    pub recount: Option<f64>,
 }
 
 impl Harm {
@@ -149,7 +151,7 @@ impl Shift {
 
     /// Returns how many events the series would have at its usual rate.
     pub fn expected(&self) -> f64 {
-        self.before.count() as f64 * self.scale
+        self.before.count() as f64 * self.scale * self.recount.unwrap_or(1.0)
     }
 
     /// Returns how many events the series lacks.

@@ -4,6 +4,7 @@
 
 mod bursts;
 mod cache;
+mod dismissed;
 mod load;
 #[path = "../../examples/accuracy/memory.rs"]
 mod memory;
@@ -14,6 +15,7 @@ mod origins;
 mod shared;
 mod system;
 mod waiting;
+mod weights;
 
 use futures::FutureExt as _;
 use hourmark_detect::{Closure, Ending, Evaluator, Incident, IncidentView, Known, Objective, ObjectiveTarget, Problem};
@@ -133,6 +135,13 @@ impl Shop {
         }
     }
 
+    /// Closes the only incident, as an operator does.
+    fn dismiss(&mut self, minute: u32) {
+        self.only_incident();
+        let end = Minute(minute);
+        self.known.incidents[0].closure = Some(Closure { end, closed: end.start(), ending: Ending::Dismissed });
+    }
+
     #[track_caller]
     fn only_incident(&self) -> IncidentView {
         assert_eq!(self.known.incidents.len(), 1, "{:#?}", self.known.incidents);
@@ -242,8 +251,7 @@ fn a_small_or_dismissed_incident_does_not_hide_an_outage() {
         let mut shop = Shop::new();
         shop.live(START..START + 5, FAILING);
         if ending == Ending::Dismissed {
-            let end = Minute(START + 5);
-            shop.known.incidents[0].closure = Some(Closure { end, closed: end.start(), ending });
+            shop.dismiss(START + 5);
         }
         shop.live(START + 5..START + 40, FAILING);
         shop.only_incident();
