@@ -283,13 +283,13 @@ fn a_day_in_india_is_exact_and_an_old_half_hour_names_its_hour() {
     for flags in ["--step day --last 5d".to_owned(), format!("--date {day}"), format!("--date {day} --hour 0")] {
         let csv = node.run(0, &format!("query shop --tz Asia/Kolkata -o csv {flags}"));
         let [_, row] = csv.lines().collect::<Vec<_>>()[..] else { panic!("{flags}: {csv}") };
-        assert!(row.contains(" 18:30:00,100,") || row.contains(" 19:30:00,100,"), "{flags}: {csv}");
+        assert!(row.contains("T18:30:00Z,100,") || row.contains("T19:30:00Z,100,"), "{flags}: {csv}");
         assert!(row.ends_with(day), "{flags}: {csv}");
     }
     let told = assistant(node, "statistics", json!({"app": "shop", "date": day, "tz": "Asia/Kolkata", "step": "hour"}));
     assert!(told.contains(&format!("{},100,", text(midnight))), "{told}");
     let table = node.run(0, "query shop --tz Asia/Kolkata --step day --from 2025-12-25 --to 2025-12-27 -o table");
-    assert!(table.contains("\n2025-12-25 00:30 to 2025-12-26 00:30 "), "{table}");
+    assert!(table.contains("\n2025-12-25 00:30 to 12-26 00:30 "), "{table}");
 
     let (from, to) = ("2025-12-25T10:15", "2025-12-25T10:45");
     let nearest = "the nearest possible range is from 2025-12-25T10:00:00Z to 2025-12-25T11:00:00Z";

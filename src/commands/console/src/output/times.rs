@@ -157,7 +157,8 @@ impl Clock {
         };
         if let Some(to) = to.filter(is_misstated) {
             let (from, to) = (self.minute(from), self.minute(to));
-            return format!("{from} to {}", to.trim_start_matches(&from[..11]));
+            // The end omits the year, and a date that it shares, because a table cuts longer names.
+            return format!("{from} to {}", to.strip_prefix(&from[..11]).unwrap_or(&to[5..]));
         }
         let (name, days) = match step {
             Step::Day if hours == 24.0 => return day.strftime("%a %F").to_string(),
@@ -208,7 +209,7 @@ mod tests {
         assert_eq!(label("10-29T23", "10-31T23", Step::Month), "2026-10 (2.0 d)");
         let india = Clock::new("Asia/Kolkata".parse().ok());
         let label = |to, step| india.label("2026-10-25T19:00:00Z", Some(to), step);
-        assert_eq!(label("2026-10-26T19:00:00Z", Step::Day), "2026-10-26 00:30 to 2026-10-27 00:30");
+        assert_eq!(label("2026-10-26T19:00:00Z", Step::Day), "2026-10-26 00:30 to 10-27 00:30");
         assert_eq!(label("2026-10-25T19:30:00Z", Step::Hour), "2026-10-26 00:30 to 01:00");
     }
 
