@@ -110,8 +110,13 @@ fn an_app_name_has_no_query() {
 }
 
 #[test]
-fn spans_have_weights_only_on_request() {
-    let path = &file("sampled-spans-in-a-file.json");
+fn spans_that_a_caller_has_sampled_have_weights_only_on_request() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("spans.json");
+    let roots = std::fs::read_to_string(file("sampled-spans-in-a-file.json")).unwrap();
+    std::fs::write(&path, roots.replace(r#""traceState""#, r#""parentSpanId":"00000000000000ff","traceState""#))
+        .unwrap();
+    let path = path.to_str().unwrap();
     let total = |routes: Counts| routes.values().sum::<u64>();
     for (flags, by_default) in [(&[][..], 5), (&["--otlp-weights"], 50)] {
         let cluster = start(flags);
@@ -126,6 +131,49 @@ fn spans_have_weights_only_on_request() {
     }
     assert!(run(&["report", path])[1].contains("--weight-field tracestate"));
     assert!(!run(&["report", path, "--weight-field", "tracestate"])[1].contains("without weights"));
+}
+
+#[test]
+fn a_recorded_rate_counts_by_default_and_each_interface_marks_the_estimate() {
+    let cluster = start(&[]);
+    let node = &cluster.nodes[0];
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("spans.json");
+    let span = |id: u64| {
+        json!({"traceId": format!("{id:032x}"), "spanId": format!("{id:016x}"), "traceState": "ot=th:e666", "name": "work",
+            "kind": 2, "startTimeUnixNano": "1797969600000000000", "endTimeUnixNano": "1797969600010000000"})
+    };
+    let spans = json!({"resourceSpans": [{"scopeSpans": [{"spans": Vec::from_iter((1..=100).map(span))}]}]});
+    std::fs::write(&path, spans.to_string()).unwrap();
+    let path = path.to_str().unwrap();
+    assert!(!export(node, "shop", path, &[]).contains("without weights"));
+    export(node, "old", path, &[("hourmark-weights", "false")]);
+    export(node, "old", path, &[]);
+    assert_eq!(stored(node, "old").values().sum::<u64>(), 100);
+
+    let summary = node.query(&format!("/v1/summary?app_id=shop&{RANGE}"));
+    assert_eq!(json!([summary["count"], summary["estimated"], summary["sample_count"]]), json!([1000, true, 100]));
+
+    let has_thousand = |text: &str| text.replace(',', "").contains("1000");
+    let range = ["--from", "2026-12-22", "--to", "2026-12-23", "-o", "table", "--server", &node.http];
+    for command in [&["query", "shop"][..], &["top"]] {
+        let [table, notes] = run(&[command, &range].concat());
+        assert!(has_thousand(&table) && notes.contains("estimates from weighted samples"), "{table}{notes}");
+    }
+    let [report, _] = run(&["report", path, "-o", "table"]);
+    assert!(has_thousand(&report) && report.contains("estimates from weighted samples"), "{report}");
+    assert_eq!(routes_of(node, "file", path, &[]).values().sum::<u64>(), 1000);
+
+    let expression = encode(r#"sum(increase(hourmark_requests_total{app_id="shop"}[2h]))"#);
+    let promql = node.query(&format!("/api/v1/query?query={expression}&time=2026-12-22T21:00:00Z"));
+    assert_eq!(promql["data"]["result"][0]["value"][1], "1000", "{promql}");
+    assert!(promql["warnings"].to_string().contains("estimates"), "{promql}");
+
+    let arguments = json!({"app": "shop", "from": "2026-12-22", "to": "2026-12-23"});
+    let call = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "statistics", "arguments": arguments}});
+    let headers = [("content-type", "application/json")];
+    let result = request(&node.http, "POST", "/mcp", &headers, call.to_string().as_bytes()).unwrap().body.to_string();
+    assert!(has_thousand(&result) && result.contains("estimates from sampled requests"), "{result}");
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::relatives::DEPTH_MAX;
 use crate::resource::{Resource, SelectedLabels};
 use crate::rules::Rules;
 use crate::span::{Links, Span};
+use crate::weights::Weights;
 use hourmark_model::domain::{Details, Event, EventTime, Outcome, OutcomeKind, ResponseTime, Weight};
 use hourmark_model::format::LabelSet;
 use hourmark_readers::Sink;
@@ -28,6 +29,7 @@ const SKIPPED_QUERY: &str = "driver: skip fast-path";
 /// The calls of one export.
 pub struct Calls<'r> {
     rules: &'r Rules,
+    weights: Rc<Weights<'r>>,
     calls: Vec<Call>,
     /// All spans of the export, to find the request of each call.
     pub ancestry: Ancestry,
@@ -64,9 +66,9 @@ struct Measured {
     weight: Weight,
 }
 
-impl Calls<'_> {
-    pub fn with_capacity(rules: &Rules, spans: usize) -> Calls<'_> {
-        Calls { rules, calls: Vec::with_capacity(spans), ancestry: Ancestry::with_capacity(spans) }
+impl<'r> Calls<'r> {
+    pub fn with_capacity(rules: &'r Rules, weights: Rc<Weights<'r>>, spans: usize) -> Calls<'r> {
+        Calls { rules, weights, calls: Vec::with_capacity(spans), ancestry: Ancestry::with_capacity(spans) }
     }
 
     /// Adds a span if it is a valid call.
@@ -136,7 +138,7 @@ impl Calls<'_> {
     ) -> Option<Call> {
         let response_time = span.duration().ok().filter(|_| status != Some(SWITCHING_PROTOCOLS))?;
         let outcome = self.rules.error_statuses.apply(status, Outcome::new(status, Some(has_failed)));
-        let weight = span.weight(resource, self.rules, response_time).unwrap_or_default();
+        let weight = self.weights.of(resource, span, response_time).unwrap_or_default();
         let same_app = self.calls.last().map(|last| &last.app).filter(|app| ***app == resource.app);
         Some(Call {
             app: same_app.map_or_else(|| resource.app.as_str().into(), Rc::clone),

@@ -6,7 +6,7 @@
 
 use crate::namespaces::Namespaces;
 use crate::protocol::{Encoding, Signal};
-use crate::response::{PartialSuccess, dropped_calls};
+use crate::response::{PartialSuccess, dropped_calls, dropped_weights};
 use crate::rules::Rules;
 use crate::traces::{Remarks, read_traces};
 use crate::{json, protobuf};
@@ -59,6 +59,10 @@ pub async fn export(
     if receipt.rejections.count > 0 {
         static WITH_REJECTED_SPANS: AtomicU64 = AtomicU64::new(0);
         log_sparingly(&WITH_REJECTED_SPANS, response.message());
+    }
+    if let Some(warning) = dropped_weights(&receipt.rejections) {
+        static WITH_DROPPED_WEIGHTS: AtomicU64 = AtomicU64::new(0);
+        log_sparingly(&WITH_DROPPED_WEIGHTS, warning);
     }
     if let Some(warning) = dropped_calls(&receipt.rejections) {
         static WITH_DROPPED_CALLS: AtomicU64 = AtomicU64::new(0);

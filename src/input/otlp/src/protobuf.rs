@@ -147,6 +147,9 @@ impl<'a> Decoder<'_, 'a> {
         span.is_producer = rest.kind == PRODUCER;
         span.is_internal = rest.kind == INTERNAL;
         span.is_own_work = Kind::is_own_work(rest.kind);
+        if !rest.trace_state.is_empty() {
+            span.trace_state = str::from_utf8(rest.trace_state).unwrap_or_default();
+        }
         if rest.may_have_failed() {
             // A malformed event rejects no span.
             span.failure = read_failure(message).unwrap_or_default();
@@ -244,9 +247,6 @@ impl<'a> Undecoded<'a> {
     #[inline(always)]
     fn decode(&self, message: &[u8], span: &mut Span<'a>) -> Result<(), Malformed> {
         span.span_number = <[u8; 8]>::try_from(span.span_id).map_or(0, u64::from_be_bytes);
-        if !self.trace_state.is_empty() {
-            span.trace_state = str::from_utf8(self.trace_state).unwrap_or_default();
-        }
         if !self.status.is_empty() && is_error(self.status)? {
             span.attributes.set_failed();
         }

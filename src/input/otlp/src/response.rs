@@ -23,16 +23,9 @@ pub struct PartialSuccess {
 impl PartialSuccess {
     /// SDKs log the message, so it explains only the first rejection, or that weights or calls were lost.
     pub(crate) fn of(rejections: &Rejections) -> PartialSuccess {
-        let is_loss = |warning: &&String| warning.starts_with(UNWEIGHTED);
         let message = match rejections.listed.first() {
             Some((span, reason)) => format!("span {span} of the request was rejected: {}", explain(*reason)),
-            None => rejections
-                .warnings
-                .iter()
-                .rfind(is_loss)
-                .or_else(|| dropped_calls(rejections))
-                .cloned()
-                .unwrap_or_default(),
+            None => dropped_weights(rejections).or_else(|| dropped_calls(rejections)).cloned().unwrap_or_default(),
         };
         PartialSuccess { rejected: rejections.count, is_of_points: false, message }
     }
@@ -69,6 +62,11 @@ impl PartialSuccess {
             }
         }
     }
+}
+
+/// Returns the warning that recorded sampling rates were not trusted, if there is one.
+pub(crate) fn dropped_weights(rejections: &Rejections) -> Option<&String> {
+    rejections.warnings.iter().rfind(|warning| warning.starts_with(UNWEIGHTED))
 }
 
 /// Returns the warning that calls were not stored, if there is one.

@@ -25,7 +25,7 @@ pub struct Rules {
     pub app: AppTemplate,
     /// The routes whose spans are ignored.
     pub exclude: Vec<RoutePattern>,
-    /// Whether the sampling threshold in `tracestate` becomes a weight. If nobody has decided, it does not, and the sender is warned.
+    /// Whether the sampling threshold in `tracestate` becomes a weight. If nobody has decided, it does unless a caller may have chosen it.
     pub weights: Option<bool>,
     /// Further HTTP statuses that are failures.
     pub error_statuses: ErrorStatuses,
@@ -35,6 +35,8 @@ pub struct Rules {
     pub cluster: Arc<OtlpSettings>,
     /// Whether the cluster names apps `ENVIRONMENT/APP`. Its sampling rates apply to that name.
     pub splits_environments: bool,
+    /// Whether the cluster has [`Feature::Repetitions`](hourmark_model::features::Feature::Repetitions).
+    pub has_repetitions: bool,
     /// Whether the sender pauses between its exports, so that a later response does not slow it down.
     pub is_periodic: bool,
 }

@@ -3,10 +3,9 @@
 use crate::callee::Callee;
 use crate::protocol::Encoding;
 use crate::resource::{Resource, SelectedLabels};
-use crate::rules::Rules;
-use hourmark_model::domain::{EventTime, Link, NS_PER_MS, ResponseTime, Weight};
+use hourmark_model::domain::{EventTime, Link, NS_PER_MS, ResponseTime};
 use hourmark_readers::spans::{Attributes, Kind, is_job, may_name_database, set_exception};
-use hourmark_readers::{Field, Reason, sampling};
+use hourmark_readers::{Field, Reason};
 use std::rc::Rc;
 
 /// The numbers of the kinds of spans that can be calls.
@@ -135,18 +134,6 @@ impl<'a> Span<'a> {
         EventTime(self.start_ns / NS_PER_MS)
     }
 
-    /// Returns for how many spans it stands; `None` if it was sampled, and nobody has decided whether that counts.
-    #[inline(always)]
-    pub fn weight(&self, resource: &Resource<'_>, rules: &Rules, duration: ResponseTime) -> Option<Weight> {
-        let sampled = sampling::weight(self.trace_state, self.span_number, self.time(), duration);
-        let declared = resource
-            .sampling_rate(rules)
-            .filter(|_| rules.weights != Some(true) || !sampling::has_threshold(self.trace_state))
-            .map(|rate| Weight::rounded(1.0 / rate.fraction(), self.span_number, self.time(), duration));
-        let is_undecided = sampled.is_some() && declared.is_none() && rules.weights.is_none();
-        (!is_undecided).then(|| sampled.filter(|_| rules.weights == Some(true)).or(declared).unwrap_or_default())
-    }
-
     /// Unlike in trace files, having no parent is not enough: SDKs export background work, such as a DNS lookup, as root spans.
     pub fn is_request(&self) -> bool {
         self.may_be_request() && (!self.is_internal || is_job(&self.attributes))
@@ -163,7 +150,7 @@ impl<'a> Span<'a> {
 pub enum Detail {
     /// Like `Ids`, but the decoder may skip the spans that have not failed and are neither servers nor consumers.
     Outline,
-    /// The kind, the IDs and the failure.
+    /// The kind, the IDs, the `tracestate` and the failure.
     Ids,
     /// Also the other fields, if the span is a request.
     Requests,

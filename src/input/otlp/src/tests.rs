@@ -279,6 +279,34 @@ fn a_sampling_threshold_becomes_an_unbiased_weight() {
 }
 
 #[test]
+fn a_recorded_rate_counts_by_default_unless_a_caller_may_have_chosen_it() {
+    const TENTH: &str = "ot=th:e666";
+    let of_trace = |id: u64, trace: u64, parent: &str, state: &str| {
+        span(id, &json!({}), &json!({"traceId": format!("{trace:032x}"), "parentSpanId": parent, "traceState": state}))
+    };
+    let root = || of_trace(1, 1, "", TENTH);
+    let child = |trace: u64, state: &str| of_trace(2, trace, "00000000000000ff", state);
+    let bank = |span: Value| resource(&json!({"service.name": "bank"}), &[span]);
+    for (resources, count, is_warned) in [
+        (vec![shop(&[root()])], 10, false),
+        (vec![shop(&[child(2, TENTH)])], 1, true),
+        (vec![shop(&[child(2, TENTH), root()])], 20, false),
+        (vec![shop(&[child(1, "ot=th:ffff"), root()])], 11, true),
+        (vec![shop(&[child(1, TENTH), of_trace(1, 1, "", "")])], 2, true),
+        (vec![bank(child(1, TENTH)), shop(&[root()])], 20, false),
+        (vec![bank(child(2, TENTH)), shop(&[root()])], 11, true),
+    ] {
+        let found = |weights: Option<bool>| {
+            let decoded = read(&resources, &Rules { weights, ..Rules::default() });
+            let count = decoded.events().iter().map(|(_, weight)| u64::from(*weight)).sum::<u64>();
+            (count, crate::response::dropped_weights(&decoded.rejections).is_some())
+        };
+        assert_eq!(found(None), (count, is_warned), "{resources:?}");
+        assert_eq!(found(Some(false)), (count / 10 + count % 10, false), "{resources:?}");
+    }
+}
+
+#[test]
 fn a_bad_span_does_not_affect_its_neighbours() {
     let none = json!({});
     let spans = [

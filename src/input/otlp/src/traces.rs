@@ -9,10 +9,12 @@ use crate::resource::Resource;
 use crate::response::UNWEIGHTED;
 use crate::rules::Rules;
 use crate::span::{Detail, Span};
+use crate::weights::Weights;
 use hourmark_model::domain::{Annotation, Details, Event, Outcome, OutcomeKind, Weight};
 use hourmark_readers::spans::{Kind, not_work};
 use hourmark_readers::{Reason, Sink};
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 /// Few spans are shorter, so the size of a body says for how many to reserve memory.
 const SPAN_BYTES_USUAL_MIN: usize = 128;
@@ -38,8 +40,8 @@ pub struct Remarks {
 ///
 /// After an error, `sink` is unchanged.
 ///
-/// Cost: two passes over the body, about 40 bytes for each request, and up to 60 for each span if calls are kept. Nested requests and
-/// failures can each take another pass.
+/// Cost: two passes over the body, about 40 bytes for each request, and up to 60 for each span if calls are kept. Nested requests,
+/// failures and sampled spans can each take another pass.
 pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Sink<'_>) -> Result<Remarks, Malformed> {
     let (remarks, calls, apps_with_requests) = read_requests(body, encoding, rules, |span| span, sink)?;
     calls.push_to(sink, &apps_with_requests);
@@ -63,15 +65,17 @@ pub fn read_exports<'b>(bodies: impl Iterator<Item = (u64, &'b [u8], Encoding)>,
 
 /// Pushes the requests, and also returns the calls and the apps that have requests. `record_of` maps the number of a span to its record.
 fn read_requests<'r>(
-    body: &[u8],
+    body: &'r [u8],
     encoding: Encoding,
     rules: &'r Rules,
     record_of: impl Fn(u64) -> u64,
     sink: &mut Sink<'_>,
 ) -> Result<(Remarks, Calls<'r>, BTreeSet<String>), Malformed> {
     let body = Body { bytes: body, encoding, rules };
+    let weights = Rc::new(Weights::new(body));
     let mut mapper = Mapper {
         rules,
+        weights: Rc::clone(&weights),
         encoding,
         relatives: Relatives::find(body)?,
         trace_id: Vec::new(),
@@ -83,7 +87,7 @@ fn read_requests<'r>(
     let mut remarks = Remarks::default();
     let detail = if sink.keeps_calls() { Detail::Calls } else { Detail::Requests };
     let reserved_spans = if detail == Detail::Calls { body.bytes.len() / SPAN_BYTES_USUAL_MIN } else { 0 };
-    let mut calls = Calls::with_capacity(rules, reserved_spans.min(RESERVED_SPANS_MAX));
+    let mut calls = Calls::with_capacity(rules, weights, reserved_spans.min(RESERVED_SPANS_MAX));
     body.for_each_span(detail, &mut |resource, span| {
         spans += 1;
         let record = record_of(spans);
@@ -136,6 +140,7 @@ struct Mapper<'r> {
     rules: &'r Rules,
     encoding: Encoding,
     relatives: Relatives<'r>,
+    weights: Rc<Weights<'r>>,
     /// Buffers that all spans reuse.
     trace_id: Vec<u8>,
     route: String,
@@ -187,9 +192,10 @@ impl Mapper<'_> {
             return Ok(Mapped::InHistogram(sink.route_number(route_kind, request.method, route)));
         }
         let (time, response_time) = (span.time(), span.duration()?);
-        let weight = span.weight(resource, self.rules, response_time).unwrap_or_else(|| {
-            let advice = "if your own sampler sets the rate in tracestate, send the header Hourmark-Weights: true, and \
-                          otherwise false";
+        let weight = self.weights.of(resource, span, response_time).unwrap_or_else(|| {
+            let advice = "a caller may have chosen the rate in their tracestate. If your own sampler sets it, send the header \
+                          Hourmark-Weights: true, or declare the rate with `hourmark otlp sampling`. Otherwise send \
+                          Hourmark-Weights: false";
             sink.warn(UNWEIGHTED, advice);
             Weight::ONE
         });

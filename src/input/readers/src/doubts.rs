@@ -93,7 +93,9 @@ impl Doubts {
         if profile.lacks_weight {
             warnings.warn("sampled spans are counted without weights", || {
                 let option = OptionStyle::Both.option("weight-field", "tracestate");
-                format!("if your own sampler sets the rate in their tracestate, pass {option}.")
+                format!(
+                    "a caller may have chosen the rate in their tracestate. If your own sampler sets it, pass {option}."
+                )
             });
         }
         if profile.lacks_route {

@@ -1,7 +1,7 @@
 //! Reads the sampling threshold in a span's `tracestate`.
 //!
-//! Ordinary samplers pass the caller's `tracestate` on unchanged, so any caller of a service can choose the threshold. It therefore counts
-//! only if the sender or the operator asks for that.
+//! Ordinary samplers pass the caller's `tracestate` on unchanged, so any caller of a service can choose the threshold of a span that has a
+//! parent. A span without a parent has no caller, so its threshold is that of the sender's own sampler.
 //!
 //! Source: "TraceState: Probability Sampling", OpenTelemetry specification.
 
@@ -23,13 +23,8 @@ pub fn weight(trace_state: &str, span_id: u64, time: EventTime, response_time: R
     Some(Weight::rounded(count, span_id, time, response_time))
 }
 
-/// Returns whether a `tracestate` has a sampling threshold, even one that keeps every span.
-pub fn has_threshold(trace_state: &str) -> bool {
-    adjusted_count(trace_state).is_some()
-}
-
 /// Returns how many requests the span stands for, or `None` if it has no valid threshold. For example, `ot=th:c` means 4.
-fn adjusted_count(trace_state: &str) -> Option<f64> {
+pub fn adjusted_count(trace_state: &str) -> Option<f64> {
     let values = trace_state.split(',').find_map(|member| member.trim_ascii().strip_prefix("ot="))?;
     let digits = values.split(';').find_map(|value| value.strip_prefix("th:"))?;
     if digits.len() > DIGITS_MAX || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {

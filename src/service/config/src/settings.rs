@@ -121,7 +121,7 @@ pub struct OtlpConfig {
     pub addresses: Vec<String>,
     /// The routes whose spans are not counted.
     pub exclude: Vec<RoutePattern>,
-    /// Whether the sampling threshold in a span's `tracestate` becomes its weight.
+    /// Whether the sampling threshold in a span's `tracestate` becomes its weight even if a caller may have chosen it.
     pub weights: bool,
     /// Further HTTP statuses that are failures; empty for none.
     pub error_status: String,
@@ -187,7 +187,7 @@ impl Default for Config {
             zone: String::new(),
             otlp: OtlpConfig::default(),
             kafka: KafkaConfig::default(),
-            feature_level: hourmark_model::format::FEATURE_LEVEL,
+            feature_level: hourmark_model::features::FEATURE_LEVEL,
         }
     }
 }

@@ -25,7 +25,7 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "otlp_weights",
-        what: "Whether a span counts as the number of requests that the sampling threshold in its `tracestate` implies. \
+        what: "Whether the sampling rate in a span's `tracestate` counts even if a caller may have chosen it. \
                The header `Hourmark-Weights` overrides this. Give all nodes the same value.",
         why: "Most samplers pass the caller's `tracestate` on, so any caller of a service could change its counts.",
         empty_default: "",

@@ -170,6 +170,7 @@ impl Document {
         choice.optional.extend(defaults.into_iter().filter(|(field, _)| !is_given(*field)));
         choice.unseen.clear();
         choice.unseen.push((OptionalField::Sampled, span::WEIGHT_FIELD.to_owned()));
+        choice.unseen.push((OptionalField::Weight, span::OWN_WEIGHT_FIELD.to_owned()));
         if options[NamedField::Route].is_none() {
             choice.unseen.push((OptionalField::Template, span::TEMPLATE_FIELD.to_owned()));
         }

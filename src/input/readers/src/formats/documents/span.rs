@@ -29,6 +29,9 @@ const TRACE_ID_BYTES_MAX: usize = 256;
 /// The field with the weight of a sampled span. Users pass it as `--weight-field`.
 pub const WEIGHT_FIELD: &str = "tracestate";
 
+/// The field with the same weight, if no caller can have chosen it. It is read by default.
+pub const OWN_WEIGHT_FIELD: &str = "span.stands_for";
+
 /// The field that marks the line of a span whose route is a template.
 pub const TEMPLATE_FIELD: &str = "span.is_template";
 
@@ -165,7 +168,7 @@ impl Span<'_> {
         let poll = is_poll.then(|| (field_of(LeftOut::QueuePoll), "true"));
         let others = self.attributes.iter().map(|(key, value)| (&**key, &**value));
         let others = others.filter(|(key, _)| {
-            ![route, TEMPLATE_FIELD, WEIGHT_FIELD, labels].contains(key)
+            ![route, TEMPLATE_FIELD, WEIGHT_FIELD, OWN_WEIGHT_FIELD, labels].contains(key)
                 && own.iter().all(|(name, _)| name != key)
                 && LEFT_OUT_FIELDS.iter().all(|(name, _)| name != key)
         });
@@ -194,7 +197,8 @@ impl Span<'_> {
             .or_else(|| self.left_out_as_root(&attributes))
             .or(is_repeated.then_some(LeftOut::RepeatedSpan));
         let mark = left_out.filter(|_| !is_poll).map(|reason| (field_of(reason), "true"));
-        let uncounted = [(trace_id, id), (message, &*error_message)].into_iter().chain(mark);
+        let own_weight = weight.filter(|_| self.ids[2].is_empty()).map(|(_, weight)| (OWN_WEIGHT_FIELD, weight));
+        let uncounted = [(trace_id, id), (message, &*error_message)].into_iter().chain(mark).chain(own_weight);
         for (name, value) in uncounted.chain(corrected.iter().copied()).chain(routes.filter(|_| !is_route_counted)) {
             line.extend_from_slice(b"\t,");
             put_json_string(&mut line, name);

@@ -21,6 +21,11 @@ export function compact(count) {
   return count < 100_000 ? whole(count) : COMPACT.format(count);
 }
 
+/** Formats a count of requests or calls, with a mark if it is estimated from samples. @param {{count: number, estimated?: boolean}} numbers */
+export function countText({ count, estimated }) {
+  return `${estimated ? "≈" : ""}${compact(count)}`;
+}
+
 /** @param {number} count @param {string} noun */
 export function counted(count, noun) {
   return `${whole(count)} ${noun}${count === 1 ? "" : "s"}`;

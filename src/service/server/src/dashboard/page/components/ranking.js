@@ -2,7 +2,7 @@
 
 import { problemChip } from "./attention.js";
 import { h } from "./dom.js";
-import { compact, duration, elapsed, percent, throughput, visibleName } from "./format.js";
+import { countText, duration, elapsed, percent, throughput, visibleName } from "./format.js";
 import { PERCENTILES, changeTone, errorRateText, latencyAmount, latencyBadge, rateBadge } from "./statistics.js";
 import { rejectionRate, rejectsMore } from "./statuses.js";
 import { amount, head, meter, nameText, table } from "./widgets.js";
@@ -90,7 +90,7 @@ export function rankingTable(rows, { subject, title = `${subject}s`, selected, r
   const rateOf = (/** @type {string} */ name) => rateCell(rates?.get(name), ownRates?.get(name), largestRate);
   /** A phone has no room for the wide columns. @type {[by: string, label: string, classes: string, cell: (row: TopRow) => Child][]} */
   const allColumns = [
-    ["count", "Requests", "wider", row => `${row.estimated ? "≈" : ""}${compact(row.count)}`],
+    ["count", "Requests", "wider", row => countText(row)],
     ["rate", "Rate", "wide", row => [rateBadge(row.change), " ", rateOf(rowName(row))]],
     ["error_rate", "Errors", "", errorCell],
     ["", "4xx", "wide", rejectionCell],

@@ -4,7 +4,7 @@ import { CALLS_KEEP_MS, CALL_COLUMNS, appLinks, callParams, callsCard, callsPerR
 import { callsTable, operationLink, readCalls, timePerRequest } from "../calls.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
-import { compact, duration, durationText, spanOf, throughput } from "../components/format.js";
+import { compact, countText, duration, durationText, spanOf, throughput } from "../components/format.js";
 import { edgesOf } from "../components/graph.js";
 import { PERCENTILES, errorRateText } from "../components/statistics.js";
 import { averageRate, loadsOf } from "../components/timeline.js";
@@ -38,7 +38,7 @@ function callTiles(calls, series) {
   return h(
     "dl.tiles.six",
     {},
-    tile("Calls", compact(calls.count), series && throughput(averageRate(series)).join(" ")),
+    tile("Calls", countText(calls), series && throughput(averageRate(series)).join(" ")),
     tile("Error rate", errorRateText(calls), calls.error_count === null ? "not reported" : `${compact(calls.error_count)} failed`),
     tile("Median", amount(duration(calls.median_ms)), `average ${durationText(calls.average_ms)}`),
     tile("p95", amount(duration(PERCENTILES.p95.of(calls))), `max ${durationText(calls.max_ms)}`),

@@ -4,7 +4,7 @@ import { muteNotices, mutesSource } from "../actions.js";
 import { attentionCard, findingsBy, findingsOf } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
-import { compact, spanOf, throughput, visibleName } from "../components/format.js";
+import { compact, countText, spanOf, throughput, visibleName } from "../components/format.js";
 import { errorRateText, rateBadge } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { amount, pageHeading } from "../components/widgets.js";
@@ -59,7 +59,7 @@ export const overviewView = {
     const total = ranking?.top.total;
     const asides = {
       rate: [
-        total && h("span.unit", {}, `${compact(total.count)} total`),
+        total && h("span.unit", {}, `${countText(total)} total`),
         rateBadge(ranking?.top.change),
         series && h("strong", {}, amount(throughput(averageRate(series)))),
       ],
