@@ -1,21 +1,24 @@
-//! Reports how the cluster recovers after a node has died. It says only what the running nodes have confirmed.
+//! Reports how the cluster recovers after a node has died or stopped responding. It says only what the running nodes have confirmed.
 
 use super::child::Plan;
 use crate::cluster_view::{self, ClusterView, NodeNames, NodeView, PartitionView};
-use futures::future::join_all;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use hourmark_client::{Client, Credentials};
 use hourmark_console::failure::Failure;
 use hourmark_console::process::tell;
 use std::cell::RefCell;
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// The time between two looks at the cluster: while it recovers, which is the precision of a pause, and at other times.
+/// The time between two looks at a node: while the cluster recovers, and at other times. They are the precision of a pause.
 const BUSY_INTERVAL: Duration = Duration::from_millis(50);
-const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+const IDLE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A leader that has not responded for this long when another node takes over has not handed over.
+const SILENCE_MIN: Duration = Duration::from_millis(500);
 
 /// How long a node may take to describe the cluster.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,13 +36,18 @@ pub struct Failover {
 struct State {
     /// The members of the cluster. A person may have added or removed some.
     members: Vec<NodeView>,
+    /// The latest view at each address that responds.
+    views: BTreeMap<String, ClusterView>,
+    /// When each node last responded.
+    responded: BTreeMap<String, Instant>,
     /// The last known leader of each partition, with its name and term.
     leaders: BTreeMap<u16, (String, u64)>,
     /// The partitions that accept no writes.
     paused: BTreeMap<u16, Pause>,
     /// The nodes that have died and not caught up since.
     absent: BTreeSet<String>,
-    last_death: Option<Instant>,
+    /// When a node last died or stopped responding.
+    last_loss: Option<Instant>,
 }
 
 struct Pause {
@@ -63,26 +71,34 @@ impl Failover {
 
     /// Prints each change. Returns only if it cannot go on.
     pub async fn run(&self, plans: &[Plan]) -> Result<(), Failure> {
-        let mut clients: BTreeMap<String, Client> = BTreeMap::new();
+        let mut addresses = BTreeSet::new();
+        // Each node is asked at its own pace, because waiting for a frozen one would add to the pauses.
+        let mut looks = FuturesUnordered::new();
         loop {
             let added = Vec::from_iter(self.state.borrow().members.iter().map(|node| node.http_addr.clone()));
             for address in plans.iter().map(|plan| format!("127.0.0.1:{}", plan.http_port)).chain(added) {
-                if let Entry::Vacant(entry) = clients.entry(address) {
-                    let client = Client::new(&[format!("http://{}", entry.key())], &Credentials::default())?;
-                    entry.insert(client);
+                if addresses.insert(address.clone()) {
+                    let client = Client::new(&[format!("http://{address}")], &Credentials::default())?;
+                    looks.push(look(address, client, Duration::ZERO));
                 }
             }
-            let views = join_all(clients.iter().map(|(address, client)| own_view(address, client))).await;
-            let views: Vec<ClusterView> = views.into_iter().flatten().collect();
-            let lines = self.state.borrow_mut().follow(&views, Instant::now());
+            let (address, client, view) = looks.next().await.expect("each node has a look in flight");
+            let lines = self.state.borrow_mut().note_look(&address, view, Instant::now());
             let is_paused = !self.state.borrow().paused.is_empty();
             lines.iter().for_each(tell);
             if !is_paused && lines.iter().any(|line| line.is_recovery) {
                 self.recovered.notify_one();
             }
-            tokio::time::sleep(if is_paused { BUSY_INTERVAL } else { IDLE_INTERVAL }).await;
+            looks.push(look(address, client, if is_paused { BUSY_INTERVAL } else { IDLE_INTERVAL }));
         }
     }
+}
+
+/// Asks a node after a delay, and returns the address and the client with its view.
+async fn look(address: String, client: Client, delay: Duration) -> (String, Client, Option<ClusterView>) {
+    tokio::time::sleep(delay).await;
+    let view = own_view(&address, &client).await;
+    (address, client, view)
 }
 
 /// Returns what a node knows of the cluster; `None` if it does not run.
@@ -108,14 +124,38 @@ impl std::fmt::Display for Line {
 impl State {
     fn note_death(&mut self, name: &str, at: Instant) {
         self.absent.insert(name.to_owned());
-        self.last_death = Some(at);
+        self.views.retain(|_, view| own_name(view) != name);
+        self.last_loss = Some(at);
         for (partition, (_, term)) in self.leaders.iter().filter(|(_, (leader, _))| leader == name) {
             self.paused.entry(*partition).or_insert(Pause { since: at, term_min: 0 }).term_min = term + 1;
         }
     }
 
+    /// Takes the view at an address, or `None` if no node has responded there, and returns what has changed.
+    fn note_look(&mut self, address: &str, view: Option<ClusterView>, now: Instant) -> Vec<Line> {
+        if let Some(view) = view {
+            self.responded.insert(own_name(&view), now);
+            self.views.insert(address.to_owned(), view);
+        } else if let Some(last) = self.views.remove(address) {
+            self.note_silence(&own_name(&last));
+        }
+        let views = std::mem::take(&mut self.views);
+        let lines = self.follow(&Vec::from_iter(views.values()), now);
+        self.views = views;
+        lines
+    }
+
+    /// Notes that a node has been lost since its last response. It may be frozen, and lead again in the same term.
+    fn note_silence(&mut self, name: &str) {
+        let Some(&since) = self.responded.get(name) else { return };
+        self.last_loss = self.last_loss.max(Some(since));
+        for (partition, _) in self.leaders.iter().filter(|(_, (leader, _))| leader == name) {
+            self.paused.entry(*partition).or_insert(Pause { since, term_min: 0 });
+        }
+    }
+
     /// Takes the views of the running nodes, and returns what has changed.
-    fn follow(&mut self, views: &[ClusterView], now: Instant) -> Vec<Line> {
+    fn follow(&mut self, views: &[&ClusterView], now: Instant) -> Vec<Line> {
         let Some(first) = views.first() else { return Vec::new() };
         let names = NodeNames::of(first);
         self.members.clone_from(&first.nodes);
@@ -128,8 +168,8 @@ impl State {
             match led.max_by_key(|own| own.term).and_then(|own| Some((own.leader?, own.term))) {
                 Some((leader, term)) => lines.extend(self.note_leader(id, names.name(leader), term, now)),
                 // With a majority, this is only the moment in which a leader hands over.
-                None if !has_majority => {
-                    self.paused.entry(id).or_insert(Pause { since: self.last_death.unwrap_or(now), term_min: 0 });
+                None if !has_majority && self.leaders.contains_key(&id) => {
+                    self.paused.entry(id).or_insert(Pause { since: self.last_loss.unwrap_or(now), term_min: 0 });
                 }
                 None => {}
             }
@@ -147,8 +187,13 @@ impl State {
         if self.paused.get(&partition).is_some_and(|pause| term < pause.term_min) {
             return None;
         }
-        let is_same =
-            self.leaders.insert(partition, (leader.clone(), term)).is_none_or(|(earlier, _)| earlier == leader);
+        let replaced = self.leaders.insert(partition, (leader.clone(), term)).filter(|(earlier, _)| *earlier != leader);
+        let is_same = replaced.is_none();
+        // The election is over before the request to a frozen leader times out.
+        let responded = replaced.and_then(|(earlier, _)| self.responded.get(&earlier).copied());
+        if let Some(since) = responded.filter(|responded| now - *responded >= SILENCE_MIN) {
+            self.paused.entry(partition).or_insert(Pause { since, term_min: 0 });
+        }
         let text = if is_same {
             format!("{leader} leads partition {partition} again")
         } else {
@@ -160,10 +205,14 @@ impl State {
                 Some(Line { text: format!("{text}; its writes paused for {seconds:.1} s"), is_recovery: true })
             }
             // A new cluster spreads its leaders too, which is no news.
-            None => (!is_same && self.last_death.is_some())
+            None => (!is_same && self.last_loss.is_some())
                 .then(|| Line { text: format!("{text}, to balance the load"), is_recovery: false }),
         }
     }
+}
+
+fn own_name(view: &ClusterView) -> String {
+    NodeNames::of(view).name(view.node_id)
 }
 
 fn partition(view: &ClusterView, id: u16) -> Option<&PartitionView> {
@@ -171,7 +220,7 @@ fn partition(view: &ClusterView, id: u16) -> Option<&PartitionView> {
 }
 
 /// Returns whether every partition has a leader that counts the node's replica as current, if the node has one.
-fn has_caught_up(own: &ClusterView, views: &[ClusterView]) -> bool {
+fn has_caught_up(own: &ClusterView, views: &[&ClusterView]) -> bool {
     own.partitions.iter().all(|known| {
         let of_leader =
             views.iter().find(|view| known.leader == Some(view.node_id)).and_then(|view| partition(view, known.id));
@@ -201,7 +250,8 @@ mod tests {
         let (mut state, start) = (State::default(), Instant::now());
         let follow = |state: &mut State, ms, nodes: &[u64], leader, term, replicas: &[u64]| {
             let views: Vec<_> = nodes.iter().map(|node| view(*node, leader, term, replicas)).collect();
-            state.follow(&views, start + Duration::from_millis(ms)).iter().map(ToString::to_string).collect::<String>()
+            let lines = state.follow(&Vec::from_iter(&views), start + Duration::from_millis(ms));
+            lines.iter().map(ToString::to_string).collect::<String>()
         };
         assert_eq!(follow(&mut state, 0, &[1, 2, 3], Some(1), 1, &[1, 2, 3]), "");
         state.note_death("node-1", start);
@@ -220,5 +270,28 @@ mod tests {
             follow(&mut state, 9000, &[1, 2], Some(2), 3, &[2]),
             "node-2 leads partition 0 again; its writes paused for 5.0 s"
         );
+    }
+
+    #[test]
+    fn the_pause_of_a_frozen_node_begins_with_its_last_response() {
+        let (mut state, start) = (State::default(), Instant::now());
+        let mut look = |ms, node: u64, led: Option<(Option<u64>, u64)>| {
+            let view = led.map(|(leader, term)| view(node, leader, term, &[1, 2, 3]));
+            let lines = state.note_look(&node.to_string(), view, start + Duration::from_millis(ms));
+            lines.iter().map(ToString::to_string).collect::<String>()
+        };
+        for node in [3, 2, 1] {
+            assert_eq!(look(0, node, Some((Some(1), 1))), "");
+        }
+        // The leader freezes, and is replaced before the request to it times out.
+        assert_eq!(look(1200, 2, Some((Some(2), 2))), "node-2 takes over partition 0; its writes paused for 1.2 s");
+        assert_eq!(look(2200, 1, None), "");
+
+        // Much later, the only follower freezes too.
+        assert_eq!(look(10_000, 3, Some((Some(2), 2))), "");
+        assert_eq!(look(11_000, 2, Some((None, 2))), "");
+        assert_eq!(look(12_200, 3, None), "");
+        assert_eq!(look(20_000, 3, Some((None, 2))), "");
+        assert_eq!(look(20_500, 2, Some((Some(2), 3))), "node-2 leads partition 0 again; its writes paused for 10.5 s");
     }
 }
