@@ -174,6 +174,31 @@ def files_are_dropped_together_or_on_any_view_and_all_their_time_is_shown(page, 
     assert download.value.suggested_filename == "hourmark-支付服务.csv", download.value.suggested_filename
 
 
+def a_dropped_file_is_shown_without_the_other_runs_of_its_app(page, url):
+    start = now() // HOUR * HOUR - 20 * HOUR
+    send(url, [Event("runs", start + minutes * MINUTE, 5) for minutes in (-300, 5, 50, 300)])
+    page.goto(f"{url}/#from=2020-01-01T00:00:00Z&to=2020-01-02T00:00:00Z")
+    run = ndjson(Event("runs", start + minutes * MINUTE, 5) for minutes in (20, 25, 30))
+    page.locator("input[type=file]").set_input_files({"name": "run.ndjson", "mimeType": "text/plain", "buffer": run.encode()})
+    expect(page.get_by_role("status")).to_have_text("Imported 3 events from run.ndjson.")
+    expect(cells(page, "runs").first).to_have_text("3")
+
+
+def sampled_spans_are_counted_as_an_estimate(page, url):
+    start = now() // HOUR * HOUR - 22 * HOUR
+    times = {"startTimeUnixNano": str(start * 1_000_000), "endTimeUnixNano": str((start + 5) * 1_000_000)}
+    ids = [{"traceId": f"{number:032x}", "spanId": f"{number:016x}"} for number in range(1, 101)]
+    spans = [{"name": "work", "kind": 2, "traceState": "ot=th:e666", **times, **own} for own in ids]
+    resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "sampled"}}]}
+    assert page.request.post(f"{url}/v1/traces", data={"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]}).ok
+    selection = f"from={iso(start)}&to={iso(start + HOUR)}"
+    page.goto(f"{url}/#{selection}")
+    expect(cells(page, "sampled").first).to_have_text("≈1,000")
+    expect(page.locator(".charts")).to_contain_text("≈1,000 total")
+    page.goto(f"{url}/#app=sampled&{selection}")
+    expect(page.locator("main")).to_contain_text("about 1,000 requests")
+
+
 def the_rates_of_the_rows_add_up_to_the_total(page, url):
     start = now() // HOUR * HOUR - 8 * HOUR
     send(url, [Event("rate-long", start + 1000 * number, 5) for number in range(1200)])
@@ -305,6 +330,8 @@ TESTS_BY_TAB = [
         two_load_tests_have_their_true_rate,
         the_end_of_a_dropped_file_is_not_a_silence,
         files_are_dropped_together_or_on_any_view_and_all_their_time_is_shown,
+        a_dropped_file_is_shown_without_the_other_runs_of_its_app,
+        sampled_spans_are_counted_as_an_estimate,
         the_rates_of_the_rows_add_up_to_the_total,
         quarantined_entries_are_listed,
         long_lists_grow_and_all_views_fit_a_phone,

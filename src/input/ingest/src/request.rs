@@ -39,6 +39,12 @@ impl Request {
         self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().min()).min()
     }
 
+    /// Returns the times of its first and its last event.
+    pub(crate) fn times(&self) -> Option<[EventTime; 2]> {
+        let newest = self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().max()).max();
+        Some([self.oldest()?, newest?])
+    }
+
     /// Removes all events if a line was refused. Returns whether one was.
     pub(crate) fn refuse_unless_whole(&mut self) -> bool {
         if self.rejections.count > 0 {

@@ -14,6 +14,9 @@ use hourmark_model::format::Token;
 use hourmark_readers::Reason;
 use serde::{Serialize, Serializer};
 
+/// The header with the times of the first and the last event of a file.
+const TIMES_HEADER: &str = "hourmark-event-times";
+
 /// Rejected lines that are listed by default, if they fit.
 const ERRORS_LISTED_DEFAULT: usize = 100;
 
@@ -116,7 +119,7 @@ pub fn of_problem(mut problem: Problem, key: &RequestQuota, errors_max: Option<u
 
 /// The response to a request whose lines were parsed.
 pub fn of_receipt(intake: &Intake, receipt: Receipt, translation: Translation, errors_max: Option<usize>) -> Response {
-    let Translation { read_as, hint, is_strict, .. } = translation;
+    let Translation { read_as, hint, is_strict, times } = translation;
     let Receipt { accepted, duplicate, rejections, token } = receipt;
     let error = |&(line, reason): &(u64, Reason)| {
         let message = rejections.message(line, reason) + &by_the_clock(intake, reason).unwrap_or_default();
@@ -132,7 +135,8 @@ pub fn of_receipt(intake: &Intake, receipt: Receipt, translation: Translation, e
         if errors_max.is_none() {
             receipt.drop_errors_beyond(BODY_BYTES_MAX);
         }
-        return Json(receipt).into_response();
+        let times = times.map(|[first, last]| [(TIMES_HEADER, format!("{first}/{last}"))]);
+        return (times, Json(receipt)).into_response();
     }
     let detail = match (receipt.rejected, receipt.errors.first()) {
         _ if let Some(hint) = hint => format!("no events were accepted: {hint}"),

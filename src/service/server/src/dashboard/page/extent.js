@@ -10,7 +10,7 @@ const PAGES_MAX = 10;
 const EXTENT_STEPS_MAX = 1400;
 
 /** @param {string} app empty for all apps @param {AbortSignal} [signal] */
-export async function listApps(app, signal) {
+async function listApps(app, signal) {
   /** @type {AppsResponse["apps"]} */
   const apps = [];
   let cursor = "";
@@ -49,7 +49,7 @@ export async function hasMoreAppsThan(count, { from, to }, signal) {
  * @param {AbortSignal} [signal]
  * @returns {Promise<Span | undefined>}
  */
-export async function spanOfApps(apps, selection, signal) {
+async function spanOfApps(apps, selection, signal) {
   if (!apps.length) return undefined;
   const from = Math.min(...apps.map(app => Date.parse(app.first_hour)));
   const to = Math.max(...apps.map(app => Date.parse(app.last_hour))) + HOUR;
@@ -59,6 +59,21 @@ export async function spanOfApps(apps, selection, signal) {
   const series = await unless(400, query("v1/series", { ...selection, ...range, step: "1m" }, signal));
   if (!series?.points.length || series.cut) return { from, to };
   return { from: isShort ? Date.parse(series.points[0].from) : from, to: Date.parse(series.points[series.points.length - 1].to) };
+}
+
+/** Returns the minute of a time, or its hour if the minutes have expired. @param {number} time @returns {Promise<Span>} */
+async function windowOf(time) {
+  const hour = time - (time % HOUR);
+  /** @type {SeriesResponse | undefined} */
+  const series = await unless(400, query("v1/series", { from: iso(hour), to: iso(hour + HOUR), step: "1m" }));
+  const length = series?.points.length && !series.cut ? MINUTE : HOUR;
+  return { from: time - (time % length), to: time - (time % length) + length };
+}
+
+/** Returns the shortest span of stored windows that has two times. @param {number} first @param {number} last @returns {Promise<Span>} */
+export async function spanOfEvents(first, last) {
+  const [{ from }, { to }] = await Promise.all([windowOf(first), windowOf(last)]);
+  return { from, to };
 }
 
 /** @param {State} state @param {AbortSignal} signal @returns {Promise<Extent>} */

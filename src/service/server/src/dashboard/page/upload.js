@@ -2,7 +2,7 @@
 
 import { ApiError, request } from "./api.js";
 import { DAY, counted, sentence } from "./components/format.js";
-import { listApps, rangeShowing, spanOfApps } from "./extent.js";
+import { rangeShowing, spanOfEvents } from "./extent.js";
 import { setNotice } from "./notices.js";
 import { link } from "./state.js";
 
@@ -22,7 +22,7 @@ function fingerprint(data) {
   return [data.length, first >>> 0, second >>> 0].map(part => part.toString(16)).join("-");
 }
 
-/** @param {File} file @returns {Promise<IngestResponse>} */
+/** @param {File} file @returns {Promise<{receipt: IngestResponse, times: number[]}>} */
 async function postFile(file) {
   const body = new Uint8Array(await file.arrayBuffer());
   // The same content always has the same producer and sequence number, so the cluster counts it once.
@@ -34,7 +34,8 @@ async function postFile(file) {
   };
   if (body[0] === 0x1f && body[1] === 0x8b) headers["Content-Encoding"] = "gzip";
   if (body[0] === 0x28 && body[1] === 0xb5) headers["Content-Encoding"] = "zstd";
-  return (await request("v1/events", {}, { method: "POST", headers, body })).json();
+  const response = await request("v1/events", {}, { method: "POST", headers, body });
+  return { receipt: await response.json(), times: response.headers.get("Hourmark-Event-Times")?.split("/").map(Date.parse) ?? [] };
 }
 
 /** @param {File} file @param {IngestResponse} response */
@@ -48,15 +49,15 @@ function importReport(file, { accepted, duplicate, rejected, errors, warnings = 
   return [result, ...remarks, ...(remarks.length ? [USE_SEND] : [])].join(" ");
 }
 
-/** @param {File} file @returns {Promise<{text: string, tone: Tone}>} */
+/** @param {File} file @returns {Promise<{text: string, tone: Tone, times?: number[]}>} */
 async function importFile(file) {
   if (file.size > UPLOAD_BYTES_MAX) {
     return { text: `${file.name} is larger than the 16 MiB that the dashboard can send. ${USE_SEND}`, tone: "bad" };
   }
   setNotice("action", `Importing ${file.name}…`);
   try {
-    const response = await postFile(file);
-    return { text: importReport(file, response), tone: response.rejected || response.warnings ? "warn" : "good" };
+    const { receipt, times } = await postFile(file);
+    return { text: importReport(file, receipt), tone: receipt.rejected || receipt.warnings ? "warn" : "good", times };
   } catch (error) {
     const reason = error instanceof ApiError ? sentence(error.message) : "The browser cannot read it.";
     const advice = error instanceof ApiError && error.isTransient ? "Drop it again. No event will be counted twice." : USE_SEND;
@@ -64,25 +65,21 @@ async function importFile(file) {
   }
 }
 
-/** Goes to the time of the apps that have new hours. @param {AppsResponse["apps"]} before the import */
-async function showImported(before) {
-  const known = new Set(before.map(app => JSON.stringify(app)));
-  const { apps } = await listApps("");
-  const changed = apps.filter(app => !known.has(JSON.stringify(app)));
-  const span = await spanOfApps(changed.length ? changed : apps, {});
+/** @param {number[]} times of the first and the last event of each file */
+async function showImported(times) {
+  const span = await spanOfEvents(Math.min(...times), Math.max(...times));
   const everything = { view: "", incident: "", app: "", route: "", search: "", env: "" };
-  if (span) history.pushState(null, "", link({ ...rangeShowing(span, 365 * DAY), ...everything }));
+  history.pushState(null, "", link({ ...rangeShowing(span, 365 * DAY), ...everything }));
   dispatchEvent(new HashChangeEvent("hashchange"));
 }
 
 /** @param {File[]} files */
 export async function importFiles(files) {
-  // Without the list of apps, the page only stays where it is. The import reports the cause.
-  const before = await listApps("").catch(() => undefined);
   const outcomes = [];
   for (const file of files) outcomes.push(await importFile(file));
   const tones = new Set(outcomes.map(({ tone }) => tone));
-  if (before && (tones.has("good") || tones.has("warn"))) await showImported(before.apps).catch(() => undefined);
+  const times = outcomes.flatMap(outcome => outcome.times ?? []);
+  if (times.length) await showImported(times).catch(() => undefined);
   setNotice("action", outcomes.map(({ text }) => text).join(" "), tones.has("bad") ? "bad" : tones.has("warn") ? "warn" : "good");
 }
 
