@@ -143,8 +143,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
         confirmation.prompt(&arguments.what(&found))?;
     }
     let erased = EraseResponse { details: found.details, ..send(&client, &requests, false, arguments).await? };
-    arguments.show(&client, &erased).await?;
     arguments.tell_periods(&client).await;
+    arguments.show(&client, &erased).await?;
     if arguments.file.is_some() {
         tell("To import this file again, use `hourmark send` with --again.");
     }
