@@ -6,6 +6,7 @@ use cluster::GroupId;
 use cluster::history::Observation;
 use serde::Serialize;
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Above this number of marks, answers of clients are left out: the page would be unreadable.
@@ -18,10 +19,10 @@ pub struct Mark {
     pub at_ms: u64,
     /// The lane that shows it: a node's name, `faults`, or `clients`.
     pub lane: String,
-    /// The kind, which decides its colour: `start`, `down`, `pause`, `resume`, `leads`, `leads_no_more`, `fault`, `end`,
-    /// `load_begin`, `load_end`, `ack`, `unknown`, `refused`, `read`, `note`, `violation`.
+    /// The kind, which decides its colour: `start`, `down`, `pause`, `resume`, `leads`, `leads_no_more`, `holds`,
+    /// `holds_no_more`, `fault`, `end`, `load_begin`, `load_end`, `ack`, `unknown`, `refused`, `read`, `note`, `violation`.
     pub kind: &'static str,
-    /// For `leads` and `leads_no_more` the number of the group, otherwise any text.
+    /// For the kinds that begin with `leads` or `holds` the number of the group, otherwise any text.
     pub text: String,
     /// For a fault of the plan, its label on the chart, and how long it lasts in ms.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -30,11 +31,14 @@ pub struct Mark {
 
 thread_local! {
     static MARKS: RefCell<Option<Vec<Mark>>> = const { RefCell::new(None) };
+    /// The machines and groups of the replicas that have applied an entry, and have not been closed since.
+    static REPLICAS: RefCell<BTreeSet<(String, GroupId)>> = const { RefCell::new(BTreeSet::new()) };
 }
 
 /// Starts to collect marks.
 pub fn start() {
     MARKS.with_borrow_mut(|marks| *marks = Some(Vec::new()));
+    REPLICAS.take();
 }
 
 /// Adds a mark if marks are collected.
@@ -71,6 +75,16 @@ pub fn on_observation(machine: &str, observation: Observation<'_>) {
     match observation {
         Observation::LeadershipGained { group, .. } => mark(machine, "leads", || group.0.to_string()),
         Observation::LeadershipLost { group } => mark(machine, "leads_no_more", || group.0.to_string()),
+        Observation::EntryApplied { group, .. }
+            if MARKS.with_borrow(Option::is_some)
+                && REPLICAS.with_borrow_mut(|replicas| replicas.insert((machine.to_owned(), group))) =>
+        {
+            mark(machine, "holds", || group.0.to_string());
+        }
+        Observation::ReplicaClosed { group, .. } => {
+            REPLICAS.with_borrow_mut(|replicas| replicas.remove(&(machine.to_owned(), group)));
+            mark(machine, "holds_no_more", || group.0.to_string());
+        }
         Observation::EntryQuarantined { offset } => note(format_args!("entry {offset} quarantined")),
         Observation::SnapshotInstalled { group, .. } => {
             note(format_args!("installed a snapshot of {}", group_name(group)))

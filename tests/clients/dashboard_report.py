@@ -1,5 +1,6 @@
 """Browser tests of the pages that `hourmark report --html` and `hourmark simulate --html` write. They need no server."""
 
+import itertools
 import json
 import re
 import subprocess
@@ -97,8 +98,33 @@ def a_timeline_shows_a_pause_and_a_solid_leader_only_while_it_can_commit(page: P
     assert len(set(colors)) == 9
 
 
+def a_leader_is_hatched_while_its_own_replicas_cannot_write(page: Page) -> None:
+    def solid_leaders(plan, times):
+        with tempfile.TemporaryDirectory() as directory:
+            schedule, html = Path(directory, "plan.jsonl"), Path(directory, "run.html")
+            schedule.write_text("".join(json.dumps(line) + "\n" for line in plan))
+            subprocess.run([harness.BINARY, "simulate", "--schedule", schedule, "--html", html], capture_output=True, check=True)
+            page.goto(html.as_uri())
+        tips = page.locator("#chart rect[data-tip]").evaluate_all("bars => bars.map(bar => bar.dataset.tip)")
+        terms = [found.groups() for tip in tips if (found := re.fullmatch(r"n\d leads (partition \d), (\S+) s to (\S+) s", tip))]
+        return [{name for name, start, end in terms if float(start) <= at < float(end)} for at in times]
+
+    hang = [{"at_ms": 2000, "fault": "hang_disk", "who": node, "ms": 500} for node in (1, 2)]
+    slow = {"at_ms": 6000, "fault": "slow_processor", "who": "leader", "runs_ms": 200, "stops_ms": 200, "ms": 800}
+    leaders = solid_leaders([{"nodes": 3}, *hang, slow], [1.9, 2.2, 5.9, 6.1, 6.3])
+    assert ["partition 0" in solid for solid in leaders] == [True, False, True, False, True], leaders
+
+    # Whichever three of five nodes hold a partition, some pair of nodes is its majority without its leader.
+    pairs = list(itertools.combinations(range(1, 6), 2))
+    pauses = [{"at_ms": 20_000 + 1000 * n, "fault": "pause", "who": node, "ms": 200} for n, pair in enumerate(pairs) for node in pair]
+    leaders = solid_leaders([{"nodes": 5}, *pauses], [20.1 + n for n in range(len(pairs))])
+    # The leader is in four pairs, and its two followers are one more.
+    assert sum("partition 0" not in solid for solid in leaders) == 5, leaders
+
+
 TESTS = [
     a_report_is_one_file_with_charts_in_seconds_and_a_comparison,
     the_only_regression_comes_first_and_long_names_are_whole,
     a_timeline_shows_a_pause_and_a_solid_leader_only_while_it_can_commit,
+    a_leader_is_hatched_while_its_own_replicas_cannot_write,
 ]
