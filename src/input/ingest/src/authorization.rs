@@ -13,10 +13,20 @@ pub async fn check(
     allowance: &RequestQuota,
     known: Option<&KnownApps>,
 ) -> Result<(), Denied> {
-    check_scope(request, allowance)?;
+    check_apps(|| apps(request), events, allowance, known).await
+}
+
+/// Like [`check`] for a request that has these apps.
+pub async fn check_apps<'a, Apps: Iterator<Item = &'a str>>(
+    apps: impl Fn() -> Apps,
+    events: u64,
+    allowance: &RequestQuota,
+    known: Option<&KnownApps>,
+) -> Result<(), Denied> {
+    check_scope_of(apps(), allowance)?;
     allowance.count_events(events)?;
     let Some(known) = known else { return Ok(()) };
-    let unknown = known.unknown(apps(request).filter(|app| !is_companion(app)));
+    let unknown = known.unknown(apps().filter(|app| !is_companion(app)));
     if unknown.is_empty() {
         return Ok(());
     }
@@ -26,7 +36,11 @@ pub async fn check(
 
 /// Checks only that the key is for all of its apps.
 pub fn check_scope(request: &Request, allowance: &RequestQuota) -> Result<(), Denied> {
-    allowance.scope().map_or(Ok(()), |_| apps(request).try_for_each(|app| allowance.check_app(owner_of(app))))
+    check_scope_of(apps(request), allowance)
+}
+
+fn check_scope_of<'a>(mut apps: impl Iterator<Item = &'a str>, allowance: &RequestQuota) -> Result<(), Denied> {
+    allowance.scope().map_or(Ok(()), |_| apps.try_for_each(|app| allowance.check_app(owner_of(app))))
 }
 
 /// Counts refused lines of apps outside the scope without their names: a key must not blame others in the metrics.

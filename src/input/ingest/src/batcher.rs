@@ -90,10 +90,11 @@ impl Batcher {
             }
             Ok(()) | Err(TrySendError::Closed(_)) => Either::Left(outcome),
         };
-        timeout_at(deadline, outcome).map(|answered| match answered {
+        timeout_at(deadline, outcome).map(move |answered| match answered {
             Ok(Ok(outcome)) => outcome,
-            Ok(Err(_)) => Err(AppendError::Unavailable("the node is stopping".to_owned())),
-            Err(_) => Err(too_late()),
+            // The queue also drops a part whose deadline has passed.
+            Ok(Err(_)) if Instant::now() < deadline => Err(AppendError::Unavailable("the node is stopping".to_owned())),
+            Ok(Err(_)) | Err(_) => Err(too_late()),
         })
     }
 }

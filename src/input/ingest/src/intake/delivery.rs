@@ -50,6 +50,8 @@ pub(super) struct Delivery<'a> {
     pub(super) intake: &'a Intake,
     /// See [`Submission::is_strict`](super::Submission::is_strict).
     pub(super) is_strict: bool,
+    /// Whether it is a piece of a request that has passed the quotas and the limit of apps.
+    pub(super) is_prepaid: bool,
     pub(super) content: Content,
     /// When the request fails if a part is not durable yet.
     pub(super) deadline: Instant,
@@ -154,7 +156,7 @@ impl<'a> Delivery<'a> {
         // A tentative key is a hash of the body already, and no client can have chosen it for another body.
         let hashing = if matches!(identity, Identity::Certain(_)) { Hashing::Needed } else { Hashing::Skipped };
         let (mut request, body_hash, naming) =
-            self.intake.read(source.clone(), hashing, parsing, slots, &self.permit).await?;
+            self.intake.read(source.clone(), hashing, parsing, slots, &self.permit, self.deadline).await?;
         let is_presumed = matches!(identity, Identity::Tentative(_));
         let mut key = match identity {
             Identity::None => None,
@@ -233,8 +235,10 @@ impl<'a> Delivery<'a> {
             && first != proposed
         {
             let retry_parsing = parsing_for_retry(first, clock_limits, proposed);
-            let (reparsed, reparsed_hash, _) =
-                self.intake.read(source.clone(), hashing, retry_parsing, slots.clone(), &self.permit).await?;
+            let (reparsed, reparsed_hash, _) = self
+                .intake
+                .read(source.clone(), hashing, retry_parsing, slots.clone(), &self.permit, self.deadline)
+                .await?;
             assert_eq!(reparsed_hash, identity.body_hash, "the hash of a body must not depend on the time limits");
             // Other limits may let in events of other apps. The quota was charged already.
             authorization::check_scope(&reparsed, self.permit.allowance())?;
@@ -276,8 +280,10 @@ impl<'a> Delivery<'a> {
                 }
             }
             let table = Arc::from(targets.as_slice());
-            let (mut request, ..) =
-                self.intake.read(source.clone(), Hashing::Skipped, retry_parsing, table, &self.permit).await?;
+            let (mut request, ..) = self
+                .intake
+                .read(source.clone(), Hashing::Skipped, retry_parsing, table, &self.permit, self.deadline)
+                .await?;
             // Other limits may let in events of other apps. The quota was charged already.
             authorization::check_scope(&request, self.permit.allowance())?;
             let events_total = self.content.count(&request.partitions);
@@ -332,6 +338,9 @@ impl<'a> Delivery<'a> {
 
     /// Checks the request against its key's scope and quotas and the cluster's limit of apps, and charges the quotas.
     async fn authorize(&self, request: &Request) -> Result<(), Denied> {
+        if self.is_prepaid {
+            return authorization::check_scope(request, self.permit.allowance());
+        }
         authorization::check(
             request,
             self.content.count(&request.partitions),

@@ -4,6 +4,7 @@ mod environments;
 mod fairness;
 mod homes;
 mod lanes;
+mod pieces;
 mod restore;
 
 use super::source::Native;
@@ -189,8 +190,18 @@ async fn the_hash_of_a_body_is_xxh3_of_its_bytes_and_its_format_whatever_its_siz
             });
             let permit = Arc::new(permit());
             let parsing = Parsing { limits: TimeLimits::NONE, naming: Naming::AsSent };
-            let (_, hash, _) =
-                site.intake.read(source, Hashing::Needed, parsing, site.log.slots(), &permit).await.unwrap();
+            let (_, hash, _) = site
+                .intake
+                .read(
+                    source,
+                    Hashing::Needed,
+                    parsing,
+                    site.log.slots(),
+                    &permit,
+                    Instant::now() + site.intake.settings().deadline,
+                )
+                .await
+                .unwrap();
             let hashed = format!("{text}{mark}");
             assert_eq!(hash, xxhash_rust::xxh3::xxh3_64(hashed.as_bytes()), "{format:?} of {} bytes", text.len());
         }
