@@ -70,4 +70,7 @@ pub enum Malformed {
     /// The prefix of a gRPC message does not match the body.
     #[error("it is not exactly one gRPC message")]
     Frame,
+    /// The list of them would take memory that no budget counts.
+    #[error("a resource has more than 16,384 request histograms: put their points into one metric")]
+    TooManyHistograms,
 }

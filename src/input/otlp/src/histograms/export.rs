@@ -1,31 +1,28 @@
-//! The second pass over an export of metrics. It makes the events, and hands them to the write path like those of spans.
+//! Makes the events of the points that count, and hands them to the write path like those of spans.
 
-use super::attributes::attributes_of;
-use super::point::Point;
-use super::resources::{Sender, for_each_sender};
-use super::survey::{Division, Survey};
-use super::values::Value;
+use super::collected::{Collected, Requests, collect};
+use super::division::Division;
+use super::survey::Survey;
 use crate::export::{identify, log_sparingly};
-use crate::protocol::{Encoding, Malformed, Signal};
-use crate::resource::SelectedLabels;
+use crate::protocol::{Encoding, Signal};
 use crate::response::{PartialSuccess, explain};
 use crate::rules::Rules;
-use crate::traces::write_hex;
 use bytes::Bytes;
-use hourmark_ingest::intake::catching_panics;
+use hourmark_ingest::intake::{Pieces, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
-use hourmark_model::domain::{Annotation, Details, Event, EventTime, NS_PER_MS, Outcome};
-use hourmark_model::format::Overflow;
-use hourmark_readers::{Encoding as Compression, Sink};
+use hourmark_model::domain::{Annotation, Details, Event, EventTime, Minute, NS_PER_MS, Weight};
+use hourmark_model::format::{LabelTable, Overflow, Repetitions, RequestKey};
+use hourmark_readers::{Encoding as Compression, Rejections, Sink};
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The memory of an event while it is generated, collected and encoded. A tiny body can claim any count, so its size says nothing.
-const EVENT_BYTES: usize = 128;
+/// The memory of a row while it is generated, collected and encoded. A tiny body can claim any count, so its size says nothing.
+const ROW_MEMORY_BYTES: usize = 128;
 
-/// 2 ^ 64 divided by the golden ratio. Any run of its multiples is spread evenly over the range of a `u64`.
-const GOLDEN_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
+/// The most rows of an export that is not stored in pieces. Few clusters have enough partitions for their batches.
+const WHOLE_ROWS_MAX: u64 = 1_000_000;
 
 /// Ingests the histograms of switched apps, and returns when their events are durable.
 ///
@@ -38,16 +35,30 @@ pub async fn export(
     survey: Survey,
     mut permit: Permit,
 ) -> Result<PartialSuccess, Error> {
-    let division = survey.division()?;
-    let Survey { mut rejected, rejection: mut explanation, .. } = survey;
-    if division.events > 0 {
-        permit.grow(division.events as usize * EVENT_BYTES)?;
-        let (message, permit, identity) =
+    let memory_bytes = survey.memory_bytes()?;
+    let Survey { mut rejected, rejection: mut explanation, counted_apps, .. } = survey;
+    if !counted_apps.is_empty() {
+        permit.grow(memory_bytes)?;
+        let (message, permit, key) =
             identify(intake, Signal::Metrics, &rules, (encoding, Compression::Identity), message, permit).await?;
-        let source = Arc::new(Histograms { message, encoding, rules, division, rejected: AtomicU64::new(0) });
-        let submission = Submission { source: source.clone(), key: Some(identity), is_strict: false };
-        let rejections = intake.submit(submission, permit).await?.rejections;
-        rejected += source.rejected.load(Ordering::Relaxed);
+        let has_repetitions = rules.has_repetitions;
+        let read = move |_: &mut Permit| {
+            catching_panics(|| {
+                let collected =
+                    collect(&message, encoding, &rules).map_err(|error| Error::Unread(error.to_string()))?;
+                let collected = Arc::new(collected);
+                Ok((
+                    if has_repetitions { Piece::all_of(&collected) } else { vec![Piece::whole(&collected)?] },
+                    collected,
+                ))
+            })
+        };
+        let ((mut pieces, collected), permit) = intake.prepare(permit, read).await?;
+        if pieces.len() > 1 && !intake.claim_for_pieces(key.clone()).await? {
+            pieces = vec![Piece::whole(&collected)?];
+        }
+        let rejections = submit(intake, key, &pieces, counted_apps, permit).await?;
+        rejected += pieces.iter().map(|piece| piece.rejected.load(Ordering::Relaxed)).sum::<u64>();
         if explanation.is_empty() {
             explanation = match rejections.listed.first() {
                 Some((_, reason)) => format!("a histogram point was rejected: {}", explain(*reason)),
@@ -62,113 +73,114 @@ pub async fn export(
     Ok(PartialSuccess::of_points(rejected, explanation))
 }
 
-struct Histograms {
-    message: Bytes,
-    encoding: Encoding,
-    rules: Rules,
+/// Stores the pieces, and returns the rejections of the first one that has any.
+async fn submit(
+    intake: &Intake,
+    key: RequestKey,
+    pieces: &[Arc<Piece>],
+    apps: BTreeSet<String>,
+    mut permit: Permit,
+) -> Result<Rejections, Error> {
+    permit.grow(pieces.iter().map(|piece| piece.bytes()).max().unwrap_or(0))?;
+    if let [whole] = pieces {
+        let submission = Submission { source: whole.clone(), key: Some(key), is_strict: false };
+        return Ok(intake.submit(submission, permit).await?.rejections);
+    }
+    let counted = pieces.iter().flat_map(|piece| piece.points()).filter(|point| point.shared.is_some());
+    let events = counted.map(|point| point.distribution.count).sum();
+    let sources = pieces.iter().map(|piece| piece.clone() as Arc<dyn Source>).collect();
+    let receipts = intake.submit_pieces(Pieces { key, sources, apps, events }, permit).await?;
+    Ok(receipts.into_iter().map(|receipt| receipt.rejections).find(|found| found.count > 0).unwrap_or_default())
+}
+
+/// Consecutive points of an export, which are stored as one request.
+pub(super) struct Piece {
+    collected: Arc<Collected>,
+    places: Range<usize>,
     division: Division,
+    /// It has at most this many rows.
+    pub rows: u64,
     /// The points of which the last read has rejected any event.
     rejected: AtomicU64,
 }
 
-impl Source for Histograms {
+impl Piece {
+    /// Returns the pieces of an export with repetitions.
+    pub fn all_of(collected: &Arc<Collected>) -> Vec<Arc<Piece>> {
+        let division = Division::with_repetitions(&collected.points);
+        division.pieces(&collected.points).into_iter().map(|places| Piece::new(collected, places, division)).collect()
+    }
+
+    /// Returns a whole export without repetitions.
+    pub fn whole(collected: &Arc<Collected>) -> Result<Arc<Piece>, Error> {
+        let whole = Piece::new(collected, 0..collected.points.len(), Division::with_weights(&collected.points));
+        if whole.rows > WHOLE_ROWS_MAX {
+            let advice = "send fewer points at a time (send_batch_max_size in a Collector), or upgrade all nodes";
+            return Err(Error::Unread(format!(
+                "its histograms would become more than {WHOLE_ROWS_MAX} events: {advice}"
+            )));
+        }
+        Ok(whole)
+    }
+
+    /// Gives `sink` the events of its points. Returns the number of points of which the sink has rejected any event.
+    pub fn write(&self, sink: &mut Sink<'_>) -> u64 {
+        let labels = self.collected.labels.table();
+        let numbered = (self.places.start as u64 + 1..).zip(self.points());
+        numbered.map(|(number, point)| u64::from(!self.write_point(number, point, &labels, sink))).sum()
+    }
+
+    fn new(collected: &Arc<Collected>, places: Range<usize>, division: Division) -> Arc<Piece> {
+        let rows = division.rows(&collected.points[places.clone()]);
+        Arc::new(Piece { collected: collected.clone(), places, division, rows, rejected: AtomicU64::new(0) })
+    }
+
+    fn points(&self) -> &[Requests] {
+        &self.collected.points[self.places.clone()]
+    }
+
+    /// Returns whether the sink has accepted all events.
+    fn write_point(&self, number: u64, point: &Requests, labels: &LabelTable<'_>, sink: &mut Sink<'_>) -> bool {
+        let Some(shared) = &point.shared else { return true };
+        let route = sink.route_number(shared.route_kind, &shared.method, &shared.route);
+        let labels = sink.label_sets().number(labels.of(shared.labels));
+        let mut is_accepted = true;
+        for (value, spread_ns) in self.division.values(point, number) {
+            let exemplar = value.exemplar.map(|place| &point.exemplars[place]);
+            // An exemplar was recorded when its request ended, and an event has the time at which it began.
+            let began_ns = exemplar.map(|(end_ns, _)| end_ns.saturating_sub(value.time.0).max(point.interval_ns.start));
+            let time = EventTime(began_ns.unwrap_or(spread_ns) / NS_PER_MS);
+            if !point.switched.iter().any(|minutes| minutes.contains(&Minute::at(time))) {
+                continue;
+            }
+            let (weight, repetitions) = match self.division {
+                Division::Weighted { .. } => {
+                    (Weight(value.count.try_into().expect("it was divided by a weight")), Repetitions::ONE)
+                }
+                Division::Repeated { .. } => (Weight::ONE, Repetitions(value.count)),
+            };
+            let details = Details { outcome: shared.outcome, weight, ..Details::default() };
+            let annotation = Annotation { trace_id: exemplar.map_or(&[], |(_, trace_id)| trace_id), message: "" };
+            let event = Event { labels, annotation, ..Event::new(&point.app, time, value.time, details) };
+            is_accepted &= sink.push_repeated(number, &event, route, repetitions);
+        }
+        is_accepted
+    }
+}
+
+impl Source for Piece {
     fn overflow(&self) -> Overflow {
         // An exporter drops a rejected export instead of dividing it.
         Overflow::Merge
     }
 
     fn bytes(&self) -> usize {
-        self.message.len() + self.division.events as usize * EVENT_BYTES
+        self.rows as usize * ROW_MEMORY_BYTES + self.points().iter().map(|point| point.text_bytes).sum::<usize>()
     }
 
     /// The sequence number covers the whole message already, so nothing is hashed here.
     fn read(&self, sink: &mut Sink<'_>, _: &mut BodyHash) -> Result<(), Error> {
-        let rejected = catching_panics(|| {
-            read_histograms(&self.message, self.encoding, &self.rules, self.division, sink)
-                .map_err(|error| Error::Unread(error.to_string()))
-        })?;
-        self.rejected.store(rejected, Ordering::Relaxed);
+        self.rejected.store(catching_panics(|| Ok(self.write(sink)))?, Ordering::Relaxed);
         Ok(())
     }
-}
-
-/// Gives `sink` the events of all points that count. Returns the number of points of which it has rejected any event.
-pub(super) fn read_histograms(
-    body: &[u8],
-    encoding: Encoding,
-    rules: &Rules,
-    division: Division,
-    sink: &mut Sink<'_>,
-) -> Result<u64, Malformed> {
-    let mut writer = Writer { rules, encoding, sink, points: 0, rejected: 0 };
-    for_each_sender(body, encoding, rules, &mut |sender| {
-        for histogram in sender.histograms.iter().filter(|_| !sender.periods.is_empty()) {
-            histogram.for_each_point(&mut |point| {
-                let is_switched = |point: &&Point<'_>| sender.periods.iter().any(|one| one.overlaps(&point.minutes()));
-                // The survey has reported the flawed points.
-                if let Some(point) = point.filter(is_switched)
-                    && let Ok((distribution, _)) = histogram.distribution(point)
-                {
-                    writer.push(sender, point, &distribution.values(division.weight(distribution.count)));
-                }
-            })?;
-        }
-        Ok(())
-    })?;
-    Ok(writer.rejected)
-}
-
-struct Writer<'w, 's> {
-    rules: &'w Rules,
-    encoding: Encoding,
-    sink: &'w mut Sink<'s>,
-    points: u64,
-    rejected: u64,
-}
-
-impl Writer<'_, '_> {
-    fn push(&mut self, sender: &Sender<'_, '_>, point: &Point<'_>, values: &[Value]) {
-        let rules = self.rules;
-        self.points += 1;
-        let attributes = attributes_of(point);
-        let request = attributes.request("");
-        let route_kind = request.route_kind;
-        let route = request.route.concat();
-        if rules.excludes(&request, (route_kind, &route), &attributes, &mut String::new()) {
-            return;
-        }
-        let outcome =
-            rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(request.has_failed)));
-        let mut selected = SelectedLabels::default();
-        point.attributes.iter().for_each(|(key, value)| selected.set(&rules.labels, key.as_bytes(), value.clone()));
-        let labels = sender.resource.point_labels(&rules.labels, &selected, self.sink.label_sets());
-        self.sink.set_route_kind(route_kind);
-
-        let mut trace_id = Vec::new();
-        let mut has_rejection = false;
-        for (value, spread_ns) in values.iter().zip(spread_times(point, self.points)) {
-            let exemplar = value.exemplar.map(|place| &point.exemplars[place]);
-            // An exemplar was recorded when its request ended, and an event has the time at which it began.
-            let began_ns = exemplar.map(|exemplar| exemplar.time_ns.saturating_sub(value.time.0).max(point.start_ns));
-            let time = EventTime(began_ns.unwrap_or(spread_ns) / NS_PER_MS);
-            if !sender.resource.has_histograms_at(rules, time) {
-                continue;
-            }
-            write_hex(exemplar.map_or(&[], |exemplar| &exemplar.trace_id), self.encoding, &mut trace_id);
-            let details = Details { method: request.method, route: &route, outcome, weight: value.weight };
-            let annotation = Annotation { trace_id: &trace_id, message: "" };
-            let event = Event { labels, annotation, ..Event::new(&sender.resource.app, time, value.time, details) };
-            has_rejection |= self.sink.push(self.points, &event).is_none();
-        }
-        self.rejected += u64::from(has_rejection);
-    }
-}
-
-/// Returns times within a point's interval. Neighbors are far apart, so that each part of the interval gets its share of every bucket.
-fn spread_times(point: &Point<'_>, number: u64) -> impl Iterator<Item = u64> {
-    let (start_ns, length_ns) = (point.start_ns, u128::from(point.end_ns - point.start_ns));
-    // Otherwise the first requests of all points would have the same time.
-    let first = xxh3_64_with_seed(&point.end_ns.to_le_bytes(), number);
-    let places = std::iter::successors(Some(first), |place| Some(place.wrapping_add(GOLDEN_STEP)));
-    places.map(move |place| start_ns + ((u128::from(place) * length_ns) >> 64) as u64)
 }
