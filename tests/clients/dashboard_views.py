@@ -188,7 +188,7 @@ def sampled_spans_are_counted_as_an_estimate(page, url):
     start = now() // HOUR * HOUR - 22 * HOUR
     times = {"startTimeUnixNano": str(start * 1_000_000), "endTimeUnixNano": str((start + 5) * 1_000_000)}
     ids = [{"traceId": f"{number:032x}", "spanId": f"{number:016x}"} for number in range(1, 101)]
-    spans = [{"name": "work", "kind": 2, "traceState": "ot=th:e666", **times, **own} for own in ids]
+    spans = [{"name": "work", "kind": 2, "traceState": "ot=th:e6666666666666", **times, **own} for own in ids]
     resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "sampled"}}]}
     assert page.request.post(f"{url}/v1/traces", data={"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]}).ok
     selection = f"from={iso(start)}&to={iso(start + HOUR)}"

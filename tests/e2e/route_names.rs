@@ -140,7 +140,7 @@ fn a_recorded_rate_counts_by_default_and_each_interface_marks_the_estimate() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("spans.json");
     let span = |id: u64| {
-        json!({"traceId": format!("{id:032x}"), "spanId": format!("{id:016x}"), "traceState": "ot=th:e666", "name": "work",
+        json!({"traceId": format!("{id:032x}"), "spanId": format!("{id:016x}"), "traceState": "ot=th:e6666666666666", "name": "work",
             "kind": 2, "startTimeUnixNano": "1797969600000000000", "endTimeUnixNano": "1797969600010000000"})
     };
     let spans = json!({"resourceSpans": [{"scopeSpans": [{"spans": Vec::from_iter((1..=100).map(span))}]}]});
