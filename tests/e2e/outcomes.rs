@@ -63,17 +63,18 @@ fn one_percent_of_failures_is_one_percent_everywhere() {
     // Apps are decided one by one: `d` stays unknown, and `f` has only 20 outcomes.
     let total = 1040.0 / 4020.0;
     let one = Some(0.01);
-    assert_eq!(node.query(&format!("/v1/summary?{RANGE}"))["error_rate"], total);
+    assert_eq!(node.query(&format!("/v1/top?{RANGE}"))["total"]["error_rate"], total);
     assert_eq!(rows(node, &format!("/v1/top?{RANGE}&by=error_rate")), [Some(1.0), Some(0.5), one, one, one, None]);
     assert_eq!(rows(node, &format!("/v1/apps/a/hours?{RANGE}")), [Some(10.0 / 600.0), Some(0.0)]);
-    assert_eq!(rows(node, &format!("/v1/series?{RANGE}&app_id=a&step=minute"))[..3], [1.0, 0.0, 0.0].map(Some));
+    assert_eq!(rows(node, &format!("/v1/series?{RANGE}&app_id=a&step=hour")), [Some(10.0 / 600.0), Some(0.0)]);
+    assert_eq!(rows(node, &format!("/v1/series?{RANGE}&step=hour"))[1], Some(400.0 / 1600.0));
     for group in ["route", "zone"] {
         let path = format!("/v1/top?{RANGE}&app_id=a&group_by={group}&by=error_rate");
         assert_eq!(rows(node, &path), [Some(0.1), Some(0.0)]);
     }
-    assert_eq!(node.query(&format!("/v1/summary?{RANGE}&route=list"))["outcome_count"], 3600);
+    assert_eq!(node.query(&format!("/v1/top?{RANGE}&route=list"))["total"]["outcome_count"], 3600);
     assert_eq!(node.query(&format!("/v1/apps/a/summary?{RANGE}&route=list"))["error_rate"], 0.0);
-    assert_eq!(node.query(&format!("/v1/summary?{RANGE}&prefix=a&outcome=ok"))["count"], 990);
+    assert_eq!(node.query(&format!("/v1/top?{RANGE}&prefix=a&outcome=ok"))["total"]["count"], 990);
 
     let printed: Value = serde_json::from_str(&node.run(0, "query a --date 2026-01-01 --step total -o json")).unwrap();
     assert_eq!(printed["error_rate"], 0.01, "{printed}");
@@ -102,8 +103,8 @@ fn a_failure_without_a_duration_counts_only_as_a_request_and_an_error() {
     let row =
         |number| if number % 10 == 0 { "a,2026-01-01T12:00:00Z,504,-1\n" } else { "a,2026-01-01T12:00:00Z,200,50\n" };
     let table = "service,time,status,duration_ms\n".to_owned() + &(0..1000).map(row).collect::<String>();
-    node.post_surely("test", 0, &table);
-    let found = node.query("/v1/apps/a/summary?quantiles=0.05");
+    eventually("an ack", || node.post(&[("content-type", "text/csv")], &table).filter(|answer| answer.status == 200));
+    let found = node.query("/v1/apps/a/summary?q=0.05");
     let numbers = [
         &found["count"],
         &found["error_count"],
