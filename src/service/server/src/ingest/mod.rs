@@ -111,8 +111,7 @@ struct Api;
         )
     ),
     responses(
-        (status = 200, description = "All valid lines are stored durably", body = ReceiptResponse,
-            headers(("Hourmark-Event-Times" = String, description = "The times of the first and the last event, as `FIRST/LAST`. Present for a generic content type, such as `application/octet-stream`"))),
+        (status = 200, description = "All valid lines are stored durably. For a generic content type, such as `application/octet-stream`, the header `Hourmark-Event-Times` has the times of the first and the last event, as `FIRST/LAST`", body = ReceiptResponse),
         (status = 400, description = "All lines are invalid, a strict request has an invalid line, a parameter or header is invalid, or the body is corrupt or has an unknown format", body = BadRequest, content_type = "application/problem+json"),
         (status = 403, description = "`app_not_allowed`, `not_allowed` or `foreign_origin`", body = Forbidden, content_type = "application/problem+json"),
         (status = 409, description = "`sequence_reused` or `sequence_expired`: this attempt counted nothing; `partly_refused`: some events may have been counted", body = Problem, content_type = "application/problem+json"),
