@@ -102,6 +102,17 @@ pub enum SloState {
     WithinBounds,
 }
 
+impl SloState {
+    /// Returns its name in JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            SloState::Met => "met",
+            SloState::Missed => "missed",
+            SloState::WithinBounds => "within_bounds",
+        }
+    }
+}
+
 impl Measured {
     /// Returns the cells of a row that begins with `keys`.
     pub fn cells<'a>(&self, keys: impl IntoIterator<Item = Cell<'a>>) -> Vec<Cell<'a>> {
@@ -156,7 +167,7 @@ impl SloResponse {
     /// Returns the status for `count` events, of which `good` meet the objective.
     pub fn new(objective: f64, good: Below, count: u64) -> SloResponse {
         // In billionths: as doubles, 1 - 0.999 is not 0.001.
-        let budget = ((1.0 - objective) * 1e9).round() * count as f64 / 1e9;
+        let budget = ((1.0 - objective) * 1e9).round().max(1.0) * count as f64 / 1e9;
         let spent = |good: u64| (count - good) as f64 / budget;
         let (spent_low, spent_high) = (spent(good.high), spent(good.low));
         let state = match () {

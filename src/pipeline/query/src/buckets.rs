@@ -70,7 +70,7 @@ impl Query {
         minutes: &Range<Minute>,
     ) {
         if let Some(bounds) = HistogramPeriod::bounds_in(periods, minutes).filter(|_| rollup.count() > 0) {
-            rollup.mark_buckets(bounds);
+            rollup.mark_buckets(&Arc::new(bounds));
             self.note_buckets();
         }
     }

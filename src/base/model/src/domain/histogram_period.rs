@@ -48,6 +48,6 @@ impl HistogramPeriod {
         minutes: &Range<Minute>,
     ) -> Option<BucketBounds> {
         let overlapping = periods.into_iter().filter(|period| period.overlaps(minutes));
-        overlapping.map(|period| period.bounds).reduce(BucketBounds::union)
+        overlapping.map(|period| period.bounds.clone()).reduce(|all, next| all.union(&next))
     }
 }

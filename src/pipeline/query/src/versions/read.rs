@@ -9,7 +9,7 @@ use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{PERIODS_MAX, Scan};
-use hourmark_model::domain::{AppId, BucketBounds, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
+use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
 use hourmark_table::Times;
 use std::ops::Range;
@@ -70,7 +70,7 @@ impl Query {
         let baseline = old.rollups(&old_span, SEPARATE_PERIODS).await?;
         let totals = current.total.iter().chain(&baseline.total);
         let pair = VersionPair {
-            buckets: totals.filter_map(|total| total.0.buckets()).reduce(BucketBounds::union),
+            buckets: totals.filter_map(|total| total.0.buckets().cloned()).reduce(|all, next| all.union(&next)),
             app_id: app.to_string(),
             times: Times::from(&period),
             cut: range.cut(window),

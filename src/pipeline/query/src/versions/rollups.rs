@@ -37,10 +37,10 @@ pub struct VersionPair {
 impl VersionPair {
     /// Marks its decoded rollups with [`VersionPair::buckets`].
     pub fn mark_buckets(&mut self) {
-        let Some(bounds) = self.buckets else { return };
+        let Some(bounds) = self.buckets.clone().map(std::sync::Arc::new) else { return };
         for version in [&mut self.current, &mut self.baseline].into_iter().chain(&mut self.concurrent) {
             let rollups = version.total.iter_mut().chain(version.routes.values_mut());
-            rollups.for_each(|rollup| rollup.0.mark_buckets(bounds));
+            rollups.for_each(|rollup| rollup.0.mark_buckets(&bounds));
         }
     }
 }
