@@ -3,7 +3,8 @@
 use super::respond::{check_can_stream, to_problem};
 use super::series::apps;
 use crate::access::Caller;
-use crate::http::{Problem, read_parameters, weight};
+use crate::http::parameters::{deserialize, pairs, take_all};
+use crate::http::{Problem, weight};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
@@ -130,24 +131,14 @@ pub async fn retained_events(State(query): State<Query>) -> Result<Json<Retained
 }
 
 fn parse(uri: &Uri, caller: &Caller, now: EventTime) -> Result<(PageRequest, Filter), Problem> {
-    // Only `label` may be repeated, so each one is read on its own.
-    let read = |pairs: &str| {
-        read_parameters::<EventsParameters>(&format!("/?{pairs}").parse().expect("it is a part of a valid URI"))
-    };
-    let (label_pairs, others): (Vec<&str>, Vec<&str>) =
-        uri.query().unwrap_or_default().split('&').partition(|pair| pair.starts_with("label="));
-    if label_pairs.len() > EVENT_LABELS_MAX {
-        return Err(Problem::bad_parameter("label", format!("can be given at most {EVENT_LABELS_MAX} times")));
-    }
+    let mut pairs = pairs(uri)?;
+    let mut labels = take_all(&mut pairs, "label", EVENT_LABELS_MAX)?;
     // Other empty parameters count as absent, but a consumer that has lost its cursor must not begin again without noticing.
-    if others.iter().any(|pair| matches!(*pair, "cursor" | "cursor=")) {
+    if pairs.iter().any(|(name, value)| name == "cursor" && value.is_none()) {
         return Err(Problem::bad_parameter("cursor", "is empty: omit it to begin with the earliest event"));
     }
-    let given = read(&others.join("&"))?;
-    let mut labels = Vec::from_iter(given.label);
-    for pair in label_pairs {
-        labels.extend(read(pair)?.label);
-    }
+    let given: EventsParameters = deserialize(pairs, &[])?;
+    labels.extend(given.label);
     let start = match (cursor("cursor", given.cursor)?, given.from.as_deref()) {
         (Some(_), Some(_)) => return Err(Problem::bad_parameter("cursor", "cannot be combined with `from`")),
         (Some(cursor), None) => Start::Cursor(cursor),
