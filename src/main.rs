@@ -10,7 +10,7 @@ use hourmark_cli::commands::{
 };
 use hourmark_cli::{guesses, help};
 use hourmark_server::dashboard::report_page;
-use hourmark_tools::{bench, simulate};
+use hourmark_testbed::{bench, simulate};
 use std::process::ExitCode;
 use {hourmark_report as report, hourmark_send as send};
 

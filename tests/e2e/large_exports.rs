@@ -110,7 +110,7 @@ fn repeated_events_are_retained_backed_up_and_erased_with_their_counts() {
     let body = export("shop", 1, 3000);
     eventually("the export is answered", || post(&old.http, &body));
     let retained = || -> u64 {
-        let output = hourmark(&["events", "--app", "shop", "--from", "-1h", "--server", &old.http]);
+        let output = hourmark(&["events", "--app", "shop", "--from", "earliest", "--server", &old.http]);
         let lines = String::from_utf8(output.stdout).unwrap();
         lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["weight"].as_u64().unwrap_or(1)).sum()
     };

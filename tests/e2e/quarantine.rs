@@ -4,7 +4,7 @@
 use crate::support::{Answer, eventually, hourmark, request};
 use cluster::environment::Environment;
 use cluster::history::{self, Observation};
-use hourmark_config::Config;
+use hourmark_node_config::Config;
 use hourmark_store::Engine;
 use serde_json::{Value, json};
 use std::path::Path;

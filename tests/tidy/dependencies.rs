@@ -14,7 +14,7 @@ const DATA_CRATES: &[&str] = &[
     "hourmark-model",
     "hourmark-readers",
     "hourmark-scan",
-    "hourmark-table",
+    "hourmark-result-rows",
     "hourmark-auth",
     "hourmark-ingest",
     "hourmark-otlp",
@@ -72,7 +72,7 @@ fn the_data_crates_build_without_raft_or_http() {
 
 #[test]
 fn the_client_and_the_configuration_build_without_raft() {
-    for package in ["hourmark-client", "hourmark-config"] {
+    for package in ["hourmark-client", "hourmark-node-config"] {
         assert!(!dependencies(package).contains("openraft"), "{package} must use cluster_base instead of cluster");
     }
 }
@@ -102,7 +102,7 @@ fn each_crate_is_in_a_folder_and_depends_on_no_later_folder() {
 
 #[test]
 fn the_settings_and_the_commands_that_read_files_need_neither_the_server_nor_the_store() {
-    for package in ["hourmark-settings", "hourmark-send", "hourmark-report"] {
+    for package in ["hourmark-cluster-settings", "hourmark-send", "hourmark-report"] {
         for other in ["hourmark-server", "hourmark-store"] {
             assert!(!dependencies(package).contains(other), "{package} depends on {other}");
         }

@@ -29,7 +29,7 @@ fn advice_to_start_over_keeps_the_old_data_directory() {
         "base/src",
         "../src/service/node/src",
         "../src/service/recovery/src",
-        "../src/service/settings/src",
+        "../src/service/cluster-settings/src",
         "../src/service/sources/src",
     ];
     let lines = directories.map(|directory| lines_with_text(&root.join(directory))).concat();

@@ -53,7 +53,7 @@ async fn the_long_help_of_start_describes_every_setting() {
     let help = hourmark_in(&[("COLUMNS", "100")], &["start", "--help"], b"").await.stdout;
     let words = |text: &str| text.replace('`', "").split_whitespace().collect::<Vec<_>>().join(" ");
     let help = words(&help);
-    for setting in hourmark_config::all_settings() {
+    for setting in hourmark_node_config::all_settings() {
         for part in [format!("--{}", setting.name.replace('_', "-")), words(setting.what), setting.variable()] {
             assert!(help.contains(&part), "{part}");
         }

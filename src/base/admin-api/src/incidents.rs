@@ -1,7 +1,7 @@
 //! The requests and responses of the routes for incidents, objectives, receivers, mutes and links.
 
 use hourmark_detect::IncidentView;
-use hourmark_table::{Cut, Gap, SloState};
+use hourmark_result_rows::{Cut, Gap, SloState};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use utoipa::ToSchema;

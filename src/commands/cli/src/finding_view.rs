@@ -1,7 +1,7 @@
 //! Shows findings, for `hourmark top --attention` and `hourmark incidents`.
 
 use hourmark_detect::{FindingView, Numbers};
-use hourmark_table::csv::escape_formula;
+use hourmark_result_rows::csv::escape_formula;
 
 /// The CSV columns of `/v1/attention`.
 pub const CSV_HEADER: [&str; 16] = [

@@ -1,7 +1,7 @@
 //! The subcommands that run, query and operate a cluster.
 //!
 //! [`commands`] has one module for each. The binary's `main.rs` parses the arguments and calls it. The commands that process events
-//! are in `hourmark-send`, `hourmark-report` and `hourmark-tools`, and what all commands share is in `hourmark-console`.
+//! are in `hourmark-send`, `hourmark-report` and `hourmark-testbed`, and what all commands share is in `hourmark-console`.
 
 mod alert_targets;
 mod backups;

@@ -3,7 +3,7 @@
 use super::DEFAULT_SERVER;
 use super::process::tell;
 use std::process::{ExitCode, ExitStatus};
-use {hourmark_client as client, hourmark_config as config};
+use {hourmark_client as client, hourmark_node_config as config};
 
 /// The way back for a cluster whose majority cannot be started again.
 pub const LOST_MAJORITY_HINT: &str =

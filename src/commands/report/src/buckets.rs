@@ -4,7 +4,7 @@ use super::condition::{Condition, Measure};
 use hourmark_model::domain::{Bounded, Statistic};
 use hourmark_query::judge::{HIDDEN_CHANGE_MAX, Judge};
 use hourmark_query::scan::accumulator::Criterion;
-use hourmark_table::Verdict;
+use hourmark_result_rows::Verdict;
 
 /// How a failure continues after its numbers.
 pub const TOO_COARSE: &str = "the histogram buckets are too coarse to check the limit";

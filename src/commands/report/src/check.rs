@@ -11,7 +11,7 @@ use hourmark_query::noise::Noise;
 use hourmark_query::request::measures::count_change;
 use hourmark_query::route_mix::{Expected, RouteMix};
 use hourmark_query::scan::accumulator::Criterion;
-use hourmark_table::Verdict;
+use hourmark_result_rows::Verdict;
 use serde::Serialize;
 
 /// A failed condition names at most this many apps or routes.

@@ -7,7 +7,7 @@ use super::matching::mismatch;
 use super::run::{App, Row, Run};
 use hourmark_model::domain::{EventTime, Rollup, Route};
 use hourmark_query::request::measures::Measures;
-use hourmark_table::{Comparison, Measured};
+use hourmark_result_rows::{Comparison, Measured};
 use serde::Serialize;
 use std::cmp::Reverse;
 
@@ -131,7 +131,7 @@ impl<'a> Document<'a> {
     pub fn notices(&self) -> impl Iterator<Item = String> {
         self.apps.iter().flat_map(|app| {
             let routes = Vec::from_iter(app.routes.iter().map(|route| (route.route, &route.entry.measured.numbers)));
-            hourmark_table::notices(app.app_id, &app.entry.measured.numbers, &routes)
+            hourmark_result_rows::notices(app.app_id, &app.entry.measured.numbers, &routes)
         })
     }
 }

@@ -8,8 +8,8 @@ use super::timeline::CHARTED_APPS_MAX;
 use hourmark_model::domain::{EventTime, Rollup, SketchConfig};
 use hourmark_query::request::measures::Measures;
 use hourmark_query::response::overview::Point;
-use hourmark_table::Times;
-use hourmark_table::histogram::{Bucket, buckets};
+use hourmark_result_rows::Times;
+use hourmark_result_rows::histogram::{Bucket, buckets};
 use serde::Serialize;
 
 /// The dashboard's components rely on this order.

@@ -7,8 +7,8 @@ use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::screen::Screen;
 use hourmark_console::output::statistics::{Statistic, decimals};
 use hourmark_console::output::table::{self, Cell, Color, Column, NEEDED};
-use hourmark_table::csv::Dialect;
-use hourmark_table::{Comparison, Value, Verdict, to_csv};
+use hourmark_result_rows::csv::Dialect;
+use hourmark_result_rows::{Comparison, Value, Verdict, to_csv};
 
 const P95: Statistic = Statistic::Quantile(0.95);
 const P99: Statistic = Statistic::Quantile(0.99);
@@ -102,7 +102,7 @@ pub fn markdown(document: &Document<'_>) -> String {
 
 /// Formats the report as CSV, with all digits. The column `scope` tells routes, apps and the total apart.
 pub fn csv<'a>(document: &Document<'a>) -> String {
-    use hourmark_table::Cell;
+    use hourmark_result_rows::Cell;
     let is_compared = document.compared.is_some();
     let cells = |line: &Line<'a>| {
         let scope = line.route.map(|_| "route").or(line.app.map(|_| "app")).unwrap_or("total");

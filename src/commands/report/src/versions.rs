@@ -59,7 +59,7 @@ mod tests {
     use crate::run::measures;
     use hourmark_model::domain::{self, Minute, NS_PER_MS, ResponseTime, Rollup};
     use hourmark_query::versions::{CompareResponse, Difference};
-    use hourmark_table::Times;
+    use hourmark_result_rows::Times;
 
     /// Each stratum is given as `(slow errors, requests)`. The first one has no route.
     fn version(strata: &[(usize, usize)]) -> VersionRollups {

@@ -13,7 +13,7 @@ use crate::scan::{Scan, SeriesKey, named};
 use crate::significance::Threshold;
 use hourmark_model::domain::Rollup;
 use hourmark_scan::SeriesRollups;
-use hourmark_table::{Comparison, Verdict};
+use hourmark_result_rows::{Comparison, Verdict};
 use std::sync::Arc;
 
 /// The periods of each range. More would estimate the noise better, but a ranking holds them for up to 1,000 series.

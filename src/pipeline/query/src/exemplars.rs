@@ -10,7 +10,7 @@ use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
 use hourmark_model::domain::{Exemplar, OutcomeKind, error_group, ms_from_ns};
 use hourmark_scan::{ExemplarList, ExemplarSelection};
-use hourmark_table::{Cell, Gap, Milliseconds, Row, Times, Value};
+use hourmark_result_rows::{Cell, Gap, Milliseconds, Row, Times, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;

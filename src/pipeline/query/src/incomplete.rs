@@ -9,7 +9,7 @@ use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
 use hourmark_model::domain::{Hour, Minute};
 use hourmark_scan::{AppFilter, AppSelection, Spans};
-use hourmark_table::{Incomplete, IncompleteReason};
+use hourmark_result_rows::{Incomplete, IncompleteReason};
 
 /// The first page of apps is short, because one app that is old enough usually ends the search.
 const FIRST_PAGE_APPS: usize = 16;

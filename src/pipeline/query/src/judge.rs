@@ -11,7 +11,7 @@ use crate::route_mix::{Expected, RouteMix};
 use crate::scan::accumulator::Criterion;
 use crate::significance::{outcome_samples, shares_differ};
 use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, Statistic};
-use hourmark_table::Verdict;
+use hourmark_result_rows::Verdict;
 
 /// With fewer requests beyond a percentile, chance can explain almost any change of it.
 pub const TAIL_REQUESTS_MIN: f64 = 5.0;

@@ -16,7 +16,7 @@ use hourmark_metrics::{Gauges, HealthGauges, MemberGauges, MinuteGauges, Partiti
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
 use hourmark_server::admin::{Progress, Release, ReleaseError, Source};
-use hourmark_settings::ClusterSettings;
+use hourmark_cluster_settings::ClusterSettings;
 use hourmark_store::{Account, PartitionState, Store, events};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use cluster::environment::Environment;
 use cluster::history::{self, Observation};
 use cluster::tls::{Error, Pem, Purpose, Tls};
-use hourmark_config::Config;
+use hourmark_node_config::Config;
 use hourmark_metrics::Metrics;
 use std::io;
 use std::sync::Arc;

@@ -15,7 +15,7 @@ use hourmark_model::format::{
 };
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
-use hourmark_settings::CurrentSettings;
+use hourmark_cluster_settings::CurrentSettings;
 use hourmark_store::Store;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -11,7 +11,7 @@ use hourmark_metrics::RejectionCounts;
 use hourmark_model::domain::{ErasedSeries, Expiry, Hour, Selection};
 use hourmark_model::format::{Command, MinuteLimits};
 use hourmark_model::segment::Bucket;
-use hourmark_settings::CurrentSettings;
+use hourmark_cluster_settings::CurrentSettings;
 use hourmark_store::{PartitionState, Store};
 use std::collections::BTreeMap;
 use std::io;

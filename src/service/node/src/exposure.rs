@@ -2,7 +2,7 @@
 
 use cluster::Cluster;
 use hourmark_admin_api::SecurityResponse;
-use hourmark_config::Config;
+use hourmark_node_config::Config;
 use hourmark_metrics::AccessMetrics;
 use hourmark_server::access::KeyGate;
 

@@ -7,7 +7,7 @@ use cluster::Cluster;
 use cluster::environment::{Environment, Listener, lock};
 use cluster::tls::Tls;
 use hourmark_admin_api::ProducerRecords;
-use hourmark_config::Config;
+use hourmark_node_config::Config;
 use hourmark_ingest::{EventLog, Intake};
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_kafka::broker::{Context, Warnings};

@@ -44,7 +44,7 @@ mod warnings;
 
 pub use certificates::ReadFile;
 pub use hourmark_recovery::AcceptedLoss;
-pub use hourmark_settings::stored::restored_retention;
+pub use hourmark_cluster_settings::stored::restored_retention;
 pub use notice::{LOADING_FILE, NOTICE_FILE};
 
 use admin::NodeSource;
@@ -64,7 +64,7 @@ use host::ProductHost;
 use hourmark_aggregate::Aggregation;
 use hourmark_auth::{KnownApps, Workers};
 use hourmark_backup::cluster::Source;
-use hourmark_config::Config;
+use hourmark_node_config::Config;
 use hourmark_incidents::Incidents;
 use hourmark_ingest::{EventLog, intake};
 use hourmark_metrics::{Metrics, Resource};
@@ -74,8 +74,8 @@ use hourmark_server::access::{KeyGate, Policy};
 use hourmark_server::admin::{CommandSender, Starting};
 use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
-use hourmark_settings::CurrentSettings;
-use hourmark_settings::{ClusterSettings, feature_level};
+use hourmark_cluster_settings::CurrentSettings;
+use hourmark_cluster_settings::{ClusterSettings, feature_level};
 use hourmark_store::{Engine, Store};
 use kafka::{Kafka, OpenError};
 use partition::LedPartition;

@@ -9,7 +9,7 @@ use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimit
 use hourmark_model::segment::WindowSet;
 use hourmark_query::Conditions as _;
 use hourmark_scan::FilledHours;
-use hourmark_settings::CurrentSettings;
+use hourmark_cluster_settings::CurrentSettings;
 use hourmark_store::PartitionState;
 use std::collections::BTreeMap;
 use std::io;

@@ -12,7 +12,7 @@ use hourmark_model::format::codec::{self, Reader};
 use hourmark_model::format::{NodeRequest, RetentionMark};
 use hourmark_query::Conditions as _;
 use hourmark_scan::{EventRun, EventSelection};
-use hourmark_settings::CurrentSettings;
+use hourmark_cluster_settings::CurrentSettings;
 use hourmark_store::{Error, PartitionState, Store, events};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

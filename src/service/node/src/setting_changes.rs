@@ -9,7 +9,7 @@ use hourmark_model::format::RetentionMark;
 use hourmark_query::Conditions as _;
 use hourmark_server::admin::{CommandError, SettingsEdit, SettingsStore, SettingsView};
 use hourmark_server::http::Problem;
-use hourmark_settings::{CurrentSettings, Revision, Settings, stored};
+use hourmark_cluster_settings::{CurrentSettings, Revision, Settings, stored};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -19,7 +19,7 @@ use hourmark_model::domain::EventTime;
 use hourmark_model::features::FEATURE_LEVEL;
 use hourmark_model::format::{Baseline, PartitionHead, RecordTotals};
 use hourmark_model::segment::Bucket;
-use hourmark_settings::{ClusterSettings, Settings, stored};
+use hourmark_cluster_settings::{ClusterSettings, Settings, stored};
 use hourmark_store::{Engine, PartitionState, Policy, Store, salvage};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -17,7 +17,7 @@ use hourmark_model::format::{
     Baseline, PartitionHead, Record, RecordTotals, RestoreAction, RestoreId, RestorePhase, RestoreStep, STEP_BYTES_MAX,
 };
 use hourmark_server::access::KeyGate;
-use hourmark_settings::ClusterSettings;
+use hourmark_cluster_settings::ClusterSettings;
 use std::time::Duration;
 use tokio::time::Instant;
 

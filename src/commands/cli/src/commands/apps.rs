@@ -12,7 +12,7 @@ use hourmark_console::output::{Format, Output, Table, json, table};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::zone::Zone;
-use hourmark_table::csv::escape_formula;
+use hourmark_result_rows::csv::escape_formula;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 

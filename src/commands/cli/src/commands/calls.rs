@@ -10,8 +10,8 @@ use hourmark_console::output::{self, Format, Output, json, table};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_query::calls::{Calls, CallsRow};
-use hourmark_table::csv::Dialect;
-use hourmark_table::{Cut, Gap, Row, Times, to_csv};
+use hourmark_result_rows::csv::Dialect;
+use hourmark_result_rows::{Cut, Gap, Row, Times, to_csv};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

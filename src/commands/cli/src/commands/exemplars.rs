@@ -10,8 +10,8 @@ use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::Label;
 use hourmark_query::exemplars::ExemplarView;
-use hourmark_table::csv::Dialect;
-use hourmark_table::{Gap, Row, Times, to_csv};
+use hourmark_result_rows::csv::Dialect;
+use hourmark_result_rows::{Gap, Row, Times, to_csv};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

@@ -10,7 +10,7 @@ use hourmark_console::output::times::Step;
 use hourmark_console::process::{quoted, tell};
 use hourmark_console::runtime::block_on;
 use hourmark_console::signals::Signals;
-use hourmark_table::{Cut, Times};
+use hourmark_result_rows::{Cut, Times};
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use std::fs::File;
 use std::io::{ErrorKind, IsTerminal as _, Write};

@@ -2,7 +2,7 @@
 
 use cluster::environment::{self, SystemDisk};
 use cluster::{IDENTITY_FILE, INIT_FILE};
-use hourmark_config::{Config, Flags};
+use hourmark_node_config::{Config, Flags};
 use hourmark_console::failure::{Failure, Outcome};
 use hourmark_console::process::{tell, unless_empty};
 use std::path::{Path, PathBuf};

@@ -11,7 +11,7 @@ use hourmark_console::output::{Format, Output, Table, json, table};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::LabelName;
-use hourmark_table::csv::escape_formula;
+use hourmark_result_rows::csv::escape_formula;
 use serde_json::value::RawValue;
 
 /// List an app's labels, or the values of one label

@@ -8,7 +8,7 @@ use hourmark_console::failure::Outcome;
 use hourmark_console::output::{self, Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_table::csv::escape_formula;
+use hourmark_result_rows::csv::escape_formula;
 
 const PATH: &str = "/v1/links";
 

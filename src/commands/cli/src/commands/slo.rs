@@ -14,8 +14,8 @@ use hourmark_console::output::{self, Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::{ms_from_ns, parse_duration};
-use hourmark_table::csv::escape_formula;
-use hourmark_table::{SloState, Times};
+use hourmark_result_rows::csv::escape_formula;
+use hourmark_result_rows::{SloState, Times};
 
 const PATH: &str = "/v1/objectives";
 

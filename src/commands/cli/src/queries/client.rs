@@ -5,7 +5,7 @@ use crate::cluster_view::NodeNames;
 use hourmark_client::{Client, Download, Error, ErrorCause, ErrorResponse, RejectedParameter, encode};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::Failure;
-use hourmark_table::{Cut, Times};
+use hourmark_result_rows::{Cut, Times};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

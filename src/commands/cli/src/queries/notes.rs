@@ -4,7 +4,7 @@ use super::flags::Filter;
 use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Clock;
 use hourmark_model::domain::{LABEL_NAMES_MAX, LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
-use hourmark_table::{Gap, Incomplete, IncompleteReason};
+use hourmark_result_rows::{Gap, Incomplete, IncompleteReason};
 
 pub const FROM_BUCKETS: &str = "note: some numbers come from histogram buckets: their counts, errors and averages are \
                                 exact, and their other response times are estimates";

@@ -10,7 +10,7 @@ pub mod times;
 
 use super::escape::escaped;
 use super::failure::{Failure, Outcome};
-use hourmark_table::csv;
+use hourmark_result_rows::csv;
 use screen::Screen;
 use std::io::{ErrorKind, Write};
 use std::ops::Range;

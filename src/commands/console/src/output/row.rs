@@ -1,7 +1,7 @@
 //! A row of any query's response, as the command line receives it.
 
 use crate::failure::{Failure, unreadable};
-use hourmark_table::{Cell, Comparison, Cut, Incomplete, Measured, Times, unflatten};
+use hourmark_result_rows::{Cell, Comparison, Cut, Incomplete, Measured, Times, unflatten};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 

@@ -3,7 +3,7 @@
 use super::table::{Cell, Color, Column, NEEDED};
 use crate::output::row::Row;
 use crate::percentile::parse_percentile;
-use hourmark_table::{Measured, SloState, Verdict};
+use hourmark_result_rows::{Measured, SloState, Verdict};
 
 /// One number of a rollup. Columns are in the order of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]

@@ -2,7 +2,7 @@
 
 use hourmark_model::domain::{EventTime, Resolution};
 use hourmark_model::zone::Zone;
-use hourmark_table::{Cut, Times};
+use hourmark_result_rows::{Cut, Times};
 use jiff::civil::Date;
 use jiff::{Timestamp, ToSpan as _, Zoned};
 

@@ -3,7 +3,7 @@
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
 use hourmark_detect::{Acknowledgement, CRITICAL, FindingView, Notice, Numbers, Unchecked};
-use hourmark_table::{Cell, Gap, Milliseconds, Row, Value, with_reference};
+use hourmark_result_rows::{Cell, Gap, Milliseconds, Row, Value, with_reference};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -23,7 +23,7 @@ use hourmark_auth::Scope;
 use hourmark_detect::{Edge, places};
 use hourmark_model::domain::{AppId, Route};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
-use hourmark_table::Times;
+use hourmark_result_rows::Times;
 use resolver::Resolver;
 use response::CallTotals;
 use std::collections::BTreeMap;

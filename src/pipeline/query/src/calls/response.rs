@@ -4,7 +4,7 @@ use crate::request::measures::Measures;
 use crate::response::AsOf;
 use crate::response::body::{Csv, FIXED_COLUMNS, Tabular};
 use hourmark_model::domain::{Rollup, Route, ms_from_ns};
-use hourmark_table::{Cell, Cut, Gap, Measured, Milliseconds, Row, Times, Value, unflatten};
+use hourmark_result_rows::{Cell, Cut, Gap, Measured, Milliseconds, Row, Times, Value, unflatten};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;

@@ -22,7 +22,7 @@ use futures::TryStreamExt as _;
 use hourmark_detect::deploys::{self, Found, Traffic};
 use hourmark_model::domain::{AppId, Hour, LabelName, LabelValue, MINUTES, Minute, Resolution};
 use hourmark_scan::{AppFilter, LabelFilter, Spans};
-use hourmark_table::Times;
+use hourmark_result_rows::Times;
 use std::collections::BTreeSet;
 use std::ops::Range;
 

@@ -3,7 +3,7 @@
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
 use hourmark_model::domain::Resolution;
-use hourmark_table::{Cell, Gap, Row, Times, Value};
+use hourmark_result_rows::{Cell, Gap, Row, Times, Value};
 use serde::Serialize;
 use utoipa::ToSchema;
 

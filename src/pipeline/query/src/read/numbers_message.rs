@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use hourmark_model::domain::{Quantile, Rollup, SketchConfig};
-use hourmark_table::{Milliseconds, Numbers, QuantileResponse};
+use hourmark_result_rows::{Milliseconds, Numbers, QuantileResponse};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

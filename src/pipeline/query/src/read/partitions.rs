@@ -25,7 +25,7 @@ pub trait Partitions: Send + Sync + 'static {
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError>;
 }
 
-/// What changes while a node runs. `src/service/settings` implements it with the clock and the cluster's metadata.
+/// What changes while a node runs. `src/service/cluster-settings` implements it with the clock and the cluster's metadata.
 pub trait Conditions: Send + Sync + 'static {
     /// This node's clock.
     fn now(&self) -> EventTime;

@@ -12,7 +12,7 @@ use crate::scan::PERIODS_MAX;
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR, MS_PER_MINUTE, Minute, Resolution, Window, parse_duration};
 use hourmark_model::zone::Zone;
 use hourmark_scan::Spans;
-use hourmark_table::{Cut, Times};
+use hourmark_result_rows::{Cut, Times};
 use jiff::civil::{Date, DateTime, Time};
 use jiff::{Span, Timestamp, ToSpan as _};
 use std::ops::Range;

@@ -2,8 +2,8 @@
 
 use crate::cache::responses::SerializedResponse;
 use hourmark_model::zone::Zone;
-use hourmark_table::csv::Dialect;
-use hourmark_table::{Cell, Comparison, Measured, Row, Times, Value, to_csv};
+use hourmark_result_rows::csv::Dialect;
+use hourmark_result_rows::{Cell, Comparison, Measured, Row, Times, Value, to_csv};
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_128;
 

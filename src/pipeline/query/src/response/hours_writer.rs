@@ -7,7 +7,7 @@ use crate::request::hour_cursor;
 use crate::state::HourRow;
 use hourmark_model::domain::{AppId, Hour, OutcomeKind, Quantile, SketchConfig};
 use hourmark_model::zone::Zone;
-use hourmark_table::{Cut, Format, Table, write_json};
+use hourmark_result_rows::{Cut, Format, Table, write_json};
 use xxhash_rust::xxh3::Xxh3Default;
 
 const INFALLIBLE: &str = "JSON and CSV have no limits";

@@ -2,7 +2,7 @@
 
 use super::AsOf;
 use super::body::{Csv, Tabular};
-use hourmark_table::{Cell, Cut, Row, Times, Value};
+use hourmark_result_rows::{Cell, Cut, Row, Times, Value};
 use serde::Serialize;
 use utoipa::ToSchema;
 

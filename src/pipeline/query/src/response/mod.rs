@@ -14,7 +14,7 @@ pub use as_of::AsOf;
 use super::state::{HourState, Version};
 use body::{Csv, Tabular};
 use hourmark_model::domain::{AppId, Hour, Quantile, Rollup, SketchConfig};
-use hourmark_table::{Cell, Comparison, Cut, Incomplete, Measured, Numbers, Row, Times, Value};
+use hourmark_result_rows::{Cell, Comparison, Cut, Incomplete, Measured, Numbers, Row, Times, Value};
 use serde::Serialize;
 use utoipa::ToSchema;
 

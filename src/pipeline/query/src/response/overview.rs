@@ -2,7 +2,7 @@
 
 use super::AsOf;
 use super::body::{ComparedRow, Csv, FIXED_COLUMNS, Tabular};
-use hourmark_table::{Cell, Comparison, Cut, Gap, Incomplete, Measured, Row, Times, Value};
+use hourmark_result_rows::{Cell, Comparison, Cut, Gap, Incomplete, Measured, Row, Times, Value};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;

@@ -20,7 +20,7 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, Quantile, Rollup, Route};
-use hourmark_table::Measured;
+use hourmark_result_rows::Measured;
 use tokio::time::Instant;
 
 /// Pages of numbers that are read at a time. They stay encoded until they are written, which takes less memory than rollups.

@@ -11,7 +11,7 @@ use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{PERIODS_MAX, Scan};
 use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
-use hourmark_table::Times;
+use hourmark_result_rows::Times;
 use std::ops::Range;
 
 /// Routes change over time, so a long range can have more than an app has at once. To omit some would let them pass unchecked.

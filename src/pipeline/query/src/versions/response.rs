@@ -10,7 +10,7 @@ use crate::route_mix::RouteMix;
 use crate::scan::accumulator::Criterion;
 use crate::significance::Threshold;
 use hourmark_model::domain::{Quantile, SketchConfig, Statistic};
-use hourmark_table::{Cell, Comparison, Cut, Measured, Row, Times, Value, Verdict};
+use hourmark_result_rows::{Cell, Comparison, Cut, Measured, Row, Times, Value, Verdict};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hourmark_model::domain::{BucketBounds, Rollup};
 use hourmark_model::format::StoredRollup;
-use hourmark_table::{Cut, Times};
+use hourmark_result_rows::{Cut, Times};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;

@@ -8,7 +8,7 @@ use cluster::{Cluster, Offset};
 use hourmark_model::features::Feature;
 use hourmark_model::format::{Batch, Error, EventsEntry, Quarantined, ReplayEntry, ReplayResult};
 use hourmark_server::admin::{CommandError, Release, ReleaseError};
-use hourmark_settings::feature_level;
+use hourmark_cluster_settings::feature_level;
 use hourmark_store::PartitionState;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};

@@ -16,7 +16,7 @@ use hourmark_query::scan::accumulator::Reduction;
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_server::http::Problem;
 use hourmark_server::ingest::otlp::Host as _;
-use hourmark_settings::Settings;
+use hourmark_cluster_settings::Settings;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;

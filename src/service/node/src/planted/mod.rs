@@ -21,7 +21,7 @@ pub use partition::partition;
 pub use stored::stored;
 
 use cluster::planted::has;
-use hourmark_settings::ClusterSettings;
+use hourmark_cluster_settings::ClusterSettings;
 
 /// Bug `coarse-sketch`: builds sketches with ten times the error that responses state.
 pub fn sketches(settings: ClusterSettings) -> ClusterSettings {

@@ -11,7 +11,7 @@ use hourmark_query::request::Consistency;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{EventFilter, SCAN_TIME_MAX, Scan, filters};
 use hourmark_scan::{AppFilter, SeriesRollups, Spans};
-use hourmark_table::SloResponse;
+use hourmark_result_rows::SloResponse;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -125,7 +125,7 @@ mod tests {
     use hourmark_detect::ObjectiveTarget;
     use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, Route};
     use hourmark_query::testing::{Fake, app};
-    use hourmark_table::SloState;
+    use hourmark_result_rows::SloState;
 
     const HOUR: Hour = Hour(498_715);
 

@@ -17,7 +17,7 @@ use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_incidents::{Apps, Incidents};
 use hourmark_model::domain::{AppId, Hour, Label, LabelName, Minute, NS_PER_MS, ResponseTime, Route};
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
-use hourmark_table::{Cut, Times};
+use hourmark_result_rows::{Cut, Times};
 use serde::Deserialize;
 use std::ops::Range;
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use super::problems::list_incidents;
 use super::responses::{Both, Compared, Deploy, DeployList, Response as _, Versions};
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR};
 use hourmark_query::versions::Verdicts;
-use hourmark_table::{Numbers, Times};
+use hourmark_result_rows::{Numbers, Times};
 
 const LISTED_MAX: usize = 10;
 

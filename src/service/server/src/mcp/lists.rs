@@ -6,7 +6,7 @@ use super::responses::{Budgets, CallList, ExemplarList, Response as _};
 use hourmark_admin_api::{AppBudget, ObjectiveDefinition};
 use hourmark_query::calls::{Calls, PerRequest};
 use hourmark_query::exemplars::ExemplarView;
-use hourmark_table::{Measured, SloState};
+use hourmark_result_rows::{Measured, SloState};
 
 const TARGETS_MAX: usize = 20;
 const OPERATIONS_MAX: usize = 3;

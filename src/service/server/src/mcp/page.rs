@@ -2,7 +2,7 @@
 
 use super::responses::{Context, Range};
 use hourmark_model::domain::{EventTime, Hour, Resolution};
-use hourmark_table::{Comparison, Measured, Milliseconds, Numbers, Times, Verdict};
+use hourmark_result_rows::{Comparison, Measured, Milliseconds, Numbers, Times, Verdict};
 use std::fmt::Write as _;
 
 /// About 2,000 tokens.

@@ -7,7 +7,7 @@ use super::responses::Response as _;
 use hourmark_admin_api::IncidentList;
 use hourmark_detect::{FindingView, IncidentView, Problem};
 use hourmark_query::attention::{AttentionApp, AttentionResponse};
-use hourmark_table::GapReason;
+use hourmark_result_rows::GapReason;
 
 /// More sentences do not fit into a result.
 const PROBLEMS_MAX: usize = 30;

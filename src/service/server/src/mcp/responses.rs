@@ -7,7 +7,7 @@ use hourmark_query::attention::AttentionResponse;
 use hourmark_query::calls::Calls;
 use hourmark_query::exemplars::ExemplarView;
 use hourmark_query::versions::Verdicts;
-use hourmark_table::{Comparison, Cut, Gap, Incomplete, Measured, Numbers, Times, unflatten};
+use hourmark_result_rows::{Comparison, Cut, Gap, Incomplete, Measured, Numbers, Times, unflatten};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 

@@ -4,7 +4,7 @@ use super::api::{Api, Parameters};
 use super::page::{self, Omitted, Outcome, Page, changes, quoted, quoted_or_empty, titles};
 use super::responses::{Both, Context, Ranked, Response as _, Series, Summary, Top};
 use hourmark_model::domain::{Hour, MS_PER_HOUR};
-use hourmark_table::{Comparison, Measured, Times};
+use hourmark_result_rows::{Comparison, Measured, Times};
 
 /// An hour by minute fits into a result. A series is never cut, because that would lose its newest rows.
 const POINTS_MAX: usize = 62;

@@ -13,7 +13,7 @@ use hourmark_query::exemplars::{ExemplarView, ExemplarsResponse};
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_query::request::{self, ConsistencyName};
 use hourmark_scan::{ExemplarSelection, FoundExemplar};
-use hourmark_table::Times;
+use hourmark_result_rows::Times;
 use serde::Deserialize;
 use std::time::Duration;
 use utoipa::IntoParams;

@@ -38,7 +38,7 @@ use hourmark_query::response::AsOf;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{EventFilter, PERIODS_MAX, Scan};
 use hourmark_scan::{AppFilter, Spans};
-use hourmark_table::{Cut, Times};
+use hourmark_result_rows::{Cut, Times};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -21,7 +21,7 @@ use hourmark_query::response::labels::{LabelCount, LabelValuesResponse, LabelsRe
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{SCAN_TIME_MAX, Scan};
 use hourmark_scan::{AppFilter, LabelFilter, SeriesRollups, Spans};
-use hourmark_table::{Cut, Times};
+use hourmark_result_rows::{Cut, Times};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::time::Duration;

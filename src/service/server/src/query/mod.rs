@@ -48,7 +48,7 @@ use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::{Accumulator, Reduction};
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_scan::{AppSelection, HourSelection};
-use hourmark_table::Times;
+use hourmark_result_rows::Times;
 use limited::Limited;
 use respond::NotFound;
 use respond::{Exchange, Searched, app_error_response, respond_with_hour, to_problem};

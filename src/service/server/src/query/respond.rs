@@ -16,7 +16,7 @@ use hourmark_query::request::{Consistency, parse_quantiles};
 use hourmark_query::response::body::{Body, Csv, Encoding};
 use hourmark_query::response::{AsOf, HourResponse};
 use hourmark_query::scan::EventFilter;
-use hourmark_table::{Cut, Times};
+use hourmark_result_rows::{Cut, Times};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::Instant;

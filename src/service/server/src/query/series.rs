@@ -24,7 +24,7 @@ use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::rows::{Row, TotalRows};
 use hourmark_query::scan::{Scan, filters};
 use hourmark_scan::{AppFilter, Spans};
-use hourmark_table::Times;
+use hourmark_result_rows::Times;
 use serde::Deserialize;
 use serde_json::value::to_raw_value;
 use std::time::Duration;

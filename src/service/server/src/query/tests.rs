@@ -24,7 +24,7 @@ use hourmark_query::testing::{
 };
 use hourmark_query::{Progress, ReadError};
 use hourmark_scan::HourSelection;
-use hourmark_table::Numbers;
+use hourmark_result_rows::Numbers;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -26,7 +26,7 @@ use hourmark_query::response::overview::{TopApp, TopGroup, TopResponse, TopRoute
 use hourmark_query::scan::accumulator::{Accumulator, Criterion, Ranking, Reduction, SmallSeries};
 use hourmark_query::scan::{EventFilter, Scan, named};
 use hourmark_scan::{AppFilter, SeriesRollups, Spans};
-use hourmark_table::{Gap, Incomplete, Measured, Times};
+use hourmark_result_rows::{Gap, Incomplete, Measured, Times};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -296,7 +296,7 @@ impl Top {
     fn notices(&self, total: &Measured, routes: &[TopRoute]) -> Option<Vec<String>> {
         let app = self.groups_of.as_ref().filter(|_| self.group_by == GroupBy::Route && !self.filter.has_series())?;
         let routes = Vec::from_iter(routes.iter().map(|route| (route.route.as_str(), &route.measured.numbers)));
-        Some(hourmark_table::notices(app, &total.numbers, &routes)).filter(|notices| !notices.is_empty())
+        Some(hourmark_result_rows::notices(app, &total.numbers, &routes)).filter(|notices| !notices.is_empty())
     }
 
     /// Returns a curve for each ranked series, or none at all.

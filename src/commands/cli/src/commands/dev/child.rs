@@ -2,8 +2,8 @@
 
 use super::directory::Directory;
 use cluster::environment::Tasks;
-use hourmark_config::Config;
-use hourmark_config::telemetry::FILTER_QUIET;
+use hourmark_node_config::Config;
+use hourmark_node_config::telemetry::FILTER_QUIET;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell_verbatim;
 use std::ffi::OsString;

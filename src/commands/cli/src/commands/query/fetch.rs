@@ -11,7 +11,7 @@ use hourmark_console::failure::{Exit, Failure};
 use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Step;
 use hourmark_model::domain::Hour;
-use hourmark_table::Cut;
+use hourmark_result_rows::Cut;
 use jiff::civil::Date;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -16,7 +16,7 @@ use hourmark_console::output::times::Step;
 use hourmark_console::output::{Format, Output};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_table::Cut;
+use hourmark_result_rows::Cut;
 use show::View;
 
 /// Show an app's response times and errors over time

@@ -9,8 +9,8 @@ use hourmark_console::output::statistics::{Statistic, decimals, status_column, u
 use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::{Clock, Step};
 use hourmark_console::output::{Format, chart, json, table};
-use hourmark_table::csv::Dialect;
-use hourmark_table::{Cell, Comparison, Cut, Times, Value, to_csv};
+use hourmark_result_rows::csv::Dialect;
+use hourmark_result_rows::{Cell, Comparison, Cut, Times, Value, to_csv};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;

@@ -15,7 +15,7 @@ use hourmark_console::output::statistics::Statistic;
 use hourmark_console::output::{Format, Output, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_table::{GapReason, Times};
+use hourmark_result_rows::{GapReason, Times};
 use serde_json::value::RawValue;
 use show::{Top, View};
 use std::convert::Infallible;

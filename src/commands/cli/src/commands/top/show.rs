@@ -7,8 +7,8 @@ use hourmark_console::output::statistics::{Statistic, decimals, status_column, u
 use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{chart, table};
-use hourmark_table::csv::Dialect;
-use hourmark_table::{Cell, Comparison, Cut, Gap, Incomplete, Times, Value, to_csv, unflatten};
+use hourmark_result_rows::csv::Dialect;
+use hourmark_result_rows::{Cell, Comparison, Cut, Gap, Incomplete, Times, Value, to_csv, unflatten};
 use serde::{Deserialize, Deserializer};
 
 const BAR_WIDTH: usize = 8;

@@ -7,7 +7,7 @@ use hourmark_query::request::measures::Measures;
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::rows::SeriesRows;
 use hourmark_scan::{LabelFilter, RouteFilter, Spans};
-use hourmark_table::{Cell, Format, Measured, Row, Table, Times, Value};
+use hourmark_result_rows::{Cell, Format, Measured, Row, Table, Times, Value};
 use serde::{Serialize, Serializer};
 use std::ops::Range;
 

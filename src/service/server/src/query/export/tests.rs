@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::http::{Request, Response, Version};
 use hourmark_model::domain::{EventTime, Hour, QuarterHour, Window};
 use hourmark_query::testing::{Fake, Leaders};
-use hourmark_table::GROUP_ROWS;
+use hourmark_result_rows::GROUP_ROWS;
 use http_body_util::BodyExt as _;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use parquet::record::RowAccessor as _;

@@ -4,7 +4,7 @@
 //! - [`Settings`]: the settings that change while it runs, of which [`CurrentSettings`] is this node's copy.
 //! - [`feature_level`]: which features all of its nodes support.
 //!
-//! The settings of a single node are in `hourmark-config`.
+//! The settings of a single node are in `hourmark-node-config`.
 
 mod changeable;
 mod current_settings;

@@ -1,7 +1,7 @@
 //! Settings that are fixed when a cluster is created and are the same on all its nodes.
 
 use bytes::Bytes;
-use hourmark_config::Config;
+use hourmark_node_config::Config;
 use hourmark_model::domain::SketchConfig;
 use serde::{Deserialize, Serialize};
 use std::io;
