@@ -12,8 +12,8 @@ use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::scan::{Scan, SeriesKey, named};
 use crate::significance::Threshold;
 use hourmark_model::domain::Rollup;
-use hourmark_scan::SeriesRollups;
 use hourmark_result_rows::{Comparison, Verdict};
+use hourmark_scan::SeriesRollups;
 use std::sync::Arc;
 
 /// The periods of each range. More would estimate the noise better, but a ranking holds them for up to 1,000 series.

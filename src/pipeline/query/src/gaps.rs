@@ -6,8 +6,8 @@ use crate::request::Consistency;
 use hourmark_auth::Scope;
 use hourmark_detect::{Known, Notice};
 use hourmark_model::domain::{AppId, EventTime, Minute};
-use hourmark_scan::AppFilter;
 use hourmark_result_rows::{Gap, GapReason, Incomplete, IncompleteReason};
+use hourmark_scan::AppFilter;
 use std::ops::Range;
 
 /// What the scope of an API key keeps out of a list.

@@ -8,8 +8,8 @@ use crate::request::{APPS_MAX, Consistency};
 use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
 use hourmark_model::domain::{Hour, Minute};
-use hourmark_scan::{AppFilter, AppSelection, Spans};
 use hourmark_result_rows::{Incomplete, IncompleteReason};
+use hourmark_scan::{AppFilter, AppSelection, Spans};
 
 /// The first page of apps is short, because one app that is old enough usually ends the search.
 const FIRST_PAGE_APPS: usize = 16;

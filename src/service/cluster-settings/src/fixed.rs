@@ -1,8 +1,8 @@
 //! Settings that are fixed when a cluster is created and are the same on all its nodes.
 
 use bytes::Bytes;
-use hourmark_node_config::Config;
 use hourmark_model::domain::SketchConfig;
+use hourmark_node_config::Config;
 use serde::{Deserialize, Serialize};
 use std::io;
 

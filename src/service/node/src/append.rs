@@ -7,10 +7,10 @@ use bytes::Bytes;
 use cluster::environment::{Environment, Tasks};
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
+use hourmark_cluster_settings::{CurrentSettings, Settings};
 use hourmark_ingest::{AppendError, Confirmation, EventLog, Lane};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use hourmark_model::format::{RESTORING_MESSAGE, RESTORING_RESPONSE};
-use hourmark_cluster_settings::{CurrentSettings, Settings};
 use std::sync::Arc;
 use tokio::time::Instant;
 

@@ -3,8 +3,8 @@
 use cluster::environment::Environment;
 use cluster::history::{self, Observation};
 use cluster::tls::{Error, Pem, Purpose, Tls};
-use hourmark_node_config::Config;
 use hourmark_metrics::Metrics;
+use hourmark_node_config::Config;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::{join, join_all, try_join_all};
+use hourmark_cluster_settings::CurrentSettings;
 use hourmark_incidents::Incidents;
 use hourmark_model::domain::{Coverage, DedupResults, ErasedDetails, ErasedSeries, ProducerId, SLOTS, Selection};
 use hourmark_model::format::{
@@ -15,7 +16,6 @@ use hourmark_model::format::{
 };
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
-use hourmark_cluster_settings::CurrentSettings;
 use hourmark_store::Store;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -2,8 +2,8 @@
 
 use cluster::log::LogConfig;
 use cluster::tls::Tls;
-use hourmark_node_config::Config;
 use hourmark_cluster_settings::ClusterSettings;
+use hourmark_node_config::Config;
 
 pub fn cluster_config(config: &Config, http_address: &str, tls: Option<Tls>) -> cluster::Config {
     let feature_level = config.feature_level;

@@ -2,8 +2,8 @@
 
 use cluster::Cluster;
 use hourmark_admin_api::SecurityResponse;
-use hourmark_node_config::Config;
 use hourmark_metrics::AccessMetrics;
+use hourmark_node_config::Config;
 use hourmark_server::access::KeyGate;
 
 /// Judges a node's settings together with the cluster's keys and certificates.

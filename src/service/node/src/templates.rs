@@ -4,10 +4,10 @@ use super::setting_changes;
 use async_trait::async_trait;
 use cluster::Cluster;
 use hourmark_admin_api::{TemplatesChange, TemplatesResponse};
+use hourmark_cluster_settings::{CurrentSettings, Settings};
 use hourmark_model::domain::RouteTemplates;
 use hourmark_server::admin::{TemplateStore, template_endpoints};
 use hourmark_server::http::{Endpoints, Problem};
-use hourmark_cluster_settings::{CurrentSettings, Settings};
 use std::sync::Arc;
 
 /// Returns the routes that list and change the templates.

@@ -24,9 +24,9 @@ pub use replicas::{Replicas, read_barrier};
 
 use cluster::Cluster;
 use cluster::environment::Environment;
+use hourmark_cluster_settings::ClusterSettings;
 use hourmark_server::access::KeyGate;
 use hourmark_server::http::Endpoints;
-use hourmark_cluster_settings::ClusterSettings;
 use online::OnlineSource;
 use restore::ClusterDestination;
 use std::sync::Arc;

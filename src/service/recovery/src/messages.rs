@@ -6,11 +6,11 @@
 use bytes::Bytes;
 use cluster::{Cluster, LOST_MAJORITY_ADVICE, PartitionId, Target};
 use hourmark_backup::cluster::ClusterError;
+use hourmark_cluster_settings::feature_level;
 use hourmark_model::format::codec::{self, Reader};
 use hourmark_model::format::{NodeRequest, RecordTotals, RestorePhase};
 use hourmark_model::segment::PeriodSummary;
 use hourmark_server::admin::CommandError;
-use hourmark_cluster_settings::feature_level;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

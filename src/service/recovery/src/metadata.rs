@@ -7,9 +7,9 @@ use cluster::{AppendError, Cluster, ClusterId};
 use hourmark_auth::check_name;
 use hourmark_auth::key::{self, KEYS_MAX, Key, Keys};
 use hourmark_backup::cluster::{ClusterError, Metadata, Plan};
-use hourmark_model::format::{self, SourceDefinitions};
 use hourmark_cluster_settings::ClusterSettings;
 use hourmark_cluster_settings::stored;
+use hourmark_model::format::{self, SourceDefinitions};
 use tokio::time::Instant;
 
 /// The part of a key's name that leaves room for a suffix within the limit of 64 characters.

@@ -8,9 +8,9 @@ use cluster::environment::Environment;
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use futures::future::try_join_all;
 use hourmark_backup::cluster::{Checksums, ClusterError, Export, ExportPage, Metadata, Source};
+use hourmark_cluster_settings::ClusterSettings;
 use hourmark_model::segment::PeriodSummary;
 use hourmark_server::access::KeyGate;
-use hourmark_cluster_settings::ClusterSettings;
 use tokio::time::Instant;
 
 /// Exports each partition on its leader. Keeps no state, so a client can send each request to another node.

@@ -12,12 +12,12 @@ use bytes::Bytes;
 use cluster::{AppendError, Cluster, PartitionId, Target};
 use futures::future::try_join_all;
 use hourmark_backup::cluster::{ClusterError, Destination, PartitionStatus, Plan};
+use hourmark_cluster_settings::ClusterSettings;
 use hourmark_model::domain::{SLOTS, format_duration};
 use hourmark_model::format::{
     Baseline, PartitionHead, Record, RecordTotals, RestoreAction, RestoreId, RestorePhase, RestoreStep, STEP_BYTES_MAX,
 };
 use hourmark_server::access::KeyGate;
-use hourmark_cluster_settings::ClusterSettings;
 use std::time::Duration;
 use tokio::time::Instant;
 

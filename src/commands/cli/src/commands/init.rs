@@ -2,9 +2,9 @@
 
 use cluster::environment::{self, SystemDisk};
 use cluster::{IDENTITY_FILE, INIT_FILE};
-use hourmark_node_config::{Config, Flags};
 use hourmark_console::failure::{Failure, Outcome};
 use hourmark_console::process::{tell, unless_empty};
+use hourmark_node_config::{Config, Flags};
 use std::path::{Path, PathBuf};
 
 /// Let a node create a new cluster alone

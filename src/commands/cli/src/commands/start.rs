@@ -3,11 +3,11 @@
 use crate::node_failure::node_failure;
 use clap::{Arg, ArgAction, ArgMatches};
 use cluster::environment::{self, Environment};
-use hourmark_node_config::telemetry::LogFormat;
-use hourmark_node_config::{Config, Flags, Setting, all_settings, telemetry};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::{cores, tell, unless_empty};
 use hourmark_console::signals::Signals;
+use hourmark_node_config::telemetry::LogFormat;
+use hourmark_node_config::{Config, Flags, Setting, all_settings, telemetry};
 use hourmark_store::{Engine, PRODUCER_CAPACITY};
 use std::path::PathBuf;
 use std::sync::Arc;

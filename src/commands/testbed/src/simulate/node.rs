@@ -3,8 +3,8 @@
 use cluster::environment::lock;
 use cluster::tls::Pem;
 use futures::future::LocalBoxFuture;
-use hourmark_node_config::Config;
 use hourmark_model::format::ProducerCapacity;
+use hourmark_node_config::Config;
 use hourmark_store::{Engine, PRODUCER_CAPACITY};
 use simulation::NodeStart;
 use std::io::ErrorKind;

@@ -21,8 +21,8 @@ use crate::scan::{SCAN_TIME_MAX, Scan};
 use futures::TryStreamExt as _;
 use hourmark_detect::deploys::{self, Found, Traffic};
 use hourmark_model::domain::{AppId, Hour, LabelName, LabelValue, MINUTES, Minute, Resolution};
-use hourmark_scan::{AppFilter, LabelFilter, Spans};
 use hourmark_result_rows::Times;
+use hourmark_scan::{AppFilter, LabelFilter, Spans};
 use std::collections::BTreeSet;
 use std::ops::Range;
 

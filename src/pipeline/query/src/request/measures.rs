@@ -8,7 +8,9 @@ use crate::scan::accumulator::Criterion;
 use crate::significance::counts_differ;
 use hourmark_detect::count_good;
 use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
-use hourmark_result_rows::{ApdexResponse, BelowResponse, Change, Comparison, Measured, Numbers, SloResponse, histogram};
+use hourmark_result_rows::{
+    ApdexResponse, BelowResponse, Change, Comparison, Measured, Numbers, SloResponse, histogram,
+};
 use utoipa::IntoParams;
 
 /// The parameters that request optional statistics, as the client wrote them. The comments on the fields are published in

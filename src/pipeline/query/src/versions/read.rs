@@ -10,8 +10,8 @@ use crate::response::AsOf;
 use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{PERIODS_MAX, Scan};
 use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
-use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
 use hourmark_result_rows::Times;
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
 use std::ops::Range;
 
 /// Routes change over time, so a long range can have more than an app has at once. To omit some would let them pass unchecked.

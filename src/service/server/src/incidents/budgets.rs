@@ -10,8 +10,8 @@ use hourmark_query::error::Error;
 use hourmark_query::request::Consistency;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{EventFilter, SCAN_TIME_MAX, Scan, filters};
-use hourmark_scan::{AppFilter, SeriesRollups, Spans};
 use hourmark_result_rows::SloResponse;
+use hourmark_scan::{AppFilter, SeriesRollups, Spans};
 use std::ops::Range;
 use std::sync::Arc;
 

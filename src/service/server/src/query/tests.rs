@@ -23,8 +23,8 @@ use hourmark_query::testing::{
     Fake, HourState, LATENESS, LeaderResponse, Leaders, ResponseRow, Version, app, encode_response,
 };
 use hourmark_query::{Progress, ReadError};
-use hourmark_scan::HourSelection;
 use hourmark_result_rows::Numbers;
+use hourmark_scan::HourSelection;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

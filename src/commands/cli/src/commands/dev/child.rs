@@ -2,10 +2,10 @@
 
 use super::directory::Directory;
 use cluster::environment::Tasks;
-use hourmark_node_config::Config;
-use hourmark_node_config::telemetry::FILTER_QUIET;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell_verbatim;
+use hourmark_node_config::Config;
+use hourmark_node_config::telemetry::FILTER_QUIET;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};

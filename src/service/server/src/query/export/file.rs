@@ -6,8 +6,8 @@ use hourmark_query::error::Error;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::rows::SeriesRows;
-use hourmark_scan::{LabelFilter, RouteFilter, Spans};
 use hourmark_result_rows::{Cell, Format, Measured, Row, Table, Times, Value};
+use hourmark_scan::{LabelFilter, RouteFilter, Spans};
 use serde::{Serialize, Serializer};
 use std::ops::Range;
 
