@@ -4,8 +4,8 @@
     tests/benches/histogram_cost.py [--released PATH] [--shapes ten,collector] [--seconds 5] [--rounds 3]
 
 `--released` is an older binary, such as that of 0.7.0, which then takes turns with `--binary`. The goal for `ten` is a fifth of its time.
-The shapes that begin with `worst` are the most expensive known ones. The goal for each is at most ten times the honest shape after its dash,
-which has as many buckets with requests. Each run has a new cluster, and the time of the idle cluster is included.
+The shapes that begin with `worst` are the most expensive known ones. The goal for each is at most ten times the honest shape after its
+dash, which has as many buckets with requests. Each run has a new cluster, and the time of the idle cluster is included.
 """
 
 import argparse

@@ -54,7 +54,11 @@ impl Sample {
         [0, 3600, 7200].map(|start| {
             let [from, to] =
                 [start, start + 600].map(|second| Timestamp::from_second(self.first_second + second).unwrap());
-            node.query(&format!("/v1/apps/shop/summary?from={from}&to={to}"))["count"].take()
+            // An hour without minutes has no such range, and its error names the whole hour.
+            let path = |to| format!("/v1/apps/shop/summary?from={from}&to={to}");
+            let response = eventually("a summary", || node.get(&path(to)).filter(|response| response.status != 503));
+            let to = if response.status == 400 { from + jiff::SignedDuration::from_hours(1) } else { to };
+            node.query(&path(to))["count"].take()
         })
     }
 }

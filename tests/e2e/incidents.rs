@@ -130,9 +130,9 @@ fn objectives_links_receivers_and_mutes_are_set_listed_and_removed() {
     node.post_surely("test", 1, &events(Timestamp::now() - 2.hours(), 200));
 
     run(node, 0, "slo set --prefix ca --route /pay --objective 99.9 --below 0.3s");
-    assert!(run(node, 0, "slo list cart -o csv").contains("\n,ca,/pay,99.9,300,30,100,0,1\n"));
+    assert!(run(node, 0, "slo list cart -o csv").contains("\n,ca,/pay,99.9,300,30,100,0,1,met,0,0\n"));
     assert!(run(node, 0, "slo list cart -o table").contains("100.0% left"));
-    assert!(run(node, 0, "slo list --last 7d -o csv").contains("\ncart,ca,/pay,99.9,300,7,100,0,1\n"));
+    assert!(run(node, 0, "slo list --last 7d -o csv").contains("\ncart,ca,/pay,99.9,300,7,100,0,1,met,0,0\n"));
     let month = node.query("/v1/objectives?month=2020-02&app_id=cart");
     assert_eq!(month["to"], "2020-03-01T00:00:00Z");
     assert_eq!(month["objectives"][0]["budget"], json!({"days": 29, "count": 0, "bad_count": 0, "remaining": null}));
@@ -177,7 +177,7 @@ fn targets_that_match_nothing_or_get_disconnected_are_named() {
     let node = &cluster.nodes[0];
     node.wait_for_breakdowns();
     let event = json!({"app_id": "shop-cart", "timestamp": Timestamp::now().to_string(), "response_time_ms": 5,
-        "route": "/orders/12345", "labels": {"environment": "prod"}});
+        "status": 200, "route": "/orders/12345", "labels": {"environment": "prod"}});
     node.post_surely("test", 1, &format!("{event}\n"));
     let url = Webhook::start(StatusCode::OK).url;
     for (line, is_unmatched) in [
@@ -344,8 +344,9 @@ fn each_node_of_a_large_cluster_lists_the_latest_round_within_the_scope_of_the_k
 
     let key = create(first, "key create team --can read --apps app-1*");
     let list = eventually("the list of a round", || {
-        let list: Value =
-            serde_json::from_str(&run(first, 0, &format!("top --attention -o json --key {key}"))).unwrap();
+        // Notes follow the JSON.
+        let printed = run(first, 0, &format!("top --attention -o json --key {key}"));
+        let list: Value = serde_json::from_str(printed.lines().next().unwrap()).unwrap();
         (list["latest_round"] == true).then_some(list)
     });
     assert_eq!([&list["app_count"], &list["flagged_count"]], [111, 0]);

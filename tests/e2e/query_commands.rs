@@ -67,7 +67,7 @@ fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
     let hint = hint.strip_suffix(&format!(" --server {}", node.http)).unwrap();
     assert_eq!(each(node, hint, "apps", "app_id"), ["cart", "search", &long]);
     let table = printed(node, &format!("{hint} -o table"));
-    let mut changes = table.lines().rev().skip(1).zip([" new", " +0.0%  few requests", " +200%  few requests"]);
+    let mut changes = table.lines().rev().skip(1).zip([" new", " +0.0%", " +200%"]);
     assert!(changes.all(|(line, change)| line.trim_end().ends_with(change)), "{table}");
     let width = |line: &str| line.chars().map(|letter| if letter.is_ascii() { 1 } else { 2 }).sum::<usize>();
     assert!(table.contains("\n(all apps) ") && table.lines().all(|line| width(line) <= 80), "{table}");

@@ -277,11 +277,34 @@ fn check_responses(node: &Node, directory: &Path) {
                 entry["state"] = expected["hours"][index]["state"].clone();
             }
         }
+        undo_corrections(&mut response, expected);
         assert_eq!(without_placement(response), *expected, "{path}");
     }
     assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
     let verified = hourmark(&["verify", "--server", &node.http, "--timeout", "120s"]);
     assert!(verified.status.success(), "{verified:?}");
+}
+
+/// Undoes what 0.8.0 has corrected: what a histogram may lack is marked, and calls are divided only by the requests of their time.
+fn undo_corrections(response: &mut Value, expected: &Value) {
+    match response {
+        Value::Array(all) => {
+            all.iter_mut().enumerate().for_each(|(index, one)| undo_corrections(one, &expected[index]))
+        }
+        Value::Object(fields) => {
+            if expected["from_buckets"] == true {
+                fields.retain(|name, _| !matches!(name.as_str(), "min_unknown" | "max_unknown"));
+            }
+            for (name, value) in fields {
+                if name.ends_with("_per_request") && value.is_number() {
+                    assert!(value.as_f64() >= expected[name].as_f64(), "{name} is {value}, and was {}", expected[name]);
+                    *value = expected[name].clone();
+                }
+                undo_corrections(value, &expected[name]);
+            }
+        }
+        _ => {}
+    }
 }
 
 /// Asserts that a node has everything of the [`BEFORE_SEGMENTS`] fixture in `directory`: its responses, its source and its producer.
