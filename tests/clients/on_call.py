@@ -126,6 +126,8 @@ def run(page, nodes, mailbox):
     sign_in(page, f"{url}/#{fragment}", key)
     expect_taken_and_muted(page)
     click(page.get_by_role("region", name="Affected apps"), "cart")
+    # This tab says that the key hides callers. It appears late, and moves the next one.
+    expect(page.locator(".tabs")).to_contain_text("Calls")
     click(page.locator(".tabs"), "Objectives")
     press(page, "Save objective")
     expect(page.get_by_role("heading", name="Objectives")).to_be_visible()

@@ -245,7 +245,8 @@ mod tests {
     async fn problem(error: ClusterError, path: &str, body: Bytes) -> (u16, String) {
         let cluster = Arc::new(Remote(Box::new(Failing(error))));
         let endpoints = endpoints(cluster.clone(), cluster);
-        assert!(endpoints.openapi.paths.paths.contains_key(path), "{path} is not described");
+        let route = path.split_once('?').map_or(path, |(route, _)| route);
+        assert!(endpoints.openapi.paths.paths.contains_key(route), "{path} is not described");
         send(&endpoints.routes, Request::post(path).body(Body::from(body)).unwrap()).await.refusal()
     }
 

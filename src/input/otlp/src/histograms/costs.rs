@@ -82,7 +82,8 @@ fn each_minute_has_the_count_and_the_percentiles_of_single_events() {
         let [single, repeated] =
             [single, repeated].map(|rollup| rollup.quantiles(&quantiles, &SketchConfig::default()));
         for (single, repeated) in single.iter().zip(&repeated) {
-            assert!((repeated.value_ms / single.value_ms - 1.0).abs() < 0.05, "{single:?} {repeated:?}");
+            // Each estimate can be a hundredth off, and a quantile beside an edge can jump over the bin that values keep clear.
+            assert!((repeated.value_ms / single.value_ms - 1.0).abs() < 0.1, "{single:?} {repeated:?}");
         }
     }
     assert!(repeated.iter().map(Rollup::sum_ns).sum::<u128>().abs_diff(3_600_000_000_000) < 10_000);

@@ -80,7 +80,7 @@ async fn errors_are_counted_among_known_outcomes_and_unknown_is_not_zero() {
         ("blind", json!([1, null, null, null, null])),
         ("good", json!([1, 0, 0.0, 1, {"200": 1}])),
         ("shop", json!([5, 2, 0.5, 4, {"200": 2, "500": 1, "503": 1}])),
-        ("flagged", json!([2, 1, 1.0, 1, {}])),
+        ("flagged", json!([2, 1, 0.5, 2, {}])),
         ("mixed", json!([2, 1, 0.5, 2, {"200": 2}])),
     ] {
         let summary = json_of(&fake, &format!("/v1/apps/{app}/summary")).await;
@@ -97,7 +97,8 @@ async fn an_outcome_selects_its_latency_and_is_cached_separately() {
     for _ in 0..2 {
         assert_eq!(ask(&router, &format!("{hour}?outcome=error")).await.json()["sum_ms"], 6.0);
         assert_eq!(ask(&router, hour).await.json()["sum_ms"], 56.0);
-        assert_eq!(ask(&router, &format!("{hour}?outcome=ok")).await.refusal(), (404, "no_events".to_owned()));
+        // This hour marks only failures, so its other event is a success.
+        assert_eq!(ask(&router, &format!("{hour}?outcome=ok")).await.json()["sum_ms"], 50.0);
     }
     for (outcome, sum_ms) in [("ok", 300.0), ("error", 6.0)] {
         for (path, pointer) in [
