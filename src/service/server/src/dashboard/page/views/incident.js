@@ -35,7 +35,7 @@ function incidentTitle(incident) {
 
 /** @param {Incident} incident */
 function severityNote({ app_id: app, severity, severity_reason: reason }) {
-  return h("p.remark", {}, h("b", {}, "Severity for ", nameText(app), `: ${severity}.`), " ", reason);
+  return severity && h("p.remark", {}, h("b", {}, "Severity for ", nameText(app), `: ${severity}.`), " ", reason);
 }
 
 /** @param {Story} story */
