@@ -93,15 +93,15 @@ def other_apps_have_no_marks(page, url):
     expect(page.locator("main")).not_to_contain_text(re.compile("≈|buckets"))
 
 
-def only_a_budget_with_a_time_limit_is_an_estimate(page, url):
+def a_budget_with_a_limit_above_the_reported_maximum_is_exact(page, url):
     hourmark(url, "slo", "set", "metered", "--objective", "90", "--below", "1000")
     hourmark(url, "slo", "set", "metered", "--route", "/pay", "--objective", "80")
     open_page(page, f"{url}/#view=objectives&{RANGE}")
-    expect(page.get_by_role("row", name="All routes").locator("td")).to_have_text(["90% under 1 s", "≈100%", "100", "≈0", "≈100%"])
+    expect(page.get_by_role("row", name="All routes").locator("td")).to_have_text(["90% under 1 s", "100%", "100", "0", "100%"])
     expect(page.get_by_role("row", name="/pay").locator("td")).to_have_text(["80%", "100%", "100", "0", "100%"])
     open_page(page, f"{url}/#app=metered&slo=99&{RANGE}")
-    for words, remaining in ("for this range", "≈100%"), ("Whole app", "≈100%"), ("/pay", "100%"):
-        expect(page.locator(".budget", has_text=words).locator("strong")).to_have_text(remaining)
+    for words in "for this range", "Whole app", "/pay":
+        expect(page.locator(".budget", has_text=words).locator("strong")).to_have_text("100%")
 
 
 def an_incident_says_that_it_is_from_buckets(page, url):
@@ -153,7 +153,7 @@ TESTS = [
     response_times_from_buckets_are_marked_and_exact_numbers_are_not,
     other_apps_have_no_marks,
     the_version_card_shows_the_verdict_of_the_node_and_the_average,
-    only_a_budget_with_a_time_limit_is_an_estimate,
+    a_budget_with_a_limit_above_the_reported_maximum_is_exact,
     an_incident_says_that_it_is_from_buckets,
     the_advice_of_the_node_is_shown_and_its_command_switches_the_app,
     many_services_and_odd_names_get_their_next_step,

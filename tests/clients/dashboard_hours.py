@@ -63,7 +63,7 @@ def the_hours_and_their_csv_equal_the_api(page, url):
 def routes_versions_and_hours_follow_the_charts(page, url):
     page.goto(f"{url}/#app=shop&{RANGE}")
     headings = page.locator(".tiles ~ .charts ~ * h2:visible")
-    expect(headings).to_have_text(["2 routes", "Compare versions", "By hour (UTC)", "Heatmap", "Histogram"])
+    expect(headings).to_have_text(["2 routes", "Compare versions", "By hour (UTC)", "Past incidents", "Heatmap", "Histogram"])
 
 
 def six_hours_end_with_the_range_and_lead_to_the_whole_day(page, url):

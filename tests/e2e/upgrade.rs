@@ -296,8 +296,13 @@ fn undo_corrections(response: &mut Value, expected: &Value) {
                 fields.retain(|name, _| !matches!(name.as_str(), "min_unknown" | "max_unknown"));
             }
             for (name, value) in fields {
-                if name.ends_with("_per_request") && value.is_number() {
-                    assert!(value.as_f64() >= expected[name].as_f64(), "{name} is {value}, and was {}", expected[name]);
+                if name.ends_with("_per_request") && expected[name].is_number() {
+                    // It is null if the time of the calls has no request.
+                    assert!(
+                        value.is_null() || value.as_f64() >= expected[name].as_f64(),
+                        "{name} is {value}, and was {}",
+                        expected[name]
+                    );
                     *value = expected[name].clone();
                 }
                 undo_corrections(value, &expected[name]);
