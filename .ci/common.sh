@@ -69,6 +69,22 @@ require() {
   [ ${#packages[@]} = 0 ] || install_packages "${packages[@]}"
 }
 
+# require_toolchains NAME...: fails unless each of go, java, maven, node and python is new enough. Debian's packages are too old.
+require_toolchains() {
+  local name wanted found command
+  for name in "$@"; do
+    case $name in
+      go) wanted=1.27 command=(go version) ;;
+      java) wanted=25 command=(javac -version) ;;
+      maven) wanted=3.10 command=(mvn --batch-mode --version) ;;
+      node) wanted=26 command=(node --version) ;;
+      python) wanted=$(<.python-version) command=(python3 --version) ;;
+    esac
+    found=$("${command[@]}" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p) || found=''
+    printf '%s\n' "$wanted" "$found" | sort --version-sort --check=quiet || fail "install $name $wanted or newer (found: ${found:-none})"
+  done
+}
+
 install_packages() {
   update_package_lists "$@"
   (
@@ -90,9 +106,11 @@ update_package_lists() {
 python_environment() {
   local directory=$1
   shift
-  require python3:python3
-  python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv
-  [ -x "$directory/bin/pip" ] || python3 -m venv "$directory"
+  require_toolchains python
+  # The cache may hold an environment of another Python.
+  if [ ! -x "$directory/bin/pip" ] || [ "$("$directory/bin/python" --version)" != "$(python3 --version)" ]; then
+    python3 -m venv --clear "$directory"
+  fi
   "$directory/bin/pip" install --quiet --disable-pip-version-check "$@"
 }
 

@@ -13,7 +13,7 @@ import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
- * A thread-safe Hourmark client for Java 17. As a program: java Hourmark.java STATE_FILE URL..., reading `app time_ms value_ms` lines.
+ * A thread-safe Hourmark client for Java 25. As a program: java Hourmark.java STATE_FILE URL..., reading `app time_ms value_ms` lines.
  * A line can end with optional fields, each as a tab and `name=value`, or `labels.name=value` for a label.
  */
 public final class Hourmark implements Closeable, Flushable {

@@ -1,4 +1,4 @@
-// A Hourmark client for Go 1.20+. As a program: go run hourmark.go STATE_FILE URL... < lines of `app time_ms value_ms`.
+// A Hourmark client for Go 1.27+. As a program: go run hourmark.go STATE_FILE URL... < lines of `app time_ms value_ms`.
 // A line can end with optional fields, each as a tab and `name=value`, or `labels.name=value` for a label.
 // To use it as a package, change the package name and remove main.
 package main
@@ -91,10 +91,7 @@ func (c *Client) Flush() error {
 			if key := os.Getenv("HOURMARK_KEY"); key != "" {
 				header.Set("Authorization", "Bearer "+key)
 			}
-			n := len(c.lines)
-			if n > batchEvents {
-				n = batchEvents
-			}
+			n := min(len(c.lines), batchEvents)
 			c.header, c.body, c.lines = header, bytes.Join(c.lines[:n], nil), c.lines[n:]
 		}
 		if err := c.deliver(); err != nil {

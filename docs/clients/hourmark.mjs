@@ -1,4 +1,4 @@
-// A Hourmark client for Node 18+. As a program: node hourmark.mjs STATE_FILE URL... < lines of `app time_ms value_ms`.
+// A Hourmark client for Node 26+. As a program: node hourmark.mjs STATE_FILE URL... < lines of `app time_ms value_ms`.
 // A line can end with optional fields, each as a tab and `name=value`, or `labels.name=value` for a label.
 import { randomBytes } from "node:crypto";
 import { existsSync, realpathSync } from "node:fs";

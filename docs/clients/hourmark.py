@@ -1,4 +1,4 @@
-"""A Hourmark client for Python 3.9+. As a program: python3 hourmark.py STATE_FILE URL... < lines of `app time_ms value_ms`.
+"""A Hourmark client for Python 3.14+. As a program: python3 hourmark.py STATE_FILE URL... < lines of `app time_ms value_ms`.
 
 A line can end with optional fields, each as a tab and `name=value`, or `labels.name=value` for a label.
 """

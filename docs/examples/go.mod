@@ -1,9 +1,9 @@
 module shop
 
-go 1.22
+go 1.27.0
 
 require (
-	github.com/felixge/httpsnoop v1.0.4
+	github.com/felixge/httpsnoop v1.1.0
 	hourmark v0.0.0
 )
 

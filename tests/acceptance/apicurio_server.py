@@ -1,6 +1,6 @@
 """Installs Apicurio Registry from Maven Central, and runs it on loopback with its schemas in memory.
 
-Needs Java 17 and Maven. Running this file only installs the registry.
+Needs Java 25 and Maven. Running this file only installs the registry.
 """
 
 import contextlib

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs each administrative command as soon as the previous one has returned, with three real nodes. Needs Java 17 and Maven.
+"""Runs each administrative command as soon as the previous one has returned, with three real nodes. Needs Java 25 and Maven.
 
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/impatient_operator.py [--only nodes|sources] [--rounds 10]
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests an Avro source with three nodes, a real Kafka broker and Confluent's real serializer. Needs Java 17, Maven and python3-venv.
+"""Tests an Avro source with three nodes, a real Kafka broker and Confluent's real serializer. Needs Java 25, Maven and python3-venv.
 
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_avro.py [--only TEST] [--speed [--against OLD_BINARY]]
 
@@ -110,7 +110,7 @@ class Request:
     status: int | None
 
     @staticmethod
-    def choose(chooser: random.Random) -> "Request":
+    def choose(chooser: random.Random) -> Request:
         return Request(
             service=chooser.choice(APPS),
             ts=MIDNIGHT + datetime.timedelta(milliseconds=chooser.randrange(3 * 3_600_000)),

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests `hourmark settings --split-environments` while a source reads from a real Kafka broker. Needs Java 17 and Maven.
+"""Tests `hourmark settings --split-environments` while a source reads from a real Kafka broker. Needs Java 25 and Maven.
 
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_environments.py
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests that a source notices when real Kafka brokers lose records, and only then. Needs Java 17 and Maven.
+"""Tests that a source notices when real Kafka brokers lose records, and only then. Needs Java 25 and Maven.
 
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_losses.py
 

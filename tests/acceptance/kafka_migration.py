@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the migration of docs/guides/kafka.md with three nodes and a real broker. Needs Java 17, Maven, curl and kcat.
+"""Runs the migration of docs/guides/kafka.md with three nodes and a real broker. Needs Java 25, Maven, curl and kcat.
 
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_migration.py
 

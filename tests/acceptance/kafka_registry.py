@@ -30,7 +30,7 @@ class Registry(contextlib.AbstractContextManager):
         # The schemas of each context, in the order of their IDs. Each context counts from FIRST_ID.
         self.contexts: dict[str, list[dict[str, Any]]] = {DEFAULT_CONTEXT: []}
 
-    def __enter__(self) -> "Registry":
+    def __enter__(self) -> Registry:
         self.start()
         return self
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests `hourmark source` with three nodes and real Kafka brokers. Needs Java 17, Maven and openssl.
+"""Tests `hourmark source` with three nodes and real Kafka brokers. Needs Java 25, Maven and openssl.
 
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_source.py [--only features|kills|restore] [--rounds 1] [--seed 1]
 

@@ -51,10 +51,10 @@ class Kubelet(threading.Thread):
         run("ip", "-batch", "-", stdin=f"link add name pods address 02:00:00:00:00:01 up type bridge\naddr add {GATEWAY}/24 dev pods\n")
         self.register_machines()
 
-    def current(self) -> list["Pod"]:
+    def current(self) -> list[Pod]:
         return [pod for pod in self.pods if pod.is_alive()]
 
-    def pod(self, name: str) -> "Pod":
+    def pod(self, name: str) -> Pod:
         """Returns the newest pod with this name."""
         return next(pod for pod in reversed(self.pods) if pod.name == name)
 

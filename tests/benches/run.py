@@ -5,7 +5,7 @@
 
 Runs all parts by default. `fleet` imports and queries events with labels and trace IDs, and `fleet-plain` does so without them.
 The binary is HOURMARK_BINARY, by default target/release/hourmark.
-Needs Linux, Python 3.11 and about 15 GB of temporary space, and installs its Python packages in ~/.cache/hourmark/benches.
+Needs Linux, Python 3.14 and about 15 GB of temporary space, and installs its Python packages in ~/.cache/hourmark/benches.
 `span-metrics` also needs Go, and `failover` needs root. `scaling` needs root and cgroup v1, and is skipped without them unless it is named.
 
 Progress goes to stderr, and the results to stdout. If a part fails, the others still run, and the exit status is 1.

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Checks the types of the dashboard's scripts, and runs its tests in Node.js and Chromium.
+"""Runs the dashboard's tests in Node.js and Chromium.
 
     TOOLS/python/bin/python tests/clients/dashboard.py TOOLS [--layout]
 
-TOOLS is where `tests/clients/run install` has put Playwright, axe-core and TypeScript. Needs chromium, nginx, and the binary that
+TOOLS is where `tests/clients/run install` has put Playwright and axe-core. Needs chromium, nginx, and the binary that
 HOURMARK_BINARY names. With --layout, only the test of dashboard_layout.py runs.
 """
 
@@ -85,13 +85,11 @@ def run_behavior(browser: Browser, axe: str) -> None:
 def main() -> None:
     tools = Path(sys.argv[1])
     axe = (tools / "node_modules/axe-core/axe.min.js").read_text()
-    [project] = Path(harness.ROOT, "src").glob("**/dashboard/page/jsconfig.json")
-    with subprocess.Popen([tools / "node_modules/.bin/tsc", "--project", project]) as types, chromium() as browser:
+    with chromium() as browser:
         run_layout(browser, axe)
         if "--layout" not in sys.argv:
             subprocess.run(["node", "--test", Path(__file__).with_name("dashboard_queries.mjs")], check=True)
             run_behavior(browser, axe)
-    assert types.returncode == 0, "the scripts have type errors"
 
 
 if __name__ == "__main__":

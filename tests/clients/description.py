@@ -40,7 +40,7 @@ def typescript_client(tools: Path, work: Path, url: str) -> None:
     (work / "node_modules").symlink_to(tools / "node_modules")
     for command in (
         ["node_modules/.bin/openapi-typescript", "openapi.json", "--output", "api.d.ts"],
-        ["node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "use.ts"],
+        ["node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "esnext", "use.ts"],
         ["node", "--input-type=module", "--eval", "await (await import('./use.js')).run(process.argv[1])", url],
     ):
         subprocess.run(command, cwd=work, check=True)

@@ -330,11 +330,11 @@ def build(language: str, directory: Path) -> list[str]:
         return [str(directory / "hourmark-go")]
     if language == "java":
         quick_start = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
-        javac = ["javac", *(f"-J{flag}" for flag in quick_start), "--release", "17", "-Xlint:all", "-Werror"]
+        javac = ["javac", *(f"-J{flag}" for flag in quick_start), "--release", "25", "-Xlint:all", "-Werror"]
         subprocess.run([*javac, "-d", directory, SOURCES / "Hourmark.java"], check=True)
         return ["java", *quick_start, "-cp", str(directory), "Hourmark"]
     if language == "node":
-        return ["node", "--no-warnings", str(SOURCES / "hourmark.mjs")]  # Node 18 warns of fetch
+        return ["node", str(SOURCES / "hourmark.mjs")]
     return [sys.executable, str(SOURCES / "hourmark.py")]
 
 

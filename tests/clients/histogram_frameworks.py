@@ -3,7 +3,7 @@
     tests/clients/run install
     HOURMARK_BINARY=target/release/hourmark ~/.cache/hourmark/clients/python/bin/python tests/clients/histogram_frameworks.py [NAME...]
 
-Needs npm, Java 17 and Maven. The scraped services need Go 1.26 for the Collector. A failed run keeps the data and logs.
+Needs npm, Java 25 and Maven. The scraped services need Go 1.27 for the Collector. A failed run keeps the data and logs.
 """
 
 import argparse

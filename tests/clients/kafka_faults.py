@@ -7,7 +7,7 @@ One node at a time gets SIGKILL or SIGSTOP. Meanwhile, a proxy cuts connections 
 instead of its acknowledgement. No producer may report an error, and the count and the sum of each app must be exact. The run also fails
 unless every producer has sent a stored batch again and the nodes have recognized duplicates.
 
-The script installs the clients, and needs Java 17 with Maven. HOURMARK_BINARY names the binary.
+The script installs the clients, and needs Java 25 with Maven. HOURMARK_BINARY names the binary.
 """
 
 import contextlib

@@ -6,7 +6,7 @@
 A proxy confirms the codec, because a client may silently send uncompressed batches instead. Java and confluent-kafka (librdkafka) are then
 tested against a node with TLS and API keys: logins, scopes, quotas, bad records, consumers and transactions.
 
-The script installs the clients, except for kcat. It needs Java 17 with Maven, Node.js with npm, and Go for the clients in those languages.
+The script installs the clients, except for kcat. It needs Java 25 with Maven, Node.js with npm, and Go for the clients in those languages.
 HOURMARK_BINARY names the binary.
 """
 

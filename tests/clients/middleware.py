@@ -182,7 +182,7 @@ def write_spring(setup: Setup) -> list[str | Path]:
     for name, code in sources.items():
         (setup.directory / name).write_text(code)
     class_path = ["-cp", f".:{setup.tools}/spring/*"]
-    subprocess.run(["javac", "--release", "17", "-parameters", *class_path, "-d", ".", *sources], cwd=setup.directory, check=True)
+    subprocess.run(["javac", "--release", "25", "-parameters", *class_path, "-d", ".", *sources], cwd=setup.directory, check=True)
     options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Djava.io.tmpdir=.", *class_path]
     settings = ["--server.address=127.0.0.1", f"--server.port={setup.port}", "--spring.mvc.async.request-timeout=-1"]
     # The log must not fill the pipe of standard output.

@@ -3,7 +3,7 @@
     tests/clients/run install
     ~/.cache/hourmark/clients/python/bin/python tests/clients/record_histograms.py [NAME...]
 
-The senders have the settings of docs/guides/histograms.md, but export more often. Needs npm, Java 17, Maven and Go 1.26, but not Hourmark.
+The senders have the settings of docs/guides/histograms.md, but export more often. Needs npm, Java 25, Maven and Go 1.27, but not Hourmark.
 """
 
 import argparse

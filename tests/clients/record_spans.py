@@ -7,7 +7,7 @@
     tests/clients/record_spans.py --install [NAME...]    only installs and builds
 
 The libraries' programs are in instrumented/. They use Redis, RabbitMQ, Kafka and moto's mock of SQS on loopback. The frameworks' apps are
-in frameworks/, and use MySQL. Needs micromamba, npm, Java 17, Maven, Go 1.26 and cargo. Only --node needs Hourmark: HOURMARK_BINARY.
+in frameworks/, and use MySQL. Needs micromamba, npm, Java 25, Maven, Go 1.27 and cargo. Only --node needs Hourmark: HOURMARK_BINARY.
 `rails` runs only if it is named, because it needs Ruby 3.3, Bundler and access to RubyGems.
 """
 

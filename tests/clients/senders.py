@@ -281,7 +281,7 @@ def build(language, directory):
         return [f"{directory}/driver"]
     if language == "java":
         sources = [SOURCES / "HourmarkSender.java", DRIVERS / "Driver.java"]
-        subprocess.run(["javac", "--release", "17", "-encoding", "UTF-8", "-Xlint:all", "-Werror", "-d", directory, *sources], check=True)
+        subprocess.run(["javac", "--release", "25", "-encoding", "UTF-8", "-Xlint:all", "-Werror", "-d", directory, *sources], check=True)
         return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", directory, "Driver"]
     return {"python": [sys.executable, DRIVERS / "driver.py"], "node": ["node", DRIVERS / "driver.mjs"]}[language]
 

@@ -47,7 +47,7 @@ def fill(directory: pathlib.Path, clock: dict[str, str]) -> None:
     with running(directory, future_clock((next_hour_ms - MINUTE_MS // 3) // 1000 - int(time.time()))) as cluster:
         cluster.digests_agree()
         before = commit_offsets(cluster)
-        wait_until("the clock marks", lambda: commit_offsets(cluster), lambda now: all(map(int.__gt__, now, before)))
+        wait_until("the clock marks", lambda: commit_offsets(cluster), lambda now: all(map(int.__gt__, now, before, strict=True)))
         sites_directory.send_traces(cluster.urls[0])
         cluster.nodes[0].kill(signal.SIGKILL)
 

@@ -1,6 +1,6 @@
 """Installs Apache Kafka and runs real brokers on loopback, for tests and benchmarks.
 
-Needs Java 17 and Maven (Debian: apt-get install default-jdk-headless maven).
+Needs Java 25 and Maven.
 """
 
 from __future__ import annotations

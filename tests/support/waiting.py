@@ -2,12 +2,9 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-Observation = TypeVar("Observation")
 
 
-def wait_until(
+def wait_until[Observation](
     what: str,
     observe: Callable[[], Observation],
     accept: Callable[[Observation], object] = bool,

@@ -24,7 +24,7 @@ import java.util.function.BooleanSupplier;
 import java.util.regex.Pattern;
 
 /**
- * Sends events to Hourmark from a background thread, so that an outage never delays the caller. Needs Java 17 or newer.
+ * Sends events to Hourmark from a background thread, so that an outage never delays the caller. Needs Java 25 or newer.
  *
  * <p>Each sender is a new producer with one batch in flight. A retry repeats the sequence number and the body, so the batch counts once.
  * A sender is thread-safe. Create one for the lifetime of the process.
@@ -66,9 +66,7 @@ public final class HourmarkSender implements AutoCloseable {
         var producer = new Producer(urls);
         this.bufferBytesMax = bufferBytesMax;
         this.closeTimeout = closeTimeout;
-        thread = new Thread(() -> run(producer), "hourmark-sender");
-        thread.setDaemon(true);
-        thread.start();
+        thread = Thread.ofPlatform().name("hourmark-sender").daemon().start(() -> run(producer));
         Runtime.getRuntime().addShutdownHook(new Thread(this::flushAtExit, "hourmark-exit"));
     }
 
@@ -136,7 +134,7 @@ public final class HourmarkSender implements AutoCloseable {
             while (!condition.getAsBoolean() && deadline - System.nanoTime() > 0) {
                 TimeUnit.NANOSECONDS.timedWait(this, deadline - System.nanoTime());
             }
-        } catch (InterruptedException e) {
+        } catch (InterruptedException _) {
             Thread.currentThread().interrupt();
         }
         return condition.getAsBoolean();
@@ -149,7 +147,7 @@ public final class HourmarkSender implements AutoCloseable {
                 if (!batch.isEmpty()) settle(batch.size(), producer.deliver(batch, this::logDrops));
                 logDrops();
             }
-        } catch (InterruptedException e) {
+        } catch (InterruptedException _) {
             // `close` has counted the pending events as dropped.
         }
     }
@@ -194,7 +192,7 @@ public final class HourmarkSender implements AutoCloseable {
             var event = new HashMap<String, Object>(fields);
             event.putAll(Map.of("app_id", app, "timestamp", time.toEpochMilli(), "response_time_ms", ms));
             return Double.isFinite(ms) ? Optional.of(json(event) + "\n") : Optional.empty();
-        } catch (RuntimeException e) { // An argument is null, or the conversion of a field to text failed.
+        } catch (RuntimeException _) { // An argument is null, or the conversion of a field to text failed.
             return Optional.empty();
         }
     }
@@ -251,7 +249,7 @@ public final class HourmarkSender implements AutoCloseable {
         }
 
         private Response post(String body) throws InterruptedException {
-            var request = nodes.get(0).copy().header("Hourmark-Producer", id).header("Hourmark-Sequence", Long.toString(sequence));
+            var request = nodes.getFirst().copy().header("Hourmark-Producer", id).header("Hourmark-Sequence", Long.toString(sequence));
             request.POST(HttpRequest.BodyPublishers.ofString(body));
             var attempt = client.sendAsync(request.build(), HttpResponse.BodyHandlers.ofString());
             try {

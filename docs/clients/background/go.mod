@@ -1,3 +1,3 @@
 module hourmark
 
-go 1.20
+go 1.27.0

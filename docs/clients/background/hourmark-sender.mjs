@@ -1,4 +1,4 @@
-// Sends events to Hourmark in the background, so that an outage never delays the caller. Needs Node.js 18 or newer.
+// Sends events to Hourmark in the background, so that an outage never delays the caller. Needs Node.js 26 or newer.
 //
 // Each sender is a new producer with one batch in flight. A retry repeats the sequence number and the body, so the batch counts once.
 import { randomBytes } from "node:crypto";

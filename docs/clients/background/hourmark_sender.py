@@ -1,4 +1,4 @@
-"""Sends events to Hourmark from a background thread, so that an outage never delays the caller. Needs Python 3.9 or newer.
+"""Sends events to Hourmark from a background thread, so that an outage never delays the caller. Needs Python 3.11 or newer.
 
 Each process is a new producer with one batch in flight. A retry repeats the sequence number and the body, so the batch counts once.
 """

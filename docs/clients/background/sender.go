@@ -1,4 +1,4 @@
-// Package hourmark sends events to Hourmark from a goroutine, so that an outage never delays the caller. It needs Go 1.20 or newer.
+// Package hourmark sends events to Hourmark from a goroutine, so that an outage never delays the caller. It needs Go 1.27 or newer.
 //
 // Each sender is a new producer with one batch in flight. A retry repeats the sequence number and the body, so the batch counts once.
 package hourmark
@@ -13,7 +13,7 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"math/rand"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"os"
@@ -108,8 +108,7 @@ func (s *Sender) Counts() Counts {
 
 // Flush sends the events recorded so far, and waits up to the close timeout. It returns false if some of them are still pending.
 func (s *Sender) Flush() bool {
-	timeout := time.NewTimer(s.options.CloseTimeout)
-	defer timeout.Stop()
+	timeout := time.After(s.options.CloseTimeout)
 	s.mutex.Lock()
 	target := s.settled + s.counts.Pending
 	s.flushTarget = target
@@ -128,7 +127,7 @@ func (s *Sender) Flush() bool {
 		}
 		select {
 		case <-progress:
-		case <-timeout.C:
+		case <-timeout:
 			return false
 		}
 	}
@@ -233,7 +232,7 @@ func newProducer(urls []string) (*producer, error) {
 // deliver retries until a response is final or the context ends. It returns the number of acknowledged events.
 func (p *producer) deliver(ctx context.Context, body []byte, events int64, logDrops func()) int64 {
 	p.sequence++
-	for backoff := backoffMin; ctx.Err() == nil; backoff = atMost(2*backoff, backoffMax) {
+	for backoff := backoffMin; ctx.Err() == nil; backoff = min(2*backoff, backoffMax) {
 		response := p.post(ctx, body)
 		if rejected, isFinal := response.rejected(events); isFinal {
 			if rejected > 0 {
@@ -246,8 +245,8 @@ func (p *producer) deliver(ctx context.Context, body []byte, events int64, logDr
 		}
 		logDrops() // The process may be killed before the outage ends. The backoff limits the rate.
 		p.urlIndex = (p.urlIndex + 1) % len(p.urls)
-		jittered := backoff/2 + time.Duration(rand.Int63n(int64(backoff/2)))
-		pause(jittered+atMost(response.retryAfter, retryAfterMax), ctx.Done())
+		jittered := backoff/2 + rand.N(backoff/2)
+		pause(jittered+min(response.retryAfter, retryAfterMax), ctx.Done())
 	}
 	return 0
 }
@@ -256,9 +255,7 @@ func (p *producer) post(ctx context.Context, body []byte) response {
 	// Copies of a process that are restored from a snapshot must not share an ID.
 	if p.header.Get("Hourmark-Producer") == "" {
 		id := make([]byte, 16)
-		if _, err := cryptorand.Read(id); err != nil {
-			return response{text: "choosing a producer ID: " + err.Error()}
-		}
+		cryptorand.Read(id) // Never returns an error.
 		p.header.Set("Hourmark-Producer", hex.EncodeToString(id))
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.urls[p.urlIndex], bytes.NewReader(body))
@@ -323,11 +320,4 @@ func pause(duration time.Duration, interrupt <-chan struct{}) {
 	case <-time.After(duration):
 	case <-interrupt:
 	}
-}
-
-func atMost(duration, limit time.Duration) time.Duration {
-	if duration > limit {
-		return limit
-	}
-	return duration
 }

@@ -1,6 +1,6 @@
 module driver
 
-go 1.20
+go 1.27.0
 
 require hourmark v0.0.0
 

@@ -1,6 +1,6 @@
 module shop
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/XSAM/otelsql v0.44.0
