@@ -19,13 +19,15 @@ def attributes(values):
     return [{"key": key, "value": {"stringValue": value}} for key, value in values.items()]
 
 
-def send_histogram(page, url, app, at=START, ms=40, version="1", temporality=DELTA):
+def send_histogram(page, url, app, at=START, ms=40, version="1", temporality=DELTA, has_sum=True):
     """Exports 50 equally slow requests in the minute from `at`, one of them with a trace."""
     start, seconds = at * 1_000_000, ms / 1000
     point = {"startTimeUnixNano": str(start), "timeUnixNano": str(start + MINUTE * 1_000_000), "count": 50, "sum": 50 * seconds}
     point |= {"min": seconds, "max": seconds, "explicitBounds": [0.01, 0.025, 0.05], "bucketCounts": [0, 50 * (ms < 25), 50 * (ms > 25), 0]}
     point["attributes"] = [*attributes({"http.route": "/pay"}), {"key": "http.response.status_code", "value": {"intValue": 200}}]
     point["exemplars"] = [{"timeUnixNano": str(start + 1), "asDouble": seconds, "traceId": "a1" * 16, "spanId": "b2" * 8}]
+    if not has_sum:
+        del point["sum"]
     histogram = {"aggregationTemporality": temporality, "dataPoints": [point]}
     metric = {"name": "http.server.request.duration", "unit": "s", "histogram": histogram}
     resource = {"attributes": attributes({"service.name": app, "service.version": version})}
@@ -93,6 +95,13 @@ def other_apps_have_no_marks(page, url):
     expect(page.locator("main")).not_to_contain_text(re.compile("≈|buckets"))
 
 
+def an_average_without_a_sum_is_marked(page, url):
+    hourmark(url, "otlp", "histograms", "--app", "unsummed", "--from", iso(START - HOUR))
+    send_histogram(page, url, "unsummed", has_sum=False)
+    open_page(page, f"{url}/#app=unsummed&{RANGE}")
+    expect(tile(page, "Average")).to_contain_text("≈40 ms")
+
+
 def a_budget_with_a_limit_above_the_reported_maximum_is_exact(page, url):
     hourmark(url, "slo", "set", "metered", "--objective", "90", "--below", "1000")
     hourmark(url, "slo", "set", "metered", "--route", "/pay", "--objective", "80")
@@ -154,6 +163,7 @@ TESTS = [
     other_apps_have_no_marks,
     the_version_card_shows_the_verdict_of_the_node_and_the_average,
     a_budget_with_a_limit_above_the_reported_maximum_is_exact,
+    an_average_without_a_sum_is_marked,
     an_incident_says_that_it_is_from_buckets,
     the_advice_of_the_node_is_shown_and_its_command_switches_the_app,
     many_services_and_odd_names_get_their_next_step,

@@ -117,6 +117,7 @@ def send_traffic(page, url):
 def mock_incidents(page):
     def incident(letter, app, origin, **more):
         found = {"id": letter * 16, "page": INCIDENT, "app_id": app, "problem": "failing", "since": iso(SINCE), "until": None}
+        found |= {"severity": "critical", "severity_reason": "It is critical, because of its kind."}
         numbers = {"route": ROUTE, "of_route": True, "detail": "100% errors (mostly 503) now, 100% at worst, usually 0.01%"}
         calls = {"origin": origin, "origin_detail": f"calls to {DATABASE} ({OPERATION}) have 100% errors, usually 0%"}
         return {**found, **numbers, **calls, **more}

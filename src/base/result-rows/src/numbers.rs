@@ -57,8 +57,8 @@ pub struct Numbers {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub sample_count: Option<u64>,
-    /// Present and true if events that were generated from histograms may have contributed. The counts, the sum and the
-    /// average are still exact. The bounds include the width of the buckets, which `relative_accuracy` does not.
+    /// Present and true if events that were generated from histograms may have contributed. The counts are still exact, and
+    /// usually the sum. The bounds include the width of the buckets, which `relative_accuracy` does not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_buckets: bool,
     /// Present and true if a histogram has not reported its minimum. `min_ms` is then only a guess: do not show it.
@@ -67,6 +67,9 @@ pub struct Numbers {
     /// The same for the maximum and `max_ms`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub max_unknown: bool,
+    /// Present and true if a histogram may not have reported its sum. `sum_ms` and `average_ms` are then estimates.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sum_estimated: bool,
 }
 
 /// A quantile: the value at the zero-based rank `q * (count - 1)` in sorted order, interpolated between the adjacent
@@ -186,6 +189,7 @@ impl Numbers {
             from_buckets: rollup.buckets().is_some(),
             min_unknown: rollup.buckets().is_some_and(BucketBounds::lacks_min),
             max_unknown: rollup.buckets().is_some_and(BucketBounds::lacks_max),
+            sum_estimated: rollup.buckets().is_some_and(BucketBounds::lacks_sum),
         }
     }
 }

@@ -40,9 +40,9 @@ pub fn encode(settings: &Settings, level: u16) -> Bytes {
     if !Feature::BucketEdges.is_supported_at(level) {
         return codec::seal_value(VERSION_WITHOUT_EDGES, &(first, later));
     }
-    let edges =
-        Vec::from_iter(otlp.histograms.iter().map(|period| (period.bounds.edges_ns(), period.bounds.lacks_min())));
-    codec::seal_value(VERSION, &(first, later, edges))
+    let bounds = otlp.histograms.iter().map(|period| &period.bounds);
+    let details = Vec::from_iter(bounds.map(|bounds| (bounds.edges_ns(), bounds.lacks_min(), bounds.lacks_sum())));
+    codec::seal_value(VERSION, &(first, later, details))
 }
 
 /// Reads the settings of any version.
@@ -67,15 +67,17 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
                 let periods = &mut Arc::make_mut(&mut read.otlp).histograms;
                 *periods = reader.value()?;
                 // Such a period has had no histogram yet, so it can still learn its edges.
-                let unused = BucketBounds::NARROWEST.with_edges_ns(Some([])).without_min();
+                let unused =
+                    BucketBounds::NARROWEST.with_edges_ns(Some([])).with_lack_of_min(true).with_lack_of_sum(true);
                 for period in periods.iter_mut().filter(|period| period.bounds == unused) {
                     period.bounds = BucketBounds::NARROWEST;
                 }
             }
             _ => {
-                let edges: Vec<(Option<Vec<u64>>, bool)> = reader.value()?;
-                for (period, (edges, lacks_min)) in Arc::make_mut(&mut read.otlp).histograms.iter_mut().zip(edges) {
-                    period.bounds = period.bounds.clone().with_edges_ns(edges).with_lack_of_min(lacks_min);
+                let details: Vec<(Option<Vec<u64>>, bool, bool)> = reader.value()?;
+                for (period, (edges, min, sum)) in Arc::make_mut(&mut read.otlp).histograms.iter_mut().zip(details) {
+                    period.bounds =
+                        period.bounds.clone().with_edges_ns(edges).with_lack_of_min(min).with_lack_of_sum(sum);
                 }
             }
         }
@@ -152,7 +154,11 @@ mod tests {
             from: Minute(29_984_880),
             to: Some(Minute(29_984_940)),
             metric: Some("request_seconds".to_owned()),
-            bounds: BucketBounds::new(2.5, 5.0, 10_000.0).unwrap().without_max().without_min(),
+            bounds: BucketBounds::new(2.5, 5.0, 10_000.0)
+                .unwrap()
+                .without_max()
+                .with_lack_of_min(true)
+                .with_lack_of_sum(true),
         };
         let bounds = period.bounds.clone().with_edges_ns(Some([5_000_000, 10_000_000])).with_lack_of_min(false);
         let with_edges = vec![HistogramPeriod { bounds, ..period.clone() }];

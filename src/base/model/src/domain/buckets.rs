@@ -29,8 +29,11 @@ pub struct BucketBounds {
     /// Whether the largest event may be smaller than the slowest request.
     lacks_max: bool,
     /// Whether the smallest event may differ from the fastest request.
-    #[serde(skip, default = "may_lack_min")]
+    #[serde(skip, default = "may_lack")]
     lacks_min: bool,
+    /// Whether the sum of the events may differ from that of the requests.
+    #[serde(skip, default = "may_lack")]
+    lacks_sum: bool,
     /// The times at which a bucket ends in all of the histograms, ascending, in ns. `None` before any histogram has arrived.
     #[serde(skip, default = "no_edges")]
     edges_ns: Option<Arc<[u64]>>,
@@ -47,6 +50,7 @@ impl BucketBounds {
         ceiling_ms: UNLIMITED,
         lacks_max: false,
         lacks_min: false,
+        lacks_sum: false,
         edges_ns: None,
     };
 
@@ -65,6 +69,7 @@ impl BucketBounds {
             },
             lacks_max: false,
             lacks_min: false,
+            lacks_sum: false,
             edges_ns: no_edges(),
         };
         (width <= BucketBounds::WIDTH_MAX).then_some(bounds)
@@ -75,14 +80,14 @@ impl BucketBounds {
         BucketBounds { lacks_max: true, ..self }
     }
 
-    /// Returns the bounds for a histogram with these buckets that does not report its minimum.
-    pub fn without_min(self) -> BucketBounds {
-        self.with_lack_of_min(true)
-    }
-
     /// Returns the bounds with this result of [`BucketBounds::lacks_min`].
     pub fn with_lack_of_min(self, lacks_min: bool) -> BucketBounds {
         BucketBounds { lacks_min, ..self }
+    }
+
+    /// Returns the bounds with this result of [`BucketBounds::lacks_sum`].
+    pub fn with_lack_of_sum(self, lacks_sum: bool) -> BucketBounds {
+        BucketBounds { lacks_sum, ..self }
     }
 
     /// Returns the bounds for histograms whose buckets end at these ascending times. `None` stands for no histogram yet.
@@ -114,6 +119,7 @@ impl BucketBounds {
             ceiling_ms: self.ceiling_ms.min(other.ceiling_ms),
             lacks_max: self.lacks_max || other.lacks_max,
             lacks_min: self.lacks_min || other.lacks_min,
+            lacks_sum: self.lacks_sum || other.lacks_sum,
             edges_ns,
         }
     }
@@ -126,6 +132,11 @@ impl BucketBounds {
     /// Returns whether any of the histograms has not reported its minimum.
     pub fn lacks_min(&self) -> bool {
         self.lacks_min
+    }
+
+    /// Returns whether any of the histograms has not reported its sum.
+    pub fn lacks_sum(&self) -> bool {
+        self.lacks_sum
     }
 
     /// Returns whether any of the histograms has not reported its maximum.
@@ -161,8 +172,8 @@ fn no_edges() -> Option<Arc<[u64]>> {
     Some(Arc::default())
 }
 
-/// A layout that does not say has no minimum that can be trusted.
-fn may_lack_min() -> bool {
+/// A layout that does not say has no minimum and no sum that can be trusted.
+fn may_lack() -> bool {
     true
 }
 

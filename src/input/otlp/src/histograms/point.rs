@@ -187,7 +187,7 @@ impl Point<'_> {
         exemplars.sort_unstable();
 
         let bounds = if max_ns.is_some() { bounds } else { bounds.without_max() };
-        let bounds = if min_ns.is_some() { bounds } else { bounds.without_min() };
+        let bounds = bounds.with_lack_of_min(min_ns.is_none()).with_lack_of_sum(sum_ns.is_none());
         let [has_min, has_max] = [min_ns, max_ns].map(|extreme| extreme.is_some());
         Ok((Distribution { buckets, count, sum_ns, has_min, has_max, exemplars }, bounds))
     }

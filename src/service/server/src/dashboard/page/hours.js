@@ -2,9 +2,9 @@
 
 import { ifAvailable, query, serverNow } from "./api.js";
 import { h } from "./components/dom.js";
-import { DAY, duration, iso, spanOf, whole } from "./components/format.js";
-import { BUCKETS_NOTE, errorRateText, extremeAmount, latencyAmount } from "./components/statistics.js";
-import { amount, card, head, icon, placeholder, table } from "./components/widgets.js";
+import { DAY, iso, spanOf, whole } from "./components/format.js";
+import { BUCKETS_NOTE, averageAmount, errorRateText, extremeAmount, latencyAmount } from "./components/statistics.js";
+import { card, head, icon, placeholder, table } from "./components/widgets.js";
 import { iconLink } from "./controls.js";
 import { csvButton, fetchCsv } from "./download.js";
 import { DATE_LIMITS, go, isDate, link, selectedSpan } from "./state.js";
@@ -15,7 +15,7 @@ const HOURS_SHOWN = 6;
 /** @type {[label: string, cell: (hour: Point) => Child][]} */
 const HOUR_COLUMNS = [
   ["Count", hour => `${hour.estimated ? "≈" : ""}${whole(hour.count)}`],
-  ["Average", hour => amount(duration(hour.average_ms))],
+  ["Average", averageAmount],
   ["Min", hour => extremeAmount(hour, "min")],
   ["Median", hour => latencyAmount(hour, hour.median_ms)],
   ["Max", hour => extremeAmount(hour, "max")],

@@ -18,6 +18,7 @@ interface Statistics {
   max_ms: number;
   /** A histogram has not reported that extreme. */
   min_unknown?: boolean;
+  sum_estimated?: boolean;
   max_unknown?: boolean;
   quantiles: { q: number; value_ms: number }[];
   error_count: number | null;

@@ -2,7 +2,7 @@
 
 import { h } from "./components/dom.js";
 import { countText, counted, durationText, moment, shortName, visibleName, whole } from "./components/format.js";
-import { BUCKETS_NOTE, VERDICT_TITLES, bucketMark, errorRateText, isDifference } from "./components/statistics.js";
+import { BUCKETS_NOTE, VERDICT_TITLES, bucketMark, errorRateText, isDifference, sumMark } from "./components/statistics.js";
 import { hasOtherStatuses, rejectsMore } from "./components/statuses.js";
 import { card, dropdown, head, nameText, table } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
@@ -21,7 +21,7 @@ function quantileText(statistics, q) {
 const VERSION_COLUMNS = [
   { label: "Requests", text: statistics => countText(statistics) },
   { label: "Errors", text: errorRateText, test: "errors" },
-  { label: "Average", text: statistics => durationText(statistics.average_ms), test: "average" },
+  { label: "Average", text: statistics => sumMark(statistics) + durationText(statistics.average_ms), test: "average" },
   { label: "Median", text: statistics => bucketMark(statistics) + durationText(statistics.median_ms), test: "median" },
   { label: "p95", text: statistics => quantileText(statistics, 0.95), test: "p95" },
   { label: "p99", text: statistics => quantileText(statistics, 0.99), test: "p99" },

@@ -3,7 +3,7 @@
 import { problemChip } from "./attention.js";
 import { h } from "./dom.js";
 import { countText, duration, elapsed, percent, throughput, visibleName } from "./format.js";
-import { PERCENTILES, changeTone, errorRateText, latencyAmount, latencyBadge, rateBadge } from "./statistics.js";
+import { PERCENTILES, changeTone, errorRateText, latencyAmount, latencyBadge, rateBadge, sumMark } from "./statistics.js";
 import { rejectionRate, rejectsMore } from "./statuses.js";
 import { amount, head, meter, nameText, table } from "./widgets.js";
 
@@ -97,7 +97,7 @@ export function rankingTable(rows, { subject, title = `${subject}s`, selected, r
     ["median", "Median", "wide", latencyCell("median")],
     ["p95", "p95", "", latencyCell("p95")],
     ["p99", "p99", "wide", tailCell],
-    ["sum", "Total time", "wide", row => [amount(duration(row.sum_ms)), meter(row.sum_ms / largestSum, "wider")]],
+    ["sum", "Total time", "wide", row => [sumMark(row), amount(duration(row.sum_ms)), meter(row.sum_ms / largestSum, "wider")]],
     ["p95_change", "p95 change", "versus", row => latencyBadge(row, "p95")],
   ];
   const columns = allColumns.filter(([, label]) => (label !== "4xx" || rows.some(rejectionRate)) && (label !== "Rate" || rates));

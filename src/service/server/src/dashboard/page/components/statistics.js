@@ -28,6 +28,16 @@ export function bucketMark(statistics) {
   return statistics.from_buckets ? "≈" : "";
 }
 
+/** Returns the mark for an average or a total time. @param {Statistics} statistics */
+export function sumMark(statistics) {
+  return statistics.sum_estimated ? "≈" : "";
+}
+
+/** Shows the average. @param {Statistics} statistics @returns {Child} */
+export function averageAmount(statistics) {
+  return [sumMark(statistics), amount(duration(statistics.average_ms))];
+}
+
 /** Shows the minimum or the maximum, if it is that of a real request. @param {Statistics} statistics @param {"min" | "max"} which */
 export function extremeAmount(statistics, which) {
   return statistics[`${which}_unknown`] ? "–" : amount(duration(statistics[`${which}_ms`]));
@@ -151,7 +161,7 @@ export function statisticTiles(statistics, rate, versus) {
   return h(
     "dl.tiles.four",
     {},
-    tile("Average", amount(duration(statistics.average_ms)), `${durationText(statistics.sum_ms)} in total`),
+    tile("Average", averageAmount(statistics), `${sumMark(statistics)}${durationText(statistics.sum_ms)} in total`),
     tile("Minimum", extremeAmount(statistics, "min"), statistics.min_unknown ? "not in the histograms" : "fastest request"),
     tile("Maximum", extremeAmount(statistics, "max"), statistics.max_unknown ? "not in the histograms" : "slowest request"),
     Object.entries(PERCENTILES).map(([name, { of }]) =>
