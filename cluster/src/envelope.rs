@@ -14,7 +14,9 @@ const VERSION: u8 = 1;
 
 /// Encodes an envelope.
 pub fn encode<T: Serialize>(value: &T) -> Bytes {
-    postcard::to_extend(value, vec![VERSION]).expect("plain data encodes into memory").into()
+    let mut bytes = vec![VERSION];
+    postcard::to_extend(value, &mut bytes).expect("plain data encodes into memory");
+    bytes.into()
 }
 
 /// Decodes an envelope. Fails with `InvalidData` if the envelope has another version or is malformed.

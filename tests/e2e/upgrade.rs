@@ -293,7 +293,7 @@ fn undo_corrections(response: &mut Value, expected: &Value) {
         }
         Value::Object(fields) => {
             if expected["from_buckets"] == true {
-                fields.retain(|name, _| !matches!(name.as_str(), "min_unknown" | "max_unknown"));
+                fields.retain(|name, _| !matches!(name.as_str(), "min_unknown" | "max_unknown" | "sum_estimated"));
             }
             for (name, value) in fields {
                 if name.ends_with("_per_request") && expected[name].is_number() {

@@ -38,7 +38,7 @@ pub fn has_version(kind: Kind, bytes: &[u8]) -> bool {
 
 /// Encodes a value as the bytes of a file.
 pub fn encode<T: Serialize>(kind: Kind, value: &T) -> Vec<u8> {
-    let content = postcard::to_allocvec(value).expect("plain data encodes into memory");
+    let content = postcard::to_vec(value).expect("plain data encodes into memory");
     let mut bytes = Vec::with_capacity(HEADER_BYTES + content.len());
     bytes.extend_from_slice(&kind.magic);
     bytes.extend_from_slice(&kind.version.to_le_bytes());

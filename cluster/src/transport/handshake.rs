@@ -308,7 +308,7 @@ impl Welcome {
 
 impl IncarnationFrame {
     pub(super) fn frame(&self, frame: FrameType) -> Frame {
-        control_frame(frame, postcard::to_allocvec(self).expect("plain data encodes into memory").into())
+        control_frame(frame, postcard::to_vec(self).expect("plain data encodes into memory").into())
     }
 
     pub(super) fn read(received: &Received, frame: FrameType) -> Result<IncarnationFrame, FrameError> {

@@ -135,7 +135,7 @@ impl Meter {
         let totals_of = |row: &Value| {
             let whole = |field| row[field].as_f64().filter(|number| number.fract() == 0.0).map(|number| number as u64);
             let totals = [whole("count")?, whole("error_count")?, whole("sum_ms")?];
-            Some((row["app_id"].as_str()?.to_owned(), totals)).filter(|_| row["from_buckets"] == true)
+            (row["from_buckets"] == true).then_some((row["app_id"].as_str()?.to_owned(), totals))
         };
         if rows.iter().map(totals_of).collect::<Option<Totals>>().as_ref() == Some(&self.expected) {
             return Ok(());

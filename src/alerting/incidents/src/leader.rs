@@ -101,7 +101,7 @@ async fn evaluate(
     while inputs.is_paused() {
         sleep(POLL_INTERVAL).await;
     }
-    for number in 1.. {
+    for number in 1..=u64::MAX {
         let began = Instant::now();
         let outcome = round(&incidents, &mut evaluator, &inputs).await;
         metrics.rounds.inc();

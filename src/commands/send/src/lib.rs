@@ -229,7 +229,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
             Ok(input) => failure = run.send(path, input, stop).await.err(),
             Err(unread) if number == paths.len() => failure = Some(unread),
             Err(unread) => {
-                unread.report();
+                let _ = unread.report();
                 is_any_unread = true;
             }
         }

@@ -64,7 +64,7 @@ pub fn run(paths: &[PathBuf], fields: &Fields, format: Format) -> Outcome {
             }
             Err(failure) if paths.len() == 1 => return Err(failure),
             Err(failure) => {
-                failure.report();
+                let _ = failure.report();
                 has_failed = true;
             }
         }

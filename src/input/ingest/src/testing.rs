@@ -293,7 +293,7 @@ impl FakeLog {
             Some(Fault::Late(by)) => sleep(by).await,
             _ => {}
         }
-        Ok(postcard::to_allocvec(&results).expect("serializing to memory does not fail").into())
+        Ok(postcard::to_vec(&results).expect("serializing to memory does not fail").into())
     }
 }
 

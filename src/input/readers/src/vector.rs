@@ -113,12 +113,12 @@ pub fn find<const N: usize>(text: &[u8], mut at: usize, bytes: [u8; N]) -> Optio
 #[inline(always)]
 pub fn line_end<S: Simd>(simd: S, text: &[u8], mut at: usize) -> Option<usize> {
     while let Some(block) = load_64(simd, text, at) {
-        match block.any_of([b'\n']) {
+        match block.any_of(*b"\n") {
             0 => at += 64,
             marks => return Some(at + first(marks)),
         }
     }
-    find(text, at, [b'\n'])
+    find(text, at, *b"\n")
 }
 
 #[cfg(test)]
@@ -131,7 +131,7 @@ mod tests {
             let mut text = [b'a'; 40];
             text[place] = b'"';
             for at in 0..42 {
-                assert_eq!(find(&text, at, [b' ', b'"']), (at <= place).then_some(place));
+                assert_eq!(find(&text, at, *b" \""), (at <= place).then_some(place));
             }
         }
     }

@@ -129,7 +129,7 @@ impl Partition for Script {
     }
 
     async fn tail(&self, from: Offset, _: usize) -> std::io::Result<Vec<Committed>> {
-        if self.reads_hanging.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok() {
+        if self.reads_hanging.try_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok() {
             std::future::pending::<()>().await;
         }
         let state = self.state.lock().unwrap();

@@ -28,7 +28,7 @@ impl ClusterSettings {
 
     /// Encodes the settings for a node of this feature level that creates a cluster.
     pub fn encode(&self, level: u16) -> Bytes {
-        postcard::to_extend(&(self, level), vec![VERSION]).expect("a Vec takes any number of bytes").into()
+        hourmark_model::format::codec::with_value(vec![VERSION], &(self, level)).into()
     }
 
     /// Returns the feature level at which a cluster with these settings was created, if they have it.

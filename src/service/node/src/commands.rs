@@ -320,13 +320,11 @@ enum Appended {
 fn identity(producer: ProducerId, command: &Command, series: Option<&ErasedSeries>) -> RequestId {
     let request = match (command.selection(), series) {
         // A repeat may come in another hour.
-        (Selection::Expired(expiry), _) => {
-            postcard::to_allocvec(&(matches!(command, Command::Count(_)), &expiry.retention))
-        }
-        (_, None) => postcard::to_allocvec(command),
+        (Selection::Expired(expiry), _) => postcard::to_vec(&(matches!(command, Command::Count(_)), &expiry.retention)),
+        (_, None) => postcard::to_vec(command),
         // The number keeps the two apart. Routes have had this hash since feature level 8.
-        (_, Some(ErasedSeries::Route(route))) => postcard::to_allocvec(&(command, 1u8, route)),
-        (_, Some(series)) => postcard::to_allocvec(&(command, 2u8, series)),
+        (_, Some(ErasedSeries::Route(route))) => postcard::to_vec(&(command, 1u8, route)),
+        (_, Some(series)) => postcard::to_vec(&(command, 2u8, series)),
     };
     let body_hash = xxh3_64(&request.expect("encoding into memory cannot fail"));
     RequestId { key: RequestKey::Numbered { producer, sequence: body_hash }, body_hash, parsing: Parsing::PLAIN }

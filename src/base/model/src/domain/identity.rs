@@ -283,7 +283,7 @@ mod tests {
             DedupResult::TableFull,
         ];
         let results = DedupResults { offset: 300, parts };
-        let bytes = postcard::to_allocvec(&results).unwrap();
+        let bytes = postcard::to_vec(&results).unwrap();
         assert_eq!(bytes, [0xac, 2, 5, 0, 1, 0xac, 2, 0, 0x81, 1, 2, 3, 4]);
         assert_eq!(postcard::from_bytes(&bytes), Ok(results));
     }

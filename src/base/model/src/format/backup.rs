@@ -315,9 +315,9 @@ mod tests {
 
     #[test]
     fn layouts_never_change() {
-        golden::check("backup-records-v1", &postcard::to_allocvec(&records()).unwrap());
+        golden::check("backup-records-v1", &postcard::to_vec(&records()).unwrap());
         for record in records() {
-            assert!(postcard::to_allocvec(&record).unwrap().len() <= record.bytes());
+            assert!(postcard::to_vec(&record).unwrap().len() <= record.bytes());
         }
         let baseline = Baseline {
             watermark_ms: 1,

@@ -103,12 +103,12 @@ pub enum CheckpointResult {
 impl CheckpointResult {
     /// Writes it.
     pub fn encode(&self) -> Bytes {
-        postcard::to_allocvec(self).expect("encoding into memory cannot fail").into()
+        postcard::to_vec(self).expect("encoding into memory cannot fail").into()
     }
 
     /// Reads it.
-    pub fn decode(bytes: &[u8]) -> Result<CheckpointResult, postcard::Error> {
-        postcard::from_bytes(bytes)
+    pub fn decode(bytes: &[u8]) -> Result<CheckpointResult, Error> {
+        Reader::new("result of a checkpoint", bytes).value()
     }
 }
 

@@ -282,7 +282,13 @@ pub(crate) fn seal_in_place(bytes: &mut [u8]) {
 
 /// A sealed layout of one value in postcard.
 pub fn seal_value(version: u8, value: &impl Serialize) -> Bytes {
-    seal(postcard::to_extend(value, begin(version)).expect("encoding into memory cannot fail"))
+    seal(with_value(begin(version), value))
+}
+
+/// Appends a value in postcard.
+pub fn with_value(mut bytes: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(value, &mut bytes).expect("encoding into memory cannot fail");
+    bytes
 }
 
 /// Checks version and checksum of a sealed layout, and returns a reader of the rest.

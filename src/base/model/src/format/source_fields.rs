@@ -127,8 +127,8 @@ mod tests {
                 client_key: Some(Secret::new("key")),
             },
         };
-        let bytes = postcard::to_allocvec(&map).unwrap();
-        assert_eq!(postcard::to_allocvec(&fields).unwrap(), bytes);
+        let bytes = postcard::to_vec(&map).unwrap();
+        assert_eq!(postcard::to_vec(&fields).unwrap(), bytes);
         assert_eq!(postcard::from_bytes(&bytes), Ok(fields));
     }
 }

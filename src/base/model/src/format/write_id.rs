@@ -471,7 +471,7 @@ mod tests {
     fn bytes_of_an_impossible_producer_are_rejected() {
         let producer = ProducerId::new("ab").unwrap();
         let write = WriteId::Request(request(RequestKey::Numbered { producer, sequence: u64::MAX }));
-        let mut bytes = postcard::to_allocvec(&write).unwrap();
+        let mut bytes = postcard::to_vec(&write).unwrap();
         assert_eq!(postcard::from_bytes::<WriteId>(&bytes), Ok(write));
         bytes[1] = b'\n';
         assert!(postcard::from_bytes::<WriteId>(&bytes).is_err());
@@ -487,7 +487,7 @@ mod tests {
         assert_eq!(remainder(50, 0), remainder(50, 20));
         assert!(!remainder(50, 0).has_sender_of(&remainder(60, 0)));
         assert!(remainder(50, 0).producer().unwrap().is_reserved());
-        crate::format::golden::check("remainder-identity-v1", &postcard::to_allocvec(&remainder(50, 0)).unwrap());
+        crate::format::golden::check("remainder-identity-v1", &postcard::to_vec(&remainder(50, 0)).unwrap());
         let homed = request(RequestKey::HomedBody { home: 3, hash: 5 });
         assert_eq!(homed.remainder(), request(RequestKey::SharedBody { hash: 5 }).remainder());
     }

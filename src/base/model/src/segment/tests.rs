@@ -329,5 +329,5 @@ fn the_layout_of_a_checkpoint_with_runs_never_changes() {
     let (rollups, checksum) = decoded(&entries(checkpoint_runs(&reader).unwrap().unwrap()), &config);
     assert_eq!(rollups, expected(&events, &config));
     // Replicas compare and store checksums, so they are part of the format.
-    golden::check("checkpoint-v3-checksum", &postcard::to_allocvec(&checksum).unwrap());
+    golden::check("checkpoint-v3-checksum", &postcard::to_vec(&checksum).unwrap());
 }

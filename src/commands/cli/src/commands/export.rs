@@ -61,7 +61,7 @@ pub struct Arguments {
 impl Arguments {
     /// Returns the query parameters, except for the range.
     fn parameters(&self, format: Option<&str>) -> Parameters {
-        let step = Some(self.step.name().to_owned()).filter(|_| self.step != Step::Total);
+        let step = (self.step != Step::Total).then(|| self.step.name().to_owned());
         let own = vec![
             ("format", format.map(str::to_owned)),
             ("step", step),

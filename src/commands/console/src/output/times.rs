@@ -4,7 +4,7 @@ use hourmark_model::domain::{EventTime, Resolution};
 use hourmark_model::zone::Zone;
 use hourmark_result_rows::{Cut, Times};
 use jiff::civil::Date;
-use jiff::{Timestamp, ToSpan as _, Zoned};
+use jiff::{Timestamp, ToSpan as _, ZonedDateTime};
 
 /// What a row is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -75,14 +75,14 @@ impl Clock {
     }
 
     /// Parses a time of a response. Nodes send only valid times.
-    pub fn at(&self, time: &str) -> Zoned {
-        time.parse::<Timestamp>().unwrap_or_default().to_zoned(self.0.rules.clone())
+    pub fn at(&self, time: &str) -> ZonedDateTime {
+        time.parse::<Timestamp>().unwrap_or_default().to_zoned_datetime(self.0.rules.clone())
     }
 
     /// `2026-11-22 20:00`; with the zone's short name if clocks show that twice.
     pub fn minute(&self, time: &str) -> String {
         let time = self.at(time);
-        let is_twice = self.0.rules.to_ambiguous_zoned(time.datetime()).is_ambiguous();
+        let is_twice = self.0.rules.to_ambiguous_zoned_datetime(time.datetime()).is_ambiguous();
         time.strftime(if is_twice { "%F %R %Z" } else { "%F %R" }).to_string()
     }
 

@@ -158,7 +158,7 @@ impl Follower<'_> {
         }
         let is_new = !self.state.tracks.iter().any(|track| track.has_events);
         // Other hosts can have the same first line, which must not stop a follower that runs unattended.
-        let mut shared_min = Some(if is_new { 1 } else { 2 }).filter(|_| !self.arguments.again);
+        let mut shared_min = (!self.arguments.again).then_some(if is_new { 1 } else { 2 });
         loop {
             // After a signal, what the log has by now is still read once.
             let is_last = is_ending.get();

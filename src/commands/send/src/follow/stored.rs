@@ -46,14 +46,14 @@ impl Store {
 
     /// Returns when the state is durable.
     pub fn save(&self, state: &State) -> io::Result<()> {
-        self.file.replace(&encode(state).map_err(io::Error::other)?)
+        self.file.replace(&encode(state)?)
     }
 }
 
-fn encode(state: &State) -> postcard::Result<Vec<u8>> {
+fn encode(state: &State) -> io::Result<Vec<u8>> {
     let unfinished = Vec::from_iter(state.tracks.iter().map(|track| &track.unfinished));
     let anonymous = Vec::from_iter(unfinished.iter().map(|unfinished| &unfinished.anonymous));
-    let content = postcard::to_allocvec(&(state, &state.split, unfinished, anonymous))?;
+    let content = postcard::to_vec(&(state, &state.split, unfinished, anonymous)).map_err(io::Error::other)?;
     Ok([MAGIC, &[VERSION, b'\n'], &crc32c::crc32c(&content).to_le_bytes(), &content].concat())
 }
 

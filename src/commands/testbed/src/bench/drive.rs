@@ -233,7 +233,7 @@ mod tests {
         let address = listener.local_address().unwrap();
         let inner = tasks.clone();
         tasks.spawn("server", async move {
-            for number in 0.. {
+            for number in 0..=u32::MAX {
                 let mut stream = listener.accept().await.unwrap().stream;
                 inner.spawn("connection", async move {
                     let (mut request, mut is_later) = ([0; 1024], number > 0);

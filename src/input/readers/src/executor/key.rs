@@ -129,17 +129,17 @@ impl Writer<'_> {
     #[inline(always)]
     fn segments<S: Simd, P: Split>(&mut self, simd: S, path: Cell<'_>, ids: Ids) -> Option<usize> {
         let block = load_64(simd, path.padded, 0)?;
-        let question = first(block.any_of([b'?']));
+        let question = first(block.any_of(*b"?"));
         let has_query = question < 64 && path.bytes().get(question + 1).is_some_and(starts_parameter);
         let length = if has_query { question } else { path.length };
         let inside = before(length);
-        let slashes = block.any_of([b'/']) & inside;
+        let slashes = block.any_of(*b"/") & inside;
         let digits = block.within(b'0'..=b'9');
-        let hex = (digits | block.within_or(b'a'..=b'f', [b'-']) | block.within(b'A'..=b'F')) & inside;
-        let extensions = block.any_of([b'.']) & ((block.within(b'a'..=b'z') & inside) >> 1);
-        let mut borders = slashes | extensions | block.any_of([b' ']) | !inside;
+        let hex = (digits | block.within_or(b'a'..=b'f', *b"-") | block.within(b'A'..=b'F')) & inside;
+        let extensions = block.any_of(*b".") & ((block.within(b'a'..=b'z') & inside) >> 1);
+        let mut borders = slashes | extensions | block.any_of(*b" ") | !inside;
         if P::ESCAPES_SLASHES {
-            borders |= block.any_of([b'\\']) & (slashes >> 1);
+            borders |= block.any_of(*b"\\") & (slashes >> 1);
         }
         // The carry of the addition runs from the start of a segment to its first byte that is not hexadecimal.
         let ends = if ids == Ids::None { 0 } else { hex.wrapping_add((slashes << 1) & hex) & !hex & borders };

@@ -178,7 +178,7 @@ impl Objects {
             at = if step.to == NOWHERE { text[end..].starts_with(b"\n").then_some(end + 1)? } else { end };
         } else {
             at = if is_start { at } else { after(text, at, b',')? };
-            let name = json::name(text, at).filter(|name| find(&text[..name.value], name.end, [b'\n']).is_none())?;
+            let name = json::name(text, at).filter(|name| find(&text[..name.value], name.end, *b"\n").is_none())?;
             step.has_value = true;
             step.to = from & !1;
             if let Some(member) = object.member(&text[at..name.end], name.has_escapes) {
@@ -334,7 +334,7 @@ fn after(text: &[u8], at: usize, byte: u8) -> Option<usize> {
 #[inline(always)]
 fn string_end<S: Simd>(simd: S, text: &[u8], mut at: usize) -> Option<usize> {
     loop {
-        let marks = load_32(simd, text, at)?.within_or(0..=0x1f, [b'"', b'\\']);
+        let marks = load_32(simd, text, at)?.within_or(0..=0x1f, *b"\"\\");
         if marks == 0 {
             at += 32;
             continue;
@@ -354,13 +354,13 @@ fn string_end<S: Simd>(simd: S, text: &[u8], mut at: usize) -> Option<usize> {
 #[inline(always)]
 fn short_value<S: Simd>(simd: S, text: &[u8; VALUE_BYTES]) -> Option<usize> {
     if text[0] == b'"' {
-        let end = 1 + (load_32(simd, text, 1)?.within_or(0..=0x1f, [b'"', b'\\']) as u32).trailing_zeros() as usize;
+        let end = 1 + (load_32(simd, text, 1)?.within_or(0..=0x1f, *b"\"\\") as u32).trailing_zeros() as usize;
         return (text[end] == b'"').then_some(end + 1);
     }
     let block = load_32(simd, text, 0)?;
     let digits = block.within(b'0'..=b'9');
     // Whether a number has a fraction is seldom predictable, so this avoids a branch.
-    let point = block.any_of([b'.']) & (digits + 1) & (digits >> 1);
+    let point = block.any_of(*b".") & (digits + 1) & (digits >> 1);
     let end = ((digits | point) as u32).trailing_ones() as usize;
     let leading_digits = digits & (1 | u64::from(text[0] == b'0') << 1);
     (leading_digits == 1 && (text[end] == b',' || text[end] == b'}')).then_some(end)
@@ -369,6 +369,6 @@ fn short_value<S: Simd>(simd: S, text: &[u8; VALUE_BYTES]) -> Option<usize> {
 #[inline(never)]
 fn value_end(text: &[u8], at: usize) -> Option<usize> {
     // A container must not continue in the next line.
-    let end = if matches!(text[at], b'{' | b'[') { find(text, at, [b'\n'])? } else { text.len() };
+    let end = if matches!(text[at], b'{' | b'[') { find(text, at, *b"\n")? } else { text.len() };
     json::value(&text[..end], at)
 }

@@ -54,11 +54,11 @@ impl Split for Rows {
         let mut at = 0;
         loop {
             let block = load_64(simd, text, at)?;
-            let line_ends = block.any_of([b'\n', b'\r']);
+            let line_ends = block.any_of(*b"\n\r");
             // The mask covers all bytes up to and including the first line end, which counts as a separator.
             let row = line_ends ^ line_ends.wrapping_sub(1);
             let mut ends =
-                quotes.outside((block.any_of([self.separator]) | line_ends) & row, block.any_of([b'"']) & row)?;
+                quotes.outside((block.any_of([self.separator]) | line_ends) & row, block.any_of(*b"\"") & row)?;
             let starts = self.starts.get_mut(count + 1..)?.first_chunk_mut::<64>()?;
             count += ends.count_ones() as usize;
             // Writing a few positions too many is faster than a branch for each.

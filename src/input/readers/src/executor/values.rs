@@ -123,5 +123,5 @@ fn ends(text: &[u8]) -> Option<Ends> {
 #[inline]
 pub fn without_escapes(cell: Cell<'_>) -> Option<&[u8]> {
     let searched = cell.padded.get(..cell.length.next_multiple_of(16)).unwrap_or(cell.bytes());
-    find(searched, 0, [b'"', b'\\']).is_none_or(|at| at >= cell.length).then(|| cell.bytes())
+    find(searched, 0, *b"\"\\").is_none_or(|at| at >= cell.length).then(|| cell.bytes())
 }

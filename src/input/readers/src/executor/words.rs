@@ -17,13 +17,12 @@ pub fn split<S: Simd>(simd: S, words: Words, padded: &[u8], fields: &mut Fields<
     let mut in_word = 0;
     while let Some(remaining) = fields.line.len().checked_sub(at) {
         let block = load_64(simd, padded, at)?;
-        let quoted = between_pairs(block.any_of([b'"'])) ^ in_quotes;
-        let word = (quoted | !block.any_of([b' '])) & before(remaining);
+        let quoted = between_pairs(block.any_of(*b"\"")) ^ in_quotes;
+        let word = (quoted | !block.any_of(*b" ")) & before(remaining);
         let after_word = word << 1 | in_word;
         let mut starts = word & !after_word;
         let mut ends = !word & after_word;
-        let unusual =
-            block.any_of([b'\\', b'\t']) | block.any_of([b',']) & !quoted | block.any_of([b'[', b'{', b':']) & starts;
+        let unusual = block.any_of(*b"\\\t") | block.any_of(*b",") & !quoted | block.any_of(*b"[{:") & starts;
         if unusual & word != 0 {
             return None;
         }

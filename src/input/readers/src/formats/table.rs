@@ -24,7 +24,7 @@ use std::collections::BTreeSet;
 /// The name of a table whose cells are separated by commas.
 pub const CSV_NAME: &str = "CSV";
 
-const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const SEPARATORS: [u8; 4] = *b",;\t|";
 
 /// Lines in which the header is looked for.
 pub const HEADER_LINES_MAX: usize = 50;

@@ -116,7 +116,7 @@ impl Nesting {
             _ => Role::Work,
         };
         let path = attributes.path.split('?').next().filter(|path| !path.is_empty() && kind == Kind::Server);
-        let job = Some(attributes.job()).filter(|_| kind == Kind::Consumer && !attributes.task().is_empty());
+        let job = (kind == Kind::Consumer && !attributes.task().is_empty()).then(|| attributes.job());
         let exchange = match job {
             Some([backend, job]) => Some(server_key(service, backend.as_bytes(), job.as_bytes())),
             None => path.map(|path| server_key(service, ids[0], path.as_bytes())),

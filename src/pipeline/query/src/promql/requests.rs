@@ -239,7 +239,7 @@ impl Requests {
 
     /// Returns a check if it may treat the method as a label. `has_series`: whether its scan has found any.
     pub fn method_check(&self, has_series: bool) -> Option<MethodCheck> {
-        let single = Some(self.fixed.get(ROUTE)).filter(|_| !has_series);
+        let single = (!has_series).then_some(self.fixed.get(ROUTE));
         let single = single.map(|route| Matcher::new(MatchOp::Equal, ROUTE, route));
         let routes = self.matchers.iter().filter(|matcher| matcher.name == ROUTE).cloned().chain(single);
         MethodCheck::new(routes, self.breakdown.names()).filter(|_| !self.metric.has_calls())

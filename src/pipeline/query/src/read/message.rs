@@ -182,8 +182,7 @@ pub fn decode_response(bytes: &[u8]) -> Result<Result<LeaderResponse, ReadError>
 }
 
 fn encode(message: &impl Serialize) -> Bytes {
-    let bytes = postcard::to_extend(message, vec![VERSION]);
-    bytes.expect("a Vec takes any number of bytes").into()
+    hourmark_model::format::codec::with_value(vec![VERSION], message).into()
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {

@@ -60,7 +60,7 @@ pub fn encode(rollup: &Rollup, quantiles: &[Quantile], sketch: &SketchConfig) ->
         statuses: numbers.statuses,
         sample_count: numbers.sample_count,
     };
-    postcard::to_extend(&wire, Vec::with_capacity(BYTES_USUAL)).expect("a Vec takes any number of bytes").into()
+    hourmark_model::format::codec::with_value(Vec::with_capacity(BYTES_USUAL), &wire).into()
 }
 
 /// Decodes what [`encode`] wrote for these quantiles. Returns `None` for any other bytes.
@@ -95,6 +95,7 @@ pub fn decode(bytes: &[u8], quantiles: &[Quantile], sketch: &SketchConfig) -> Op
         from_buckets: false,
         min_unknown: false,
         max_unknown: false,
+        sum_estimated: false,
     })
 }
 

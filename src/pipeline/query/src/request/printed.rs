@@ -33,7 +33,7 @@ pub fn parse(text: &str, zone: &Zone) -> Option<Timestamp> {
 
 /// Returns when the clocks of `zone` show a time under this short name. The name tells apart the two times in a night that repeats an hour.
 fn abbreviated(shown: DateTime, name: &str, zone: &Zone) -> Option<Timestamp> {
-    let time = || zone.rules.to_ambiguous_zoned(shown);
+    let time = || zone.rules.to_ambiguous_zoned_datetime(shown);
     let mut both = [time().earlier(), time().later()].into_iter().flatten();
     both.find(|time| time.strftime("%Z").to_string() == name).map(|time| time.timestamp())
 }

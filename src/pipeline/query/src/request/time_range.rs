@@ -456,7 +456,7 @@ impl TimeRange {
     }
 
     fn shifted(&self, time: EventTime, shift: Span) -> Option<EventTime> {
-        let zoned = timestamp(time.min(EventTime::end()))?.to_zoned(self.zone.rules.clone());
+        let zoned = timestamp(time.min(EventTime::end()))?.to_zoned_datetime(self.zone.rules.clone());
         zoned.checked_add(shift).ok().map(|shifted| event_time(shifted.timestamp()))
     }
 }

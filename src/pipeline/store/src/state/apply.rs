@@ -176,7 +176,7 @@ impl Shared {
         let kind = TailKind::Enveloped(Enveloped { replayed: Some(replay.offset), ..events });
         inner.push(TailEntry { position, bytes, kind });
         let result = ReplayResult { offset: position.offset.0, is_accepted };
-        Begun::Done(postcard::to_allocvec(&result).expect("serializing to a vector cannot fail").into())
+        Begun::Done(postcard::to_vec(&result).expect("serializing to a vector cannot fail").into())
     }
 
     /// Returns the batches of an entry if retention may be on at its offset. The batches are copied, because a slice would keep a whole
@@ -239,7 +239,7 @@ impl Shared {
             return Begun::Done(Bytes::from_static(RESTORING_RESPONSE));
         }
         drop(inner);
-        Begun::Done(postcard::to_allocvec(decision.results()).expect("serializing to a vector cannot fail").into())
+        Begun::Done(postcard::to_vec(decision.results()).expect("serializing to a vector cannot fail").into())
     }
 
     /// Decides whether a restore step is accepted, and adds it to the tail.
@@ -249,7 +249,7 @@ impl Shared {
         let kind = if is_accepted { TailKind::RestoreStep(Arc::new(step)) } else { TailKind::Other };
         inner.push(TailEntry { position, bytes, kind });
         let phase = inner.identities_at_applied.restore_phase;
-        Begun::Done(postcard::to_allocvec(&phase).expect("serializing to a vector cannot fail").into())
+        Begun::Done(postcard::to_vec(&phase).expect("serializing to a vector cannot fail").into())
     }
 }
 

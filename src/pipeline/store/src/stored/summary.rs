@@ -113,16 +113,15 @@ impl StateSummary {
         let out = match (self.marked_time, &self.breakdowns) {
             (Some(time), _) if self.has_shifts() => {
                 let Arrivals { limits, corrections, raised_to_ms } = &self.arrivals;
-                postcard::to_extend(&(with_events, time, limits, self.lead, corrections, raised_to_ms), out)
+                codec::with_value(out, &(with_events, time, limits, self.lead, corrections, raised_to_ms))
             }
-            (Some(time), _) => postcard::to_extend(&(with_events, time, &self.arrivals.limits), out),
-            _ if self.has_marks() => postcard::to_extend(&with_events, out),
-            (_, Some(breakdowns)) => postcard::to_extend(&(&self.erasures, breakdowns, self.restore), out),
-            _ if has_restore => postcard::to_extend(&(&self.erasures, None::<RowTotals>, self.restore), out),
-            _ if has_erasures => postcard::to_extend(&self.erasures, out),
-            _ => Ok(out),
+            (Some(time), _) => codec::with_value(out, &(with_events, time, &self.arrivals.limits)),
+            _ if self.has_marks() => codec::with_value(out, &with_events),
+            (_, Some(breakdowns)) => codec::with_value(out, &(&self.erasures, breakdowns, self.restore)),
+            _ if has_restore => codec::with_value(out, &(&self.erasures, None::<RowTotals>, self.restore)),
+            _ if has_erasures => codec::with_value(out, &self.erasures),
+            _ => out,
         };
-        let out = out.expect("serializing to a vector cannot fail");
         codec::seal(out).into()
     }
 

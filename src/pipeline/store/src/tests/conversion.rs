@@ -68,7 +68,7 @@ fn old_state(world: &World) -> Vec<u8> {
     let totals = ([0, 0, digest], BTreeMap::<Hour, [u64; 3]>::new(), summary.minutes_from());
     let mut bytes = StateSummary { breakdowns: None, ..summary }.encode();
     bytes[0] = 4;
-    codec::seal(postcard::to_extend(&totals, bytes).unwrap()).into()
+    codec::seal(codec::with_value(bytes, &totals)).into()
 }
 
 /// The disk of the second replica, as that version would have left it.

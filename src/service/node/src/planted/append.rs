@@ -161,5 +161,5 @@ fn forget_coverage(result: &mut DedupResult) {
 }
 
 fn encode(results: &DedupResults) -> Bytes {
-    postcard::to_allocvec(results).expect("encoding into memory cannot fail").into()
+    postcard::to_vec(results).expect("encoding into memory cannot fail").into()
 }

@@ -115,7 +115,7 @@ impl EventLog for Log {
         if fails {
             return Err(AppendError::Unavailable("planned".to_owned()));
         }
-        Ok(postcard::to_allocvec(&DedupResults { offset: state.appends, parts }).unwrap().into())
+        Ok(postcard::to_vec(&DedupResults { offset: state.appends, parts }).unwrap().into())
     }
 }
 

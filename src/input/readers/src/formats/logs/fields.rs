@@ -152,7 +152,7 @@ pub fn bare(field: &[u8]) -> &[u8] {
 #[inline(always)]
 pub fn closing_quote(line: &[u8], mut at: usize) -> Option<usize> {
     loop {
-        at = find(line, at, [b'"', b'\\'])?;
+        at = find(line, at, *b"\"\\")?;
         if line[at] == b'"' {
             return Some(at);
         }

@@ -69,7 +69,7 @@ pub fn list_end(line: &[u8], start: usize) -> usize {
 pub fn time_end(line: &[u8], start: usize) -> Option<usize> {
     let rest = &line[start..line.len().min(start + TIME_BYTES_MAX)];
     let [b'[', b'0'..=b'9', ..] = rest else { return None };
-    let length = find(rest, 0, [b']'])? + 1;
+    let length = find(rest, 0, *b"]")? + 1;
     let is_word = line.get(start + length).is_none_or(|byte| is_blank(*byte));
     (is_word && is_date(&rest[1..length])).then_some(start + length)
 }
@@ -77,15 +77,15 @@ pub fn time_end(line: &[u8], start: usize) -> Option<usize> {
 #[inline(always)]
 fn word_end(line: &[u8], start: usize) -> usize {
     let mut at = match line[start] {
-        b'[' => find(line, start, [b']']),
-        b'{' => find(line, start, [b'}']),
+        b'[' => find(line, start, *b"]"),
+        b'{' => find(line, start, *b"}"),
         _ => Some(start),
     };
     while let Some(from) = at {
         at = match line.get(from) {
             Some(b' ' | b'\t') => return from,
             Some(b'"') => closing_quote(line, from + 1).map(|quote| quote + 1),
-            _ => find(line, from, [b' ', b'\t', b'"']),
+            _ => find(line, from, *b" \t\""),
         };
     }
     line.len()
@@ -93,14 +93,14 @@ fn word_end(line: &[u8], start: usize) -> usize {
 
 #[inline(always)]
 fn bracketed_time(line: &[u8]) -> Option<(usize, usize)> {
-    let mut start = find(line, 0, [b'['])?;
+    let mut start = find(line, 0, *b"[")?;
     loop {
         if (start == 0 || is_blank(line[start - 1]))
             && let Some(end) = time_end(line, start)
         {
             return Some((start, end));
         }
-        start = find(line, start + 1, [b'['])?;
+        start = find(line, start + 1, *b"[")?;
     }
 }
 

@@ -255,7 +255,7 @@ proptest! {
         let mut hours = BTreeMap::<_, Rollup>::new();
         for (app, route, minute, value, status, weight) in &events {
             let (outcome, weight) = (Outcome::new(Some(*status), None), Weight((*weight).try_into().unwrap()));
-            let window = (Minute(*minute).hour(), Some(Minute(*minute).place()).filter(|_| *minute >= 1440));
+            let window = (Minute(*minute).hour(), (*minute >= 1440).then_some(Minute(*minute).place()));
             let (app, route) = (AppId::new(&name(app + 1, padding)).unwrap(), Route::new(&name(*route, padding)));
             let event = Rollup::weighted(ResponseTime(*value), weight, outcome, false, &config);
             add_cell(&mut expected, &app, route.as_ref(), window, &event);

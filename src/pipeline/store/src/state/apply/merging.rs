@@ -177,7 +177,7 @@ impl Merging {
 
         // Phase 3: check the runs. This follows the last delta, because the deltas show whether any expired hours must be left out.
         if let Some(new) = &mut self.merged.runs {
-            let expiry = Some(&self.expiry).filter(|_| self.merged.expired_events > 0);
+            let expiry = (self.merged.expired_events > 0).then_some(&self.expiry);
             match self.runs.check_some(&self.shared, self.minutes_from, expiry, new) {
                 Ok(true) => return Ok(None),
                 Ok(false) => {}
