@@ -76,11 +76,11 @@ require_toolchains() {
     case $name in
       go) wanted=1.27 command=(go version) ;;
       java) wanted=25 command=(javac -version) ;;
-      maven) wanted=3.10 command=(mvn --batch-mode --version) ;;
+      maven) wanted=3.10 command=(mvn --version) ;;
       node) wanted=26 command=(node --version) ;;
       python) wanted=$(<.python-version) command=(python3 --version) ;;
     esac
-    found=$("${command[@]}" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p) || found=''
+    found=$("${command[@]}" 2>/dev/null | grep -oE '[0-9][0-9.]+' | sed -n 1p) || found=''
     printf '%s\n' "$wanted" "$found" | sort --version-sort --check=quiet || fail "install $name $wanted or newer (found: ${found:-none})"
   done
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests an Avro source with three nodes, a real Kafka broker and Confluent's real serializer. Needs Java 25, Maven and python3-venv.
+"""Tests an Avro source with three nodes, a real Kafka broker and Confluent's real serializer. Needs Java 25 and Maven.
 
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_avro.py [--only TEST] [--speed [--against OLD_BINARY]]
 

@@ -3,7 +3,7 @@
 
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_references.py
 
-Needs Java 25, Maven and python3-venv. While the source runs, the producer changes to a schema with other references. Every hour and every
+Needs Java 25 and Maven. While the source runs, the producer changes to a schema with other references. Every hour and every
 route of every app must have the count, the sum and the errors that were sent.
 
 This version of Apicurio has neither GUIDs nor contexts, so kafka_avro.py tests those with a stand-in.

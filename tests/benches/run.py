@@ -132,8 +132,8 @@ def check_requirements(names: list[str]) -> None:
     """Exits if the binary, a program or a permission is missing, so that this does not show only at the end of a long run."""
     hourmark(harness.BINARY)
     packages = {"time": "time"} if "files" in names else {}
-    if "span-metrics" in names:
-        packages |= {"go": "golang-go"}
+    if "span-metrics" in names and not shutil.which("go"):
+        sys.exit("error: span-metrics needs Go 1.27: install it from https://go.dev/dl")
     if "scaling" in names and not cpu_quota.own_group():
         sys.exit(f"error: scaling needs {cpu_quota.REQUIREMENT}")
     if "failover" in names:
