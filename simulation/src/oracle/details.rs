@@ -71,13 +71,13 @@ pub fn has_labels(app: &str) -> bool {
 
 impl Details {
     /// Returns the details of an event. Apps whose names end in 2 or 6 have no outcomes, and those that end in 3 or 7 have no routes
-    /// either. Those that end in 5 have successes and unknown outcomes. No app has both failures and unknown outcomes, because the meaning of
-    /// those would depend on the range of a query.
+    /// either. Those that end in 5 have successes and unknown outcomes. No app has both failures and unknown outcomes. Those would count as
+    /// successes in a range that has a failure and at least ten of them for each success, so their meaning would depend on the query.
     pub fn of(app: &str, time_ms: u64, value_ns: u64) -> Details {
         let [route, outcome, low, high, labels, ..] = xxh3_64_with_seed(&value_ns.to_le_bytes(), time_ms).to_le_bytes();
         let route = ROUTES.get(usize::from(route) % (ROUTES.len() + WITHOUT_ROUTE)).copied();
         let outcome = OUTCOMES[usize::from(outcome) % OUTCOMES.len()];
-        // A failure of 0 ms would not count in the minimum and the quantiles.
+        // Whether a failure of 0 ms counts in the minimum and the quantiles would depend on the range of a query.
         let outcome = if value_ns == 0 { OUTCOMES[0] } else { outcome };
         let labels = LABELS.get(usize::from(labels) % (2 * LABELS.len())).copied();
         let labels = labels.filter(|_| has_labels(app)).unwrap_or_default();

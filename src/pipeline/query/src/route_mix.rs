@@ -157,15 +157,16 @@ impl<'a> RouteMix<'a> {
         let untimed = self.untimed(rollup);
         let mut sums = Sums::of_share(rollup, 0, rollup.count() - untimed);
         let mut add = |key: i32, count: u64| {
-            let count = if key == ZERO_KEY && untimed > 0 { 0 } else { count };
             let value = of_key(key);
             sums.sum += count as f64 * value;
             sums.squares += count as f64 * value * value;
         };
         match rollup.values() {
-            Values::Exact(values) => values.iter().for_each(|ns| add(self.key(ResponseTime(*ns)), 1)),
+            Values::Exact(values) => {
+                values.iter().skip(untimed as usize).for_each(|ns| add(self.key(ResponseTime(*ns)), 1));
+            }
             Values::Sketch(sketch) => {
-                add(ZERO_KEY, sketch.zeros());
+                add(ZERO_KEY, sketch.zeros().saturating_sub(untimed));
                 sketch.bins().for_each(|(key, count)| add(key, count));
             }
         }
@@ -175,7 +176,7 @@ impl<'a> RouteMix<'a> {
     /// Returns how many events have no duration. The totals decide, so that routes add up to them.
     fn untimed(&self, rollup: &Rollup) -> u64 {
         let untimed = self.totals.map(|total| total.count() - total.timed_count());
-        if untimed != [0; 2] && untimed == self.totals.map(Rollup::zeros) { rollup.zeros() } else { 0 }
+        if untimed == self.totals.map(Rollup::failed_zeros) { rollup.failed_zeros() } else { 0 }
     }
 
     fn key(&self, value: ResponseTime) -> i32 {
@@ -243,5 +244,29 @@ impl Mean {
     fn differs_from_share(&self, share: f64, samples: f64) -> bool {
         let whole = |share: f64, samples: f64| ((share * samples).round() as u64, samples.round() as u64);
         shares_differ(whole(self.value, self.samples), whole(share, samples))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::domain::Outcome;
+
+    #[test]
+    fn failures_without_a_duration_are_left_out_beside_a_success_of_0_ms() {
+        let sketch = SketchConfig::default();
+        let [route, total] = [1, 2].map(|factor| {
+            let mut rollup = Rollup::default();
+            for (status, ms, count) in [(200, 100, 49), (200, 0, 1), (500, 0, 50)] {
+                let values = std::iter::repeat_n(ResponseTime(ms * NS_PER_MS), factor * count);
+                rollup.record_with(Outcome::new(Some(status), None), values, 0, &sketch);
+            }
+            rollup
+        });
+        let names = ["/a", "/b"].map(str::to_owned);
+        let version = || (&total, names.iter().map(|name| (name, &route)).collect());
+        let mix = RouteMix::new(version(), version(), &sketch).unwrap();
+        assert_eq!(mix.average().value.round(), 98.0);
+        assert!((mix.share_up_to(ZERO_KEY).value - 0.02).abs() < 1e-9);
     }
 }
