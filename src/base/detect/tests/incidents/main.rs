@@ -14,6 +14,7 @@ mod objectives;
 mod origins;
 mod shared;
 mod system;
+mod upgrade;
 mod waiting;
 mod weights;
 
