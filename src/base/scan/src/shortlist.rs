@@ -64,9 +64,10 @@ impl Criterion {
         let Outline { count, outcomes: [successes, failures], sum_ns, min_ns, max_ns } = outline;
         let ms = |ns: f64| ns / NS_PER_MS as f64;
         let exactly = match self {
-            // Without a success, the app may mark only its failures.
-            Criterion::ErrorRate if successes == 0 => return [failures as f64 / count as f64, failures.min(1) as f64],
-            Criterion::ErrorRate => failures as f64 / (successes + failures) as f64,
+            // The events without an outcome may turn out to be successes.
+            Criterion::ErrorRate => {
+                return [count, successes + failures].map(|known| failures as f64 / known.max(1) as f64);
+            }
             Criterion::ErrorCount => failures as f64,
             Criterion::Latency(Statistic::Count) => count as f64,
             Criterion::Latency(Statistic::Sum) => ms(sum_ns as f64),

@@ -40,6 +40,7 @@ use hourmark_console::process::{cores, tell};
 use hourmark_model::domain::SketchConfig;
 use hourmark_send::{Fields, Written, name_of};
 use labels::LabelFlags;
+use markings::apply_markings;
 use messages::Messages;
 use run::Run;
 use scan::Job;
@@ -168,6 +169,7 @@ impl Arguments {
     fn read(&self, paths: &[PathBuf], job: &Job, messages: &mut Messages) -> Result<(Run, Option<Baseline>), Failure> {
         let mut run = Run::read(paths, &self.fields, job, messages)?;
         if self.baseline.is_empty() {
+            apply_markings(&mut run, &mut [], &job.sketch);
             return Ok((run, None));
         }
         let job = Job { window: job.window.only_offsets(), ..job.clone() };
@@ -182,6 +184,7 @@ impl Arguments {
                 }
             }
         }
+        apply_markings(&mut run, &mut runs, &job.sketch);
         Ok((run, Some(Baseline::new(runs, &job.sketch))))
     }
 }

@@ -5,7 +5,6 @@
 
 use super::catalog::{ALL_ROUTES_MAX, APPS_MAX};
 use super::examples::ExampleLists;
-use super::markings::apply_markings;
 use super::messages::Messages;
 use super::scan::{Job, Remarks, Scan};
 use super::timeline::{Steps, TIMED_SERIES_MAX};
@@ -148,9 +147,8 @@ impl Run {
         let catalog = lock(&catalog);
         let mut apps = BTreeMap::<String, App>::new();
         let mut by_period = tally.periods.map(|periods| periods.finish(sketch).rollups).unwrap_or_default();
-        let mut steps = tally.timeline.map(|timeline| timeline.finish(sketch)).unwrap_or_default();
-        let mut of_series = tally.recorders.finish(sketch);
-        apply_markings(&catalog, &mut of_series, &mut by_period, &mut steps, sketch);
+        let steps = tally.timeline.map(|timeline| timeline.finish(sketch)).unwrap_or_default();
+        let of_series = tally.recorders.finish(sketch);
         let periods = by_period.iter().map(|(_, rollups)| merged(rollups.iter(), sketch)).collect();
         for (series, rollup) in catalog.series().iter().zip(of_series) {
             let app = apps.entry(series.app.to_string()).or_default();

@@ -49,6 +49,8 @@ pub fn print(
         Format::Csv => show::csv(&document),
         Format::Markdown => show::markdown(&document),
     })?;
+    let apps = Vec::from_iter(document.apps.iter().map(|app| (app.app_id, &app.entry.measured)));
+    output::outcomes::notes(Some(&document.total.measured), &apps).into_iter().for_each(tell);
     document.notices().take(NOTICES_MAX).for_each(|notice| tell(format_args!("note: {notice}")));
     Ok(evaluations)
 }

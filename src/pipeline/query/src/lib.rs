@@ -68,6 +68,7 @@ pub mod response;
 pub mod route_mix;
 pub mod scan;
 mod settings;
+mod sides;
 pub mod significance;
 mod state;
 mod summary;

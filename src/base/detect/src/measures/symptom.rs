@@ -1,13 +1,12 @@
 //! Counts the bad requests in a rollup. Errors, rejections and slowdowns are all a share of bad requests, so one test serves them.
 
 use crate::measures::statistics::Tally;
-use hourmark_model::domain::{Outcome, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
+use hourmark_model::domain::{
+    GRPC_CODE_MAX, Outcome, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic,
+};
 
 /// The status that nginx and Traefik log when a client closes its connection before the response.
 const CLIENT_CLOSED_REQUEST: u16 = 499;
-
-/// gRPC's codes begin at 0.
-const GRPC_CODE_MAX: u16 = 16;
 
 /// Which requests are bad.
 #[derive(Debug, Clone, Copy, PartialEq)]

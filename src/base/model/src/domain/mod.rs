@@ -64,7 +64,7 @@ pub use label_settings::{LabelSettings, app_in_environment};
 pub use link::{LINKS_KEPT, Link, OWN_APP_TARGET};
 pub use minute::{MINUTES, MS_PER_MINUTE, Minute, MinuteRetention, Resolution};
 pub use otlp_settings::{OtlpSettings, SamplingRate};
-pub use outcome::{Outcome, OutcomeKind, STATUS_MAX};
+pub use outcome::{GRPC_CODE_MAX, Outcome, OutcomeKind, STATUS_MAX};
 pub use quantile::Quantile;
 pub use quarter_hour::{QUARTERS, QuarterHour, Window};
 pub use response_time::{NS_PER_MS, ResponseTime, ms_from_ns};

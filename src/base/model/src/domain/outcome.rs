@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 /// The highest status that is counted separately. HTTP statuses have three digits, and those of gRPC start at 0.
 pub const STATUS_MAX: u16 = 999;
 
+/// The highest of gRPC's codes, which begin at 0.
+pub const GRPC_CODE_MAX: u16 = 16;
+
 /// Without an explicit error field, a request with this status or a higher one has failed.
 const FAILED_STATUS_MIN: u64 = 500;
 

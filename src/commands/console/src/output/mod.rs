@@ -2,6 +2,7 @@
 
 pub mod chart;
 mod grid;
+pub mod outcomes;
 pub mod row;
 pub mod screen;
 pub mod statistics;

@@ -65,11 +65,10 @@ impl PartitionReader {
         for of_app in found.0.series.chunk_by(|one, next| one.app == next.app) {
             let app = &of_app[0].app;
             let has_total = !selection.is_filtered() && of_app[0].route.is_none();
-            match Marking::of(rollups(of_app)) {
-                Marking::Successes => {}
-                Marking::Nothing if has_total => {}
-                marking if has_total => markings.extend([(app.clone(), marking)]),
-                _ => undecided.extend(rollups(of_app).any(Rollup::has_unknown_outcomes).then(|| app.clone())),
+            if has_total {
+                markings.insert(app.clone(), Marking::of(rollups(&of_app[..1])));
+            } else if rollups(of_app).any(Rollup::has_unknown_outcomes) {
+                undecided.push(app.clone());
             }
         }
         if let Some((first, last)) = undecided.first().zip(undecided.last()) {

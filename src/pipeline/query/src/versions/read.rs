@@ -69,7 +69,7 @@ impl Query {
         let current = new.rollups(&new_span, if is_paired { PAIRED_PERIODS } else { SEPARATE_PERIODS }).await?;
         let baseline = old.rollups(&old_span, SEPARATE_PERIODS).await?;
         let totals = current.total.iter().chain(&baseline.total);
-        let pair = VersionPair {
+        let mut pair = VersionPair {
             buckets: totals.filter_map(|total| total.0.buckets().cloned()).reduce(|all, next| all.union(&next)),
             app_id: app.to_string(),
             times: Times::from(&period),
@@ -79,6 +79,7 @@ impl Query {
             baseline: VersionRollups { windows_ms: self.so_far_ms(&old_windows), ..baseline },
             concurrent: if is_paired { Some(old.rollups(&new_span, PAIRED_PERIODS).await?) } else { None },
         };
+        self.mark_sides(app, [old_span, new_span], pair.rollups_mut(), consistency).await?;
         Ok((pair, as_of))
     }
 

@@ -43,6 +43,16 @@ impl VersionPair {
             rollups.for_each(|rollup| rollup.0.mark_buckets(&bounds));
         }
     }
+
+    /// Returns the totals, routes and periods of all versions.
+    pub(super) fn rollups_mut(&mut self) -> Vec<&mut Rollup> {
+        let mut all = Vec::new();
+        for version in [&mut self.current, &mut self.baseline].into_iter().chain(&mut self.concurrent) {
+            all.extend(version.total.iter_mut().chain(version.routes.values_mut()).map(|rollup| &mut rollup.0));
+            all.extend(version.periods.values_mut().flat_map(|periods| &mut periods.0));
+        }
+        all
+    }
 }
 
 /// The events of one version. No rollup is empty.

@@ -1,37 +1,67 @@
 //! Decides what the events without an outcome mean. Many senders add a field only to a failure, as Go's `omitempty` does.
 //!
-//! The decision is made for one app as a whole, over the time that is read, and before apps are merged. It then holds for all routes,
-//! labels and windows of that app. Stored rollups never change by it.
+//! The decision is made for one app as a whole, over the time that is read, and before apps are merged. In a comparison, that
+//! time has both sides. The decision then holds for all routes, labels and windows of that app. Stored rollups never change by it.
 
 use super::{EXACT_VALUES_MAX, Rollup, Values};
-use crate::domain::{OutcomeKind, ResponseTime, Sketch, SketchConfig, value_of_bin};
+use crate::domain::{GRPC_CODE_MAX, OutcomeKind, ResponseTime, Sketch, SketchConfig, value_of_bin};
 
-/// Which outcomes an app marks. The marking of several rollups is the largest of their markings.
+/// With this many events without an outcome for each success, the successes are exceptions, such as health checks.
+const UNKNOWN_PER_SUCCESS_MIN: u128 = 10;
+
+/// What an app's events without an outcome mean. If several apps share a rollup, the smallest of their markings holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Marking {
-    /// No event has an outcome, so all stay unknown.
+    /// They stay unknown.
     #[default]
-    Nothing,
-    /// Some events are failures, and none is a success. The events without an outcome count as successes.
+    AsSent,
+    /// They count as successes, because the app marks its failures, but hardly any success.
     OnlyFailures,
-    /// Some events are successes, so an event without an outcome stays unknown.
-    Successes,
+}
+
+/// The events of some windows that have not failed.
+#[derive(Default)]
+struct Others {
+    /// Without those that have a gRPC code. Whether status 0 is a success depends on the other events of its request body, so such
+    /// successes and unknown outcomes can be the same kind of request.
+    successes: u128,
+    unknown: u128,
+}
+
+impl Others {
+    fn add(&mut self, window: &Rollup) {
+        let with_code = window.statuses().iter().filter(|(outcome, _)| {
+            outcome.kind() == Some(OutcomeKind::Ok) && outcome.status().is_some_and(|code| code <= GRPC_CODE_MAX)
+        });
+        let with_code: u64 = with_code.map(|(_, count)| count).sum();
+        self.successes += u128::from(window.count_of(OutcomeKind::Ok) - with_code);
+        self.unknown += u128::from(window.count() - window.outcome_count());
+    }
 }
 
 impl Marking {
-    /// Returns what these rollups of one app show.
-    pub fn of<'a>(rollups: impl IntoIterator<Item = &'a Rollup>) -> Marking {
-        let of_one = |rollup: &Rollup| match OutcomeKind::ALL.map(|kind| rollup.part(kind).is_some()) {
-            [true, _] => Marking::Successes,
-            [false, true] => Marking::OnlyFailures,
-            [false, false] => Marking::Nothing,
-        };
-        rollups.into_iter().map(of_one).max().unwrap_or_default()
+    /// Returns what one app's totals in some windows show.
+    pub fn of<'a>(windows: impl IntoIterator<Item = &'a Rollup>) -> Marking {
+        let mut all = Others::default();
+        let mut beside_failures: Option<Others> = None;
+        for window in windows {
+            all.add(window);
+            if window.count_of(OutcomeKind::Error) > 0 {
+                beside_failures.get_or_insert_default().add(window);
+            }
+        }
+        // An app that has just begun to send outcomes has few successes too. Its earlier windows must not become a baseline of 0%.
+        let has_failures_among_unknown = beside_failures.is_some_and(|others| others.successes <= others.unknown);
+        if has_failures_among_unknown && UNKNOWN_PER_SUCCESS_MIN * all.successes <= all.unknown {
+            Marking::OnlyFailures
+        } else {
+            Marking::AsSent
+        }
     }
 
     /// Returns whether [`Marking::apply`] would change a rollup.
     pub fn changes(self, rollup: &Rollup) -> bool {
-        self == Marking::OnlyFailures && rollup.has_unknown_outcomes() && rollup.part(OutcomeKind::Ok).is_none()
+        self == Marking::OnlyFailures && rollup.has_unknown_outcomes()
     }
 
     /// Gives the values of a rollup the outcomes that they have in an app with this marking.
@@ -112,18 +142,40 @@ mod tests {
         rollup
     }
 
-    #[test]
-    fn only_failures_without_successes_make_unknown_outcomes_successes() {
-        for (outcomes, rate) in [
-            (&[Some(true), None, None, None][..], Some(0.25)),
-            (&[None, None], None),
-            (&[Some(true), Some(true)], Some(1.0)),
-            (&[Some(true), Some(false), None, None], Some(0.5)),
-        ] {
-            let mut rollup = rollup_of(outcomes.iter().map(|has_failed| (5, *has_failed, 1)));
-            Marking::of([&rollup]).apply(&mut rollup, &SketchConfig::default());
-            assert_eq!(rollup.error_rate(), rate, "{outcomes:?}");
+    /// Returns a window with these numbers of failures, of successes that have `status`, and of events without an outcome.
+    fn window(status: u64, counts: [usize; 3]) -> Rollup {
+        let mut rollup = Rollup::default();
+        let outcomes = [Outcome::new(None, Some(true)), Outcome::new(Some(status), None), Outcome::UNKNOWN];
+        for (outcome, count) in outcomes.into_iter().zip(counts).filter(|(_, count)| *count > 0) {
+            rollup.record_with(outcome, std::iter::repeat_n(ResponseTime(5), count), 0, &SketchConfig::default());
         }
+        rollup
+    }
+
+    #[test]
+    fn unknown_outcomes_are_successes_if_there_are_failures_and_hardly_any_success() {
+        for (status, counts, rate) in [
+            (200, [1, 0, 3], Some(0.25)),
+            (200, [0, 0, 2], None),
+            (200, [2, 0, 0], Some(1.0)),
+            (200, [1, 1, 2], Some(0.5)),
+            (200, [10, 1, 989], Some(0.01)),
+            (404, [10, 90, 900], Some(0.01)),
+            (200, [9, 91, 900], Some(0.09)),
+            (0, [10, 490, 500], Some(0.01)),
+        ] {
+            let mut rollup = window(status, counts);
+            Marking::of([&rollup]).apply(&mut rollup, &SketchConfig::default());
+            assert_eq!(rollup.error_rate(), rate, "{status} {counts:?}");
+        }
+    }
+
+    #[test]
+    fn a_window_without_failures_follows_the_others_unless_those_mark_successes() {
+        let before = window(200, [0, 0, 1000]);
+        assert_eq!(Marking::of([&before]), Marking::AsSent);
+        assert_eq!(Marking::of([&before, &window(200, [100, 5, 895])]), Marking::OnlyFailures);
+        assert_eq!(Marking::of([&before, &window(200, [2, 48, 0])]), Marking::AsSent);
     }
 
     proptest! {
@@ -135,7 +187,8 @@ mod tests {
             ),
             percent in 0u8..100,
         ) {
-            let marked = |other| rollup_of(events.iter().map(|(ns, draw, weight)| (*ns, (*draw < percent).then_some(true).or(other), *weight)));
+            let outcome = |draw: u8| if draw < percent { Some(true) } else { (draw >= 97).then_some(false) };
+            let marked = |other| rollup_of(events.iter().map(|(ns, draw, weight)| (*ns, outcome(*draw).or(other), *weight)));
             let (mut rollup, truth) = (marked(None), marked(Some(false)));
             Marking::OnlyFailures.apply(&mut rollup, &SketchConfig::default());
             prop_assert_eq!(rollup.error_rate(), truth.error_rate());

@@ -97,7 +97,7 @@ impl Rollup {
         Some(self)
     }
 
-    /// Makes a [plain](Rollup::plain) rollup the successes of a rollup that has none. `None` stands for all of its values.
+    /// Makes a [plain](Rollup::plain) rollup its successes, which must include those that it has. `None` stands for all of its values.
     pub(super) fn set_successes(&mut self, successes: Option<Rollup>) {
         let part = successes.map_or(Part::Everything, |successes| Part::Some(Box::new(successes)));
         self.outcomes.get_or_insert_default().parts[OutcomeKind::Ok as usize] = part;

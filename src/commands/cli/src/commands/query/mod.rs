@@ -115,7 +115,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if let Some(incomplete) = rows.first().and_then(|row| row.context.compared_incomplete.as_ref()) {
         tell(notes::incomplete(incomplete, &clock));
     }
-    let notes = [notes::estimates(&rows), notes::overflow(found.overflowed, filter, None)];
+    let notes = [
+        output::outcomes::note(rows.iter().map(|row| &row.measured)),
+        notes::estimates(&rows),
+        notes::overflow(found.overflowed, filter, None),
+    ];
     notes.into_iter().flatten().for_each(tell);
     let uncounted = Uncounted::of_app(&client, app).await;
     if rows.iter().any(|row| row.measured.numbers.from_buckets) {

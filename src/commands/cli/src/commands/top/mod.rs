@@ -186,7 +186,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
         notes::estimates(top.total.as_slice()),
         notes::overflow(top.overflowed, filter, arguments.group_by.as_deref()),
     ];
-    let notices = Vec::from_iter(top.notices.iter().map(|notice| format!("note: {notice}")));
+    let apps = Vec::from_iter(top.apps.iter().map(|row| (row.context.app_id.as_str(), &row.measured)));
+    let mut notices = output::outcomes::notes(top.total.as_ref().map(|row| &row.measured), &apps);
+    notices.extend(top.notices.iter().map(|notice| format!("note: {notice}")));
+    notices.extend(notes::gaps(&top.gaps));
     let has_buckets = top.total.as_ref().is_some_and(|row| row.measured.numbers.from_buckets);
     let has_quantiles = arguments.measures.quantiles.is_some();
     output::print(&match format {

@@ -19,7 +19,7 @@ pub struct Top {
     pub from: String,
     pub to: String,
     app_count: u64,
-    apps: Vec<Row>,
+    pub apps: Vec<Row>,
     /// The app, if only its routes or label values are ranked.
     app_id: Option<String>,
     /// This field and the next two are present in a ranking of routes or label values.
