@@ -58,13 +58,13 @@ fn one_percent_of_failures_is_one_percent_everywhere() {
     }
     node.post_surely("test", 3, &events("d", "", ""));
     node.post_surely("test", 4, &events("e", r#","error":true"#, r#","error":true"#));
-    node.post_surely("test", 5, &events("f", r#","error":true"#, "").replacen("}}\n", "},\"status\":200}\n", 10));
+    node.post_surely("test", 5, &events("f", r#","error":true"#, "").replacen("}}\n", "},\"status\":200}\n", 190));
 
-    // Apps are decided one by one: `d` stays unknown, and `f` has only 20 outcomes.
-    let total = 1040.0 / 4020.0;
+    // Apps are decided one by one: `d` stays unknown, and `f` has only 200 outcomes.
+    let total = 1040.0 / 4200.0;
     let one = Some(0.01);
     assert_eq!(node.query(&format!("/v1/top?{RANGE}"))["total"]["error_rate"], total);
-    assert_eq!(rows(node, &format!("/v1/top?{RANGE}&by=error_rate")), [Some(1.0), Some(0.5), one, one, one, None]);
+    assert_eq!(rows(node, &format!("/v1/top?{RANGE}&by=error_rate")), [Some(1.0), Some(0.05), one, one, one, None]);
     assert_eq!(rows(node, &format!("/v1/apps/a/hours?{RANGE}")), [Some(10.0 / 600.0), Some(0.0)]);
     assert_eq!(rows(node, &format!("/v1/series?{RANGE}&app_id=a&step=hour")), [Some(10.0 / 600.0), Some(0.0)]);
     assert_eq!(rows(node, &format!("/v1/series?{RANGE}&step=hour"))[1], Some(400.0 / 1600.0));
@@ -72,7 +72,7 @@ fn one_percent_of_failures_is_one_percent_everywhere() {
         let path = format!("/v1/top?{RANGE}&app_id=a&group_by={group}&by=error_rate");
         assert_eq!(rows(node, &path), [Some(0.1), Some(0.0)]);
     }
-    assert_eq!(node.query(&format!("/v1/top?{RANGE}&route=list"))["total"]["outcome_count"], 3600);
+    assert_eq!(node.query(&format!("/v1/top?{RANGE}&route=list"))["total"]["outcome_count"], 3700);
     assert_eq!(node.query(&format!("/v1/apps/a/summary?{RANGE}&route=list"))["error_rate"], 0.0);
     assert_eq!(node.query(&format!("/v1/top?{RANGE}&prefix=a&outcome=ok"))["total"]["count"], 990);
 
@@ -93,6 +93,100 @@ fn one_percent_of_failures_is_one_percent_everywhere() {
     let answer = request(&node.http, "POST", "/mcp", &[("content-type", "application/json")], call.as_bytes()).unwrap();
     let text = answer.body["result"]["content"][0]["text"].as_str().unwrap();
     assert!(text.contains("1000,10,1") && !text.contains("1000,10,100"), "{text}");
+}
+
+/// Like [`Node::run`], but returns stderr.
+fn stderr_of(node: &Node, code: i32, line: &str) -> String {
+    let output = hourmark(&Vec::from_iter(line.split(' ').chain(["--server", &node.http])));
+    assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+/// Returns the error rate and the stderr of a report.
+fn report_of(body: &str) -> (Option<f64>, String) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, body).unwrap();
+    let output = hourmark(&["report", file.path().to_str().unwrap(), "-o", "json"]);
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    (report["total"]["error_rate"].as_f64(), String::from_utf8(output.stderr).unwrap())
+}
+
+#[test]
+fn a_few_successes_keep_the_true_error_rate_and_more_get_a_note() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    for (sequence, (app, successes, rate)) in (0..).zip([("few", 1, 0.01), ("more", 190, 0.05)]) {
+        let body = events(app, r#","error":true"#, "").replacen("}}\n", "},\"status\":200}\n", successes);
+        node.post_surely("test", sequence, &body);
+        assert_eq!(node.query(&format!("/v1/apps/{app}/summary?{RANGE}"))["error_rate"], rate, "{app}");
+        let (reported, stderr) = report_of(&body);
+        assert_eq!(reported, Some(rate), "{app}");
+        let [query, top] =
+            ["query", "top --prefix"].map(|words| stderr_of(node, 0, &format!("{words} {app} --date 2026-01-01")));
+        for text in [stderr, query, top] {
+            assert_eq!(text.contains("error rate covers only 200 of 1000 requests"), app == "more", "{text}");
+        }
+    }
+}
+
+#[test]
+fn status_0_is_a_success_only_if_something_shows_grpc() {
+    let (rate, stderr) = report_of(&events("a", r#","status":0"#, ""));
+    assert!(rate.is_none() && stderr.contains("events with status 0 have no outcome"), "{rate:?} {stderr}");
+
+    // Only the first request shows gRPC, so the zeros of the second have no outcome.
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.post_surely("test", 0, &events("a", r#","status":14"#, r#","status":0"#));
+    node.post_surely("test", 1, &events("a", r#","status":0"#, r#","status":0"#));
+    assert_eq!(node.query(&format!("/v1/apps/a/summary?{RANGE}"))["error_rate"], 0.005);
+}
+
+#[test]
+fn the_first_failures_of_an_app_that_marks_only_failures_are_a_regression() {
+    // Version 1 runs from 12:00 without failures, version 2 from 13:00 with 10%, and version 3 from 14:00 without failures.
+    let bodies = [1, 2, 3].map(|version: u32| {
+        let event = |number: u32| {
+            let time = format!("2026-01-01T{}:{:02}:00Z", 11 + version, number / 20);
+            let mut event = json!({"app_id": "a", "timestamp": time, "response_time_ms": 5, "route": "pay"});
+            event["labels"] = json!({"version": version.to_string()});
+            if version == 2 && number.is_multiple_of(10) {
+                event["error"] = true.into();
+            }
+            format!("{event}\n")
+        };
+        (0..1000).map(event).collect::<String>()
+    });
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.post_surely("test", 0, &bodies.concat());
+    let file = |version: usize| {
+        let path = cluster.directory.path().join(format!("version-{version}"));
+        std::fs::write(&path, &bodies[version - 1]).unwrap();
+        path.to_str().unwrap().to_owned()
+    };
+    for (version, verdict, code) in [(2, "worse", 1), (3, "better", 0)] {
+        let baseline = version - 1;
+        let path = format!("/v1/compare?app_id=a&version={version}&baseline={baseline}&from=2026-01-01&to=2026-01-02");
+        assert_eq!(node.query(&path)["verdict"], verdict);
+
+        let hour = format!("from=2026-01-01T{}:00:00Z&to=2026-01-01T{}:00:00Z", 11 + version, 12 + version);
+        for (path, pointer) in [("apps/a/summary", "/change/verdict"), ("top", "/apps/0/change/verdict")] {
+            let found = node.query(&format!("/v1/{path}?{hour}&compare=hour"));
+            assert_eq!(found.pointer(pointer), Some(&json!(verdict)), "{found}");
+        }
+
+        let gate =
+            format!("compare a --version {version} --baseline {baseline} --date 2026-01-01 --fail-if errors>+1%");
+        let text = stderr_of(node, code, &gate);
+        assert!(!text.contains("cannot be checked"), "{text}");
+
+        let report = hourmark(&["report", &file(version), "--baseline", &file(baseline), "-o", "json"]);
+        assert_eq!(serde_json::from_slice::<Value>(&report.stdout).unwrap()["change"]["verdict"], verdict);
+    }
 }
 
 #[test]

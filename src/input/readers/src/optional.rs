@@ -154,8 +154,11 @@ impl<'a> Optional<'a> {
     #[inline(always)]
     pub fn outcome(&self, statuses: Statuses) -> Outcome {
         let is_zero = statuses == Statuses::Native && self.status() == Some(outcome::NO_RESPONSE);
-        let is_http = is_zero && self.protocol() == Some(Protocol::Http);
-        self.evidence.outcome(if is_http { Statuses::Http } else { statuses })
+        self.evidence.outcome(match is_zero.then(|| self.protocol()) {
+            Some(Some(Protocol::Http)) => Statuses::Http,
+            Some(None) => Statuses::Unknown,
+            Some(Some(Protocol::Grpc)) | None => statuses,
+        })
     }
 
     /// Returns the protocol that the method and the route show.

@@ -104,6 +104,8 @@ fn native_events_have_the_outcomes_of_other_formats() {
         (&[r#""status":200,"success":true"#, r#""status":200,"success":false"#][..], "+-"),
         (&[r#""status":"ok""#, r#""status":"error""#, r#""status":"UNAVAILABLE""#, r#""status":"new""#], "+--?"),
         (&[r#""status":0"#, r#""status":14"#, r#""status":5"#, r#""status":14,"error":false"#], "+-++"),
+        (&[r#""status":0"#, r#""host":"a""#, r#""status":0,"error":"""#, r#""status":0,"grpc_status":0"#], "??++"),
+        (&[r#""status":14"#, r#""status":0"#, r#""status":200"#], "--+"),
         (&[r#""status":0"#, r#""status":200"#, r#""status":0,"error":false"#, r#""status":-1"#], "-++-"),
         (
             &[r#""status":0,"method":"GET""#, r#""status":0,"route":"POST /pay""#, r#""status":0,"route":"/cart/7""#],
@@ -124,7 +126,7 @@ fn native_events_have_the_outcomes_of_other_formats() {
         assert_eq!(kinds(&(lines.join("\n") + "\n").repeat(50)), expected.repeat(50), "{events:?}");
         assert_eq!(kinds(&format!("[{}]", lines.join(","))), expected, "{events:?}");
     }
-    assert_eq!(kinds(&[line("a", r#""status":200"#), line("b", r#""status":0"#)].join("\n")), "++");
+    assert_eq!(kinds(&[line("a", r#""status":200"#), line("b", r#""status":0"#)].join("\n")), "+?");
 }
 
 #[test]
