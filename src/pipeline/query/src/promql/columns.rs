@@ -1,7 +1,7 @@
 //! Which windows a query reads at which of its steps.
 
 use super::limits::{MINUTE_HOURS_MAX, PromqlError, STEPS_MAX, bad};
-use super::minutes::{self, Asked, MINUTE_MS, Minutes, SECOND_MS};
+use super::minutes::{self, Asked, HOUR_MS, MINUTE_MS, Minutes, SECOND_MS};
 use super::plan::{Moment, Plan, Read, ResultType};
 use crate::scan::PERIODS_MAX;
 use hourmark_model::domain::{EventTime, Hour, Minute, Resolution};
@@ -123,8 +123,7 @@ impl Columns {
     }
 
     fn asked(&self, read: &Read, step: i64) -> Asked {
-        let is_fixed = read.moment != Moment::Step || self.requested.start == self.requested.end;
-        Asked { end_ms: self.time(read, step), range_ms: read.range_ms, is_fixed }
+        Asked { end_ms: self.time(read, step), range_ms: read.range_ms, is_fixed: !self.slides(read) }
     }
 
     /// The numbers of the windows that a read covers at a step. For a request metric, they are those of minutes.
@@ -143,10 +142,17 @@ impl Columns {
         window..window + 1
     }
 
-    /// Whether a read is `increase(...[$__interval])`, whose values must add up to the total.
+    /// Whether a read is `increase(...[$__interval])` on a grid of whole steps, whose values must add up to the total. On any other grid,
+    /// even a step of whole hours would count more than its length where the hours end and the minutes begin.
     fn has_bars(&self, read: &Read) -> bool {
-        let Steps { start, end, step } = self.requested;
-        read.requests.is_some() && !read.is_rate && read.moment == Moment::Step && read.range_ms == step && start < end
+        let Steps { start, step, .. } = self.requested;
+        let is_tiled = self.slides(read) && read.range_ms == step && self.time(read, start) % step == 0;
+        read.requests.is_some() && !read.is_rate && is_tiled
+    }
+
+    /// Whether a read moves with the steps of a chart.
+    fn slides(&self, read: &Read) -> bool {
+        read.moment == Moment::Step && self.requested.start < self.requested.end
     }
 
     /// The windows of a range that ends at `end`. The last one is the last that begins before `end`.
@@ -184,11 +190,14 @@ impl Columns {
             !exact.is_empty() && exact != self.windows(read, *step)
         };
         if self.steps.iter().any(is_rounded) {
-            return Some(format!(
-                "some ranges were rounded to whole hours, because their minutes are not stored or a selector would \
-                 read the minutes of more than about {MINUTE_HOURS_MAX} hours; their rates and increases are averages \
-                 of these hours"
-            ));
+            let Steps { start, step, .. } = self.requested;
+            let is_shifted =
+                step % HOUR_MS == 0 && read.range_ms % HOUR_MS == 0 && self.time(read, start) % HOUR_MS != 0;
+            let advice = match is_shifted {
+                true => ". The ranges do not end on a whole hour of UTC: for exact results, move them there",
+                false => "",
+            };
+            return Some(format!("{}; their rates and increases are averages of these hours{advice}", in_hours()));
         }
         // A rate hardly depends on its range, and Grafana's `$__rate_interval` is rarely whole minutes.
         let added_ms = minutes::length(read.range_ms) * MINUTE_MS - read.range_ms;
@@ -203,11 +212,11 @@ impl Columns {
             in_minutes.tile(self.time(read, *step), read.range_ms) != self.windows(read, *step)
         };
         if self.steps.iter().any(is_rounded) {
-            return Some(format!(
-                "some ranges were rounded to whole hours, because their minutes are not stored or a selector would \
-                 read the minutes of more than about {MINUTE_HOURS_MAX} hours; each hour counts in the step in which \
-                 it ends, so use a step of whole hours, such as 1h"
-            ));
+            let effect = match read.range_ms % HOUR_MS {
+                0 => "the current hour counts only when it is over",
+                _ => "each hour counts in the step in which it ends, so use a step of whole hours, such as 1h",
+            };
+            return Some(format!("{}; {effect}", in_hours()));
         }
         (read.range_ms % MINUTE_MS != 0).then(|| {
             let step = text(minutes::length(read.range_ms) * MINUTE_MS);
@@ -285,6 +294,13 @@ fn cut_hours(periods: &Spans) -> usize {
     let mut hours: Vec<_> = borders.filter(|border| border.place() != 0).map(Minute::hour).collect();
     hours.dedup();
     hours.len()
+}
+
+fn in_hours() -> String {
+    format!(
+        "some ranges were rounded to whole hours, because their minutes are not stored or a selector would read the \
+         minutes of more than about {MINUTE_HOURS_MAX} hours"
+    )
 }
 
 fn text(ms: i64) -> String {

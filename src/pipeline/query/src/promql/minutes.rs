@@ -12,6 +12,9 @@ pub const MINUTE_MS: i64 = MS_PER_MINUTE as i64;
 /// Milliseconds in a second.
 pub const SECOND_MS: i64 = 1000;
 
+/// Milliseconds in an hour.
+pub const HOUR_MS: i64 = HOUR * MINUTE_MS;
+
 /// Minutes in an hour.
 const HOUR: i64 = MINUTES as i64;
 

@@ -245,6 +245,29 @@ async fn an_increase_has_the_length_of_its_range_at_every_zoom() {
 }
 
 #[tokio::test]
+async fn the_last_point_of_a_chart_that_ends_now_counts_no_more_than_its_range() {
+    let mut fake = Fake::new(1);
+    let (week, now) = (7 * 24 * HOUR, 7 * 24 * HOUR + 7 * HOUR + 1200);
+    fake.now = EventTime((now + 20) * 1000);
+    fake.minutes_from = Some(Hour(0));
+    (now / 60 - 25 * 60..now / 60).for_each(|minute| record(&fake, "steady", minute, "", None, 1));
+    let query = TOTAL.replace("5m", "1h");
+    let until = |end: u64| format!("query_range?start={}&end={end}&step=1h", end - week);
+    let whole_hours = format!("=40{}", ",60".repeat(24));
+
+    let (result, warning) = with_warning(&fake, &until(now), &query).await;
+    assert_eq!(result, whole_hours);
+    assert!(warning.contains("do not end on a whole hour") && !warning.contains("use a step"), "{warning}");
+
+    let next_hour = until(now + 2400);
+    assert_eq!(with_warning(&fake, &next_hour, &query).await, (format!("{whole_hours},20"), String::new()));
+    fake.minutes_from = None;
+    let (result, warning) = with_warning(&fake, &next_hour, &query).await;
+    assert_eq!(result, whole_hours);
+    assert!(warning.ends_with("the current hour counts only when it is over"), "{warning}");
+}
+
+#[tokio::test]
 async fn a_range_that_begins_on_a_whole_minute_keeps_its_start() {
     let mut fake = Fake::new(1);
     let (midnight, day) = (24 * 60, 24 * HOUR);
