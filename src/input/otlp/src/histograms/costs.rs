@@ -98,6 +98,17 @@ fn more_requests_than_a_batch_can_count_take_several_pieces() {
 }
 
 #[test]
+fn many_long_points_fill_one_minute_for_each_slice() {
+    for (points, length_s, minute_count) in [(17u32, 3600, 60), (18, 3600, 8), (200, 300, 5)] {
+        let (_, minutes) = stored(&pieces_of(vec![point("/", [0, length_s], &SHARES); points as usize]));
+        assert_eq!(minutes.len(), minute_count, "{points} points");
+        assert_eq!(minutes.iter().map(Rollup::count).sum::<u64>(), u64::from(points) * 10_000);
+        let sum_ns: u128 = minutes.iter().map(Rollup::sum_ns).sum();
+        assert!(sum_ns.abs_diff(u128::from(points) * 360_000_000_000) < 1_000_000, "{sum_ns}");
+    }
+}
+
+#[test]
 fn a_route_of_megabytes_is_named_once() {
     // Naming it for each request would take hours.
     let points = vec![point(&"/x".repeat(2 << 20), [0, 60], &SHARES.map(|share| share * 19))];

@@ -26,6 +26,10 @@ const STEP_MAX: u64 = 11;
 /// An interval that touches more minutes is cut into this many equal slices.
 const SLICES_MAX: u64 = 8;
 
+/// The points with more minutes than slices may fill this many minutes in an export. Each minute of each series is a rollup that every
+/// replica merges, which costs far more than a row.
+const SPREAD_MINUTES_MAX: u64 = 1024;
+
 /// A point with very many buckets gets fewer slices, so that it fits into a piece.
 const SLICED_BUCKETS_MAX: u64 = 16_384;
 
@@ -59,8 +63,9 @@ const MINUTE_NS: u64 = MS_PER_MINUTE * NS_PER_MS;
 pub enum Division {
     /// A point has about `point_rows_max` rows at most, which have weights if it has more requests.
     Weighted { point_rows_max: u64 },
-    /// In each slice of its interval, a bucket has a row with repetitions for every `step` units of its width.
-    Repeated { step: u64 },
+    /// In each slice of its interval, a bucket has a row with repetitions for every `step` units of its width. With `is_gathered`, a
+    /// point with more than [`SLICES_MAX`] minutes has only one time in each slice.
+    Repeated { step: u64, is_gathered: bool },
 }
 
 impl Division {
@@ -70,7 +75,10 @@ impl Division {
             return Division::Weighted { point_rows_max: u64::MAX };
         }
         let units = |point: &Requests| point.distribution.buckets.iter().map(width).sum::<u64>() * slice_count(point);
-        Division::Repeated { step: points.iter().map(units).sum::<u64>().div_ceil(ROWS_TARGET).clamp(1, STEP_MAX) }
+        let step = points.iter().map(units).sum::<u64>().div_ceil(ROWS_TARGET).clamp(1, STEP_MAX);
+        let filled_minutes = |point: &Requests| minute_count(point).min(point.distribution.count);
+        let spread_minutes: u64 = points.iter().filter(|point| is_long(point)).map(filled_minutes).sum();
+        Division::Repeated { step, is_gathered: spread_minutes > SPREAD_MINUTES_MAX }
     }
 
     /// Returns the finest division for a single batch without repetitions. The largest points get weights first.
@@ -95,7 +103,7 @@ impl Division {
                 Division::Weighted { point_rows_max } => {
                     distribution.count / u64::from(weight(distribution.count, point_rows_max).get())
                 }
-                Division::Repeated { step } => {
+                Division::Repeated { step, .. } => {
                     let slices = slice_count(point);
                     let rows = |bucket: &Bucket| (values_per_slice(bucket, step, slices) * slices).min(bucket.count);
                     distribution.buckets.iter().map(|bucket| rows(bucket) - 1).sum()
@@ -135,15 +143,22 @@ impl Division {
             Division::Weighted { point_rows_max } => {
                 (point.distribution.values(weight(point.distribution.count, point_rows_max)), Vec::new())
             }
-            Division::Repeated { step } => {
+            Division::Repeated { step, .. } => {
                 let slices = slices(point);
                 (repeated_values(point, step, &slices, seed), slices)
             }
         };
+        let is_gathered = matches!(self, Division::Repeated { is_gathered: true, .. }) && is_long(point);
         // Neighbors are far apart, so that each part of the interval gets its share of every bucket.
         values.into_iter().zip(spread(seed)).map(move |(value, chance)| {
             let times = value.slice.map_or(&point.interval_ns, |slice| &slices[slice]);
-            (value, times.start + part_of(times.end - times.start, chance))
+            let time_ns = times.start + part_of(times.end - times.start, chance);
+            if !is_gathered {
+                return (value, time_ns);
+            }
+            // Points with the same interval get the same times, so a series that merges them has no more minutes than each of them.
+            let slice = &slices[slices.partition_point(|slice| slice.end <= time_ns)];
+            (value, slice.start.midpoint(slice.end))
         })
     }
 }
@@ -185,6 +200,10 @@ fn slices(point: &Requests) -> Vec<Range<u64>> {
 
 fn slice_count(point: &Requests) -> u64 {
     minute_count(point).min((SLICED_BUCKETS_MAX / point.distribution.buckets.len() as u64).clamp(1, SLICES_MAX))
+}
+
+fn is_long(point: &Requests) -> bool {
+    minute_count(point) > SLICES_MAX
 }
 
 fn minute_count(point: &Requests) -> u64 {
