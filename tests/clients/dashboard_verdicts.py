@@ -62,6 +62,11 @@ def a_list_says_what_it_cannot_show(page, url):
     for title in "Past incidents", "Callers":
         expect(page.locator(".card", has=page.get_by_role("heading", name=title, exact=True)).last).to_contain_text("Out of sight.")
 
+    hidden = {"objectives": [], "gaps": [{"reason": "scope", "detail": "Out of sight."}]}
+    page.route("**/v1/objectives?*", lambda route: route.fulfill(json={**route.fetch().json(), **hidden}))
+    visit(page, f"{url}/#view=objectives&{RANGE}")
+    expect(page.locator(".message")).to_contain_text(re.compile("No visible objectives.*Out of sight"))
+
 
 def a_history_has_every_action_and_who_has_closed(page, url):
     deeds = [("acknowledged", "Ann"), ("muted", None), ("unmuted", None), ("acknowledged", "Bo"), ("closed", "Cy")]

@@ -257,8 +257,9 @@ def keys(admin: Server) -> None:
         for body in None, b"query=1":
             assert [server.send(f"/api/v1/{route}", body)[0] for server in (Server(admin.url), writer)] == [401, 403], route
     for query, apps in [("", ["shop-a", "shop-b"]), ('app_id=~"s.*"', ["shop-a", "shop-b"]), ('app_id="checkout"', [])]:
-        found = shops.result("query", query=f"sum_over_time(hourmark_responses{{{query}}}[1d])")
-        assert [series["metric"]["app_id"] for series in found] == apps, found
+        found = shops.ask("query", query=f"sum_over_time(hourmark_responses{{{query}}}[1d])")[1]
+        assert [series["metric"]["app_id"] for series in found["data"]["result"]] == apps, found
+        assert ["only some apps" in warning for warning in found.get("warnings", [])] == ([] if apps else [True]), found
         assert [series["app_id"] for series in shops.ask("series", **{"match[]": f"hourmark_responses{{{query}}}"})[1]["data"]] == apps
     assert shops.ask("label/app_id/values")[1]["data"] == ["shop-a", "shop-b"]
     total = "histogram_count(sum(sum_over_time(hourmark_response_time_seconds{%s}[1d])))"

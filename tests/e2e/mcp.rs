@@ -19,7 +19,7 @@ fn message(method: &str, params: Value) -> String {
 }
 
 /// Returns the text of a result, or that of an error.
-fn call(node: &Node, key: &str, tool: &str, arguments: Value) -> Result<String, String> {
+pub fn call(node: &Node, key: &str, tool: &str, arguments: Value) -> Result<String, String> {
     let answer = post(node, key, &[], &message("tools/call", json!({"name": tool, "arguments": arguments})));
     let result = &answer.body["result"];
     let text = result["content"][0]["text"].as_str().unwrap_or_else(|| panic!("{answer:?}")).to_owned();
@@ -261,6 +261,10 @@ fn a_question_about_last_week_or_beyond_the_key_is_not_answered_with_none() {
         ),
         ("/v1/calls?callee=shop".to_owned(), "scope", "calls shop --callers", "calls", app(json!({"callers": true}))),
         ("/v1/attention".to_owned(), "scope", "top --attention", "problems", json!({})),
+        ("/v1/objectives?last=1h".to_owned(), "scope", "slo list --last 1h", "objectives", json!({})),
+        ("/v1/objectives".to_owned(), "scope", "slo list", "objectives", json!({})),
+        ("/v1/top".to_owned(), "scope", "top", "rank", json!({})),
+        ("/v1/apps".to_owned(), "scope", "apps --prefix other", "rank", json!({"contains": "other"})),
         (old_path("exemplars"), "retention", "exemplars shop --date 2026-01-01", "examples", old()),
         (old_path("calls"), "recording", "calls shop --date 2026-01-01", "calls", old()),
         (old_path("top"), "recording", "", "statistics", old()),
@@ -271,13 +275,22 @@ fn a_question_about_last_week_or_beyond_the_key_is_not_answered_with_none() {
         let gap = found.as_array().into_iter().flatten().find(|gap| gap["reason"] == reason);
         let detail = gap.unwrap_or_else(|| panic!("{path}: {found}"))["detail"].as_str().unwrap();
         let text = call(node, reader, tool, arguments).unwrap_or_else(|why| why);
-        assert!(text.contains(detail) && !text.contains("were recorded") && !text.contains("No requests"), "{text}");
+        let says_none = ["were recorded", "No requests", "No objective"].iter().any(|none| text.contains(none));
+        assert!(text.contains(detail) && !says_none, "{text}");
         if !command.is_empty() {
             let line = format!("{command} -o table --key {reader} --server {}", node.http);
             let output = hourmark(&Vec::from_iter(line.split(' ')));
             let told = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
             assert!(told.contains(detail) && !told.contains("No incidents found"), "{command}: {told}");
         }
+    }
+    assert!(call(node, reader, "objectives", app(json!({}))).unwrap().contains("No objective applies"));
+
+    let idle = node.run(0, "key create idle --can read --apps idle");
+    for command in ["apps", "top"] {
+        let told = hourmark(&[command, "--key", idle.trim(), "--server", &node.http]).stderr;
+        let told = String::from_utf8(told).unwrap();
+        assert!(told.contains("only some apps") && !told.contains("no events yet"), "{command}: {told}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Requests that arrive in histograms are either counted or reported.
 
+use crate::mcp::call;
 use crate::support::{Node, eventually, hourmark, request, three_with};
 use serde_json::{Value, json};
 
@@ -64,4 +65,45 @@ fn commands_name_uncounted_services_and_the_rejected_replica_on_any_node() {
         let printed = prints(&nodes[1], &format!("top {RANGE} --key {key}"), "histogram buckets");
         assert_eq!((printed.contains("pod-2"), printed.contains("mail")), (is_told, false), "{printed}");
     }
+}
+
+#[test]
+fn an_assistant_is_told_of_the_rejected_points_of_the_apps_that_it_asks_about() {
+    let cluster = three_with(&[]);
+    let nodes = &cluster.nodes;
+    // The first export waits until the cluster accepts them.
+    export(&nodes[0], &[resource("mail", "mail-1", CUMULATIVE)]);
+    nodes[0].run(0, "otlp histograms --app s* --from 2023-11-14");
+    let accepted = [resource("shop", "pod-1", DELTA), resource("search", "pod-3", DELTA)];
+    export(
+        &nodes[0],
+        &[accepted, [resource("shop", "pod-2", CUMULATIVE), resource("silent", "pod-4", CUMULATIVE)]].concat(),
+    );
+    let ask = |key: &str, tool: &str, mut arguments: Value| {
+        arguments["from"] = json!("2023-11-14");
+        arguments["to"] = json!("2023-11-15");
+        call(&nodes[1], key, tool, arguments)
+    };
+
+    for tool in ["statistics", "rank", "deploys", "objectives"] {
+        let text =
+            eventually(tool, || ask("", tool, json!({"app": "shop"})).ok().filter(|text| text.contains("pod-2")));
+        assert!(
+            text.contains(r#"INCOMPLETE: "the counts of \"shop\" are too low"#) && !text.contains("exact"),
+            "{text}"
+        );
+        let text = eventually(tool, || ask("", tool, json!({"app": "search"})).ok());
+        assert!(!text.contains("INCOMPLETE"), "{text}");
+    }
+    eventually("an app without any accepted point", || {
+        ask("", "statistics", json!({"app": "silent"})).err().filter(|why| why.contains("pod-4"))
+    });
+    let text = eventually("the ranking", || {
+        ask("", "rank", json!({"contains": "SHO"})).ok().filter(|text| text.contains("pod-2"))
+    });
+    assert!(!text.contains("silent"), "{text}");
+
+    let key = nodes[1].run(0, "key create search --can read --apps search");
+    let text = eventually("the ranking", || ask(key.trim(), "rank", json!({})).ok());
+    assert!(!text.contains("INCOMPLETE") && !text.contains("shop"), "{text}");
 }

@@ -61,6 +61,9 @@ pub struct ObjectiveList {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cut: Option<Cut>,
+    /// Why something may be missing from the result. Present only if there is a reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
 }
 
 /// An objective and its error budget.

@@ -298,7 +298,9 @@ impl Node {
 
         let queries = hourmark_server::query::endpoints(query.clone());
         let incidents = hourmark_server::incidents::endpoints(incidents, query.clone());
-        let mcp = hourmark_server::mcp::endpoints(queries.routes.clone().merge(incidents.routes.clone()), query);
+        let otlp_admin = hourmark_server::admin::otlp_endpoints(otlp.clone());
+        let read_by_tools = queries.routes.clone().merge(incidents.routes.clone()).merge(otlp_admin.routes.clone());
+        let mcp = hourmark_server::mcp::endpoints(read_by_tools, query);
 
         // Clients are let in last, when the gate knows the cluster's keys and every part runs.
         gate.enter(&cluster);
@@ -306,7 +308,7 @@ impl Node {
         server.switch(http::assemble([
             hourmark_server::ingest::endpoints(intake),
             exports,
-            hourmark_server::admin::otlp_endpoints(otlp),
+            otlp_admin,
             hourmark_server::kafka::endpoints(cluster.node_id().0, kafka.bad_records.clone()),
             queries,
             incidents,

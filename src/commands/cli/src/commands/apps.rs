@@ -3,6 +3,7 @@
 use crate::cluster_view::NodeNames;
 use crate::queries::client::{App, QueryClient, QueryFlags};
 use crate::queries::flags::Selection;
+use crate::queries::notes;
 use hourmark_console::failure::Outcome;
 use hourmark_console::output;
 use hourmark_console::output::screen::Screen;
@@ -49,14 +50,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let (client, selection) = (QueryClient::new(&arguments.query_flags)?, &arguments.selection);
     let limit = arguments.limit.map_or(usize::MAX, NonZeroUsize::get);
     let (mut apps, mut cursor) = (Vec::new(), None);
-    loop {
+    let gaps = loop {
         let page = client.apps(selection.prefix.as_deref(), cursor).await?;
         apps.extend(page.apps.into_iter().filter(|app| selection.is_contained_in(&app.app_id)));
         cursor = page.next;
         if cursor.is_none() || apps.len() >= limit {
-            break;
+            break page.gaps;
         }
-    }
+    };
     apps.truncate(limit);
     output::print(&match arguments.output.format() {
         Format::Json => json(&BTreeMap::from([("apps", &apps)])),
@@ -65,7 +66,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
             table(&apps, &client.node_names().await, &Clock::new(arguments.tz.clone()), &Screen::of_stdout())
         }
     })?;
-    if apps.is_empty() && selection.prefix.is_none() && selection.contains.is_none() {
+    notes::gaps(&gaps).for_each(tell);
+    if apps.is_empty() && gaps.is_empty() && selection.prefix.is_none() && selection.contains.is_none() {
         tell(format_args!("The cluster has no events yet. To send a file:\n  {}", client.command("send FILE")));
     }
     Ok(())

@@ -4,6 +4,7 @@ use crate::alert_targets::{self, warn_of_unmatched};
 use crate::confirm::new_key;
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::{Range, describe_apps};
+use crate::queries::notes;
 use crate::queries::uncounted::Uncounted;
 use hourmark_admin_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
 use hourmark_client::Method;
@@ -171,10 +172,11 @@ impl Listing {
             Format::Csv => csv(&list),
             Format::Json => json(&list),
         })?;
-        if format == Format::Csv
-            && lines(&list).iter().any(|line| line.budget.is_some_and(|budget| budget.from_buckets))
-        {
-            Uncounted::fetch(&client, |name| self.app.as_ref().is_none_or(|app| app == name)).await.tell_with_buckets();
+        notes::gaps(&list.gaps).for_each(tell);
+        if lines(&list).iter().any(|line| line.budget.is_some_and(|budget| budget.from_buckets)) {
+            let uncounted = Uncounted::fetch(&client, |name| self.app.as_ref().is_none_or(|app| app == name)).await;
+            // The other formats mark these budgets themselves.
+            if format == Format::Csv { uncounted.tell_with_buckets() } else { uncounted.tell() }
         }
         if lines(&list).iter().any(|line| line.budget.is_some_and(cannot_burn)) {
             tell(CANNOT_BURN);

@@ -5,7 +5,7 @@ use crate::cluster_view::NodeNames;
 use hourmark_client::{Client, Download, Error, ErrorCause, ErrorResponse, RejectedParameter, encode};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::Failure;
-use hourmark_result_rows::{Cut, Times};
+use hourmark_result_rows::{Cut, Gap, Times};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +45,9 @@ pub struct AppsPage {
     pub apps: Vec<App>,
     /// The cursor of the next page, if there is one.
     pub next: Option<String>,
+    /// Why apps may be missing. Each page has the same gaps.
+    #[serde(default)]
+    pub gaps: Vec<Gap>,
 }
 
 /// An app that has events.

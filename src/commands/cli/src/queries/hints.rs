@@ -25,8 +25,9 @@ const NEIGHBOURS_MAX: usize = 3;
 pub async fn for_app(client: &QueryClient<'_>, name: &str, clock: &Clock) -> String {
     let hint = async {
         if let Some(App { first_hour, last_hour, .. }) = client.app(name).await.ok()? {
-            let (first, last) = (clock.minute(&first_hour), clock.minute(&last_hour));
-            return Some(format!("\nThe app has events in the hours from {first} to {last} {}.", clock.zone()));
+            let end = clock.at(&last_hour).saturating_add(1.hour()).timestamp().to_string();
+            let (from, to) = (clock.minute(&first_hour), clock.minute(&end));
+            return Some(format!("\nThe app has events in the hours from {from} to {to} {}.", clock.zone()));
         }
         let near = suggestion(name, &candidates(client, name).await);
         Some(near.unwrap_or_else(|| format!("\nTo list all apps:\n  {}", client.command("apps"))))
@@ -166,15 +167,17 @@ pub async fn for_range(
 /// The last hour of the selected apps, and whether all of them were looked at.
 async fn newest(client: &QueryClient<'_>, selection: &Selection) -> Option<(Option<String>, bool)> {
     let (mut newest, mut cursor) = (None, None);
+    let mut has_gaps = false;
     for _ in 0..PAGES_MAX {
         let page = client.apps(selection.prefix.as_deref(), cursor).await.ok()?;
+        has_gaps |= !page.gaps.is_empty();
         let selected = page.apps.into_iter().filter(|app| selection.is_contained_in(&app.app_id));
         (newest, cursor) = (newest.max(selected.map(|app| app.last_hour).max()), page.next);
         if cursor.is_none() {
             break;
         }
     }
-    Some((newest, cursor.is_none()))
+    Some((newest, cursor.is_none() && !has_gaps))
 }
 
 #[derive(Deserialize)]

@@ -28,13 +28,15 @@ impl Shape {
     }
 }
 
-/// The body of the response, from the series of each read. `more_warnings` are added to those of the query itself.
+/// The body of the response, from the series of each read. `more_warnings` are added to those of the query itself, and so is
+/// `warning_if_empty` if the result has no series.
 pub fn render(
     plan: &Plan,
     columns: &Columns,
     (read, budget): (Vec<Vec<Series>>, Budget),
     shape: Shape,
     more_warnings: Vec<String>,
+    warning_if_empty: Option<String>,
 ) -> Result<String, PromqlError> {
     let mut series = joined(Evaluation { read, times: &columns.times, budget }.of(&plan.root)?)?;
     let kind = match (shape, plan.yields) {
@@ -62,6 +64,7 @@ pub fn render(
         }
     }
     body += "]}";
+    let more_warnings = more_warnings.into_iter().chain(warning_if_empty.filter(|_| series.is_empty()));
     let warnings: BTreeSet<_> =
         plan.warnings.iter().cloned().chain(columns.warnings(plan)).chain(more_warnings).collect();
     if !warnings.is_empty() {

@@ -56,7 +56,7 @@ fn run(plan: &Plan, steps: Steps, shape: Shape) -> Result<String, PromqlError> {
         }
         read.push(reading.finish()?.0);
     }
-    render(plan, &columns, (read, Budget::default()), shape, Vec::new())
+    render(plan, &columns, (read, Budget::default()), shape, Vec::new(), None)
 }
 
 #[test]

@@ -14,7 +14,7 @@ pub use as_of::AsOf;
 use super::state::{HourState, Version};
 use body::{Csv, Tabular};
 use hourmark_model::domain::{AppId, Hour, Quantile, Rollup, SketchConfig};
-use hourmark_result_rows::{Cell, Comparison, Cut, Incomplete, Measured, Numbers, Row, Times, Value};
+use hourmark_result_rows::{Cell, Comparison, Cut, Gap, Incomplete, Measured, Numbers, Row, Times, Value};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -118,6 +118,9 @@ pub struct AppsResponse {
     pub apps: Vec<AppResponse>,
     /// The `cursor` for the next page, or null on the last page.
     pub next: Option<String>,
+    /// Why something may be missing from the result. Present only if there is a reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
     /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

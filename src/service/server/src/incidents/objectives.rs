@@ -16,6 +16,7 @@ use hourmark_admin_api::{AppBudget, ObjectiveDefinition, ObjectiveList, Objectiv
 use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_incidents::{Apps, Incidents};
 use hourmark_model::domain::{AppId, Hour, Label, LabelName, Minute, NS_PER_MS, ResponseTime, Route};
+use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_result_rows::{Cut, Times};
 use serde::Deserialize;
@@ -115,6 +116,7 @@ pub async fn list_objectives(
         from: has_range.then_some(from),
         to: has_range.then_some(to),
         cut,
+        gaps: Vec::from_iter(OutOfScope::Requests.gap(caller.0.scope()).filter(|_| app.is_none())),
     };
     Ok(json_response(&query, &list))
 }
@@ -216,7 +218,8 @@ fn list(incidents: &Incidents, caller: &Caller) -> Json<ObjectiveList> {
     let visible = all.iter().filter(|objective| is_visible(objective, caller));
     let status =
         |objective| ObjectiveStatus { definition: definition(objective, &[], caller), budget: None, budgets: None };
-    Json(ObjectiveList { objectives: visible.map(status).collect(), ..ObjectiveList::default() })
+    let gaps = Vec::from_iter(OutOfScope::Requests.gap(caller.0.scope()));
+    Json(ObjectiveList { objectives: visible.map(status).collect(), gaps, ..ObjectiveList::default() })
 }
 
 /// Returns whether an objective can apply to an app of the key.

@@ -16,7 +16,7 @@ pub async fn deploys(api: &Api, mut given: Parameters) -> Outcome {
     let wanted = given.take("version");
     let given = given.or_last("7d");
     let response: DeployList = api.get(&given).await?;
-    let mut page = Page::of(api.now, &response.context());
+    let mut page = api.page_of_counts(&given, response.context()).await?;
     let newest_first = Vec::from_iter(response.deploys.iter().rev());
     match newest_first.iter().find(|deploy| wanted.as_deref().is_none_or(|version| deploy.version == version)) {
         Some(deploy) => judge(api, given.get("app_id").unwrap_or_default(), deploy, &mut page).await?,

@@ -112,8 +112,9 @@ pub fn one_of_each_error(response: &ExemplarList) -> Vec<&ExemplarView> {
 }
 
 pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
-    let response: Budgets = api.get(&given.or_last("30d")).await?;
-    let mut page = Page::of(api.now, &response.context());
+    let given = given.or_last("30d");
+    let response: Budgets = api.get(&given).await?;
+    let mut page = api.page_of_counts(&given, response.context()).await?;
     let all = response.0.objectives.iter();
     let mut budgets =
         Vec::from_iter(all.flat_map(|status| status.budgets.iter().flatten().map(|app| (&status.definition, app))));
@@ -142,7 +143,7 @@ pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
     };
     let rows = Vec::from_iter(budgets.iter().map(row));
     if rows.is_empty() {
-        page.line("No objective applies to any requests in this range.");
+        page.none("No objective applies to any requests in this range.");
     }
     let header = "A request is bad if it fails, or does not finish within below_ms.\n\
                   app,route,environment,objective_%,below_ms,verdict,count,without_outcome,bad,bad_lower_bound,bad_upper_bound,\

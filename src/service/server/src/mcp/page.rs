@@ -70,6 +70,12 @@ impl Page {
         }
     }
 
+    /// Adds a line about something that the result lacks.
+    pub fn add_gap(&mut self, line: &str) {
+        self.has_gaps = true;
+        self.line(line);
+    }
+
     /// Adds a sentence that says "none", unless a gap may hide the answer.
     pub fn none(&mut self, sentence: &str) {
         self.line(if self.has_gaps { NOTHING_VISIBLE } else { sentence });

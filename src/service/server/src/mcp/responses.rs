@@ -2,7 +2,7 @@
 //!
 //! A field that the API always sends is required, even if it may be null. A renamed field is then an error, and no empty statement.
 
-use hourmark_admin_api::{IncidentList, ObjectiveList};
+use hourmark_admin_api::{IncidentList, MetricsOnlyResponse, ObjectiveList};
 use hourmark_query::attention::AttentionResponse;
 use hourmark_query::calls::Calls;
 use hourmark_query::exemplars::ExemplarView;
@@ -268,6 +268,14 @@ impl Response for Budgets {
             of_apps.chain(&objective.budget).any(|budget| budget.from_buckets)
         });
         Context { from_buckets, ..range.with([]) }
+    }
+}
+
+impl Response for MetricsOnlyResponse {
+    const PATH: &str = "otlp/metrics-only";
+
+    fn context(&self) -> Context<'_> {
+        Context::default()
     }
 }
 

@@ -25,14 +25,14 @@ pub async fn statistics(api: &Api, given: Parameters) -> Outcome {
     }
     let response: Summary = match api.get(&given).await {
         Err(error) if error.is_empty_range => {
-            let mut page = Page::of(api.now, &Context::default());
+            let mut page = api.page_of_counts(&given, Context::default()).await?;
             add_gaps(api, &given, &mut page).await?;
             page.line(error.text);
             return Err(page.finish());
         }
         response => response?,
     };
-    let mut page = Page::of(api.now, &response.context());
+    let mut page = api.page_of_counts(&given, response.context()).await?;
     let Both(numbers, changed) = &response;
     page.line(titles("", numbers));
     page.line(page::statistics(numbers));
@@ -83,7 +83,7 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
         if is_too_long || (step.ends_with('m') && lacks_start(&response)) {
             continue;
         }
-        let mut page = Page::of(api.now, &response.context());
+        let mut page = api.page_of_counts(&given, response.context()).await?;
         if *step != asked {
             page.line(format!("Note: The step is {step}, because this range is too long or too old for {asked}."));
         }
@@ -123,7 +123,7 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
         given = given.or("group_by", "route");
     }
     let response: Top = api.get(&given).await?;
-    let mut page = Page::of(api.now, &response.context());
+    let mut page = api.page_of_counts(&given, response.context()).await?;
     let Some(total) = &response.total else {
         page.none("No requests match.");
         return Ok(page.finish());

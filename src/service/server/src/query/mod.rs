@@ -36,6 +36,7 @@ use hourmark_model::format::Token;
 use hourmark_query::Query;
 use hourmark_query::cache::responses::HourKey;
 use hourmark_query::error::{Error, InvalidParameter};
+use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request;
 use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
@@ -363,10 +364,11 @@ async fn summary(
         let filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let read_summary = async |grid: Grid| {
-            let (summary, as_of) = query.summary(&app, range.period(grid), &filter, &consistency).await?;
+            let (mut summary, as_of) = query.summary(&app, range.period(grid), &filter, &consistency).await?;
             let mut has_overflow = summary.has_overflow;
             if summary.hours == 0 {
-                let searched = Searched { filter: filter.clone(), cut: range.cut(grid), has_overflow };
+                let left_out = query.left_out(&[AppFilter::named(&app)], &filter, &range, grid, &consistency).await?;
+                let searched = Searched { filter: filter.clone(), cut: range.cut(grid), left_out, has_overflow };
                 let error = Error::NoEvents { is_known: summary.is_known, as_of };
                 return Ok(Err(app_error_response(&query, error, &app, searched)));
             }
@@ -375,11 +377,13 @@ async fn summary(
             if let Some(period) = compared.clone() {
                 let apps = vec![AppFilter::named(&app)];
                 compared_incomplete = Box::pin(query.incomplete(&apps, period.start, &consistency)).await?;
-                let (earlier, ..) = query.summary(&app, period.clone(), &filter, &consistency).await?;
+                let (mut earlier, ..) = query.summary(&app, period.clone(), &filter, &consistency).await?;
                 let span_ratio = before.as_ref().map_or(1.0, |before| range.span_ratio(before, grid));
                 if earlier.hours > 0 {
-                    let periods = Spans(vec![period, range.period(grid)]);
-                    let scan = Scan::new(apps, periods, Reduction::Totals).filtered(&filter);
+                    let periods = [period, range.period(grid)];
+                    let sides = vec![&mut earlier.rollup, &mut summary.rollup];
+                    Box::pin(query.mark_sides(&app, periods.clone(), sides, &consistency)).await?;
+                    let scan = Scan::new(apps, Spans(periods.into()), Reduction::Totals).filtered(&filter);
                     let totals = vec![(0, earlier.rollup), (1, summary.rollup.clone())];
                     let found = Arc::new(Accumulator { totals, ..Accumulator::default() });
                     change = Box::pin(query.changes(scan, &found, &measures, span_ratio, &consistency)).await?.total;
@@ -442,7 +446,8 @@ async fn apps(Limited(query): Limited, caller: Caller, uri: Uri, headers: Header
         };
         let (page, as_of) = found.map_err(|error| to_problem(&error))?;
         let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
-        let result = AppsResponse { apps: query.place_apps(&page.apps), next, as_of: None };
+        let gaps = Vec::from_iter(OutOfScope::Requests.gap(caller.0.scope()));
+        let result = AppsResponse { apps: query.place_apps(&page.apps), next, gaps, as_of: None };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
         exchange.respond(exchange.encoding.write(&result), as_of.as_ref())
     };

@@ -23,6 +23,7 @@ use form::Form;
 use hourmark_auth::Scope;
 use hourmark_query::Query;
 use hourmark_query::error::Error;
+use hourmark_query::gaps::OutOfScope;
 use hourmark_query::promql::{DISTRIBUTION, METRICS, REQUEST_METRICS};
 use hourmark_query::request::Consistency;
 use serde_json::{Value, json};
@@ -50,6 +51,11 @@ struct ApiRequest {
 }
 
 impl ApiRequest {
+    /// Returns the warning for an empty result, if the key has a scope. On other results, it would mark every panel of a dashboard.
+    fn scope_warning(&self) -> Option<String> {
+        OutOfScope::Requests.gap(self.scope.as_ref()).map(|gap| gap.detail)
+    }
+
     /// Returns a check for loops off the async threads, which fails once the request has timed out or its client is gone. Nothing else
     /// would stop a slow regular expression.
     fn check_alive(&self) -> impl Fn() -> Result<(), Error> + Send + use<> {

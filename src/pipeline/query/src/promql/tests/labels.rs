@@ -70,7 +70,7 @@ fn run(query: &str) -> Result<String, PromqlError> {
         }
         read.push(reading.finish()?.0);
     }
-    let body = render(&plan, &columns, (read, Budget::default()), Shape::Instant, Vec::new())?;
+    let body = render(&plan, &columns, (read, Budget::default()), Shape::Instant, Vec::new(), None)?;
     let body: Value = serde_json::from_str(&body).unwrap();
     let series = body["data"]["result"].as_array().unwrap().iter().map(|series| {
         let mut values: Vec<&str> = series["metric"].as_object().unwrap().values().filter_map(Value::as_str).collect();

@@ -211,6 +211,7 @@ interface BudgetedObjective extends ObjectiveStatus {
 }
 interface BudgetList extends RangeResponse {
   objectives: BudgetedObjective[];
+  gaps?: Gap[];
 }
 interface Exemplar {
   app_id: string;

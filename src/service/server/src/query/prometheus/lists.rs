@@ -273,6 +273,7 @@ impl ApiRequest {
         if entries.len() > entries_max {
             warnings.insert("results truncated due to limit".to_owned());
         }
+        warnings.extend(self.scope_warning().filter(|_| entries.is_empty()));
         let list = move || List { status: "success", data: entries.into_iter().take(entries_max).collect(), warnings };
         Ok(self.query.compute(|| serde_json::to_string(&list())).await.expect("texts always serialize"))
     }

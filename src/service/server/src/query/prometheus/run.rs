@@ -162,9 +162,9 @@ impl ApiRequest {
             .map(|(_, text)| (*text).to_owned())
             .chain(method_warnings)
             .collect();
-        let body =
-            self.query.compute(move || render(&compiled.plan, &columns, (read, budget), shape, warnings)).await?;
-        Ok(Attempt::Done(body))
+        let if_empty = self.scope_warning();
+        let write = move || render(&compiled.plan, &columns, (read, budget), shape, warnings, if_empty);
+        Ok(Attempt::Done(self.query.compute(write).await?))
     }
 
     /// Begins the read at `place`. That parses its regular expressions once more, to narrow the scan.

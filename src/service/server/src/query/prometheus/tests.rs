@@ -7,12 +7,16 @@ use crate::http::testing::{Seen, ask, send};
 use crate::query::tests::Router as _;
 use axum::body::Body;
 use axum::http::{Request, header};
+use hourmark_auth::key::Key;
+use hourmark_auth::quota::Quota;
+use hourmark_auth::{Account, Scope};
 use hourmark_model::domain::{EventTime, Hour, NS_PER_MS, QuarterHour, ResponseTime, Rollup, Window};
 use hourmark_query::promql::{DISTRIBUTION, Selector};
 use hourmark_query::testing::{Fake, Leaders};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proptest::prelude::*;
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 const HOUR: u64 = 3600;
 
@@ -62,6 +66,28 @@ fn rejected(seen: &Seen, status: u16, kind: &str, words: &str) {
     let body = seen.json();
     assert_eq!((seen.status.as_u16(), &body["status"], &body["errorType"]), (status, &json!("error"), &json!(kind)));
     assert!(body["error"].as_str().unwrap().contains(words), "{body}");
+}
+
+#[tokio::test]
+async fn an_empty_result_names_the_scope_of_the_key_whether_or_not_it_hides_anything() {
+    let router = fake().router();
+    for path in ["query?query", "series?match%5B%5D"] {
+        let body = async |scope: &str, app: &str| {
+            let hash = cluster::SecretHash::of(b"reader");
+            let apps = Scope::parse(&[scope.to_owned()]).unwrap();
+            let key =
+                Key { hash, permissions: [].into(), apps, created_ms: 0, expires_ms: None, quota: Quota::default() };
+            let request = Request::get(format!("/api/v1/{path}=hourmark_responses%7Bapp_id=%22{app}%22%7D"));
+            let request = request.extension(Arc::new(Account::new("reader", key)));
+            send(&router, request.body(Body::empty()).unwrap()).await.json()
+        };
+        let hidden = body("a", "b").await;
+        assert!(hidden["warnings"].to_string().contains("may read only some apps"), "{hidden}");
+        assert_eq!(hidden, body("a", "absent").await);
+        for complete in [body("b", "b").await, body("*", "absent").await] {
+            assert_eq!((&complete["status"], &complete["warnings"]), (&json!("success"), &Value::Null), "{path}");
+        }
+    }
 }
 
 #[tokio::test]

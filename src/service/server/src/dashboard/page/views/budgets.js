@@ -4,7 +4,7 @@ import { get, unless } from "../api.js";
 import { h } from "../components/dom.js";
 import { HOUR, MINUTE, compact, counted, durationText, growth, percent, spanOf, timeZone, whole } from "../components/format.js";
 import { BUDGET_ESTIMATE_NOTE, BUDGET_VERDICTS, budgetMark } from "../components/outcomes.js";
-import { card, head, message, meter, nameText, pageHeading, placeholder, table } from "../components/widgets.js";
+import { card, gapsRemark, head, message, meter, nameText, pageHeading, placeholder, table } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
 import { monthDropdown, selectedMonth } from "../months.js";
 import { rangeParams } from "../sources.js";
@@ -80,8 +80,8 @@ function goodShare(count, bad, objective) {
   return `${Math.floor((100 * scale * (count - bad)) / count) / scale}%`;
 }
 
-/** @param {State} state @param {BudgetRow[]} rows */
-function budgetsCard(state, rows) {
+/** @param {State} state @param {BudgetRow[]} rows @param {Gap[]} [gaps] */
+function budgetsCard(state, rows, gaps) {
   const missed = rows.filter(({ budget }) => budget.state === "missed").length;
   const open = rows.filter(({ budget }) => budget.count > 0 && (budget.state ?? "within_bounds") === "within_bounds").length;
   const verdicts = [missed && `${whole(missed)} missed`, open && `${whole(open)} undecided`].filter(Boolean).join(", ");
@@ -93,12 +93,14 @@ function budgetsCard(state, rows) {
     monthDropdown(state),
     h("div.budgets", {}, table("Objectives", heads, rows.map(budgetRow))),
     h("footer", {}, "A request is bad if it fails or is too slow. Each budget covers the requests of this time range.", estimates),
+    gapsRemark(gaps),
   );
 }
 
-function noObjectives() {
+/** @param {Gap[]} [gaps] */
+function noObjectives(gaps) {
   const advice = ["Save one on the page of an app, or run ", h("code", {}, "hourmark slo set"), "."];
-  return message("check", "No objectives yet", h("p", {}, advice));
+  return message("check", gaps ? "No visible objectives" : "No objectives yet", h("p", {}, advice), gapsRemark(gaps));
 }
 
 /** @type {View<{list: BudgetList}>} */
@@ -109,6 +111,6 @@ export const budgetsView = {
 
   content(state, { list }) {
     if (!list) return placeholder();
-    return list.objectives.length ? budgetsCard(state, budgetRows(list)) : noObjectives();
+    return list.objectives.length ? budgetsCard(state, budgetRows(list), list.gaps) : noObjectives(list.gaps);
   },
 };
