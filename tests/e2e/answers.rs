@@ -306,6 +306,31 @@ fn a_day_in_india_is_exact_and_an_old_half_hour_names_its_hour() {
 }
 
 #[test]
+fn an_old_day_in_india_names_the_range_that_includes_its_first_hour() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    post(node, &[("2025-12-17T18:35:00Z", 200), ("2025-12-17T18:10:00Z", 200)]);
+    let advice = "to include that hour, use the range from 2025-12-17T18:00:00Z to 2025-12-18T19:00:00Z";
+    let hint = "events in the hours from 2025-12-17 23:30 to 2025-12-18 00:30";
+    for command in ["query shop", "query shop --step day", "query shop --step total", "top"] {
+        let range = ["--date", "2025-12-18", "--tz", "Asia/Kolkata", "--server", &node.http];
+        let ran = hourmark(&command.split(' ').chain(range).collect::<Vec<_>>());
+        let told = String::from_utf8_lossy(&ran.stderr);
+        assert!(ran.status.code() == Some(3) && told.contains(advice), "{command}: {ran:?}");
+        assert!(command == "top" || (told.contains(hint) && !told.contains("no events")), "{command}: {told}");
+    }
+    let day = json!({"app": "shop", "date": "2025-12-18", "tz": "Asia/Kolkata"});
+    let by_hour = json!({"app": "shop", "date": "2025-12-18", "tz": "Asia/Kolkata", "step": "hour"});
+    for (tool, arguments) in [("statistics", day.clone()), ("statistics", by_hour), ("rank", day)] {
+        let told = assistant(node, tool, arguments);
+        assert!(
+            told.contains(advice) && !told.contains("no events") && !told.contains("No requests"),
+            "{tool}: {told}"
+        );
+    }
+}
+
+#[test]
 fn a_method_is_a_label_only_if_events_have_it() {
     let cluster = single(&[]);
     let node = &cluster.nodes[0];

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Something that a result does not cover. It never depends on whether there is anything to miss, or names another app.
+/// Something that a result does not cover. It reveals nothing about the apps that the API key may not read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Gap {
     /// What hides it.
@@ -13,8 +13,8 @@ pub struct Gap {
     pub detail: String,
 }
 
-/// The apps of the API key (`scope`), data that has expired (`retention`), a time before the records begin (`recording`), or a time
-/// without checks (`outage`). Later releases may add values.
+/// The apps of the API key (`scope`), data that has expired (`retention`), a time before the records begin (`recording`), a time
+/// without checks (`outage`), or events that the rounding of the range has left out (`rounding`). Later releases may add values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum GapReason {
@@ -26,6 +26,8 @@ pub enum GapReason {
     Recording,
     /// Apps were not checked during a part of the time range.
     Outage,
+    /// The rounding of the time range has left out a window with events.
+    Rounding,
     /// A reason of a later release.
     #[serde(other)]
     Other,

@@ -3,17 +3,21 @@
 use crate::error::Error;
 use crate::execute::Query;
 use crate::request::Consistency;
+use crate::request::grid::Grid;
+use crate::request::time_range::TimeRange;
+use crate::scan::accumulator::Reduction;
+use crate::scan::{EventFilter, Scan};
 use hourmark_auth::Scope;
 use hourmark_detect::{Known, Notice};
-use hourmark_model::domain::{AppId, EventTime, Minute};
+use hourmark_model::domain::{AppId, EventTime, MINUTES, Minute};
 use hourmark_result_rows::{Gap, GapReason, Incomplete, IncompleteReason};
-use hourmark_scan::AppFilter;
+use hourmark_scan::{AppFilter, Spans};
 use std::ops::Range;
 
 /// What the scope of an API key keeps out of a list.
 #[derive(Debug, Clone, Copy)]
 pub enum OutOfScope {
-    /// The requests of other apps.
+    /// Other apps, with their requests and objectives.
     Requests,
     /// The calls that other apps make.
     Calls,
@@ -36,7 +40,56 @@ impl OutOfScope {
     }
 }
 
+/// A window with events that overlaps a requested range, but was left out of its empty result by the rounding.
+#[derive(Debug, Clone)]
+pub struct LeftOut {
+    window: Range<Minute>,
+    /// The end of the rounded range, which begins where `window` ends.
+    end: Minute,
+}
+
+impl LeftOut {
+    /// Returns the text of an error. `events` says which ones the query has selected.
+    pub fn explain(&self, events: &str) -> String {
+        let LeftOut { window: Range { start: from, end: border }, end: to } = self;
+        let window = if border.0 - from.0 == MINUTES { "hour" } else { "window" };
+        format!(
+            "the rounded range from {border} to {to} is empty, but the {window} from {from} to {border} overlaps the \
+             requested range and has {events}: to include that {window}, use the range from {from} to {to}"
+        )
+    }
+
+    /// Returns the same as the gap of a list.
+    pub fn gap(&self) -> Gap {
+        Gap::new(GapReason::Rounding, self.explain("events").replacen("the", "The", 1) + ".")
+    }
+}
+
 impl Query {
+    /// Returns the window that the rounding of a range has left out, if it has selected events. Only empty results ask for it.
+    pub async fn left_out(
+        &self,
+        apps: &[AppFilter],
+        filter: &EventFilter,
+        range: &TimeRange,
+        grid: Grid,
+        consistency: &Consistency,
+    ) -> Result<Option<LeftOut>, Error> {
+        let Some(mut window) = range.left_out(grid) else { return Ok(None) };
+        let query = self.unmarked();
+        loop {
+            let scan = Scan::new(apps.to_vec(), Spans(vec![window.clone()]), Reduction::Totals).filtered(filter);
+            match Box::pin(query.run_scan(scan, consistency)).await {
+                // A range that was rounded up to a whole hour has not found out that the hour before it has no finer windows.
+                Err(Error::Undivided(hour)) if window != Minute::all_of(hour) => window = Minute::all_of(hour),
+                result => {
+                    let has_events = result?.0.totals.iter().any(|(_, rollup)| rollup.count() > 0);
+                    return Ok(has_events.then(|| LeftOut { window, end: range.period(grid).end }));
+                }
+            }
+        }
+    }
+
     /// Returns the gap of a range from `start` on, if it begins before the data of these apps. It reads the list of apps, so only empty
     /// results ask for it.
     pub async fn data_gap(

@@ -326,6 +326,12 @@ impl TimeRange {
         start.max(end).filter(|_| !self.is_empty()).map(|window| self.as_cut(grid, window))
     }
 
+    /// Returns the window in which a fixed range begins, if [`TimeRange::period`] leaves it out. No window is left out at the end.
+    pub fn left_out(&self, grid: Grid) -> Option<Range<Minute>> {
+        let window = grid.floor(self.ends().0)..self.period(grid).start;
+        (!self.is_relative && !self.is_empty() && !window.is_empty()).then_some(window)
+    }
+
     /// Like [`TimeRange::cut`], and also if only the range is cut that it is compared with: clocks may have been changed by half an hour.
     pub fn cut_with(&self, before: Option<&TimeRange>, grid: impl Into<Grid> + Copy) -> Option<Cut> {
         self.cut(grid).or_else(|| before.filter(|before| !before.is_previous)?.cut(grid))

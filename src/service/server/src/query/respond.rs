@@ -11,6 +11,7 @@ use hourmark_model::domain::{AppId, OutcomeKind, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::{HourKey, SerializedResponse};
 use hourmark_query::error::{Error, InvalidParameter};
+use hourmark_query::gaps::LeftOut;
 use hourmark_query::promql::PromqlError;
 use hourmark_query::request::{Consistency, parse_quantiles};
 use hourmark_query::response::body::{Body, Csv, Encoding};
@@ -222,6 +223,8 @@ pub struct Searched {
     pub filter: EventFilter,
     /// Set if the time range was rounded.
     pub cut: Option<Cut>,
+    /// Set if the rounding has left out selected events.
+    pub left_out: Option<LeftOut>,
     /// Whether events of the selected route or label may count in [`Route::OTHER`].
     pub has_overflow: bool,
 }
@@ -245,13 +248,14 @@ pub fn app_error_response(query: &Query, error: Error, app: &AppId, searched: Se
         if let Some(label) = &searched.filter.label {
             events += &format!(" and label {:?}", label.to_string());
         }
-        events += " in this time range";
     }
-    let mut detail = match &as_of {
-        None => format!("no {events}"),
-        Some(_) => format!(
-            "this node has not stored any {events} yet: use the default consistency, or pass the token of a write as \
-             `after` to wait for that write"
+    let within = if is_known { " in this time range" } else { "" };
+    let mut detail = match (&searched.left_out, &as_of) {
+        (Some(left_out), _) => left_out.explain(&events),
+        (None, None) => format!("no {events}{within}"),
+        (None, Some(_)) => format!(
+            "this node has not stored any {events}{within} yet: use the default consistency, or pass the token of a \
+             write as `after` to wait for that write"
         ),
     };
     if searched.has_overflow {
@@ -262,7 +266,8 @@ pub fn app_error_response(query: &Query, error: Error, app: &AppId, searched: Se
         };
         detail += &format!("; the app had too many {many}, so the events may count in the {one} {:?}", Route::OTHER);
     }
-    if let Some(Cut { answered: Times { from, to }, window, .. }) = searched.cut.filter(|_| is_known) {
+    let cut = searched.cut.filter(|_| is_known && searched.left_out.is_none());
+    if let Some(Cut { answered: Times { from, to }, window, .. }) = cut {
         let window = if window == Resolution::Hour { "1h".to_owned() } else { format!("{}m", window.minutes()) };
         detail += &format!("; the range was rounded to {window} windows, from {from} to {to}");
     }

@@ -221,6 +221,8 @@ impl Top {
         let mut gaps = Vec::from_iter(self.out_of_scope.clone());
         if found.total(self.ranking.period).is_none() {
             gaps.extend(query.data_gap(&self.apps, self.range.period(grid).start, &self.consistency).await?);
+            let left_out = query.left_out(&self.apps, &self.filter, &self.range, grid, &self.consistency).await?;
+            gaps.extend(left_out.map(|left_out| left_out.gap()));
         }
         let top = self.clone();
         let serialize =

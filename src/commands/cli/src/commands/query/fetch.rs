@@ -11,7 +11,7 @@ use hourmark_console::failure::{Exit, Failure};
 use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Step;
 use hourmark_model::domain::Hour;
-use hourmark_result_rows::Cut;
+use hourmark_result_rows::{Cut, Gap, GapReason};
 use jiff::civil::Date;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -82,6 +82,9 @@ pub async fn rollups(client: &QueryClient<'_>, arguments: &Arguments, step: Step
     let Some(cut) = found.cut else {
         return Err(Failure::new(Exit::NotFound, format!("no events for {app}{range}")));
     };
+    if let Some(gap) = query.rounding_gap(step).await {
+        return Err(Failure::new(Exit::NotFound, format!("no result for {app}\n{}", gap.detail)));
+    }
     let note = note(client, arguments, step, &cut).await;
     let covered = arguments.range.clock().range(&cut.answered);
     Err(Failure::new(Exit::NotFound, format!("no events for {app} {covered}\n{note}")))
@@ -183,6 +186,18 @@ impl RangeQuery<'_> {
         let total: Box<RawValue> = self.get("summary", parameters).await?;
         let row = Row::read(&total)?;
         Ok(Found { cut: row.context.cut, rollups: vec![total], next: None, overflowed: row.context.overflowed })
+    }
+
+    /// Returns the gap of an empty range whose rounding has left out events. Only a ranking has gaps.
+    async fn rounding_gap(&self, step: Step) -> Option<Gap> {
+        #[derive(Deserialize)]
+        struct Top {
+            #[serde(default)]
+            gaps: Vec<Gap>,
+        }
+        let top: Top =
+            self.get("top", [time_range(self.arguments, step), self.arguments.filter.parameters()]).await.ok()?;
+        top.gaps.into_iter().find(|gap| gap.reason == GapReason::Rounding)
     }
 
     /// Whether the total for the range is available without rounding the range.

@@ -204,6 +204,28 @@ async fn a_day_in_india_has_its_own_events_until_its_minutes_expire() {
 }
 
 #[tokio::test]
+async fn an_empty_range_names_the_hour_with_events_that_its_rounding_has_left_out() {
+    let mut fake = Fake::new(1);
+    fake.now = Minute(minute("2027-01-06T06:00:00Z")).start();
+    fake.minutes_from = Some(Hour(fake.now.hour().0 - 8 * 24));
+    record(&fake, minute("2026-12-17T18:35:00Z"));
+    let advice = "to include that hour, use the range from 2026-12-17T18:00:00Z to 2026-12-18T19:00:00Z";
+    for (selection, is_left_out) in [
+        ("date=2026-12-18&tz=Asia/Kolkata", true),
+        ("date=2026-12-18&tz=Asia/Kolkata&outcome=error", false),
+        ("date=2026-12-19&tz=Asia/Kolkata", false),
+        ("date=2026-12-18", false),
+    ] {
+        let summary = ask(&fake.router(), &format!("/v1/summary?app_id=shop&{selection}")).await.json();
+        let detail = summary["detail"].as_str().unwrap();
+        assert_eq!(summary["code"], "no_events");
+        assert_eq!((detail.ends_with(advice), detail.starts_with("no ")), (is_left_out, !is_left_out), "{detail}");
+        let top = ask(&fake.router(), &format!("/v1/top?{selection}")).await.json();
+        assert_eq!(top["gaps"].to_string().contains(advice), is_left_out, "{top}");
+    }
+}
+
+#[tokio::test]
 async fn every_route_rejects_an_old_half_hour_and_names_its_hour() {
     let mut fake = Fake::new(1);
     fake.now = Minute(minute("2027-01-06T06:00:00Z")).start();
