@@ -1,10 +1,12 @@
 // The shop with Express. Writes each value that the instrumentation records to the file that MEASUREMENTS names.
 const fs = require("node:fs");
-const { HistogramInstrument } = require("@opentelemetry/sdk-metrics/build/src/Instruments");
+const { MeterProvider } = require("@opentelemetry/sdk-metrics");
 const express = require("express");
 
-const record = HistogramInstrument.prototype.record;
-HistogramInstrument.prototype.record = function (seconds, attributes, context) {
+// The SDK does not export the class of its histograms.
+const histograms = Object.getPrototypeOf(new MeterProvider().getMeter("unused").createHistogram("unused"));
+const record = histograms.record;
+histograms.record = function (seconds, attributes, context) {
   if ("http.route" in attributes) {
     const route = `${attributes["http.request.method"]} ${attributes["http.route"]}`;
     const line = { end_ms: Date.now(), route, status: attributes["http.response.status_code"], duration_ms: seconds * 1000 };
