@@ -74,6 +74,10 @@ pub fn format_duration(duration: Duration) -> String {
 /// are exact; a fraction is computed in floating point and rounded down. Returns `None` for any other text, and on overflow.
 pub fn parse_bytes(text: &str) -> Option<usize> {
     let text = text.trim_end();
+    // A fraction without a unit is a forgotten unit. `bytesize` would read it as a few bytes.
+    if text.contains('.') && !text.ends_with(|letter: char| letter.is_ascii_alphabetic()) {
+        return None;
+    }
     let ByteSize(bytes) = text.parse().ok()?;
     // `bytesize` saturates on overflow, so the maximum is valid only if it was written out in bytes.
     if bytes == u64::MAX && text.trim_end_matches(['B', 'b']).trim_end().parse() != Ok(u64::MAX) {
