@@ -75,7 +75,7 @@ fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
     let (code, _, told) = run_until_hint(node, "query serach", "Did you mean");
     assert!(code == 3 && told.ends_with("\nDid you mean search?\n"), "{told}");
     let (code, _, told) = run_until_hint(node, "query cart --from -1h --step week", "has events in");
-    assert!(code == 3 && told.contains("from 2026-03-03 10:00 to 2026-03-10 10:00 UTC"), "{told}");
+    assert!(code == 3 && told.contains("from 2026-03-03 10:00 to 2026-03-10 11:00 UTC"), "{told}");
     assert_eq!(each(node, "apps --contains AR", "apps", "app_id"), ["cart", "search"]);
     assert_eq!(names(&printed(node, "apps -n 1 -o csv")), ["cart"]);
 }

@@ -142,7 +142,9 @@ fn a_directory_from_before_routes_keeps_its_numbers_and_gains_routes_and_errors(
         }
         let summary = node.query(&format!("/v1/summary?{range}"));
         assert_eq!(summary["count"], old_count + 2);
-        assert_eq!(json!(ERROR_FIELDS.map(|name| &summary[name])), json!([1, 0.5, 2, {"200": 1, "500": 1}]));
+        // Nearly all events of this hour lack an outcome, so they count as successes beside its failure.
+        let errors = json!([1, 1.0 / (old_count + 2) as f64, old_count + 2, {"200": 1, "500": 1}]);
+        assert_eq!(json!(ERROR_FIELDS.map(|name| &summary[name])), errors);
         let top = node.query(&format!("/v1/top?{range}&group_by=route"));
         assert_eq!(top["count_without_route"], old_count);
         assert_eq!(

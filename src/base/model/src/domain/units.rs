@@ -70,8 +70,8 @@ pub fn format_duration(duration: Duration) -> String {
 
 /// Parses a size: a number of bytes, or a number with a unit (`4096`, `16MiB`, `10 MB`, `1.5GiB`).
 ///
-/// Units are case-insensitive. `Ki` and `KiB` are 1024 bytes, `K` and `KB` are 1000 bytes, and so on up to `EiB` and `EB`. Whole numbers
-/// are exact; a fraction is computed in floating point and rounded down. Returns `None` for any other text, and on overflow.
+/// Units are case-insensitive. `Ki` and `KiB` are 1024 bytes, `K` and `KB` are 1000 bytes, and so on up to `EiB` and `EB`. A fraction of
+/// a byte is rounded down. Returns `None` for any other text, and on overflow.
 pub fn parse_bytes(text: &str) -> Option<usize> {
     let text = text.trim_end();
     // A fraction without a unit is a forgotten unit. `bytesize` would read it as a few bytes.
