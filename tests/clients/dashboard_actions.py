@@ -3,7 +3,7 @@
 import json
 import re
 
-from browsing import MINUTE, Event, click, harness, hourmark, now, skip_pause
+from browsing import MINUTE, Event, click, harness, hourmark, loaded, now, skip_pause
 from dashboard_views import sign_in
 from playwright.sync_api import expect
 from support.waiting import wait_until
@@ -60,6 +60,7 @@ def an_objective_is_stored_as_typed_or_not_at_all(page, url):
     for route in held:
         route.continue_()
     expect(page.locator(".stale")).to_have_count(0)
+    expect(page.get_by_text("This replaces “99.12345%")).to_be_visible()
     press(page, "Save objective")
     expect(outcome(page)).to_have_text("Saved. Whole app: 99.12345% of requests succeed.")
     assert stored(url) == {(None, None): (99.12345, None)}
@@ -89,6 +90,50 @@ def each_objective_is_edited_and_removed_by_itself(page, url):
         assert len(stored(url)) == left
 
 
+def an_objective_that_somebody_else_has_changed_is_neither_replaced_nor_removed(page, url):
+    refusal = "Nothing was changed, because the objective was"
+    page.goto(f"{url}/#app=shop&slo=99.5&below=300.5")
+    page.reload()
+    loaded(page)
+    hourmark(url, "slo", "set", "shop", "--objective", "80")
+    press(page, "Save objective")
+    expect(outcome(page)).to_have_text(f"{refusal} set in the meantime. Whole app: 80% of requests succeed.")
+    assert stored(url) == {(None, None): (80, None)}
+    expect(page.get_by_text("This replaces “80% of requests succeed”.")).to_be_visible()
+    press(page, "Save objective")
+    expect(page.locator(".budget", has_text="Whole app: 99.5% of requests succeed in under 300.5 ms")).to_be_visible()
+
+    def remove_during(*command):
+        def overtake(dialog):
+            hourmark(url, "slo", *command)
+            dialog.accept()
+
+        page.once("dialog", overtake)
+        press(page, "Remove")
+
+    remove_during("set", "shop", "--objective", "90")
+    expect(outcome(page)).to_have_text(f"{refusal} set in the meantime. Whole app: 90% of requests succeed.")
+    assert stored(url) == {(None, None): (90, None)}
+    expect(page.locator(".budget", has_text="Whole app: 90%")).to_be_visible()
+    remove_during("remove", "shop")
+    expect(outcome(page)).to_have_text(f"{refusal} removed in the meantime.")
+    expect(page.get_by_role("button", name="Remove", exact=True)).to_have_count(0)
+
+
+def the_objective_of_an_app_overrides_that_of_a_prefix(page, url):
+    hourmark(url, "slo", "set", "--prefix", "sh", "--objective", "95")
+    page.goto(f"{url}/#app=shop&tab=objectives")
+    page.reload()
+    click(page, "Add")
+    expect(page.get_by_text("For this app, this overrides the objective of sh*, “95% of requests succeed”.")).to_be_visible()
+    press(page, "Save objective")
+    expect(outcome(page)).to_contain_text("Saved. Whole app: 99%")
+    page.goto(f"{url}/#view=objectives")
+    expect(page.get_by_role("row", name="sh*").locator("td").last).to_have_text("Applies to no requests")
+    hourmark(url, "slo", "remove", "--prefix", "sh")
+    hourmark(url, "slo", "remove", "shop")
+
+
 def open_incident(page, url, app):
     [incident] = wait_until("an incident", lambda: harness.get(f"{url}/v1/incidents?app_id={app}")[1]["incidents"])
     page.goto(f"{url}/#app={app}")
@@ -98,6 +143,21 @@ def open_incident(page, url, app):
     click(row, "Details")
     expect(page.get_by_label("Your name")).to_be_visible()
     return incident
+
+
+def a_mute_of_one_problem_is_named_and_promises_nothing_about_others(page, url):
+    open_incident(page, url, "cart")
+    page.get_by_text("Mute", exact=True).click()
+    press(page, "1 hour")
+    expect(outcome(page)).to_have_text("Muted cart for 1 hour.")
+    page.get_by_text("Mute this problem").click()
+    press(page, "Until unmuted")
+    expect(outcome(page)).to_have_text("Muted this problem until unmuted.")
+    mutes = page.locator(".history li", has_text="Now").locator("p")
+    expect(mutes).to_have_text([re.compile(r"^Muted until [^(]+: cart$"), "Muted (only the problem “failing” of /me): cart"])
+    for left in 1, 0:
+        press(page.locator(".notice.muted").first, "Unmute")
+        expect(mutes).to_have_count(left)
 
 
 def enter_acknowledges_and_the_focus_stays_with_the_buttons(page, url):
@@ -111,6 +171,14 @@ def enter_acknowledges_and_the_focus_stays_with_the_buttons(page, url):
     press(page, "Close")
     expect(outcome(page)).to_have_text("1 incident is closed.")
     expect(page.locator(".history p")).to_contain_text(["Failing", "Acknowledged by Ann", "Closed by Ann"])
+
+
+def an_app_and_its_route_say_that_their_incident_was_closed(page, url):
+    closed = r"^The incident “Failing” of /me was closed by Ann \(no key\) on .+\d\d:\d\d\. It stays closed while its problem lasts"
+    for view in "app=mail", "app=mail&route=/me":
+        page.goto(f"{url}/#{view}")
+        page.reload()
+        expect(page.get_by_role("region", name="Needs attention")).to_have_text(re.compile(closed))
 
 
 def a_button_reports_what_somebody_else_has_done_first(page, url):
@@ -163,7 +231,11 @@ def all_that_a_key_has_shown_ends_with_it_in_every_tab(page, url):
 TESTS = [
     an_objective_is_stored_as_typed_or_not_at_all,
     each_objective_is_edited_and_removed_by_itself,
+    an_objective_that_somebody_else_has_changed_is_neither_replaced_nor_removed,
+    the_objective_of_an_app_overrides_that_of_a_prefix,
+    a_mute_of_one_problem_is_named_and_promises_nothing_about_others,
     enter_acknowledges_and_the_focus_stays_with_the_buttons,
+    an_app_and_its_route_say_that_their_incident_was_closed,
     a_button_reports_what_somebody_else_has_done_first,
     all_that_a_key_has_shown_ends_with_it_in_every_tab,
 ]

@@ -78,6 +78,24 @@ def a_history_has_every_action_and_who_has_closed(page, url):
     expect(page.locator(".history p")).to_contain_text(told)
 
 
+def a_closed_incident_is_named_only_where_its_problem_may_last(page, url):
+    closed = incident("a", "orders", route="/pay", until=iso(DEPLOY + MINUTE), ending="dismissed")
+    later = {**closed, "id": "b" * 16, "since": iso(DEPLOY + 2 * MINUTE), "until": iso(DEPLOY + 3 * MINUTE), "ending": "recovered"}
+    cases = [
+        ([closed], "The incident “Failing” of /pay was closed on "),
+        ([{**closed, "route": None}], "The incident “Failing” was closed on "),
+        ([{**closed, "route": "/other"}], "No problem is detected for this route"),
+        ([later, closed], "No problem is detected for this route"),
+    ]
+    for incidents, words in cases:
+        mock(page, incidents, [])
+        visit(page, f"{url}/#app=orders&route=/pay&{RANGE}")
+        expect(problems(page)).to_contain_text(words)
+    page.route("**/v1/incidents?*", lambda route: route.fulfill(status=503, json={"code": "unavailable"}))
+    visit(page, f"{url}/#app=orders&{RANGE}")
+    expect(problems(page)).to_contain_text("but the incidents cannot be loaded")
+
+
 def critical_incidents_come_first_and_only_they_are_red(page, url):
     minor = [incident(letter, f"app-{letter}") for letter in "1234"]
     recovering = incident("5", "app-5", severity="critical", recovering_since=iso(END - MINUTE))
@@ -181,6 +199,7 @@ TESTS = [
     the_second_incident_of_an_app_is_on_the_list_its_app_and_its_route,
     a_list_says_what_it_cannot_show,
     a_history_has_every_action_and_who_has_closed,
+    a_closed_incident_is_named_only_where_its_problem_may_last,
     critical_incidents_come_first_and_only_they_are_red,
     a_list_has_neither_later_events_nor_the_numbers_of_an_ended_symptom,
     the_link_of_a_notice_leads_to_its_acknowledgement,

@@ -110,7 +110,7 @@ function problemMuteMenu(open) {
     }
   };
   const choices = Object.entries(PROBLEM_MUTE_DURATIONS).map(([duration, words]) =>
-    h("button.control", { onclick: () => perform(mute(duration), `Muted ${subject}. Other problems still notify you.`) }, words),
+    h("button.control", { onclick: () => perform(mute(duration), `Muted ${subject} ${words.toLowerCase()}.`) }, words),
   );
   return incidents.length > 0 && h("details.mute", {}, h("summary.control", {}, `Mute ${subject}`, icon("down")), h("div", {}, choices));
 }

@@ -1,9 +1,9 @@
 // The stored objectives of an app with their error budgets, and the form for trying an objective on the time range.
 
 import { change, perform } from "./actions.js";
-import { getOptional } from "./api.js";
+import { get, getOptional } from "./api.js";
 import { h } from "./components/dom.js";
-import { MINUTE } from "./components/format.js";
+import { MINUTE, visibleName } from "./components/format.js";
 import { errorBudget, goalText, scopeText, storedBudget } from "./components/outcomes.js";
 import { card, dropdown } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
@@ -50,6 +50,11 @@ function findObjective(stored, { app_id: app, route, environment }) {
   return stored.find(one => one.app_id === app && one.route === route && one.environment === environment);
 }
 
+/** Also finds the objective of a prefix. @param {ObjectiveStatus[]} ofApp those that apply to an app @param {ObjectiveTarget} target */
+function applyingObjective(ofApp, { route, environment }) {
+  return ofApp.find(one => one.route === route && one.environment === environment);
+}
+
 /** Returns the state that puts an objective in the form. @param {ObjectiveStatus | undefined} stored */
 function formValues(stored) {
   return stored && { slo: String(stored.objective), below: String(stored.below_ms ?? "none") };
@@ -71,23 +76,60 @@ function environmentField(state, stored, environments) {
   return [" in", dropdown("Scope of the objective", [["", "all environments"], ...choices], chosen, choose)];
 }
 
-/** Saves what the fields show, which the link lacks if it is invalid. @param {HTMLFormElement} form @param {ObjectiveTarget} target */
-function saveObjective(form, target) {
+/** @param {ObjectiveStatus} stored */
+function objectiveText(stored) {
+  return `${scopeText(stored)}: ${goalText(stored)}.`;
+}
+
+/**
+ * Changes an objective only if it is still the one on the page, whose list can be a minute old.
+ * @param {ObjectiveTarget} target @param {ObjectiveStatus | undefined} shown @param {() => Promise<[string, Tone]>} write
+ */
+function changeObjective(target, shown, write) {
+  /** @returns {Promise<[string, Tone]>} */
+  const checkAndWrite = async () => {
+    /** @type {ObjectiveList} */
+    const { objectives } = await get("v1/objectives", { app_id: target.app_id ?? "" });
+    const current = applyingObjective(objectives, target);
+    if ((current && objectiveText(current)) === (shown && objectiveText(shown))) return write();
+    const news = current ? `set in the meantime. ${objectiveText(current)}` : "removed in the meantime.";
+    return [`Nothing was changed, because the objective was ${news}`, "warn"];
+  };
+  perform(checkAndWrite(), outcome => outcome);
+}
+
+/**
+ * Saves what the fields show, which the link lacks if it is invalid.
+ * @param {HTMLFormElement} form @param {ObjectiveTarget} target @param {ObjectiveStatus | undefined} shown
+ */
+function saveObjective(form, target, shown) {
   if (!form.reportValidity()) return;
   const [slo, below] = form.querySelectorAll("input");
   const body = { ...target, objective: slo.valueAsNumber, below_ms: below.value ? below.valueAsNumber : null };
-  perform(change("PUT", "v1/objectives", body), (/** @type {ObjectiveList} */ { objectives }) => {
+  changeObjective(target, shown, async () => {
+    /** @type {ObjectiveList} */
+    const { objectives } = await change("PUT", "v1/objectives", body);
     const saved = findObjective(objectives, target);
-    return saved ? [`Saved. ${scopeText(saved)}: ${goalText(saved)}.`, "good"] : ["The objective is no longer stored.", "warn"];
+    return saved ? [`Saved. ${objectiveText(saved)}`, "good"] : ["The objective is no longer stored.", "warn"];
   });
 }
 
 /** @param {ObjectiveStatus} stored */
 function removeObjective(stored) {
   const { app_id: app, route, environment } = stored;
-  if (!confirm(`Remove this objective? ${scopeText(stored)}: ${goalText(stored)}.`)) return;
+  if (!confirm(`Remove this objective? ${objectiveText(stored)}`)) return;
   const query = new URLSearchParams({ app_id: app ?? "", ...(route && { route }), ...(environment && { environment }) });
-  perform(change("DELETE", `v1/objectives?${query}`), "The objective was removed.");
+  changeObjective(stored, stored, async () => {
+    await change("DELETE", `v1/objectives?${query}`);
+    return ["The objective was removed.", "good"];
+  });
+}
+
+/** Says what saving does. @param {ObjectiveStatus | undefined} current */
+function savingText(current) {
+  if (!current) return "A saved objective opens incidents.";
+  if (current.app_id) return `This replaces “${goalText(current)}”.`;
+  return `For this app, this overrides the objective of ${visibleName(`${current.prefix}*`)}, “${goalText(current)}”.`;
 }
 
 /** The objective of a prefix also applies to other apps. @param {ObjectiveStatus} stored */
@@ -114,8 +156,12 @@ function sloCard(state, summary, stored, environments) {
     });
   const isChosen = state.slo || state.below;
   const target = targetOf(state);
-  const replaced = findObjective(stored, target);
-  const save = h("button.control", { type: "button", onclick: event => saveObjective(event.target.form, target) }, "Save objective");
+  const current = applyingObjective(stored, target);
+  const save = h(
+    "button.control",
+    { type: "button", onclick: event => saveObjective(event.target.form, target, current) },
+    "Save objective",
+  );
   return card(
     "Objective",
     h("span.unit", {}, scopeText(target), !isChosen && ". This is an example, so enter your own."),
@@ -132,7 +178,7 @@ function sloCard(state, summary, stored, environments) {
         environmentField(state, stored, environments),
       ),
       h("div", {}, summary && errorBudget(summary, isChosen ? "chosen" : "example")),
-      h("p.remark.actions", {}, save, replaced ? `This replaces “${goalText(replaced)}”.` : "A saved objective opens incidents."),
+      h("p.remark.actions", {}, save, savingText(current)),
     ),
   );
 }

@@ -415,7 +415,9 @@ export function attentionSource(state) {
   const end = Date.parse(state.to);
   const at = end < serverNow() ? iso(end) : "";
   const apps = { app_id: state.app, prefix: prefixOf(state), contains: state.app ? "" : state.search };
-  const period = at ? spanParams({ from: end - MINUTE, to: end }) : { open: "true" };
+  const whileOpen = at ? spanParams({ from: end - MINUTE, to: end }) : { open: "true" };
+  // The default range is a week, which is as long as a closed incident can hide its problem.
+  const period = state.app ? { to: at } : whileOpen;
   const explain = (/** @type {unknown} */ error) => {
     if (!(error instanceof ApiError) || error.needsKey || error.affectsAll) throw error;
     const unavailable = `cannot check for problems: ${error.message}`;
@@ -435,9 +437,16 @@ export function attentionSource(state) {
       const open = list?.incidents.filter(({ until }) => !until || Date.parse(until) > end) ?? [];
       const findings = withIncidents(attention.apps, open).map(finding => (at ? asOf(finding, end) : finding));
       const unchecked = attention.unchecked ?? (findings.length && !list ? { detail: INCIDENTS_MISSING } : undefined);
-      return { ...attention, isPast: Boolean(at), apps: findings.map(withoutEndedDetails), unchecked };
+      const closed = list && closedByHand(list.incidents).filter(incident => !open.includes(incident));
+      return { ...attention, isPast: Boolean(at), apps: findings.map(withoutEndedDetails), unchecked, closed };
     },
   };
+}
+
+/** Returns the incidents that somebody has closed, unless a later one is about the same problem. @param {Incident[]} newestFirst */
+function closedByHand(newestFirst) {
+  const subjects = newestFirst.map(({ app_id: app, problem, route, cause }) => JSON.stringify([app, problem, route, cause]));
+  return newestFirst.filter(({ ending }, index) => ending === "dismissed" && subjects.indexOf(subjects[index]) === index);
 }
 
 /** @param {Finding[]} findings @param {Incident[]} incidents @returns {Finding[]} */

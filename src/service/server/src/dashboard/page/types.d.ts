@@ -263,6 +263,8 @@ interface AttentionResponse {
   at: string;
   /** Set by the page if the time range has ended. */
   isPast?: boolean;
+  /** Set by the page for one app: the incidents that were closed by hand, whose problems may last. Absent if they cannot be loaded. */
+  closed?: Incident[];
   latest_round?: boolean;
   app_count: number;
   flagged_count: number;

@@ -290,20 +290,33 @@ function checkedWhen(attention, now) {
   return attention.latest_round || now - at > NOW_MS ? `at ${recentTime(at)}` : "now";
 }
 
+/** The node does not report the problem of a closed incident, and does not say whether it has ended. @param {Incident} incident */
+function closedNote(incident) {
+  const { route, until, actions } = incident;
+  const { by = "anybody", at = until } = actions?.find(one => one.action === "closed") ?? {};
+  const subject = [`The incident “${problemOf(incident).label}”`, route && [" of ", nameText(route)]];
+  const when = moment(Math.floor(Date.parse(at ?? "") / MINUTE) * MINUTE);
+  const closing = h("b", {}, subject, " was closed", by !== "anybody" && [" by ", nameText(by)], ` on ${when}.`);
+  return neutralNote(h("span", {}, closing, " It stays closed while its problem lasts, so check the numbers below."));
+}
+
 /**
  * Says what is known about an app or a route that has no problem. It is not green, because the numbers beneath it may still be bad.
  * @param {AttentionResponse | undefined} attention absent while it is loading
  * @param {"app" | "route"} subject
+ * @param {Incident[]} closed the subject's part of `attention.closed`
  * @param {Outlook} outlook
  */
-export function noProblemNote(attention, subject, { now, doubt }) {
+export function noProblemNote(attention, subject, closed, { now, doubt }) {
   if (!attention) return neutralNote("Checking for problems…");
   if (attention.unavailable || attention.unchecked) return null;
   if (doubt) return h("p.calm", {}, icon("alert"), doubt);
+  if (closed.length) return closed.map(closedNote);
   const when = checkedWhen(attention, now);
   if (!attention.app_count) return neutralNote(`This app has no recent events to check ${when}.`);
   // Of the problems that have no incident, the node reports only an app's worst one.
   if (findingsOf(attention).length) return neutralNote(`No incident is open for this route ${when}, but another route has a problem.`);
+  if (!attention.closed) return neutralNote(`No new problem is detected ${when}, but the incidents cannot be loaded.`);
   return neutralNote(h("b", {}, `No problem is detected for this ${subject} ${when}.`));
 }
 

@@ -24,7 +24,12 @@ const ENDINGS = {
   expired: "Expired",
 };
 /** @type {Record<string, string>} */
-const ACTIONS = { acknowledged: "Acknowledged", closed: "Closed", muted: "Mute began", unmuted: "Mute ended" };
+const ACTIONS = {
+  acknowledged: "Acknowledged",
+  closed: "Closed",
+  muted: "Mute began for this incident",
+  unmuted: "Mute ended for this incident",
+};
 const ENTRY_APPS_MAX = 8;
 
 /** @param {Incident[]} members @param {MuteList | undefined} mutes */
@@ -92,6 +97,13 @@ function mergedEntries(entries) {
   return [...merged.values()].toSorted((one, other) => one.at - other.at);
 }
 
+/** @param {Mute} mute */
+function muteText({ problem, route, until }) {
+  const end = until ? ` until ${moment(Math.floor(Date.parse(until) / MINUTE) * MINUTE)}` : "";
+  const part = [problem && `the problem “${problem}”`, route].filter(Boolean).join(" of ");
+  return `Muted${end}${part && ` (only ${part})`}`;
+}
+
 /**
  * Lists the mutes that silence an open incident now, with their ends.
  * @param {Incident[]} members @param {MuteList | undefined} list
@@ -100,7 +112,7 @@ function muteRows(members, list) {
   const open = members.filter(member => !member.until);
   const entries = (list?.mutes ?? []).map(mute => ({
     at: 0,
-    text: mute.until ? `Muted until ${moment(Math.floor(Date.parse(mute.until) / MINUTE) * MINUTE)}` : "Muted",
+    text: muteText(mute),
     tone: /** @type {Tone} */ ("plain"),
     apps: [...new Set(open.filter(member => hides(mute, member)).map(member => member.app_id))],
   }));

@@ -31,7 +31,7 @@ function budgetsSource(state) {
 
 /** Returns a row for each app of each objective, with the least remaining first. @param {BudgetList} list @returns {BudgetRow[]} */
 function budgetRows({ objectives }) {
-  // The objective of a prefix keeps a row even if none of its apps has requests.
+  // The objective of a prefix keeps a row even if each matching app is idle, or has an objective that overrides it.
   const idle = { count: 0, bad_count: 0, remaining: null };
   return objectives
     .flatMap(goal => (goal.budgets.length ? goal.budgets : [idle]).map(budget => ({ goal, budget })))
@@ -46,7 +46,8 @@ function budgetSubject({ goal: { prefix, route, environment }, budget: { app_id:
 }
 
 /** @param {Budget} budget @param {string} mark of an estimate @returns {Child} */
-function remainingCell({ count, remaining, state }, mark) {
+function remainingCell({ app_id: app, count, remaining, state }, mark) {
+  if (!app) return h("span.unit", {}, "Applies to no requests");
   if (remaining === null || !state) return h("span.unit", {}, count ? "No outcomes" : "No requests");
   if (state === "met") return [mark, percent(remaining), meter(remaining, "good")];
   const [tone, verdict] = BUDGET_VERDICTS[state];

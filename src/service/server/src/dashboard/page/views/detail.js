@@ -164,7 +164,8 @@ export const detailView = {
     const rate = series && { perSecond: averageRate(series), activeMs: series.activeMs };
     const routesCsv = routes && csvButton("Download routes as CSV", `${downloadName(state)} routes`, () => rankingCsv(routes));
     const [failures, slowest] = exemplarCards(state, others);
-    const verdict = list || noProblemNote(attention, state.route ? "route" : "app", outlookOf(attention));
+    const closed = findingsInView(state, attention?.closed);
+    const verdict = list || noProblemNote(attention, state.route ? "route" : "app", closed, outlookOf(attention));
     return [
       attentionSection(uncheckedNote(attention), verdict),
       scopeHeading(state, selectionName(state), summary && spanOf(summary)),
