@@ -93,11 +93,21 @@ impl Syntax {
     }
 }
 
+/// Whether a key can have a byte. A third of a line consists of keys, and a lookup takes fewer instructions than the comparisons.
+static IS_OF_KEY: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut byte = 0u8;
+    while byte.is_ascii() {
+        table[byte as usize] = byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-' | b'@');
+        byte += 1;
+    }
+    table
+};
+
 /// The key at the start of a text; empty if there is none.
 #[inline]
 fn key_of(text: &[u8], separator: u8) -> &[u8] {
-    let is_of_key = |byte: &&u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-' | b'@');
-    let length = text.iter().take_while(is_of_key).count();
+    let length = text.iter().position(|byte| !IS_OF_KEY[usize::from(*byte)]).unwrap_or(text.len());
     let is_key = text.get(length) == Some(&separator) && !text[0].is_ascii_digit();
     &text[..if is_key { length } else { 0 }]
 }
