@@ -49,12 +49,12 @@ impl Query {
         }
         let Some(minutes_from) = self.conditions().minutes_from() else {
             return Ok(unavailable(
-                "Apps cannot be checked because minutes are not enabled: upgrade all nodes, and run `hourmark settings \
+                "Apps cannot be checked because minutes are not enabled: run `hourmark settings \
                  --minute-retention 8d`.",
             ));
         };
         let no_minutes = "Apps cannot be checked because this time has no minutes: they have expired, or were enabled later. Use a \
-                          more recent time, or wait until 15 minutes after the next full hour.";
+                          more recent time. Minutes that you enable now can be checked from 15 minutes after the next full hour.";
         if Minute::at(at).0 < Minute::of(minutes_from).0 + RECENT_MINUTES {
             return Ok(unavailable(no_minutes));
         }
