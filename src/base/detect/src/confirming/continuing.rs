@@ -32,12 +32,14 @@ impl Reader<'_> {
         Ok(false)
     }
 
-    /// Returns whether the bad requests of an incident have gone on between two minutes. A finding can have a later start all the same,
-    /// for example after some minutes without events.
+    /// Returns whether the bad requests of an incident have gone on between two minutes, of which the last has no events. A finding
+    /// begins after such a gap, although nothing has changed. Any other later start is a further step, and so a new problem.
     async fn has_lasted(&self, incident: &Incident, from: Minute, to: Minute) -> Result<bool, Error> {
         let Finding { app, scope, criterion, .. } = &incident.finding;
         let today = self.today(app, scope.as_ref(), HISTORY_MINUTES).await?;
-        Ok(has_recovered_in(*criterion, today.within(from.0..to.0), self.sketch()) == Some(false))
+        let minutes = today.within(from.0..to.0);
+        let follows_gap = minutes.last().is_some_and(|minute| minute.count() == 0);
+        Ok(follows_gap && has_recovered_in(*criterion, minutes, self.sketch()) == Some(false))
     }
 
     /// Returns the weight of the app's events now, if they had none when the incident announced its size. Otherwise returns 1.
