@@ -79,7 +79,13 @@ impl AppId {
 /// Every batch has the names of its apps, so they are checked eight bytes at a time.
 #[inline]
 fn has_control_character(text: &[u8]) -> bool {
-    let has_one = |eight: &[u8; 8]| eight.iter().fold(false, |found, byte| found | byte.is_ascii_control());
+    // The compiler does not vectorize a loop over the bytes. Subtracting a limit sets the high bit of a byte that is below it.
+    const ONES: u64 = u64::from_ne_bytes([1; 8]);
+    let has_below = |word: u64, limit: u64| word.wrapping_sub(limit * ONES) & !word & (0x80 * ONES) != 0;
+    let has_one = |eight: &[u8; 8]| {
+        let word = u64::from_ne_bytes(*eight);
+        has_below(word, 0x20) | has_below(word ^ (0x7f * ONES), 1)
+    };
     match text.last_chunk() {
         Some(last) => has_one(last) || text.as_chunks().0.iter().any(has_one),
         None => text.iter().any(u8::is_ascii_control),
