@@ -27,7 +27,8 @@ def measure(partitions: int, options: argparse.Namespace) -> dict[str, float]:
         before = {node.process.pid: side_by_side.cpu(node.process.pid) for node in cluster.nodes}
         time.sleep(options.seconds)
         idle_seconds = sum(side_by_side.cpu(process) - seconds for process, seconds in before.items())
-        return {"idle_cores": idle_seconds / options.seconds} | asyncio.run(pods.run_pods(cluster, options))
+        load = pods.Load(options.pods, options.seconds)
+        return {"idle_cores": idle_seconds / options.seconds} | asyncio.run(pods.run_pods(cluster, load))
 
 
 def main() -> None:
@@ -41,6 +42,7 @@ def main() -> None:
     results.turns({str(count): functools.partial(measure, count, options) for count in (3, 12)})
     for name in "idle_cores", "cores":
         results.check_limit(f"{name} of 12 / 3 partitions", results.ratio("12", "3", name)[0], RATIO_MAX)
+    results.check_limit("wrong counts, worst run", max(run["wrong"] for runs in results.runs.values() for run in runs), 0)
     results.finish()
 
 

@@ -82,7 +82,7 @@ def describe_otlp(results: dict) -> Iterator[str]:
 
 
 def describe_pods(results: dict) -> Iterator[str]:
-    pods = results["medians"]["pods"]
+    pods = results["medians"]["otlp"]
     yield f"{pods['cores']:.2f} cores, {pods['request_bytes']:.0f} bytes per request and node, p99 {pods['p99_ms']:.0f} ms"
 
 

@@ -34,14 +34,14 @@ from collections.abc import Callable, Iterable, Iterator
 import fleet
 import span_pair
 from otlp import EXPORT_SPANS
-from pods import INTERVAL_SECONDS, WARM_UP_SECONDS, allow_many_connections, post, written_bytes
-from span_traffic import REQUEST_SPANS, Sender, Summary, accuracy
+from pod_traffic import SERVICE_PODS
+from pods import WARM_UP_SECONDS, allow_many_connections, written_bytes
+from span_traffic import INTERVAL_SECONDS, REQUEST_SPANS, Sender, Summary, accuracy
 from support import harness, side_by_side
 from support.side_by_side import Expected, Results, count, cpu
 
 # The number of nodes, and their flags.
 NODES = {"one-node": (1, []), "three-nodes": (3, []), "rare-checkpoints": (3, ["--checkpoint-interval", "15s"])}
-SERVICE_PODS = 10
 POD_EXPORT_SPANS = 10 * REQUEST_SPANS
 LARGE_SENDERS = 20
 # The time that senders may fall behind before the connector flushes.
@@ -93,6 +93,7 @@ class Nodes:
 
 
 System = Nodes | span_pair.Pair
+Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 @contextlib.contextmanager
@@ -105,6 +106,20 @@ def running(name: str, options: argparse.Namespace) -> Iterator[System]:
     else:
         with span_pair.running(name, base_port) as pair:
             yield pair
+
+
+async def post(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, request: bytes) -> Connection:
+    """Sends an encoded HTTP request, and ends the script unless it succeeds. Returns the connection for the next request."""
+    writer.write(request)
+    head = (await reader.readuntil(b"\r\n\r\n")).lower()
+    body = await reader.readexactly(int(head.partition(b"content-length:")[2].split()[0]))
+    if head.split()[1] != b"200":
+        raise SystemExit(f"an export failed: {head + body!r}")
+    if b"\r\nconnection: close\r\n" not in head:
+        return reader, writer
+    host, port = writer.get_extra_info("peername")
+    writer.close()
+    return await asyncio.open_connection(host, port)
 
 
 def send(system: System, exports: list[Iterable[bytes]], interval_seconds: float = 0) -> None:

@@ -1,4 +1,4 @@
-"""The spans of `span_metrics.py`, and the exact results that they should give.
+"""The spans of `span_metrics.py` and `pods.py`, and the exact results that they should give.
 
 A request has a server span and two client spans, for a database and for another service. One request in a hundred fails.
 """
@@ -10,9 +10,9 @@ import random
 import time
 
 from otlp import head
-from pods import INTERVAL_SECONDS
 from support.protobuf import KIND_SERVER, attributes, field, fixed64
 
+INTERVAL_SECONDS = 5
 KIND_CLIENT = 3
 STATUS_ERROR = 2
 REQUEST_SPANS = 3
@@ -76,14 +76,18 @@ class Sender:
         encoded = []
         for number in range(math.ceil(spans / REQUEST_SPANS)):
             route = number % len(ROUTES)
-            has_failed = self.draw.random() < 0.01
-            tail = 5 if self.draw.random() < 0.03 else 1
-            duration_ns = int(self.median_ns * (0.5 + route / 8) * self.draw.lognormvariate(0, 0.5) * tail)
+            duration_ns, has_failed = self.draw_request(route)
             encoded += self.request(SERVER_FIELDS[ROUTES[route], 500 if has_failed else 200], duration_ns, time.time_ns())
             self.durations_ms.append(duration_ns / 1e6)
             self.failures += has_failed
         # A request's server span is its last, so this drops only client spans.
         return self.encode(encoded[-spans:])
+
+    def draw_request(self, route: int) -> tuple[int, bool]:
+        """Returns a duration in nanoseconds, and whether the request fails."""
+        has_failed = self.draw.random() < 0.01
+        tail = 5 if self.draw.random() < 0.03 else 1
+        return int(self.median_ns * (0.5 + route / 8) * self.draw.lognormvariate(0, 0.5) * tail), has_failed
 
     def warm_up(self) -> bytes:
         """Returns an export with an old request of each route. None fails, because most routes of a pod never do."""
