@@ -59,6 +59,7 @@ class Fault:
     retry_after: int | None = None
     body: bytes = b"from the proxy"
     hold: threading.Event | None = None  # the answer waits for this
+    hangs_up: bool = False  # the connection is closed after the answer, without notice
 
 
 @dataclass
@@ -68,6 +69,8 @@ class Attempt:
     sequence: int
     body: bytes
     arrived: float
+    client_port: int
+    periodic: str | None  # the header Hourmark-Periodic
     node_status: int | None = None
     fault: Fault | None = None
     answered: float = 0  # taken before the answer is written, so no client can have seen it earlier
@@ -96,7 +99,8 @@ class Handler(BaseHTTPRequestHandler):
         if self.headers["Authorization"] != f"Bearer {KEY}":
             self.answer(401, b"no key", None)
             return
-        attempt = Attempt(self.path, self.headers["Hourmark-Producer"], int(self.headers["Hourmark-Sequence"]), body, arrived)
+        producer, sequence = self.headers["Hourmark-Producer"], int(self.headers["Hourmark-Sequence"])
+        attempt = Attempt(self.path, producer, sequence, body, arrived, self.client_address[1], self.headers["Hourmark-Periodic"])
         proxy.attempts.append(attempt)
         fault = proxy.faults.popleft() if proxy.faults else None
         if fault is None or fault.taken:
@@ -111,13 +115,14 @@ class Handler(BaseHTTPRequestHandler):
             proxy.holding.set()
             fault.hold.wait(PATIENCE)
         attempt.fault, attempt.answered = fault, time.monotonic()
-        if fault.status is None:
+        if fault.status is None or fault.hangs_up:
             self.close_connection = True
-        else:
+        if fault.status is not None:
             self.answer(fault.status, fault.body, fault.retry_after)
 
     def forward(self, body: bytes) -> tuple[int, bytes, str | None]:
-        headers = {name: self.headers[name] for name in ("Content-Type", "Hourmark-Producer", "Hourmark-Sequence")}
+        names = "Content-Type", "Hourmark-Producer", "Hourmark-Sequence", "Hourmark-Periodic"
+        headers = {name: self.headers[name] for name in names if name in self.headers}
         with closing(http.client.HTTPConnection("127.0.0.1", self.server.node_port, timeout=PATIENCE)) as node:
             node.request("POST", self.path.removeprefix(PREFIX), body, headers)
             response = node.getresponse()

@@ -13,6 +13,7 @@ Each language has a program in sender_drivers/, with the arguments APP BUFFER_BY
 
 import argparse
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -24,12 +25,16 @@ import threading
 from dataclasses import dataclass
 from pathlib import Path
 
-from examples import HOUR, KEY, PATIENCE, ROOT, Cluster, Fault, Proxy, expect, say
+from examples import HOUR, KEY, PATIENCE, ROOT, TIMER_SLACK, Attempt, Cluster, Fault, Proxy, expect, say
 from proxy import eventually
+from support.waiting import wait_until
 
 SOURCES = Path(ROOT, "docs/clients/background")
 DRIVERS = Path(ROOT, "tests/clients/sender_drivers")
 BATCH_BYTES = 512 * 1024
+INTERVAL_SECONDS = 1
+PERIODIC_EVENTS_MAX = 1000
+ACCEPTED = Fault(200, body=b'{"rejected":0}')
 
 
 @dataclass
@@ -83,6 +88,10 @@ class Case:
             ended.set()
 
         return end
+
+    def await_batch(self, sequence: int) -> Attempt:
+        """Returns the first attempt to send the batch with this sequence number."""
+        return wait_until(f"batch {sequence}", lambda: next((one for one in self.proxy.attempts if one.sequence == sequence), None))
 
     def expect_counted(self, count):
         expect("counted events", self.cluster.result(f"/v1/hours/{HOUR}?app_id={self.app}")["count"], count)
@@ -215,7 +224,7 @@ def flushed_events_survive_a_kill(case: Case) -> None:
 def flush_does_not_wait_for_the_interval(case: Case) -> None:
     # With a second for each flush, the hang guard would end the driver.
     flushes = PATIENCE + 5
-    case.proxy.faults += [Fault(200, body=b'{"rejected":0}')] * flushes
+    case.proxy.faults += [ACCEPTED] * flushes
     driver = case.start()
     for sent in range(1, flushes + 1):
         driver.run("record 1 1.5")
@@ -243,6 +252,87 @@ def the_first_batch_chooses_the_producer_id(case: Case) -> None:
     assert case.proxy.attempts[0].producer.startswith("abababab"), case.proxy.attempts[0]
 
 
+def a_timed_batch_is_periodic_but_its_retries_are_not(case: Case) -> None:
+    case.proxy.faults += [Fault(503, taken=True), Fault()]
+    driver = case.start()
+    for sequence in 1, 2:
+        driver.run("record 1 1.5")
+        expect(f"the header of batch {sequence}", case.await_batch(sequence).periodic, "true")
+    expect("counts", driver.run("close"), (2, 0, 0))
+    expect("periodic attempts", [attempt.sequence for attempt in case.proxy.attempts if attempt.periodic], [1, 2])
+    case.expect_counted(2)
+
+
+def a_periodic_batch_has_at_most_a_thousand_events(case: Case) -> None:
+    for events, header in (PERIODIC_EVENTS_MAX, "true"), (PERIODIC_EVENTS_MAX + 1, None):
+        driver = case.start()
+        end_outage = case.begin_outage(driver)
+        driver.run(f"record {events} 1.5")
+        end_outage()
+        attempt = case.await_batch(2)
+        expect("the events and the header", (attempt.body.count(b"\n"), attempt.periodic), (events, header))
+        driver.exit()
+        case.proxy.attempts.clear()
+        case.proxy.holding.clear()
+
+
+def a_backlog_is_not_periodic(case: Case) -> None:
+    # With this name, a full batch has few enough events to be periodic.
+    case.app = "x" * 1000
+    driver = case.start()
+    end_outage = case.begin_outage(driver)
+    driver.run(f"record {3 * BATCH_BYTES // 1000} 1.5")
+    end_outage()
+    expect("the headers of full batches", [case.await_batch(sequence).periodic for sequence in (2, 3)], [None, None])
+
+
+def flush_close_and_exit_are_not_periodic(case: Case) -> None:
+    for ending in "flush", "close", None:
+        driver = case.start()
+        for command in "record 1 1.5", "flush", "record 1 1.5", ending:
+            if command:
+                driver.run(command)
+        driver.exit()
+    # On a slow machine, the timer may send a batch before the command arrives.
+    for earlier, attempt in itertools.pairwise(case.proxy.attempts):
+        if attempt.periodic and attempt.producer == earlier.producer:
+            assert attempt.arrived - earlier.arrived > INTERVAL_SECONDS - TIMER_SLACK, f"the timer did not send {attempt}"
+    case.expect_counted(6)
+
+
+def a_sender_that_cannot_afford_to_wait_is_not_periodic(case: Case) -> None:
+    for buffer_bytes, close_ms, header in (4 * BATCH_BYTES, 3000, "true"), (4 * BATCH_BYTES - 1, 3000, None), (1 << 24, 2999, None):
+        driver = case.start(buffer_bytes=buffer_bytes, close_ms=close_ms)
+        driver.run("record 1 1.5")
+        expect(f"the header with {buffer_bytes} bytes and {close_ms} ms", case.await_batch(1).periodic, header)
+        wait_until("the acknowledgement", lambda driver=driver: driver.run("flush") == (1, 1, 0, 0))
+        case.proxy.attempts.clear()
+
+
+def batches_reuse_their_connection(case: Case) -> None:
+    batches = 12
+    case.proxy.faults += [ACCEPTED] * batches
+    driver = case.start()
+    for sequence in range(1, batches + 1):
+        driver.run("record 1 1.5")
+        # The last batches follow a pause.
+        if sequence > batches - 2:
+            case.await_batch(sequence)
+        driver.run("flush")
+    # Node.js alternates between two connections, and closes one that a slow machine leaves idle for four seconds.
+    ports = [attempt.client_port for attempt in case.proxy.attempts]
+    assert len(set(ports)) <= batches // 2, ports
+
+
+def a_closed_idle_connection_is_not_a_failure(case: Case) -> None:
+    case.proxy.faults += [Fault(200, body=ACCEPTED.body, hangs_up=True)] * 3
+    driver = case.start(case.proxy.url, case.closed_url)
+    for sent in 1, 2, 3:
+        driver.run("record 1 1.5")
+        expect("the result and the counts", driver.run("flush"), (1, sent, 0, 0))
+    expect("the log", driver.exit(), "")
+
+
 def a_forked_child_sends_only_its_own_events(case):
     driver = case.start()
     end_outage = case.begin_outage(driver)
@@ -254,6 +344,17 @@ def a_forked_child_sends_only_its_own_events(case):
     end_outage()
     expect("the parent's counts", driver.run("close"), (3, 0, 0))
     case.expect_counted(23)
+
+
+def a_forked_child_has_its_own_connection(case: Case) -> None:
+    driver = case.start()
+    for command in "record 1 1.5", "flush", "fork 1 1.5", "record 1 1.5":
+        driver.run(command)
+    expect("the parent's counts", driver.run("close"), (2, 0, 0))
+    parent = case.proxy.attempts[0]
+    producers = {attempt.producer for attempt in case.proxy.attempts if attempt.client_port == parent.client_port}
+    expect("producers on the parent's connection", producers, {parent.producer})
+    case.expect_counted(3)
 
 
 SCENARIOS = [
@@ -271,6 +372,18 @@ SCENARIOS = [
     flush_does_not_wait_for_the_interval,
     a_flush_that_times_out_keeps_its_events,
     the_first_batch_chooses_the_producer_id,
+    a_timed_batch_is_periodic_but_its_retries_are_not,
+    a_periodic_batch_has_at_most_a_thousand_events,
+    a_backlog_is_not_periodic,
+    flush_close_and_exit_are_not_periodic,
+    a_sender_that_cannot_afford_to_wait_is_not_periodic,
+    batches_reuse_their_connection,
+]
+# The other languages have no fork, and their HTTP libraries manage the connections.
+PYTHON_SCENARIOS = [
+    a_closed_idle_connection_is_not_a_failure,
+    a_forked_child_sends_only_its_own_events,
+    a_forked_child_has_its_own_connection,
 ]
 
 
@@ -288,7 +401,7 @@ def build(language, directory):
 
 def check(language, cluster, proxy_port, closed_url):
     command = build(language, cluster.directory)
-    for scenario in SCENARIOS + ([a_forked_child_sends_only_its_own_events] if language == "python" else []):
+    for scenario in SCENARIOS + (PYTHON_SCENARIOS if language == "python" else []):
         name = f"{language}-{scenario.__name__}"
         say(name)
         with Proxy(proxy_port, cluster.nodes[0].http) as proxy, contextlib.ExitStack() as cleanup:

@@ -39,6 +39,10 @@ public final class HourmarkSender implements AutoCloseable {
     private static final long BACKOFF_MS_MIN = 100;
     private static final long BACKOFF_MS_MAX = 2000; // Leaves time for another attempt within the default timeout of `close`.
     private static final long RETRY_AFTER_MS_MAX = 60_000;
+    // A node may hold a periodic batch for 1.1 seconds, to share a write with other senders. Meanwhile, the buffer fills and `close` waits.
+    private static final int PERIODIC_EVENTS_MAX = 1000;
+    private static final long PERIODIC_BUFFER_BYTES_MIN = 4 * BATCH_BYTES;
+    private static final long PERIODIC_CLOSE_MS_MIN = 3000;
 
     private final long bufferBytesMax;
     private final Duration closeTimeout;
@@ -144,7 +148,7 @@ public final class HourmarkSender implements AutoCloseable {
         try {
             while (!Thread.interrupted()) {
                 var batch = awaitBatch();
-                if (!batch.isEmpty()) settle(batch.size(), producer.deliver(batch, this::logDrops));
+                if (!batch.lines().isEmpty()) settle(batch.lines().size(), producer.deliver(batch, this::logDrops));
                 logDrops();
             }
         } catch (InterruptedException _) {
@@ -152,9 +156,11 @@ public final class HourmarkSender implements AutoCloseable {
         }
     }
 
-    private synchronized List<String> awaitBatch() throws InterruptedException {
-        boolean isFlushing = isExiting || accepted - pending < flushTarget;
-        if (lines.isEmpty() || (bufferBytes < BATCH_BYTES && !isFlushing)) wait(INTERVAL_MS);
+    private synchronized Batch awaitBatch() throws InterruptedException {
+        long deadline = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(INTERVAL_MS);
+        while (!isUrgent() && deadline - System.nanoTime() > 0) TimeUnit.NANOSECONDS.timedWait(this, deadline - System.nanoTime());
+        boolean canWait = bufferBytesMax >= PERIODIC_BUFFER_BYTES_MIN && closeTimeout.toMillis() >= PERIODIC_CLOSE_MS_MIN;
+        boolean isPeriodic = canWait && !isUrgent() && lines.size() <= PERIODIC_EVENTS_MAX;
         var batch = new ArrayList<String>();
         long batchBytes = 0;
         while (!lines.isEmpty() && batchBytes < BATCH_BYTES) {
@@ -162,7 +168,11 @@ public final class HourmarkSender implements AutoCloseable {
             batch.add(lines.remove());
         }
         bufferBytes -= batchBytes;
-        return batch;
+        return new Batch(batch, isPeriodic);
+    }
+
+    private synchronized boolean isUrgent() {
+        return !lines.isEmpty() && (bufferBytes >= BATCH_BYTES || isExiting || accepted - pending < flushTarget);
     }
 
     private synchronized void settle(int events, int acknowledged) throws InterruptedException {
@@ -212,6 +222,8 @@ public final class HourmarkSender implements AutoCloseable {
         return text.append('"').toString();
     }
 
+    private record Batch(List<String> lines, boolean isPeriodic) {}
+
     /** Numbers the batches, and retries each batch on one node after another. */
     private static final class Producer {
         private final HttpClient client =
@@ -229,27 +241,31 @@ public final class HourmarkSender implements AutoCloseable {
         }
 
         /** Retries until a response is final. Returns the number of acknowledged events. */
-        int deliver(List<String> batch, Runnable logDrops) throws InterruptedException {
+        int deliver(Batch batch, Runnable logDrops) throws InterruptedException {
             // Copies of a process that are restored from a snapshot must not share an ID.
             if (id == null) id = UUID.randomUUID().toString();
             sequence++;
+            int events = batch.lines().size();
+            var headers = batch.isPeriodic() ? Map.of("Hourmark-Periodic", "true") : Map.<String, String>of();
             for (long backoffMs = BACKOFF_MS_MIN; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
-                var response = post(String.join("", batch));
-                var rejected = response.rejected(batch.size());
+                var response = post(String.join("", batch.lines()), headers);
+                var rejected = response.rejected(events);
                 if (rejected.isPresent()) {
                     if (rejected.getAsInt() > 0) warn("events were rejected: " + response.status() + " " + response.text());
-                    return batch.size() - rejected.getAsInt();
+                    return events - rejected.getAsInt();
                 }
                 if (backoffMs == BACKOFF_MS_MIN) warn("retrying a batch: " + response.status() + " " + response.text());
                 logDrops.run(); // The process may be killed before the outage ends. The backoff limits the rate.
+                headers = Map.of(); // A retry is already late, so no node should hold it.
                 Collections.rotate(nodes, -1);
                 long jitteredMs = ThreadLocalRandom.current().nextLong(backoffMs / 2, backoffMs);
                 Thread.sleep(Math.max(jitteredMs, Math.min(response.retryAfterMs(), RETRY_AFTER_MS_MAX)));
             }
         }
 
-        private Response post(String body) throws InterruptedException {
+        private Response post(String body, Map<String, String> headers) throws InterruptedException {
             var request = nodes.getFirst().copy().header("Hourmark-Producer", id).header("Hourmark-Sequence", Long.toString(sequence));
+            headers.forEach(request::header);
             request.POST(HttpRequest.BodyPublishers.ofString(body));
             var attempt = client.sendAsync(request.build(), HttpResponse.BodyHandlers.ofString());
             try {

@@ -10,6 +10,10 @@ const ATTEMPT_MS = 10_000;
 const BACKOFF_MS_MIN = 100;
 const BACKOFF_MS_MAX = 2000; // Leaves time for another attempt within the default timeout of `close`.
 const RETRY_AFTER_MS_MAX = 60_000;
+// A node may hold a periodic batch for 1.1 seconds, to share a write with other senders. Meanwhile, the buffer fills and `close` waits.
+const PERIODIC_EVENTS_MAX = 1000;
+const PERIODIC_BUFFER_BYTES_MIN = 4 * BATCH_BYTES;
+const PERIODIC_CLOSE_MS_MIN = 3000;
 
 /** @typedef {{ status: number, text: string, retryAfterMs: number }} Response The status is 0 after a network error. */
 
@@ -111,17 +115,24 @@ export class Sender {
    * @returns {Promise<void>}
    */
   async #run(producer) {
+    const canWait = this.#bufferBytesMax >= PERIODIC_BUFFER_BYTES_MIN && this.#closeTimeoutMs >= PERIODIC_CLOSE_MS_MIN;
     while (!this.#isClosed || this.#lines.length) {
       this.#wake = new AbortController();
-      if (!this.#isClosed && !this.#flushes.size && this.#bufferBytes < BATCH_BYTES) await pause(INTERVAL_MS, this.#wake.signal);
+      if (!this.#isUrgent()) await pause(INTERVAL_MS, this.#wake.signal);
+      const isPeriodic = canWait && !this.#isUrgent() && this.#lines.length <= PERIODIC_EVENTS_MAX;
       const batch = this.#takeBatch();
-      const sent = batch.length ? await producer.deliver(batch, () => this.#logDrops()) : 0;
+      const sent = batch.length ? await producer.deliver(batch, () => this.#logDrops(), { isPeriodic }) : 0;
       this.#counts.sent += sent;
       this.#counts.pending -= batch.length;
       this.#counts.dropped += batch.length - sent;
       this.#logDrops();
       for (const flush of this.#flushes) if (this.#accepted - this.#counts.pending >= flush.target) flush.finish(true);
     }
+  }
+
+  /** @returns {boolean} */
+  #isUrgent() {
+    return this.#isClosed || this.#flushes.size > 0 || this.#bufferBytes >= BATCH_BYTES;
   }
 
   /** @returns {string[]} */
@@ -165,14 +176,17 @@ class Producer {
    * Retries until a response is final or the sender stops.
    * @param {string[]} batch
    * @param {() => void} logDrops
+   * @param {{ isPeriodic: boolean }} options
    * @returns {Promise<number>} The number of acknowledged events.
    */
-  async deliver(batch, logDrops) {
+  async deliver(batch, logDrops, { isPeriodic }) {
     // Copies of a process that are restored from a snapshot must not share an ID.
     this.#headers["Hourmark-Producer"] ??= randomBytes(16).toString("hex");
     this.#sequence += 1;
+    this.#headers["Hourmark-Sequence"] = String(this.#sequence);
+    let headers = isPeriodic ? { ...this.#headers, "Hourmark-Periodic": "true" } : this.#headers;
     for (let backoffMs = BACKOFF_MS_MIN; !this.#stopped.aborted; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
-      const response = await this.#post(batch.join(""));
+      const response = await this.#post(batch.join(""), headers);
       const summary = `${response.status} ${response.text.slice(0, 1000)}`;
       const rejected = countRejected(response, batch.length);
       if (rejected !== null) {
@@ -181,6 +195,7 @@ class Producer {
       }
       if (backoffMs === BACKOFF_MS_MIN) console.warn(`hourmark: retrying a batch: ${summary}`);
       logDrops(); // The process may be killed before the outage ends. The backoff limits the rate.
+      headers = this.#headers; // A retry is already late, so no node should hold it.
       this.#urlIndex = (this.#urlIndex + 1) % this.#urls.length;
       await pause(Math.max(backoffMs * (0.5 + Math.random() / 2), Math.min(response.retryAfterMs, RETRY_AFTER_MS_MAX)), this.#stopped);
     }
@@ -189,15 +204,15 @@ class Producer {
 
   /**
    * @param {string} body
+   * @param {Record<string, string>} headers
    * @returns {Promise<Response>}
    */
-  async #post(body) {
+  async #post(body, headers) {
     const attempt = new AbortController();
     const abort = () => attempt.abort();
     const timer = setTimeout(abort, ATTEMPT_MS);
     this.#stopped.addEventListener("abort", abort);
     try {
-      const headers = { ...this.#headers, "Hourmark-Sequence": String(this.#sequence) };
       const url = this.#urls[this.#urlIndex];
       const response = await fetch(url, { method: "POST", headers, body, redirect: "manual", signal: attempt.signal });
       const retryAfterMs = 1000 * Number(response.headers.get("Retry-After")) || 0;

@@ -14,6 +14,7 @@ import os
 import random
 import sys
 import threading
+import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
@@ -25,6 +26,11 @@ _ATTEMPT_SECONDS = 10
 _BACKOFF_SECONDS_MIN = 0.1
 _BACKOFF_SECONDS_MAX = 2  # Leaves time for another attempt within the default timeout of `close`.
 _RETRY_AFTER_SECONDS_MAX = 60
+_IDLE_SECONDS_MAX = 30  # A firewall may silently drop a connection that is idle for longer, and the next attempt would then hang.
+# A node may hold a periodic batch for 1.1 seconds, to share a write with other senders. Meanwhile, the buffer fills and `close` waits.
+_PERIODIC_EVENTS_MAX = 1000
+_PERIODIC_BUFFER_BYTES_MIN = 4 * _BATCH_BYTES
+_PERIODIC_CLOSE_SECONDS_MIN = 3
 
 _log = logging.getLogger("hourmark")
 
@@ -140,18 +146,21 @@ class Sender:
 
     def _run(self) -> None:
         producer = _Producer(self._urls, self._stopped)
-        while not self._closing.is_set() or self._pending:
-            with self._lock:
-                self._changed.wait_for(self._is_batch_due, _INTERVAL_SECONDS)
-            batch = self._take_batch()
-            sent = producer.deliver(batch, self._log_drops) if batch else 0
-            with self._lock:
-                if self._stopped.is_set():
-                    return
-                self._sent += sent
-                self._pending -= len(batch)
-                self._changed.notify_all()
-            self._log_drops()
+        can_wait = self._buffer_bytes_max >= _PERIODIC_BUFFER_BYTES_MIN and self._close_timeout_seconds >= _PERIODIC_CLOSE_SECONDS_MIN
+        with contextlib.closing(producer):
+            while not self._closing.is_set() or self._pending:
+                with self._lock:
+                    is_urgent = self._changed.wait_for(self._is_batch_due, _INTERVAL_SECONDS)
+                batch = self._take_batch()
+                is_periodic = can_wait and not is_urgent and len(batch) <= _PERIODIC_EVENTS_MAX
+                sent = producer.deliver(batch, self._log_drops, is_periodic=is_periodic) if batch else 0
+                with self._lock:
+                    if self._stopped.is_set():
+                        return
+                    self._sent += sent
+                    self._pending -= len(batch)
+                    self._changed.notify_all()
+                self._log_drops()
 
     def _is_batch_due(self) -> bool:
         return self._closing.is_set() or self._buffer_bytes >= _BATCH_BYTES or not self._has_settled(self._flush_target)
@@ -175,24 +184,28 @@ class Sender:
 
 
 class _Producer:
-    """Numbers the batches, and retries each batch on one node after another."""
+    """Numbers the batches, and retries each batch on one node after another. Keeps its connection to a node that responds."""
 
     def __init__(self, urls: Sequence[str], stopped: threading.Event) -> None:
         self._urls = deque(urlsplit(url.rstrip("/")) for url in urls)
         self._stopped = stopped
         self._sequence = 0
+        self._connection: http.client.HTTPConnection | None = None
+        self._responded_at = 0.0
         self._headers = {"Content-Type": "application/x-ndjson"}
         if key := os.environ.get("HOURMARK_KEY", "").strip():
             self._headers["Authorization"] = f"Bearer {key}"
 
-    def deliver(self, batch: list[bytes], log_drops: Callable[[], None]) -> int:
+    def deliver(self, batch: list[bytes], log_drops: Callable[[], None], *, is_periodic: bool) -> int:
         """Retries until a response is final or the sender stops. Returns the number of acknowledged events."""
         if self._sequence == 0:  # Copies of a process that are restored from a snapshot must not share an ID.
             self._headers["Hourmark-Producer"] = os.urandom(16).hex()
         self._sequence += 1
+        self._headers["Hourmark-Sequence"] = str(self._sequence)
+        headers = {**self._headers, "Hourmark-Periodic": "true"} if is_periodic else self._headers
         backoff = _BACKOFF_SECONDS_MIN
         while not self._stopped.is_set():
-            response = self._post(b"".join(batch))
+            response = self._post(b"".join(batch), headers)
             rejected = response.rejected(len(batch))
             if rejected is not None:
                 if rejected:
@@ -201,23 +214,40 @@ class _Producer:
             if backoff == _BACKOFF_SECONDS_MIN:
                 _log.warning("hourmark: retrying a batch: %d %.1000s", response.status, response.text)
             log_drops()  # The process may be killed before the outage ends. The backoff limits the rate.
+            headers = self._headers  # A retry is already late, so no node should hold it.
+            self.close()
             self._urls.rotate(-1)
             self._stopped.wait(max(backoff * random.uniform(0.5, 1), min(response.retry_after_seconds, _RETRY_AFTER_SECONDS_MAX)))
             backoff = min(2 * backoff, _BACKOFF_SECONDS_MAX)
         return 0
 
-    def _post(self, body: bytes) -> _Response:
+    def close(self) -> None:
+        """Closes the connection. The next attempt opens a new one."""
+        if self._connection:
+            self._connection.close()
+            self._connection = None
+
+    def _post(self, body: bytes, headers: dict[str, str]) -> _Response:
+        # Unlike the monotonic clock, the wall clock also advances while the machine is suspended.
+        if abs(time.time() - self._responded_at) > _IDLE_SECONDS_MAX:
+            self.close()
+        is_reused = bool(self._connection and self._connection.sock)
         url = self._urls[0]
         connect = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
         try:
-            with contextlib.closing(connect(url.netloc, timeout=_ATTEMPT_SECONDS)) as connection:
-                connection.request("POST", f"{url.path}/v1/events", body, {**self._headers, "Hourmark-Sequence": str(self._sequence)})
-                response = connection.getresponse()
-                text = response.read().decode(errors="replace")
-                retry_after = response.getheader("Retry-After", "")
-                return _Response(response.status, text, int(retry_after) if retry_after.isdecimal() else 0)
+            self._connection = self._connection or connect(url.netloc, timeout=_ATTEMPT_SECONDS)
+            self._connection.request("POST", f"{url.path}/v1/events", body, headers)
+            response = self._connection.getresponse()
+            text = response.read().decode(errors="replace")
         except (OSError, ValueError, http.client.HTTPException) as error:
+            self.close()
+            if is_reused and not isinstance(error, TimeoutError):
+                # Servers close idle connections without notice, so this is not yet a failure of the node.
+                return self._post(body, self._headers)
             return _Response(0, repr(error), 0)
+        self._responded_at = time.time()
+        retry_after = response.getheader("Retry-After", "")
+        return _Response(response.status, text, int(retry_after) if retry_after.isdecimal() else 0)
 
 
 class _Response(NamedTuple):

@@ -30,6 +30,11 @@ const (
 	backoffMin     = 100 * time.Millisecond
 	backoffMax     = 2 * time.Second // Leaves time for another attempt within the default timeout of Close.
 	retryAfterMax  = time.Minute
+
+	// A node may hold a periodic batch for 1.1 seconds, to share a write with other senders. Meanwhile, the buffer fills and Close waits.
+	periodicEventsMax       = 1000
+	periodicBufferBytesMin  = 4 * batchBytes
+	periodicCloseTimeoutMin = 3 * time.Second
 )
 
 // Options configures a Sender. A zero value selects the default.
@@ -155,38 +160,52 @@ func (s *Sender) run(ctx context.Context, producer *producer) {
 			droppedLogged = dropped
 		}
 	}
-	for s.awaitBatch() {
-		if body, events := s.takeBatch(); events > 0 {
-			s.settle(events, producer.deliver(ctx, body, events, logDrops))
+	canWait := s.options.BufferBytesMax >= periodicBufferBytesMin && s.options.CloseTimeout >= periodicCloseTimeoutMin
+	for !s.isFinished() {
+		isTimed := s.awaitBatch()
+		if next := s.takeBatch(); next.events > 0 {
+			next.isPeriodic = canWait && isTimed && next.events <= periodicEventsMax
+			s.settle(next.events, producer.deliver(ctx, next, logDrops))
 		}
 		logDrops()
 	}
+	logDrops()
 }
 
-// awaitBatch waits until the next batch is due. It returns false if there will be no more events.
-func (s *Sender) awaitBatch() bool {
-	s.mutex.Lock()
-	isDue := s.buffer.Len() >= batchBytes || s.settled < s.flushTarget
-	isFinished := s.isClosed && s.buffer.Len() == 0
-	s.mutex.Unlock()
-	if !isDue {
-		select {
-		case <-time.After(interval):
-		case <-s.wake:
-		case <-s.closing:
-		}
-	}
-	return !isFinished
-}
-
-func (s *Sender) takeBatch() (body []byte, events int64) {
+func (s *Sender) isFinished() bool {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	for ; s.buffer.Len() > 0 && len(body) < batchBytes; events++ {
-		lineBytes := bytes.IndexByte(s.buffer.Bytes(), '\n') + 1
-		body = append(body, s.buffer.Next(lineBytes)...)
+	return s.isClosed && s.buffer.Len() == 0
+}
+
+// awaitBatch waits until the next batch is due. It returns true if the only reason is that the interval has passed.
+func (s *Sender) awaitBatch() bool {
+	if s.isUrgent() {
+		return false
 	}
-	return body, events
+	select {
+	case <-time.After(interval):
+		return !s.isUrgent()
+	case <-s.wake:
+	case <-s.closing:
+	}
+	return false
+}
+
+func (s *Sender) isUrgent() bool {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	return s.isClosed || s.buffer.Len() >= batchBytes || s.settled < s.flushTarget
+}
+
+func (s *Sender) takeBatch() (next batch) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	for ; s.buffer.Len() > 0 && len(next.body) < batchBytes; next.events++ {
+		lineBytes := bytes.IndexByte(s.buffer.Bytes(), '\n') + 1
+		next.body = append(next.body, s.buffer.Next(lineBytes)...)
+	}
+	return next
 }
 
 func (s *Sender) settle(events, sent int64) {
@@ -198,6 +217,12 @@ func (s *Sender) settle(events, sent int64) {
 	s.settled += events
 	close(s.progress)
 	s.progress = make(chan struct{})
+}
+
+type batch struct {
+	body       []byte
+	events     int64
+	isPeriodic bool
 }
 
 // producer numbers the batches, and retries each batch on one node after another.
@@ -230,20 +255,22 @@ func newProducer(urls []string) (*producer, error) {
 }
 
 // deliver retries until a response is final or the context ends. It returns the number of acknowledged events.
-func (p *producer) deliver(ctx context.Context, body []byte, events int64, logDrops func()) int64 {
+func (p *producer) deliver(ctx context.Context, next batch, logDrops func()) int64 {
 	p.sequence++
 	for backoff := backoffMin; ctx.Err() == nil; backoff = min(2*backoff, backoffMax) {
-		response := p.post(ctx, body)
-		if rejected, isFinal := response.rejected(events); isFinal {
+		response := p.post(ctx, next)
+		if rejected, isFinal := response.rejected(next.events); isFinal {
 			if rejected > 0 {
 				log.Printf("hourmark: events were rejected: %d %.1000s", response.status, response.text)
 			}
-			return events - rejected
+			return next.events - rejected
 		}
 		if backoff == backoffMin {
 			log.Printf("hourmark: retrying a batch: %d %.1000s", response.status, response.text)
 		}
 		logDrops() // The process may be killed before the outage ends. The backoff limits the rate.
+		// A retry is already late, so no node should hold it.
+		next.isPeriodic = false
 		p.urlIndex = (p.urlIndex + 1) % len(p.urls)
 		jittered := backoff/2 + rand.N(backoff/2)
 		pause(jittered+min(response.retryAfter, retryAfterMax), ctx.Done())
@@ -251,19 +278,22 @@ func (p *producer) deliver(ctx context.Context, body []byte, events int64, logDr
 	return 0
 }
 
-func (p *producer) post(ctx context.Context, body []byte) response {
+func (p *producer) post(ctx context.Context, next batch) response {
 	// Copies of a process that are restored from a snapshot must not share an ID.
 	if p.header.Get("Hourmark-Producer") == "" {
 		id := make([]byte, 16)
 		cryptorand.Read(id) // Never returns an error.
 		p.header.Set("Hourmark-Producer", hex.EncodeToString(id))
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.urls[p.urlIndex], bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.urls[p.urlIndex], bytes.NewReader(next.body))
 	if err != nil {
 		return response{text: err.Error()}
 	}
 	request.Header = p.header.Clone()
 	request.Header.Set("Hourmark-Sequence", strconv.FormatInt(p.sequence, 10))
+	if next.isPeriodic {
+		request.Header.Set("Hourmark-Periodic", "true")
+	}
 	received, err := p.client.Do(request)
 	if err != nil {
 		return response{text: err.Error()}
