@@ -56,9 +56,7 @@ impl Minutes {
     /// The future is not extrapolated. Nor is the last, incomplete minute of a total such as "today so far".
     pub(super) fn wanted_ms(self, asked: Asked) -> f64 {
         let (all, exact) = (self.rounded(asked), self.exact(asked));
-        let is_total = self.kept_start(asked).is_some()
-            && all.end - all.start >= TOTAL_MINUTES_MIN
-            && asked.range_ms % MINUTE_MS != 0;
+        let is_total = self.kept_start(asked).is_some() && all.end - all.start >= TOTAL_MINUTES_MIN;
         let minute_ms = if is_total { MINUTE_MS as f64 } else { asked.range_ms as f64 / (all.end - all.start) as f64 };
         (exact.end - exact.start) as f64 * minute_ms
     }
@@ -70,13 +68,15 @@ impl Minutes {
     }
 
     /// Returns the whole minute on which a fixed range begins. Grafana rounds `$__range` to seconds, so the start can be a second off.
+    ///
+    /// A range of whole minutes keeps its length instead. Otherwise `[5m]` would lose a minute in the last second of each minute.
     fn kept_start(self, asked: Asked) -> Option<i64> {
         let shifted_ms = asked.end_ms - asked.range_ms + SECOND_MS;
         let start = shifted_ms.div_euclid(MINUTE_MS);
         let is_whole = shifted_ms.rem_euclid(MINUTE_MS) <= 2 * SECOND_MS;
         // "Today" has nothing during its first minute, whereas a rate up to now needs the previous minute.
         let is_usable = start < self.running() || asked.end_ms - SECOND_MS > (self.running() + 1) * MINUTE_MS;
-        (asked.is_fixed && is_whole && is_usable).then_some(start)
+        (asked.is_fixed && asked.range_ms % MINUTE_MS != 0 && is_whole && is_usable).then_some(start)
     }
 
     /// Returns the minutes that are read for a range that directly follows another one. Each minute is in exactly one such range.

@@ -4,6 +4,7 @@ use super::{HOUR, check, post, short};
 use crate::http::testing::ask;
 use crate::query::tests::Router as _;
 use hourmark_model::domain::{Details, Event, EventTime, Hour, NS_PER_MS, Outcome, ResponseTime, Route, Weight};
+use hourmark_model::features::{FEATURE_LEVEL, FEATURE_LEVEL_MIN};
 use hourmark_query::testing::Fake;
 use serde_json::{Value, json};
 
@@ -205,6 +206,48 @@ async fn weights_and_too_many_routes_cause_warnings() {
 }
 
 #[tokio::test]
+async fn leaders_add_up_all_routes_with_the_result_that_an_older_cluster_has() {
+    let mut fake = fake();
+    // Only an event without a route shows that this app marks its failures, and that it has weights.
+    let failure = Details { outcome: Outcome::new(None, Some(true)), ..Details::default() };
+    let failure = Details { weight: Weight(4.try_into().unwrap()), ..failure };
+    fake.record_event(&Event::new("flagged", EventTime(628 * 60_000), ResponseTime(1), failure));
+    (0..9).for_each(|ms| record(&fake, "flagged", 628, "/cart", None, ms));
+    record(&fake, "wide", 628, Route::OTHER, None, 1);
+    for query in [
+        r#"sum(increase(hourmark_route_requests_total{route=~".*"}[5m]))"#,
+        "sum by (outcome, status) (rate(hourmark_route_requests_total[10h]))",
+        r#"sum by (outcome) (rate(hourmark_route_requests_total{app_id="flagged"}[5m]))"#,
+        r#"sum(rate(hourmark_route_requests_total{app_id="c"}[5m]))"#,
+        r#"sum(rate(hourmark_route_requests_total{route=~"/c.*"}[5m]))"#,
+        "histogram_quantile(0.5, sum(rate(hourmark_route_request_duration_seconds[5m])))",
+    ] {
+        for minutes_from in [Some(Hour(0)), None] {
+            fake.minutes_from = minutes_from;
+            fake.feature_level = FEATURE_LEVEL_MIN;
+            let expected = post(&fake, "query", query).await.json();
+            assert_eq!(expected["status"], "success");
+            fake.feature_level = FEATURE_LEVEL;
+            assert_eq!(post(&fake, "query", query).await.json(), expected, "{query}");
+        }
+    }
+
+    fake.minutes_from = Some(Hour(0));
+    (0..100).for_each(|number| record(&fake, "shop", 628, &format!("={number}"), Some(200), 1));
+    check(&fake, "query", &[(r#"sum(increase(hourmark_route_requests_total{app_id="shop"}[5m]))"#, "=100")]).await;
+    assert!(fake.response_bytes() < 1000, "{} bytes", fake.response_bytes());
+}
+
+#[tokio::test]
+async fn labels_and_deploys_send_an_older_cluster_no_new_request() {
+    let mut fake = fake();
+    fake.feature_level = FEATURE_LEVEL_MIN;
+    for path in ["/v1/labels", "/v1/labels/values?name=version", "/v1/deploys?app_id=a"] {
+        assert_eq!(ask(&fake.router(), path).await.status, 200, "{path}");
+    }
+}
+
+#[tokio::test]
 async fn a_long_chart_uses_hours() {
     let mut fake = fake();
     fake.now = EventTime(30 * 24 * HOUR * 1000);
@@ -290,6 +333,20 @@ async fn a_range_that_begins_on_a_whole_minute_keeps_its_start() {
         let query = format!("sum by (outcome) (increase(hourmark_requests_total[{range}s]))");
         let found = with_warning(&fake, &format!("query?time={}", day as f64 + time), &query).await;
         assert_eq!(found, ("error=1 ok=3".to_owned(), String::new()), "[{range}s] at {time}");
+    }
+}
+
+#[tokio::test]
+async fn an_increase_of_whole_minutes_up_to_now_is_a_count_in_every_second() {
+    let mut fake = Fake::new(1);
+    fake.minutes_from = Some(Hour(0));
+    record(&fake, "shop", 47 * 60 + 55, "", Some(200), 1);
+    for now_ms in (0..60_000).step_by(250) {
+        fake.now = EventTime(48 * HOUR * 1000 + now_ms);
+        for range in ["5m", "1d"] {
+            let found = with_warning(&fake, "query", &TOTAL.replace("5m", range)).await;
+            assert_eq!(found, ("=1".to_owned(), String::new()), "[{range}] after {now_ms} ms");
+        }
     }
 }
 
