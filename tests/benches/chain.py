@@ -36,7 +36,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import IO, TYPE_CHECKING
 
 from support import kafka_cluster, side_by_side
-from support.side_by_side import TIMES, Expected, Processes, Results, aggregated, bench, count, cpu
+from support.side_by_side import TIMES, Processes, Results, aggregated, bench, builds, count, cpu
 
 if TYPE_CHECKING:
     import argparse
@@ -312,6 +312,7 @@ def hourmark(options: argparse.Namespace, events: pathlib.Path) -> dict[str, flo
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25040)
+    side_by_side.add_comparison(parser)
     parser.add_argument("--events", type=count, default="5M")
     parser.add_argument("--message-events", type=int, default=1, help="events in a message of Kafka")
     parser.add_argument("--times", choices=TIMES, default="live", help="the last minute, the last 24 hours, or a day too old for minutes")
@@ -327,10 +328,12 @@ def main() -> None:
             for path, number in zip(files, (options.events // 5, options.events)):
                 write_messages(source, number, options.message_events, path)
         hours = exact(events)
-        results.turns({"chain": lambda: chain(options, files, hours), "hourmark": lambda: hourmark(options, events)})
-    results.check_speed("the same events until every answer has them", "hourmark", "chain", Expected(70, goal=30))
-    for measure, expected in {"cpu_us": Expected(67, goal=25), "servers_mib": Expected(19, goal=10)}.items():
-        results.check_ratio(f"{measure} of chain / hourmark", results.ratio("chain", "hourmark", measure)[0], expected)
+        ours = builds("hourmark", lambda own: hourmark(own, events), options)
+        results.turns({"chain": lambda: chain(options, files, hours)} | ours)
+        results.check_regressions(ours, ["events_per_s", "cpu_us", "servers_mib"])
+    results.report_speed("the same events until every answer has them", "hourmark", "chain", 30)
+    for measure, goal in {"cpu_us": 25, "servers_mib": 10}.items():
+        results.report_goal(f"{measure} of chain / hourmark", results.ratio("chain", "hourmark", measure), at_least=goal)
     results.check_limit("wrong numbers", sum(run["wrong"] for runs in results.runs.values() for run in runs), 0)
     results.finish()
 

@@ -24,7 +24,7 @@ import time
 from fleet import fetch, median_ms, numpy, polars, request, running, until_accepted
 from support import harness, side_by_side
 from support.history import memory_mib
-from support.side_by_side import Results, count, cpu, say
+from support.side_by_side import Results, builds, count, cpu, say
 
 HISTORY_MINUTES = 130
 SETTLING_SECONDS_MAX = 900
@@ -142,6 +142,7 @@ def run(options: argparse.Namespace, phase: int) -> dict:
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25700, rounds=1)
+    side_by_side.add_comparison(parser)
     parser.add_argument("--apps", type=count, default="3000")
     parser.add_argument("--seconds", type=int, default=300, help="how long the faults last")
     parser.add_argument("--phase", type=int, default=0, help="the second of a minute in which the faults begin")
@@ -150,11 +151,15 @@ def main() -> None:
         parser.error(f"--apps must be above {FAILING_APP}")
     options.binary = side_by_side.hourmark(options.binary)
     results = Results(options)
-    phases = itertools.count(options.phase, 20)
-    results.turns({"detection": lambda: run(options, next(phases) % 60)})
-    bounds = {f"{fault}_s": 240 for fault in FAULTS} | dict.fromkeys(READS, 1000) | {"faults_missed": 0, "cores": 0.5}
-    for measure, bound in bounds.items():
-        results.check_limit(f"{measure}, worst round", max(one[measure] for one in results.runs["detection"]), bound)
+    # Both binaries get the same phase in a round.
+    turns = itertools.count()
+    runs = builds("detection", lambda own: run(own, (options.phase + 20 * (next(turns) // len(runs))) % 60), options)
+    results.turns(runs)
+    goals = {f"{fault}_s": 240 for fault in FAULTS} | dict.fromkeys(READS, 1000) | {"cores": 0.5}
+    results.check_regressions(runs, [*goals, "node_mib_max"])
+    results.check_limit("faults_missed, worst round", max(results.values("detection", "faults_missed")), 0)
+    for measure, goal in goals.items():
+        results.report_goal(f"{measure}, worst round", max(results.values("detection", measure)), at_most=goal)
     results.finish()
 
 

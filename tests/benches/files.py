@@ -29,13 +29,10 @@ import time
 from collections.abc import Callable
 
 from support import harness, side_by_side
-from support.side_by_side import Expected, Results, count, cpu
+from support.side_by_side import Figures, Results, builds, count, cpu
 
-# For each query, the speed of each command as a multiple of the fastest peer's.
-RATIOS = {
-    "hours": {"send": Expected(1.0, goal=1), "report": Expected(2.4, goal=1)},
-    "routes": {"send": Expected(1.6, goal=2), "report": Expected(3.5, goal=3)},
-}
+# For each query, the goal for the speed of each command, as a multiple of the fastest peer's.
+GOALS = {"hours": {"send": 1, "report": 1}, "routes": {"send": 2, "report": 3}}
 PEERS = ["duckdb", "chdb", "polars"]
 RANGE = "from=2026-03-01T00:00:00Z&to=2026-03-02T00:00:00Z"
 
@@ -66,7 +63,6 @@ JSON_FIELDS = [
 
 # For each app: events, errors and routes. The last two are None if they were not computed.
 Counts = dict[str, list[int | None]]
-Figures = dict[str, float]
 
 
 def generate(events: int, path: pathlib.Path) -> None:
@@ -212,14 +208,17 @@ def compare(options: argparse.Namespace, results: Results, directory: pathlib.Pa
     side_by_side.say(f"generating {options.events:,} events in {directory}")
     whole = Comparison(options, directory / "whole", options.events)
     tenth = Comparison(options, directory / "tenth", options.events // 10)
-    ours = {"send": whole.send, "report": whole.report, "report of a tenth": tenth.report}
-    results.turns(ours | {f"{peer} {query}": functools.partial(whole.peer, peer, query) for query in RATIOS for peer in PEERS})
-    for query, ratios in RATIOS.items():
+    ours = builds("send", lambda _: whole.send(), options) | builds("report", lambda _: whole.report(), options)
+    others = builds("report of a tenth", lambda _: tenth.report(), options)
+    others |= {f"{peer} {query}": functools.partial(whole.peer, peer, query) for query in GOALS for peer in PEERS}
+    results.turns(ours | others)
+    results.check_regressions(ours, ["events_per_s", "cpu_us", "memory_mib"])
+    for query, goals in GOALS.items():
         fastest = max((f"{peer} {query}" for peer in PEERS), key=lambda name: results.median(name, "events_per_s"))
-        for command, expected in ratios.items():
-            results.check_speed(query, command, fastest, expected)
-    growth = results.median("report", "memory_mib") / results.median("report of a tenth", "memory_mib")
-    results.check_limit("memory of report for the file / for a tenth of it", growth, 1.5)
+        for command, goal in goals.items():
+            results.report_speed(query, command, fastest, goal)
+    growth = results.ratio("report", "report of a tenth", "memory_mib")
+    results.report_goal("memory of report for the file / for a tenth of it", growth, at_most=1.5)
 
 
 def main() -> None:
@@ -227,9 +226,10 @@ def main() -> None:
         be_peer(*sys.argv[2:])
         return
     parser = side_by_side.parser(__doc__, base_port=24860, rounds=2)
+    side_by_side.add_comparison(parser)
     parser.add_argument("--events", type=count, default="5M", help="events in the file")
     options = parser.parse_args()
-    harness.BINARY = os.path.abspath(side_by_side.hourmark(options.binary))
+    side_by_side.hourmark(options.binary)
     side_by_side.program("time", "install GNU time")
     for peer in PEERS:
         side_by_side.module(peer, "pip install duckdb chdb polars")

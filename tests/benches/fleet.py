@@ -48,7 +48,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from support import harness, side_by_side
 from support.history import memory_mib
-from support.side_by_side import Expected, Results, count, cpu, say, text
+from support.side_by_side import Results, Runs, builds, count, cpu, say, text
 
 numpy = side_by_side.module("numpy", "pip install numpy")
 polars = side_by_side.module("polars", "pip install polars")
@@ -82,29 +82,13 @@ DUCKDB_CREATE = """CREATE TABLE fleet AS SELECT app_id AS app, method || ' ' || 
     FROM read_ndjson('{file}', columns = {{{columns}{extra.fields}}})"""
 DUCKDB_STATISTICS = "count(*) n, count_if(status >= 500), avg(us), min(us), max(us), approx_quantile(us, [0.5, 0.9, 0.95, 0.99]) p"
 PEERS = ["clickhouse", "duckdb"]
-# The ratios of the best peer to Hourmark.
-RATIOS = {
-    "load_s": Expected(0.97, goal=0.7),
-    "disk_mb": Expected(1.6, goal=1.35),
-    "apps_ms": Expected(6.6, goal=2),
-    "apps_60m_ms": Expected(2.4, goal=2),
-    "app_routes_ms": Expected(4.2, goal=2),
-    "app_by_minute_ms": Expected(3, goal=2),
-    "apps_by_minute_ms": Expected(8.4, goal=2),
-    "routes_ms": Expected(2.9, goal=2),
-}
-# The same ratios for --plain.
-PLAIN_ONE_NODE_LOAD = Expected(1.3, goal=1.5)
-PLAIN_RATIOS = {
-    "load_s": Expected(0.85, goal=1),
-    "disk_mb": Expected(0.85, goal=0.6),
-    "apps_ms": Expected(8.2, goal=3),
-    "apps_60m_ms": Expected(2.9, goal=3),
-    "app_routes_ms": Expected(5.8, goal=3),
-    "app_by_minute_ms": Expected(2.7, goal=3),
-    "apps_by_minute_ms": Expected(8.6, goal=3),
-    "routes_ms": Expected(3.2, goal=3),
-}
+QUERIES = ["apps_ms", "apps_60m_ms", "app_routes_ms", "app_by_minute_ms", "apps_by_minute_ms", "routes_ms"]
+# The goals for the ratios of the best peer to Hourmark, without and with --plain.
+GOALS = {"load_s": 0.7, "disk_mb": 1.35} | dict.fromkeys(QUERIES, 2)
+PLAIN_GOALS = {"load_s": 1, "disk_mb": 0.6} | dict.fromkeys(QUERIES, 3)
+PLAIN_ONE_NODE_LOAD_GOAL = 1.5
+# These figures depend on single moments or on the data, so a difference from the old binary is not a regression.
+UNJUDGED = {"503_s", "live_rejected", "dashboard_max_ms", "routes", "yard_s", "load"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -535,6 +519,11 @@ def print_ratios(results: Results) -> None:
         print(f"{measure:26}" + "".join(f"{cell:>22}" for cell in cells).rstrip())
 
 
+def check_regressions(results: Results, runs: Runs) -> None:
+    measures = dict.fromkeys(measure for name in runs for measure in results.runs[name][0])
+    results.check_regressions(runs, [measure for measure in measures if measure not in UNJUDGED and not measure.startswith("first_")])
+
+
 def check_isolation(results: Results, runs: list[dict]) -> None:
     results.check_limit("seconds in which the dashboard got 503, worst load", max(run["503_s"] for run in runs), 0)
     results.check_limit("rejected live writes, worst load", max(run["live_rejected"] for run in runs), 0)
@@ -544,35 +533,38 @@ def compare(options: argparse.Namespace, results: Results) -> None:
     side_by_side.module("chdb", "pip install chdb")
     side_by_side.module("duckdb", "pip install duckdb")
     day = prepare_day(options, has_labels=not options.plain, has_traces=not options.plain)
-    ours = {"hourmark": lambda: hourmark(options, day), "one-node": lambda: one_node(options, day)}
+    ours = builds("hourmark", functools.partial(hourmark, day=day), options)
+    ours |= builds("one-node", functools.partial(one_node, day=day), options)
     results.turns(ours | {"clickhouse": lambda: clickhouse(day), "duckdb": lambda: duckdb(day)})
+    check_regressions(results, ours)
     print_ratios(results)
     check_isolation(results, results.runs["hourmark"] + results.runs["one-node"])
-    rows = [("hourmark", measure, expected) for measure, expected in (PLAIN_RATIOS if options.plain else RATIOS).items()]
+    rows = [("hourmark", measure, goal) for measure, goal in (PLAIN_GOALS if options.plain else GOALS).items()]
     if options.plain:
-        rows.append(("one-node", "load_s", PLAIN_ONE_NODE_LOAD))
-    for name, measure, expected in rows:
+        rows.append(("one-node", "load_s", PLAIN_ONE_NODE_LOAD_GOAL))
+    for name, measure, goal in rows:
         best = min(PEERS, key=functools.partial(results.median, measure=measure))
-        results.check_ratio(f"{measure} of {best} / {name}", results.ratio(best, name, measure)[0], expected)
+        results.report_goal(f"{measure} of {best} / {name}", results.ratio(best, name, measure), at_least=goal)
+
+
+def compare_with_plain(options: argparse.Namespace, results: Results, name: str, day: Day) -> None:
+    runs = builds("hourmark", functools.partial(hourmark, day=prepare_day(options)), options)
+    runs |= builds(name, functools.partial(hourmark, day=day), options)
+    results.turns(runs)
+    check_regressions(results, runs)
+    check_isolation(results, results.runs["hourmark"] + results.runs[name])
 
 
 def compare_labels(options: argparse.Namespace, results: Results) -> None:
-    plain = prepare_day(options)
-    labeled = prepare_day(options, has_labels=True)
-    results.turns({"hourmark": lambda: hourmark(options, plain), "labels": lambda: hourmark(options, labeled)})
+    compare_with_plain(options, results, "labels", prepare_day(options, has_labels=True))
     print_ratios(results)
-    check_isolation(results, results.runs["hourmark"] + results.runs["labels"])
-    results.check_ratio("ingest rate with labels / without", results.ratio("hourmark", "labels", "load_s")[0], Expected(0.54, goal=0.5))
-    growth = results.ratio("labels", "hourmark", "disk_mb")[0]
-    results.check_ratio("disk with labels / without", growth, Expected(1.7, goal=2, is_cost=True))
+    results.report_goal("ingest rate with labels / without", results.ratio("hourmark", "labels", "load_s"), at_least=0.5)
+    results.report_goal("disk with labels / without", results.ratio("labels", "hourmark", "disk_mb"), at_most=2)
 
 
 def compare_traces(options: argparse.Namespace, results: Results) -> None:
-    plain = prepare_day(options)
-    traced = prepare_day(options, has_traces=True)
-    results.turns({"hourmark": lambda: hourmark(options, plain), "traces": lambda: hourmark(options, traced)})
-    check_isolation(results, results.runs["hourmark"] + results.runs["traces"])
-    results.check_ratio("ingest rate with trace IDs / without", results.ratio("hourmark", "traces", "load_s")[0], Expected(0.67, goal=0.75))
+    compare_with_plain(options, results, "traces", prepare_day(options, has_traces=True))
+    results.report_goal("ingest rate with trace IDs / without", results.ratio("hourmark", "traces", "load_s"), at_least=0.75)
 
 
 def load_and_read(options: argparse.Namespace, day: Day, retention: str) -> dict:
@@ -597,10 +589,14 @@ def load_and_read(options: argparse.Namespace, day: Day, retention: str) -> dict
 
 def compare_retention(options: argparse.Namespace, results: Results) -> None:
     day = prepare_day(options)
-    results.turns({retention: functools.partial(load_and_read, options, day, retention) for retention in ("off", "24h")})
-    results.check_ratio("load rate with retention / without", results.ratio("off", "24h", "load_s")[0], Expected(1.1, goal=0.85))
-    results.check_ratio("read rate / load rate", results.median("24h", "load_s") / results.median("24h", "read_s"), Expected(1.5, goal=1))
-    results.check_limit("bytes per retained event", results.median("24h", "event_bytes"), 15)
+    runs: Runs = {}
+    for retention in "off", "24h":
+        runs |= builds(retention, functools.partial(load_and_read, day=day, retention=retention), options)
+    results.turns(runs)
+    check_regressions(results, runs)
+    results.report_goal("load rate with retention / without", results.ratio("off", "24h", "load_s"), at_least=0.85)
+    results.report_goal("read rate / load rate", results.median("24h", "load_s") / results.median("24h", "read_s"), at_least=1)
+    results.report_goal("bytes per retained event", results.median("24h", "event_bytes"), at_most=15)
 
 
 def ranked_hours(day: Day) -> dict[str, str]:
@@ -623,14 +619,17 @@ def rank_routes(options: argparse.Namespace, day: Day) -> dict:
 
 def compare_routes(options: argparse.Namespace, results: Results) -> None:
     day = prepare_day(options)
-    results.turns({"hourmark": lambda: rank_routes(options, day)})
+    runs = builds("hourmark", functools.partial(rank_routes, day=day), options)
+    results.turns(runs)
+    check_regressions(results, runs)
     for name in ranked_hours(day):
         ratio = results.median("hourmark", f"routes_{name}_ms") / results.median("hourmark", f"apps_{name}_ms")
-        results.check_limit(f"time to rank routes / their apps, {name}", ratio, 5)
+        results.report_goal(f"time to rank routes / their apps, {name}", ratio, at_most=5)
 
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25400, rounds=2)
+    side_by_side.add_comparison(parser)
     parser.set_defaults(midnight=int(time.time()) // DAY_SECONDS * DAY_SECONDS)
     parser.add_argument("--events", type=count, default="20M")
     parser.add_argument("--apps", type=count, default="500")

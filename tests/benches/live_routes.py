@@ -7,7 +7,7 @@ Needs `pip install numpy polars`, and takes the binary from HOURMARK_BINARY. Eac
 random. One client writes ten times a second, without retries. Another ranks the apps of the last 15 minutes every two seconds. A third
 sends the queries of the dashboard's overview and of one app's page, one after the other, and pauses as the dashboard does.
 
-The goals: every accepted event is counted, no write or query fails, and each node stays below 700 MiB.
+Every accepted event must be counted, and no write or query may fail. The goal is that each node stays below 700 MiB.
 """
 
 import argparse
@@ -22,7 +22,7 @@ from collections.abc import Callable
 from fleet import DASHBOARD_RANKING, HOUR_SECONDS, counted, numpy, polars, quantile_ms, request, running, span
 from support import side_by_side
 from support.history import memory_mib
-from support.side_by_side import Results, count, cpu, say
+from support.side_by_side import Results, builds, count, cpu, say
 
 ROUTES = 50
 WRITES_PER_SECOND = 10
@@ -163,6 +163,7 @@ def run(options: argparse.Namespace) -> dict:
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25500, rounds=1)
+    side_by_side.add_comparison(parser)
     parser.add_argument("--series", type=count, default="250k", help="routes of all apps together")
     parser.add_argument("--rate", type=count, default="100k", help="events per second")
     parser.add_argument("--seconds", type=int, default=300)
@@ -171,10 +172,12 @@ def main() -> None:
         parser.error(f"--seconds must be at least 10, so that the dashboard loads, and --rate at least {WRITES_PER_SECOND}")
     options.binary = side_by_side.hourmark(options.binary)
     results = Results(options)
-    results.turns({"live routes": lambda: run(options)})
-    runs = results.runs["live routes"]
-    for measure, bound in (("failed_writes", 0), ("failed_queries", 0), ("node_mib_max", 700)):
-        results.check_limit(f"{measure}, worst round", max(one[measure] for one in runs), bound)
+    runs = builds("live routes", run, options)
+    results.turns(runs)
+    results.check_regressions(runs, ["events_per_s", "cpu_us", "node_mib_max", "p50_ms", "p99_ms", "ranking_ms", "attention_ms"])
+    for measure in "failed_writes", "failed_queries":
+        results.check_limit(f"{measure}, worst round", max(results.values("live routes", measure)), 0)
+    results.report_goal("node_mib_max, worst round", max(results.values("live routes", "node_mib_max")), at_most=700)
     results.finish()
 
 

@@ -29,7 +29,7 @@ from typing import BinaryIO
 
 from support import harness, side_by_side
 from support.protobuf import KIND_SERVER, attributes, field, fixed64
-from support.side_by_side import Results, count
+from support.side_by_side import Results, builds, count
 
 EXPORT_SPANS = 512
 SERVICES = 32
@@ -193,14 +193,18 @@ def measure(options: argparse.Namespace, signal: str) -> dict[str, float]:
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25300)
+    side_by_side.add_comparison(parser)
     parser.add_argument("--spans", type=count, default="2M", help="spans in each run")
     parser.add_argument("--connections", type=int, default=16, help="exports in flight")
     parser.add_argument("--histograms", action="store_true", help="also send the requests as histograms")
     options = parser.parse_args()
-    harness.BINARY = side_by_side.hourmark(options.binary)
+    runs = builds("otlp", lambda own: measure(own, "traces"), options)
+    if options.histograms:
+        runs |= builds("histograms", lambda own: measure(own, "metrics"), options)
     results = Results(options)
-    histograms = {"histograms": lambda: measure(options, "metrics")} if options.histograms else {}
-    results.turns({"otlp": lambda: measure(options, "traces")} | histograms)
+    results.turns(runs)
+    results.check_regressions(runs, ["spans_per_s", "cpu_us"])
+    results.report_goal("spans_per_s of otlp", results.median("otlp", "spans_per_s"), at_least=500_000)
     results.finish()
 
 

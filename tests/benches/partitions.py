@@ -12,11 +12,11 @@ import time
 
 import pods
 from support import harness, side_by_side
-from support.side_by_side import Results
+from support.side_by_side import Results, builds
 
 # New nodes prepare their log files, and balance their leaders.
 SETTLE_SECONDS = 30
-RATIO_MAX = 1.3
+RATIO_GOAL = 1.3
 
 
 def measure(partitions: int, options: argparse.Namespace) -> dict[str, float]:
@@ -33,16 +33,18 @@ def measure(partitions: int, options: argparse.Namespace) -> dict[str, float]:
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25500, rounds=3)
+    side_by_side.add_comparison(parser)
     for name, default in {"pods": 2000, "seconds": 60, "nodes": 3}.items():
         parser.add_argument(f"--{name}", type=int, default=default)
     options = parser.parse_args()
-    harness.BINARY = side_by_side.hourmark(options.binary)
     pods.allow_many_connections()
     results = Results(options)
-    results.turns({str(count): functools.partial(measure, count, options) for count in (3, 12)})
+    runs = builds("3", functools.partial(measure, 3), options) | builds("12", functools.partial(measure, 12), options)
+    results.turns(runs)
+    results.check_regressions(runs, ["idle_cores", "cores"])
     for name in "idle_cores", "cores":
-        results.check_limit(f"{name} of 12 / 3 partitions", results.ratio("12", "3", name)[0], RATIO_MAX)
-    results.check_limit("wrong counts, worst run", max(run["wrong"] for runs in results.runs.values() for run in runs), 0)
+        results.report_goal(f"{name} of 12 / 3 partitions", results.ratio("12", "3", name), at_most=RATIO_GOAL)
+    results.check_limit("wrong counts, worst run", max(max(results.values(name, "wrong")) for name in runs), 0)
     results.finish()
 
 

@@ -35,11 +35,14 @@ import time
 from pod_traffic import NATIVE_INTERVAL_SECONDS, Pod, Tally
 from span_traffic import INTERVAL_SECONDS
 from support import harness, side_by_side
-from support.side_by_side import Results, say
+from support.side_by_side import Results, Runs, builds, say
 
 WARM_UP_SECONDS = 20
 # The calls of each request, by the kind of exporter.
 CALLS = {"otlp": 0, "otlp-calls": 2}
+REQUEST_BYTES_GOAL = 100
+# The CPU time of native senders, relative to `otlp`.
+NATIVE_CPU_GOAL = 1.2
 
 
 @dataclasses.dataclass(frozen=True)
@@ -147,8 +150,7 @@ async def run_pods(cluster: harness.Cluster, load: Load) -> dict[str, float]:
     return figures | {"retries": tally.retries, "wrong": count_wrong(cluster, tally, load)}
 
 
-def measure(binary: str, kind: str, options: argparse.Namespace) -> dict[str, float]:
-    harness.BINARY = side_by_side.hourmark(binary)
+def measure(kind: str, options: argparse.Namespace) -> dict[str, float]:
     load = Load(options.pods, options.seconds, kind, options.warm_up, options.report_seconds, options.interval)
     flags = ["--partitions", str(options.partitions)]
     with tempfile.TemporaryDirectory() as directory, harness.Cluster(options.nodes, options.base_port, directory, flags) as cluster:
@@ -158,6 +160,7 @@ def measure(binary: str, kind: str, options: argparse.Namespace) -> dict[str, fl
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25400, rounds=1)
+    side_by_side.add_comparison(parser)
     parser.add_argument("--senders", nargs="+", choices=[*CALLS, "native"], default=["otlp"])
     for name, default in {"pods": 2000, "nodes": 3, "partitions": 3}.items():
         parser.add_argument(f"--{name}", type=int, default=default)
@@ -165,19 +168,22 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=120, help="of the measurement")
     parser.add_argument("--report-seconds", type=int, default=Load.report_seconds, help="between two lines about memory")
     parser.add_argument("--interval", type=float, default=NATIVE_INTERVAL_SECONDS, help="seconds that a native sender waits")
-    parser.add_argument("--against", help="another hourmark to alternate with")
     options = parser.parse_args()
     if min(options.warm_up, options.seconds) < INTERVAL_SECONDS:
         parser.error(f"--warm-up and --seconds must be at least {INTERVAL_SECONDS}, because the pods start over that time")
     allow_many_connections()
-    runs = {}
+    runs: Runs = {}
     for kind in options.senders:
-        runs[kind] = functools.partial(measure, side_by_side.hourmark(options.binary), kind, options)
-        if options.against:
-            runs[f"{kind} old"] = functools.partial(measure, side_by_side.hourmark(options.against), kind, options)
+        runs |= builds(kind, functools.partial(measure, kind), options)
     results = Results(options)
     results.turns(runs)
-    results.check_limit("wrong counts, worst run", max(run["wrong"] for runs in results.runs.values() for run in runs), 0)
+    # The latency is not judged, because the nodes trade it for fewer rounds of consensus.
+    results.check_regressions(runs, ["cpu_us", "request_bytes", "node_mib"])
+    results.check_limit("wrong counts, worst run", max(max(results.values(name, "wrong")) for name in runs), 0)
+    if "otlp-calls" in runs:
+        results.report_goal("request_bytes of otlp-calls", results.median("otlp-calls", "request_bytes"), at_most=REQUEST_BYTES_GOAL)
+    if "native" in runs and "otlp" in runs:
+        results.report_goal("cpu_us of native / otlp", results.ratio("native", "otlp", "cpu_us"), at_most=NATIVE_CPU_GOAL)
     results.finish()
 
 

@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
-"""Measures the results of docs/reference/performance.md, in about 50 minutes on two slow cores.
+"""Measures the results of docs/reference/performance.md, in about an hour on two slow cores.
 
-    tests/benches/run.py [--tiny] [fleet] [fleet-plain] [traces] [live] [files] [otlp] [pods] [span-metrics] [scaling] [failover]
+    tests/benches/run.py [--against OLD_BINARY] [--tiny] [PART...]
 
+The parts are fleet, fleet-plain, traces, live, files, otlp, pods, span-metrics, scaling and failover.
 Runs all parts by default. `fleet` imports and queries events with labels and trace IDs, and `fleet-plain` does so without them.
 The binary is HOURMARK_BINARY, by default target/release/hourmark.
 Needs Linux, Python 3.14 and about 15 GB of temporary space, and installs its Python packages in ~/.cache/hourmark/benches.
 `span-metrics` also needs Go, and `failover` needs root. `scaling` needs root and cgroup v1, and is skipped without them unless it is named.
 
 Progress goes to stderr, and the results to stdout. If a part fails, the others still run, and the exit status is 1.
-A ratio fails below its floor, which is a fifth below the best published ratio. A missed goal is only reported.
+A part fails for a wrong result, and for a regression against OLD_BINARY, which takes turns with the binary and nearly doubles the time.
+The goals are listed last, and a missed goal is not a failure. docs/internals/testing.md has the rules.
 """
 
 import argparse
@@ -27,7 +29,7 @@ from collections.abc import Callable, Iterator
 
 import cpu_quota
 from support import harness
-from support.side_by_side import ROOT, describe_verdict, hourmark, processor, say
+from support.side_by_side import ROOT, describe_verdicts, hourmark, processor, say
 
 # The performance page names the versions of the peers.
 PACKAGES = ["chdb==4.6.0", "duckdb==2.0.1", "polars==2.2.0", "numpy", "crc32c"]
@@ -82,8 +84,9 @@ def describe_otlp(results: dict) -> Iterator[str]:
 
 
 def describe_pods(results: dict) -> Iterator[str]:
-    pods = results["medians"]["otlp"]
-    yield f"{pods['cores']:.2f} cores, {pods['request_bytes']:.0f} bytes per request and node, p99 {pods['p99_ms']:.0f} ms"
+    for name, pods in results["medians"].items():
+        costs = f"{pods['cores']:.2f} cores, {pods['cpu_us']:.1f} µs and {pods['request_bytes']:.0f} bytes on a node per request"
+        yield f"{name}: {costs}, p99 {pods['p99_ms']:.0f} ms"
 
 
 def describe_span_metrics(results: dict) -> Iterator[str]:
@@ -95,7 +98,8 @@ def describe_span_metrics(results: dict) -> Iterator[str]:
 def describe_scaling(results: dict) -> Iterator[str]:
     for shape, medians in results["medians"].items():
         quota = f"{medians['quota_min']:.0%} to {medians['quota_max']:.0%} of their quota"
-        yield f"{shape}: {medians['events_per_s']:,.0f} events per second, and the nodes use {quota}"
+        speed = medians["events_per_s"] / results["medians"]["3:3"]["events_per_s"]
+        yield f"{shape}: {medians['events_per_s']:,.0f} events per second, ratio {speed:.2f}, and the nodes use {quota}"
 
 
 def describe_failover(results: dict) -> Iterator[str]:
@@ -112,6 +116,7 @@ class Part:
     tiny_flags: str
     minutes: float
     describe: Callable[[dict], Iterator[str]]
+    can_compare: bool = True
 
 
 PARTS = {
@@ -121,10 +126,11 @@ PARTS = {
     "live": Part("benches/live_routes.py", "--series 500 --rate 500 --seconds 10", 5.5, describe_live),
     "files": Part("benches/files.py", "--events 20k", 3, describe_files),
     "otlp": Part("benches/otlp.py", "--spans 5k", 1, describe_otlp),
-    "pods": Part("benches/pods.py", "--pods 50 --seconds 5", 2.5, describe_pods),
+    "pods": Part("benches/pods.py --senders otlp otlp-calls native", "--pods 50 --warm-up 5 --seconds 5", 7.5, describe_pods),
     "span-metrics": Part("benches/span_metrics.py", "--pods 20 --seconds 5 --spans 10k", 7.5, describe_span_metrics),
     "scaling": Part("benches/scaling.py", "--seconds 2 --request-events 500", 4, describe_scaling),
-    "failover": Part("chaos/failover.py --rounds 2", "", 1.5, describe_failover),
+    # Timeouts decide its results, so they do not depend on the machine.
+    "failover": Part("chaos/failover.py --rounds 2", "", 1.5, describe_failover, can_compare=False),
 }
 
 
@@ -157,28 +163,31 @@ def install_packages() -> pathlib.Path:
     return directory / "bin/python"
 
 
-def measure(python: pathlib.Path, part: Part, extra_flags: list[str]) -> tuple[bool, list[str]]:
-    """Returns whether the part passed, and the lines of its results. A part that failed a check still has results."""
+def measure(python: pathlib.Path, part: Part, extra_flags: list[str]) -> tuple[bool, list[str], list[dict]]:
+    """Returns whether the part passed, the lines of its results, and its goals. A part that failed a check still has results."""
     directory = tempfile.mkdtemp(prefix="hourmark-benches-")
     output = pathlib.Path(directory, "results.json")
     script, *flags = part.command.split()
     command = [python, "-u", ROOT / "tests" / script, *flags, *extra_flags, "--json", output]
     status = subprocess.call(command, stdout=sys.stderr, env=os.environ | {"TMPDIR": directory})
     if not output.exists():
-        return False, [f"no results: see the error above, and any files left in {directory}"]
+        return False, [f"no results: see the error above, and any files left in {directory}"], []
     results = json.loads(output.read_text())
     shutil.rmtree(directory)
-    return status == 0, [*part.describe(results), *map(describe_verdict, results.get("verdicts", []))]
+    checks = describe_verdicts(results.get("checks", []), [])
+    return status == 0, [*part.describe(results), *checks], results.get("goals", [])
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="*")
-    parser.add_argument("--tiny", action="store_true", help="try the scripts with very little data; expect ratios below their floors")
+    parser.add_argument("--tiny", action="store_true", help="try the scripts with very little data, which makes the figures meaningless")
+    parser.add_argument("--against", type=hourmark, metavar="OLD_BINARY", help="the previous release; without it, no regression is found")
     options = parser.parse_args()
     if not set(options.parts) <= set(PARTS):
         parser.error(f"the parts are: {', '.join(PARTS)}")
     summary = [f"\n{harness.BINARY} on {processor()}, {os.cpu_count()} cores"]
+    summary.append(f"compared with {options.against}" if options.against else "not checked for regressions: pass --against OLD_BINARY")
     if not options.parts:
         options.parts = list(PARTS)
         if not cpu_quota.own_group():
@@ -187,14 +196,21 @@ def main() -> None:
     check_requirements(options.parts)
     python = install_packages()
     failed = []
+    goals = []
     for number, name in enumerate(options.parts, 1):
         part = PARTS[name]
         say(f"\n== {name} ({number} of {len(options.parts)}, about {part.minutes} min at full size)")
         begun = time.monotonic()
-        has_passed, lines = measure(python, part, ["--rounds", "1", *part.tiny_flags.split()] if options.tiny else [])
+        flags = ["--rounds", "1", *part.tiny_flags.split()] if options.tiny else []
+        if options.against and part.can_compare:
+            flags += ["--against", options.against]
+        has_passed, lines, part_goals = measure(python, part, flags)
+        goals += [goal | {"what": f"{name}: {goal['what']}"} for goal in part_goals]
         summary += [f"\n== {name}: {'passed' if has_passed else 'FAILED'} in {time.monotonic() - begun:.0f} s", *lines]
         if not has_passed:
             failed.append(name)
+    if goals:
+        summary += ["\n== goals", *describe_verdicts([], goals)]
     print("\n".join(summary), flush=True)
     if failed:
         sys.exit(f"\nerror: failed parts: {', '.join(failed)}")

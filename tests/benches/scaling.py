@@ -26,7 +26,7 @@ import cpu_quota
 from fleet import counted, request, running, until_accepted
 from pods import WARM_UP_SECONDS
 from support import harness, side_by_side
-from support.side_by_side import Expected, Results, count, cpu, say
+from support.side_by_side import Results, Runs, builds, count, cpu, say
 
 APPS = 500
 ROUTES = [f"/api/thing-{letter}" for letter in "abcdefghijklmnopqrst"]
@@ -47,8 +47,9 @@ class Shape(NamedTuple):
 
 
 BASELINE = Shape(3, 3)
-# Events per second, relative to the baseline.
-RATIOS = {Shape(9, 3): Expected(2.7), Shape(9, 12): Expected(3.3, goal=2.4)}
+LARGEST = Shape(9, 12)
+# The events per second of the largest shape, relative to the baseline.
+SPEED_GOAL = 2.4
 
 
 def shape(text: str) -> Shape:
@@ -122,7 +123,8 @@ def measure(shape: Shape, group: pathlib.Path, options: argparse.Namespace) -> d
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25800, rounds=1)
-    parser.add_argument("shapes", nargs="*", type=shape, default=[BASELINE, *RATIOS], metavar="NODES:PARTITIONS")
+    side_by_side.add_comparison(parser)
+    parser.add_argument("shapes", nargs="*", type=shape, default=[BASELINE, Shape(9, 3), LARGEST], metavar="NODES:PARTITIONS")
     parser.add_argument("--cores", type=float, default=0.14, help="the quota of each node")
     parser.add_argument("--seconds", type=int, default=40, help="in which the clients begin requests")
     parser.add_argument("--request-events", type=count, default="20k")
@@ -134,10 +136,13 @@ def main() -> None:
     if max(shape.nodes for shape in options.shapes) * options.cores > 0.75 * len(os.sched_getaffinity(0)):
         say("warning: the machine may limit the largest cluster before its quotas do: use fewer --cores")
     results = Results(options)
-    results.turns({str(shape): functools.partial(measure, shape, group, options) for shape in options.shapes})
-    for measured, expected in RATIOS.items():
-        if BASELINE in options.shapes and measured in options.shapes:
-            results.check_speed("nodes:partitions", str(measured), str(BASELINE), expected)
+    runs: Runs = {}
+    for measured in options.shapes:
+        runs |= builds(str(measured), functools.partial(measure, measured, group), options)
+    results.turns(runs)
+    results.check_regressions(runs, ["events_per_s"])
+    if BASELINE in options.shapes and LARGEST in options.shapes:
+        results.report_speed("nodes:partitions", str(LARGEST), str(BASELINE), SPEED_GOAL)
     results.finish()
 
 

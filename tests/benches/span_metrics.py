@@ -38,7 +38,7 @@ from pod_traffic import SERVICE_PODS
 from pods import WARM_UP_SECONDS, allow_many_connections, written_bytes
 from span_traffic import INTERVAL_SECONDS, REQUEST_SPANS, Sender, Summary, accuracy
 from support import harness, side_by_side
-from support.side_by_side import Expected, Results, count, cpu
+from support.side_by_side import Figures, Results, Runs, builds, count, cpu, old_name
 
 # The number of nodes, and their flags.
 NODES = {"one-node": (1, []), "three-nodes": (3, []), "rare-checkpoints": (3, ["--checkpoint-interval", "15s"])}
@@ -48,11 +48,9 @@ LARGE_SENDERS = 20
 SLACK_SECONDS = 4
 IDLE_CORES = 0.04
 SETTLE_SECONDS_MAX = 90
-# Hourmark's CPU time relative to the pair with exponential histograms.
-RATIOS = {
-    "pods": {"one-node": Expected(0.53, goal=0.4, is_cost=True), "three-nodes": Expected(0.82, goal=0.67, is_cost=True)},
-    "large": {"one-node": Expected(0.38, goal=0.4, is_cost=True), "three-nodes": Expected(0.63, goal=0.67, is_cost=True)},
-}
+# The goals for Hourmark's CPU time, relative to the pair with exponential histograms.
+GOALS = {"pods": {"one-node": 0.4, "three-nodes": 0.5}, "large": {"one-node": 0.4, "three-nodes": 0.67}}
+JUDGED = ["cpu_us", "request_bytes", "ranking_ms"]
 
 
 class Nodes:
@@ -97,14 +95,13 @@ Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 @contextlib.contextmanager
-def running(name: str, options: argparse.Namespace) -> Iterator[System]:
-    base_port = options.base_port + 30 * options.systems.index(name)
+def running(name: str, base_port: int, binary: str, collector: str) -> Iterator[System]:
     if name in NODES:
         nodes, flags = NODES[name]
-        with fleet.running(options.binary, nodes, base_port, flags) as cluster:
+        with fleet.running(binary, nodes, base_port, flags) as cluster:
             yield Nodes(cluster)
     else:
-        with span_pair.running(name, base_port) as pair:
+        with span_pair.running(name, base_port, collector) as pair:
             yield pair
 
 
@@ -182,7 +179,7 @@ def query(system: System, senders: list[Sender]) -> dict[str, float]:
 def measure_pods(name: str, options: argparse.Namespace) -> dict[str, float]:
     senders = [Sender(pod, pod // SERVICE_PODS) for pod in range(options.pods)]
     exports = options.seconds // INTERVAL_SECONDS
-    with running(name, options) as system:
+    with running(name, options.base_port, options.binary, options.collector) as system:
         warm_up(system, senders, INTERVAL_SECONDS)
         # With the default --seconds, the connector flushes once for a minute of traffic, as it does by default.
         system.begin(options.seconds + SLACK_SECONDS)
@@ -194,47 +191,71 @@ def measure_pods(name: str, options: argparse.Namespace) -> dict[str, float]:
 
 
 def compare_pods(options: argparse.Namespace, results: Results) -> None:
-    results.turns({f"pods {name}": functools.partial(measure_pods, name, options) for name in options.systems}, options.pod_rounds)
+    runs: Runs = {}
+    for name in options.systems:
+        measure = functools.partial(measure_pods, name)
+        runs |= builds(f"pods {name}", measure, options) if name in NODES else {f"pods {name}": functools.partial(measure, options)}
+    results.turns(runs, options.pod_rounds)
+    results.check_regressions(runs, JUDGED)
 
 
 def compare_large(options: argparse.Namespace, results: Results) -> None:
     """Keeps the systems running through all rounds, because a warm-up takes much longer than a turn."""
     senders = [Sender(number, number) for number in range(LARGE_SENDERS)]
     exports = math.ceil(options.spans / EXPORT_SPANS / LARGE_SENDERS)
-    turns: dict[str, list[dict[str, float]]] = {name: [] for name in options.systems}
+
+    def new_requests() -> list[list[bytes]]:
+        return [[sender.export(EXPORT_SPANS) for _ in range(exports)] for sender in senders]
+
+    def turn(system: System, requests: list[list[bytes]]) -> Figures:
+        with cost_measured(system, LARGE_SENDERS * exports * EXPORT_SPANS) as figures:
+            send(system, requests)
+        return figures
+
+    def further_turn(system: System) -> Figures:
+        # Only some systems get these requests, so their results can no longer be compared with the senders'.
+        return turn(system, new_requests()) | {"ranking_ms": fleet.median_ms(system.rank)}
+
+    setups = {f"large {name}": (name, options.binary) for name in options.systems}
+    if options.against:
+        setups |= {old_name(f"large {name}"): (name, options.against) for name in options.systems if name in NODES}
+    turns: dict[str, list[Figures]] = {title: [] for title in setups}
     with contextlib.ExitStack() as stack:
-        systems = {name: stack.enter_context(running(name, options)) for name in options.systems}
+        systems = {
+            title: stack.enter_context(running(name, options.base_port + 30 * place, binary, options.collector))
+            for place, (title, (name, binary)) in enumerate(setups.items())
+        }
         for system in systems.values():
             warm_up(system, senders, 0)
             # More often than by default, to shorten the final wait. So few series cost almost nothing to flush.
             system.begin(10)
         for number in range(options.rounds):
-            requests = [[sender.export(EXPORT_SPANS) for _ in range(exports)] for sender in senders]
-            for name in reversed(systems) if number % 2 else systems:
-                with cost_measured(systems[name], LARGE_SENDERS * exports * EXPORT_SPANS) as figures:
-                    send(systems[name], requests)
-                turns[name].append(figures)
-        for name, system in systems.items():
+            requests = new_requests()
+            for title in reversed(systems) if number % 2 else systems:
+                turns[title].append(turn(systems[title], requests))
+        for title, system in systems.items():
             system.flush()
             queried = query(system, senders)
-            for figures in turns[name]:
-                results.add(f"large {name}", figures | queried)
+            for figures in turns[title]:
+                results.add(title, figures | queried)
+        results.check_regressions({title: functools.partial(further_turn, system) for title, system in systems.items()}, JUDGED)
 
 
 LOADS: dict[str, Callable[[argparse.Namespace, Results], None]] = {"pods": compare_pods, "large": compare_large}
 
 
 def check(load: str, systems: list[str], results: Results) -> None:
-    wrong = max(run["wrong_services"] for name in systems for run in results.runs[f"{load} {name}"])
+    wrong = max(max(results.values(f"{load} {name}", "wrong_services")) for name in systems)
     results.check_limit(f"{load}: services with wrong counts, worst run", wrong, 0)
-    for name, expected in RATIOS[load].items():
+    for name, goal in GOALS[load].items():
         if name in systems and "exponential" in systems:
-            ratio = results.median(f"{load} {name}", "cpu_us") / results.median(f"{load} exponential", "cpu_us")
-            results.check_ratio(f"{load}: CPU time of {name} / exponential", ratio, expected)
+            ratio = results.ratio(f"{load} {name}", f"{load} exponential", "cpu_us")
+            results.report_goal(f"{load}: CPU time of {name} / exponential", ratio, at_most=goal)
 
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25600)
+    side_by_side.add_comparison(parser)
     parser.add_argument("--loads", nargs="+", choices=list(LOADS), default=list(LOADS))
     systems = ["one-node", "exponential", "three-nodes", "buckets"]
     parser.add_argument("--systems", nargs="+", choices=[*NODES, *span_pair.VARIANTS], default=systems)
@@ -242,12 +263,13 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=60, help="of each turn with pods")
     parser.add_argument("--pod-rounds", type=int, default=1, help="turns of each with pods")
     parser.add_argument("--spans", type=count, default="400k", help="in each turn with large exports")
+    parser.add_argument("--collector", help="a Collector with the span metrics connector to use, instead of building one")
     options = parser.parse_args()
     if options.seconds < INTERVAL_SECONDS:
         parser.error(f"--seconds must be at least {INTERVAL_SECONDS}")
     options.binary = side_by_side.hourmark(options.binary)
     if set(options.systems) - set(NODES):
-        span_pair.install()
+        options.collector = span_pair.install(options.collector)
     allow_many_connections()
     results = Results(options)
     for load in options.loads:

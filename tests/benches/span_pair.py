@@ -50,17 +50,21 @@ def prometheus_binary() -> str:
     return str(unpacked)
 
 
-def install() -> None:
+def install(collector_binary: str | None) -> str:
+    """Returns the given Collector, or else builds one."""
+    prometheus_binary()
+    if collector_binary:
+        return side_by_side.program(collector_binary, "leave out --collector to build one")
     side_by_side.program("go", "install Go, which builds the Collector")
     say("building the Collector, which takes several minutes the first time")
-    collector.build()
-    prometheus_binary()
+    return str(collector.build())
 
 
 class Pair:
     """Prometheus runs throughout, and each `begin` starts a new Collector."""
 
-    def __init__(self, variant: str, base_port: int, directory: pathlib.Path, processes: Processes) -> None:
+    def __init__(self, variant: str, base_port: int, collector_binary: str, directory: pathlib.Path, processes: Processes) -> None:
+        self.collector_binary = collector_binary
         self.connector = CONNECTOR | VARIANTS[variant]
         self.ports = [base_port]
         self.directory = directory
@@ -87,7 +91,7 @@ class Pair:
         }
         path = self.directory / "collector.yaml"
         path.write_text(json.dumps(configuration))
-        self.collector = self.start("collector", [str(collector.COLLECTOR), "--config", str(path)], "Everything is ready")
+        self.collector = self.start("collector", [self.collector_binary, "--config", str(path)], "Everything is ready")
         self.begun = time.time()
         self.flush_seconds = flush_seconds
 
@@ -150,6 +154,6 @@ class Pair:
 
 
 @contextlib.contextmanager
-def running(variant: str, base_port: int) -> Iterator[Pair]:
+def running(variant: str, base_port: int, collector_binary: str) -> Iterator[Pair]:
     with tempfile.TemporaryDirectory() as directory, Processes() as processes:
-        yield Pair(variant, base_port, pathlib.Path(directory), processes)
+        yield Pair(variant, base_port, collector_binary, pathlib.Path(directory), processes)

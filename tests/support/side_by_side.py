@@ -1,13 +1,15 @@
 """What the comparisons share: options, missing peers, runs of `hourmark bench`, CPU times, medians and the verdict.
 
-Every script prints a line of JSON for each run and a table at the end; `--json FILE` writes all of it. It exits with 1 if a figure
-is beyond its limit or a ratio is below its floor, and with 77 if a peer is missing (then nothing is compared).
+Every script prints a line of JSON for each run and a table at the end; `--json FILE` writes all of it. It exits with 1 for a regression
+against the binary of `--against` or for a wrong result, and with 77 if a peer is missing (then nothing is compared).
 A missed goal is reported, but is not a failure.
 """
 import argparse
-import dataclasses
+import copy
+import functools
 import importlib
 import json
+import math
 import os
 import pathlib
 import platform
@@ -17,17 +19,23 @@ import statistics
 import subprocess
 import sys
 import time
+from collections.abc import Callable, Iterable, Sequence
 
 from support import harness
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TICKS = os.sysconf("SC_CLK_TCK")
 SKIPPED = 77
-# The share of a published ratio that a run must reach. The rest allows for the noise between runs.
-FLOOR_SHARE = 0.8
+# How many times worse than the old binary's a median may be. Two runs of one binary often differ by nearly this much.
+TOLERANCE = 1.25
+# If two binaries are equal, all of five runs of the one are worse than all of five runs of the other once in 252 comparisons.
+CONFIRMING_ROUNDS = 5
 # Flags of `hourmark bench` for the timestamps, which decide how many rollups the events create. live: the last minute. day: the last
 # 24 hours, an import with up to 1,440 minutes per app. old: 24 hours beyond the minute retention.
 TIMES = {"live": ["--live"], "day": [], "old": ["--first-hour", "2020-01-01T00"]}
+
+Figures = dict[str, float]
+Runs = dict[str, Callable[[], Figures]]
 
 
 def parser(doc, base_port, rounds=3):
@@ -38,6 +46,29 @@ def parser(doc, base_port, rounds=3):
     options.add_argument("--base-port", type=int, default=base_port, help="first of the ports that are used")
     options.add_argument("--json", type=pathlib.Path, help="write runs, medians and verdicts here")
     return options
+
+
+def add_comparison(parser: argparse.ArgumentParser) -> None:
+    """Adds the options of a script that uses `builds` and checks for regressions."""
+    parser.add_argument("--against", type=hourmark, metavar="OLD_BINARY", help="alternate with this hourmark, and fail for a regression")
+    confirming = "turns of each binary before a worse figure counts as a regression"
+    parser.add_argument("--confirming-rounds", type=int, default=CONFIRMING_ROUNDS, help=confirming)
+
+
+def old_name(name: str) -> str:
+    return f"{name} old"
+
+
+def builds(name: str, measure: Callable[[argparse.Namespace], Figures], options: argparse.Namespace) -> Runs:
+    """Returns a run of the binary, and one of the old binary if there is one. A run sets `harness.BINARY`, and `binary` in its options."""
+
+    def run(binary: str) -> Figures:
+        own = copy.copy(options)
+        own.binary = harness.BINARY = os.path.abspath(binary)
+        return measure(own)
+
+    binaries = {name: hourmark(options.binary), old_name(name): options.against}
+    return {name: functools.partial(run, binary) for name, binary in binaries.items() if binary}
 
 
 def say(text):
@@ -148,33 +179,18 @@ class Processes:
                 process.wait()
 
 
-@dataclasses.dataclass(frozen=True)
-class Expected:
-    """The best ratio that docs/reference/performance.md has published, and its goal. If the ratio is a cost, lower is better."""
-
-    published: float
-    goal: float | None = None
-    is_cost: bool = False
-
-    @property
-    def floor(self) -> float:
-        """The worst ratio that passes. For a cost it is a ceiling, which is the floor of the inverse ratio."""
-        return round(self.published / FLOOR_SHARE if self.is_cost else self.published * FLOOR_SHARE, 2)
-
-    def reaches(self, figure: float, bound: float) -> bool:
-        return figure <= bound if self.is_cost else figure >= bound
-
-
-def describe_verdict(verdict: dict) -> str:
-    outcome = "FAILED" if not verdict["has_passed"] else "goal missed" if verdict["is_goal_missed"] else "ok"
-    return f"{outcome:11} {verdict['what']}: {verdict['figure']:,} ({verdict['bounds']})"
+def describe_verdicts(checks: list[dict], goals: list[dict]) -> list[str]:
+    """Returns a line for each check, and then for each goal."""
+    outcomes = [("ok" if check["has_passed"] else "FAILED", check) for check in checks]
+    outcomes += [("goal met" if goal["is_met"] else "goal missed", goal) for goal in goals]
+    return [f"{outcome:11} {one['what']}: {one['figure']:,} ({one['bound']})" for outcome, one in outcomes]
 
 
 class Results:
-    """Runs by what was measured, and what they say about the limits, floors and goals."""
+    """Runs by what was measured, the checks that can fail the script, and the goals, which cannot."""
 
     def __init__(self, options):
-        self.options, self.runs, self.verdicts = options, {}, []
+        self.options, self.runs, self.checks, self.goals = options, {}, [], []
         self.machine = {"cores": os.cpu_count(), "kernel": platform.release(), "processor": processor(), "load_before": load()}
 
     def add(self, name, numbers):
@@ -190,61 +206,92 @@ class Results:
             for name in names:
                 self.add(name, runs[name]())
 
+    def values(self, name: str, measure: str) -> list[float]:
+        return [run[measure] for run in self.runs[name] if measure in run]
+
     def median(self, name, measure):
-        return statistics.median(run[measure] for run in self.runs[name])
+        return statistics.median(self.values(name, measure))
 
     def ratio(self, ours, theirs, measure):
-        """Ratio of the medians, and of the best rounds, which other work has disturbed least."""
-        best = [max(run[measure] for run in self.runs[name]) for name in (ours, theirs)]
-        return self.median(ours, measure) / self.median(theirs, measure), best[0] / best[1]
+        """Ratio of the medians."""
+        figure, base = self.median(ours, measure), self.median(theirs, measure)
+        return figure / base if base else math.inf if figure else 1.0
 
     def check_limit(self, what: str, figure: float, limit: float) -> None:
-        """Fails the script if the figure is above the limit."""
-        verdict = {"bounds": f"limit {limit:g}", "has_passed": figure <= limit, "is_goal_missed": False}
-        self.verdicts.append({"what": what, "figure": round(figure, 3)} | verdict)
+        """Fails the script if the figure is above the limit. This is for wrong results, and not for speed, which depends on the machine."""
+        self.checks.append({"what": what, "figure": round(figure, 3), "bound": f"limit {limit:g}", "has_passed": figure <= limit})
 
-    def check_ratio(self, what: str, figure: float, expected: Expected) -> None:
-        """Fails the script if the ratio is worse than its floor, and reports whether it misses its goal."""
-        bounds = f"{'ceiling' if expected.is_cost else 'floor'} {expected.floor:g}"
-        is_goal_missed = False
-        if expected.goal is not None:
-            bounds += f", goal {expected.goal:g}"
-            is_goal_missed = not expected.reaches(figure, expected.goal)
-        verdict = {"bounds": bounds, "has_passed": expected.reaches(figure, expected.floor), "is_goal_missed": is_goal_missed}
-        self.verdicts.append({"what": what, "figure": round(figure, 3)} | verdict)
+    def check_regressions(self, runs: Runs, measures: Sequence[str]) -> None:
+        """Calls `check_pair` for each pair from `builds` among the runs, which have had their turns."""
+        for name in runs:
+            pair = {one: runs[one] for one in (name, old_name(name)) if one in runs}
+            self.check_pair(name, measures, lambda _, pair=pair: pair)
 
-    def check_speed(self, what: str, ours: str, theirs: str, expected: Expected) -> None:
-        """Checks the ratio of two systems' events per second."""
-        figure, best = self.ratio(ours, theirs, "events_per_s")
-        cpu = ""
-        if "cpu_us" in self.runs[ours][0] and "cpu_us" in self.runs[theirs][0]:
-            cpu = f", CPU an event {self.median(theirs, 'cpu_us') / self.median(ours, 'cpu_us'):.2f}"
-        self.check_ratio(f"{what}: events_per_s of {ours} / {theirs} (best rounds {best:.2f}{cpu})", figure, expected)
+    def check_pair(self, name: str, measures: Iterable[str], repeat: Callable[[list[str]], Runs]) -> None:
+        """Fails the script for each measure that is worse than with the old binary. Does nothing if the old binary has not run.
 
-    def finish(self):
-        """Prints the table, writes the file, ends the script."""
+        While measures look worse, both binaries get further turns. `repeat` returns runs that have at least these measures.
+        """
+        old = old_name(name)
+        if old not in self.runs:
+            return
+        measures = [measure for measure in measures if self.values(name, measure) and self.values(old, measure)]
+        suspects = [measure for measure in measures if self.is_worse(name, measure)]
+        while suspects and len(self.runs[name]) < self.options.confirming_rounds:
+            say(f"repeating {name}, because these look worse than with the old binary: {'; '.join(suspects)}")
+            runs = repeat(suspects)
+            for one in reversed(runs) if len(self.runs[name]) % 2 else runs:
+                self.add(one, runs[one]())
+            suspects = [measure for measure in suspects if self.is_worse(name, measure)]
+        for measure in measures:
+            check = {"what": f"{measure} of {name} / {old}", "figure": round(self.ratio(name, old, measure), 3)}
+            self.checks.append(check | {"bound": f"rounds: {len(self.values(name, measure))}", "has_passed": measure not in suspects})
+
+    def is_worse(self, name: str, measure: str) -> bool:
+        """Returns whether every run is worse than every run of the old binary, and the median by more than the tolerance.
+
+        A measure whose name ends with `_per_s` is a rate, and any other one is a cost.
+        """
+        higher, lower = (old_name(name), name) if measure.endswith("_per_s") else (name, old_name(name))
+        return min(self.values(higher, measure)) > max(self.values(lower, measure)) and self.ratio(higher, lower, measure) > TOLERANCE
+
+    def report_goal(self, what: str, figure: float, *, at_least: float = -math.inf, at_most: float = math.inf) -> None:
+        """Reports whether the figure meets its goal. Pass one of the bounds."""
+        bound = f"at least {at_least:g}" if at_most == math.inf else f"at most {at_most:g}"
+        self.goals.append({"what": what, "figure": round(figure, 3), "bound": bound, "is_met": at_least <= figure <= at_most})
+
+    def report_speed(self, what: str, ours: str, theirs: str, goal: float) -> None:
+        """Reports the ratio of two systems' events per second."""
+        self.report_goal(f"{what}: events_per_s of {ours} / {theirs}", self.ratio(ours, theirs, "events_per_s"), at_least=goal)
+
+    def table(self) -> list[list[str]]:
         measures = [measure for measure in dict.fromkeys(key for runs in self.runs.values() for key in runs[0])
                     if measure not in ("yard_s", "load")]
         rows = [["median of", "runs", *measures]]
         for name, runs in self.runs.items():
             cells = [text(self.median(name, measure)) if measure in runs[0] else "" for measure in measures]
             rows.append([name, str(len(runs)), *cells])
+        return rows
+
+    def finish(self, rows=None):
+        """Prints the rows, by default those of `table`, writes the file, ends the script."""
+        rows = rows or self.table()
         widths = [max(map(len, column)) for column in zip(*rows)]
         print()
         for row in rows:
             print("  ".join([row[0].ljust(widths[0]), *(cell.rjust(width) for cell, width in zip(row[1:], widths[1:]))]).rstrip())
         print()
-        for verdict in self.verdicts:
-            print(describe_verdict(verdict))
+        for line in describe_verdicts(self.checks, self.goals):
+            print(line)
         self.machine |= {"load_after": load(), "yard_s": [run["yard_s"] for runs in self.runs.values() for run in runs]}
         print(f"machine: {self.machine['processor']}, {self.machine['cores']} cores; load {self.machine['load_before'][0]} before,"
               f" {self.machine['load_after'][0]} after; yard {min(self.machine['yard_s'])} to {max(self.machine['yard_s'])} s")
         if self.options.json:
             medians = {name: {measure: self.median(name, measure) for measure in runs[0] if measure not in ("yard_s", "load")}
                        for name, runs in self.runs.items()}
-            document = {"machine": self.machine, "medians": medians, "verdicts": self.verdicts, "runs": self.runs}
+            document = {"machine": self.machine, "medians": medians, "checks": self.checks, "goals": self.goals, "runs": self.runs}
             self.options.json.write_text(json.dumps(document, indent=1) + "\n")
-        raise SystemExit(0 if all(verdict["has_passed"] for verdict in self.verdicts) else 1)
+        raise SystemExit(0 if all(check["has_passed"] for check in self.checks) else 1)
 
 
 def text(number):
