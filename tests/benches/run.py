@@ -3,7 +3,7 @@
 
     tests/benches/run.py [--against OLD_BINARY] [--tiny] [PART...]
 
-The parts are fleet, fleet-plain, traces, live, files, otlp, pods, span-metrics, scaling and failover.
+The parts are fleet, fleet-plain, traces, live, files, otlp, pods, span-metrics, breadth, scaling and failover.
 Runs all parts by default. `fleet` imports and queries events with labels and trace IDs, and `fleet-plain` does so without them.
 The binary is HOURMARK_BINARY, by default target/release/hourmark.
 Needs Linux, Python 3.14 and about 15 GB of temporary space, and installs its Python packages in ~/.cache/hourmark/benches.
@@ -32,7 +32,7 @@ from support import harness
 from support.side_by_side import ROOT, describe_verdicts, hourmark, processor, say
 
 # The performance page names the versions of the peers.
-PACKAGES = ["chdb==4.6.0", "duckdb==2.0.1", "polars==2.2.0", "numpy", "crc32c"]
+PACKAGES = ["chdb==4.6.0", "duckdb==2.0.1", "polars==2.2.0", "numpy", "crc32c", "grpcio", "confluent-kafka"]
 FLEET_ROWS = {
     "load_s": "Load, until a query has every event",
     "disk_mb": "Disk per copy, without the log",
@@ -95,6 +95,11 @@ def describe_span_metrics(results: dict) -> Iterator[str]:
         yield f"{name}: {medians['cpu_us']:.1f} CPU seconds per million spans, {errors}, ranking {medians['ranking_ms']:,.0f} ms"
 
 
+def describe_breadth(results: dict) -> Iterator[str]:
+    for part in "ingest", "cluster", "report":
+        yield from (f"{name}: {figure:,.1f}" for name, figure in results["medians"][part].items() if name.endswith(", large"))
+
+
 def describe_scaling(results: dict) -> Iterator[str]:
     for shape, medians in results["medians"].items():
         quota = f"{medians['quota_min']:.0%} to {medians['quota_max']:.0%} of their quota"
@@ -128,6 +133,7 @@ PARTS = {
     "otlp": Part("benches/otlp.py", "--spans 5k", 1, describe_otlp),
     "pods": Part("benches/pods.py --senders otlp otlp-calls native", "--pods 50 --warm-up 5 --seconds 5", 7.5, describe_pods),
     "span-metrics": Part("benches/span_metrics.py", "--pods 20 --seconds 5 --spans 10k", 7.5, describe_span_metrics),
+    "breadth": Part("benches/breadth.py", "--events 10k", 5, describe_breadth),
     "scaling": Part("benches/scaling.py", "--seconds 2 --request-events 500", 4, describe_scaling),
     # Timeouts decide its results, so they do not depend on the machine.
     "failover": Part("chaos/failover.py --rounds 2", "", 1.5, describe_failover, can_compare=False),
@@ -144,7 +150,7 @@ def check_requirements(names: list[str]) -> None:
         sys.exit(f"error: scaling needs {cpu_quota.REQUIREMENT}")
     if "failover" in names:
         if os.geteuid() != 0:
-            others = "fleet fleet-plain traces live files otlp pods span-metrics"
+            others = "fleet fleet-plain traces live files otlp pods span-metrics breadth"
             sys.exit(f"error: failover needs root: run as root, or name the other parts ({others})")
         packages |= {"ip": "iproute2", "mkfs.ext4": "e2fsprogs", "mount": "mount", "unshare": "util-linux", "fsfreeze": "util-linux"}
     if missing := {package for program, package in packages.items() if not shutil.which(program)}:
