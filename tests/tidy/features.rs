@@ -5,7 +5,7 @@ use hourmark_model::features::Feature::{self, *};
 
 /// Older nodes rely on these levels.
 const PINNED: &[(u16, &[Feature])] =
-    &[(24, &[Replays, IncidentHistory, RejectedSenders, HistogramContents, BucketEdges, Repetitions])];
+    &[(24, &[Replays, IncidentHistory, RejectedSenders, HistogramContents, BucketEdges, Repetitions, NarrowReads])];
 
 #[test]
 fn every_feature_keeps_its_level() {

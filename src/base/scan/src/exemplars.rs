@@ -111,13 +111,12 @@ impl FoundExemplar {
 }
 
 impl ExemplarList {
-    /// Adds all chunks of the selected routes in one hour. Hours must be added from the newest to the oldest.
-    pub fn add_hour(
-        &mut self,
+    /// Returns the list of one hour, from all chunks of the selected routes in that hour.
+    pub fn of_hour(
         selection: &ExemplarSelection,
         mut entries: Entries,
         merger: &mut Merger,
-    ) -> Result<(), Error> {
+    ) -> Result<ExemplarList, Error> {
         let mut routes = Vec::new();
         merger.merge(&mut entries, &mut |key, chunk| routes.push((key.route(), chunk.0.to_vec())))?;
         routes.retain(|(route, _)| selection.route.is_none() || *route == selection.route);
@@ -131,9 +130,14 @@ impl ExemplarList {
                 found.extend(of_kind.filter(|exemplar| selection.matches(exemplar)).map(|exemplar| (route, exemplar)));
             }
         }
-        self.is_truncated |= selection.keep_first(&mut found, |(_, exemplar)| *exemplar);
-        self.exemplars.extend(found.into_iter().map(|(route, exemplar)| FoundExemplar::new(route.clone(), exemplar)));
-        self.is_truncated |= selection.keep_first(&mut self.exemplars, FoundExemplar::get);
-        Ok(())
+        let is_truncated = selection.keep_first(&mut found, |(_, exemplar)| *exemplar);
+        let exemplars = found.into_iter().map(|(route, exemplar)| FoundExemplar::new(route.clone(), exemplar));
+        Ok(ExemplarList { exemplars: exemplars.collect(), is_truncated })
+    }
+
+    /// Adds the list of an hour. Hours must be added from the newest to the oldest.
+    pub fn add_hour(&mut self, selection: &ExemplarSelection, hour: ExemplarList) {
+        self.exemplars.extend(hour.exemplars);
+        self.is_truncated |= hour.is_truncated | selection.keep_first(&mut self.exemplars, FoundExemplar::get);
     }
 }

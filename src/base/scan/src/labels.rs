@@ -16,6 +16,8 @@ pub enum RouteFilter {
     One(Route),
     /// The app as a whole, followed by each of its routes.
     Each,
+    /// The events that have a route, as if the app had no others. It needs the feature `NarrowReads`.
+    Any,
 }
 
 /// What a scan does with labels.
@@ -45,7 +47,7 @@ impl LabelFilter {
     pub fn is_stored_with(&self, routes: &RouteFilter) -> bool {
         match (self, routes) {
             (LabelFilter::Merged, _) | (_, RouteFilter::Merged) => true,
-            (LabelFilter::Each(_), RouteFilter::Each) => false,
+            (LabelFilter::Each(_), RouteFilter::Each | RouteFilter::Any) => false,
             _ => self.name().is_some_and(|name| name.is_version() || name.as_str() == LabelName::OPERATION),
         }
     }

@@ -18,7 +18,7 @@ pub use apps::{AppFilter, AppKind};
 pub use events::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 pub use exemplars::{ExemplarList, ExemplarSelection, FoundExemplar, OpenExemplars};
 pub use labels::{LabelFilter, RouteFilter, group_name};
-pub use links::{LinkPage, LinkSelection};
+pub use links::{LINK_HOURS_MAX, LinkPage, LinkSelection};
 pub use quarantine::QuarantinedHours;
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,

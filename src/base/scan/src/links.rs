@@ -6,6 +6,9 @@ use hourmark_model::format::Error;
 use hourmark_model::segment::{Chunk, SeriesKey};
 use serde::{Deserialize, Serialize};
 
+/// A query reads the links of at most this many hours.
+pub const LINK_HOURS_MAX: usize = 48;
+
 /// Selects a page of the links of one hour.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct LinkSelection {
@@ -29,6 +32,11 @@ pub struct LinkPage {
 }
 
 impl LinkPage {
+    /// Returns about how much memory its series take.
+    pub fn bytes(&self) -> usize {
+        self.series.iter().map(|series| size_of_val(series) + size_of_val(&*series.2)).sum()
+    }
+
     /// Adds the links in a chunk of exemplars, and returns about how many bytes they take.
     pub fn add(&mut self, key: SeriesKey<'_>, chunk: Chunk<'_>) -> Result<usize, Error> {
         let mut hashes = Vec::new();

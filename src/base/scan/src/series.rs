@@ -183,7 +183,17 @@ impl SeriesSelection {
 
     /// Returns whether the total of an app has only some of its events.
     pub fn is_filtered(&self) -> bool {
-        self.route().is_some() || self.label().is_some()
+        self.needs_route() || self.label().is_some()
+    }
+
+    /// Returns whether only events with a route are selected.
+    pub fn needs_route(&self) -> bool {
+        matches!(self.routes, RouteFilter::One(_) | RouteFilter::Any)
+    }
+
+    /// Returns whether a store merges the apps of a page of which only the totals are needed.
+    pub fn merges_totals(&self) -> bool {
+        !self.needs_breakdowns() || self.routes == RouteFilter::Any
     }
 
     /// Returns whether groups follow the total.
@@ -209,7 +219,8 @@ impl SeriesSelection {
     /// Returns whether a series has the selected route and label.
     pub fn selects(&self, series: SeriesParts<'_>) -> bool {
         let wanted = SeriesParts::new(self.route(), self.label());
-        (wanted.route.is_none() || wanted.route == series.route)
+        (series.route.is_some() || !self.needs_route())
+            && (wanted.route.is_none() || wanted.route == series.route)
             && wanted.label.is_none_or(|wanted| series.labels().any(|label| label == wanted))
     }
 

@@ -1,8 +1,10 @@
 //! A cluster in memory for tests, which control its stored rows, open windows and leaders.
 
 use super::{CallError, Conditions, Partitions, Query, Settings};
+use crate::read::message::{LeaderRequest, Request};
 use crate::read::reader::{PartitionReader, merge_apps};
 use crate::read::replica::*;
+use crate::scan::accumulator::Reduction;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::environment::{Tasks, ThreadPool};
@@ -13,11 +15,12 @@ use hourmark_model::domain::{
     AppId, Event, EventTime, Expiry, Hour, Minute, QuarterHour, ResponseTime, Retention, Rollup, Route, SketchConfig,
     Window, slot_of,
 };
+use hourmark_model::features::{FEATURE_LEVEL, Feature};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
-    AppHours, AppSelection, Collector, Cursor, HourSelection, OpenSelection, OpenSeries, OpenTable, OpenWindows,
-    QuarantinedHours, RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours, StoredSeries,
-    StoredSummary,
+    AppHours, AppSelection, Collector, Cursor, HourSelection, LinkPage, LinkSelection, OpenExemplars, OpenSelection,
+    OpenSeries, OpenTable, OpenWindows, QuarantinedHours, RouteFilter, SeriesPage, SeriesSelection, StoredApps,
+    StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -81,6 +84,10 @@ pub struct Fake {
     pub minutes_from: Option<Hour>,
     /// The retention that the cluster is set to. It removes nothing.
     pub retention: Retention,
+    /// The cluster's feature level.
+    pub feature_level: u16,
+    /// The apps that have a link in an hour. Its hash is the number of that hour.
+    pub links: BTreeSet<(Hour, AppId)>,
     /// What every partition has in its quarantine.
     pub quarantined: Option<Arc<QuarantinedHours>>,
     /// Runs long computations. Replace it to observe or delay them.
@@ -123,6 +130,8 @@ impl Fake {
             window: Window::Hour,
             minutes_from: None,
             retention: Retention::default(),
+            feature_level: FEATURE_LEVEL,
+            links: BTreeSet::new(),
             quarantined: None,
             tasks: Tasks::new(Arc::new(ThreadPool::default())),
             metrics: Metrics::new(),
@@ -272,6 +281,7 @@ impl Fake {
                 RouteFilter::Merged => vec![None],
                 RouteFilter::One(route) => vec![Some(route)],
                 RouteFilter::Each => [None].into_iter().chain(routes.into_iter().map(Some)).collect(),
+                RouteFilter::Any => routes.into_iter().map(Some).collect(),
             };
             for (route, ((_, hour), whole)) in series.iter().flat_map(|route| rows.iter().map(move |row| (*route, row)))
             {
@@ -309,6 +319,15 @@ impl Fake {
         let apps = rows.keys().filter(|(app, _)| is_selected(app));
         let apps = apps.map(|(app, hour)| AppHours { app: app.clone(), first: *hour, last: *hour });
         merge_apps(apps, selection.apps_max)
+    }
+}
+
+fn is_narrow(request: &[u8]) -> bool {
+    match Request::decode(request).map(|request| request.query) {
+        Ok(LeaderRequest::Page(selection, reduction) | LeaderRequest::Groups(selection, _, reduction)) => {
+            selection.routes == RouteFilter::Any || reduction == Reduction::Groups
+        }
+        other => matches!(other, Ok(LeaderRequest::LinkHours(..))),
     }
 }
 
@@ -381,6 +400,23 @@ impl StoredReads for Fake {
         state.has_replica.then(|| StoredSeries { at: self.at(state.watermark_ms), page }).ok_or(ReadError::NoReplica)
     }
 
+    async fn links(
+        &self,
+        partition: PartitionId,
+        selection: LinkSelection,
+        first: Hour,
+        _: OpenExemplars,
+    ) -> Result<Vec<LinkPage>, ReadError> {
+        let own = || self.links.iter().filter(|(_, app)| self.is_of(partition, app));
+        let page = |hour: Hour| {
+            let found = own().filter(|(other, app)| *other == hour && selection.apps.has(app.as_str()));
+            let series = found.map(|(_, app)| (app.clone(), None, vec![hour.0.into()])).collect();
+            LinkPage { series, through: None, earlier: own().map(|link| link.0).filter(|other| *other < hour).max() }
+        };
+        let next = |last: &LinkPage| last.earlier.filter(|earlier| *earlier >= first).map(page);
+        Ok(std::iter::successors(Some(page(selection.hour)), next).take(self.stored_rows_max).collect())
+    }
+
     async fn wait_consumed(&self, _: PartitionId, offset: Offset, deadline: Instant) -> Result<bool, ReadError> {
         if !self.state().has_replica {
             return Err(ReadError::NoReplica);
@@ -440,6 +476,10 @@ impl Conditions for Fake {
         self.window
     }
 
+    fn supports(&self, feature: Feature) -> bool {
+        feature.is_supported_at(self.feature_level)
+    }
+
     fn expiry(&self) -> Arc<Expiry> {
         Arc::new(Expiry { revision: 1, retention: self.retention.clone(), now: self.now.hour() })
     }
@@ -460,6 +500,7 @@ impl Partitions for Fake {
     }
 
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
+        assert!(self.supports(Feature::NarrowReads) || !is_narrow(&request), "an old node cannot decode the request");
         let leaders = match self.state().leaders.clone() {
             Leaders::MissingFor(other) if other != partition => Leaders::Respond,
             leaders => leaders,
@@ -471,7 +512,7 @@ impl Partitions for Fake {
         }
         match leaders {
             Leaders::Respond | Leaders::RespondAfter(_) => {
-                let response = self.leader().serve(partition, &request, hourmark_model::features::FEATURE_LEVEL).await;
+                let response = self.leader().serve(partition, &request, self.feature_level).await;
                 self.state().response_bytes.push(response.len());
                 Ok(response)
             }

@@ -8,6 +8,7 @@ use cluster::environment::{Environment, lock};
 use hourmark_model::domain::{
     EventSettings, EventTime, Expiry, Hour, MinuteRetention, OtlpSettings, RouteTemplates, Window,
 };
+use hourmark_model::features::Feature;
 use hourmark_query::Conditions;
 use std::sync::{Arc, Mutex};
 
@@ -116,6 +117,10 @@ impl Conditions for CurrentSettings {
 
     fn cluster_id(&self) -> u128 {
         self.cluster.cluster_id().0
+    }
+
+    fn supports(&self, feature: Feature) -> bool {
+        feature.is_supported_at(self.cluster.feature_level())
     }
 
     fn event_settings(&self) -> EventSettings {

@@ -221,9 +221,10 @@ impl StoredReads for StoreReads {
         &self,
         partition: PartitionId,
         selection: LinkSelection,
+        first: Hour,
         open: OpenExemplars,
-    ) -> Result<LinkPage, ReadError> {
-        self.read(partition, |reader| self.scanners.run(None, move || reader.links(&selection, open))).await
+    ) -> Result<Vec<LinkPage>, ReadError> {
+        self.read(partition, |reader| self.scanners.run(None, move || reader.links(&selection, first, open))).await
     }
 
     async fn events(

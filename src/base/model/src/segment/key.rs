@@ -172,6 +172,11 @@ impl<'a> SeriesKey<'a> {
         [app.as_str().as_bytes(), &[END, EQUALS]].concat()
     }
 
+    /// Returns bytes that sort after the keys of an app's routes, and before those of its other series.
+    pub fn routes_end(app: &AppId) -> Vec<u8> {
+        [app.as_str().as_bytes(), &[END, EQUALS + 1]].concat()
+    }
+
     /// Returns whether a label can follow a route or another label in the keys of an app, so that its series have no common prefix.
     pub fn is_scattered(app: &AppId, name: &str) -> bool {
         name == LabelName::per_route(app.as_str()) || name == LabelName::REGION

@@ -3,19 +3,14 @@
 //! Reading the links of all requests is the expensive side. So hours are joined from the newest to the oldest, and only while they have a
 //! target that is still worth it.
 
+use super::links::Links;
 use crate::error::Error;
 use crate::execute::Query;
-use crate::leader::mismatch;
-use crate::read::message::{LeaderRequest, LeaderResponse};
-use crate::read::replica::ReadError;
 use crate::request::Consistency;
-use crate::scan::filters;
-use cluster_base::PartitionId;
 use hourmark_model::domain::{AppId, Hour, Route, owner_of};
-use hourmark_scan::{AppFilter, LinkPage, LinkSelection};
+use hourmark_scan::{AppFilter, LINK_HOURS_MAX, LinkPage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use tokio::time::Instant;
 
 /// A rare caller may have no match within a short time range.
 const HOURS_BEFORE: u32 = 3;
@@ -24,8 +19,7 @@ const HOURS_BEFORE: u32 = 3;
 const ATTEMPTS_IF_FOUND: usize = 2;
 const ATTEMPTS_MAX: usize = 4;
 
-/// No earlier hour is read after so many hours, or so many links. 10,000 routes have half a million links in an hour.
-const HOURS_MAX: usize = 48;
+/// No earlier hour is read after so many links. 10,000 routes have half a million links in an hour.
 const LINKS_MAX: usize = 2_000_000;
 
 /// The memory for one link of a call, with its share of the target.
@@ -105,68 +99,25 @@ impl Query {
         let first = Hour(hours.start.0.saturating_sub(HOURS_BEFORE));
         let mut next = hours.end.0.checked_sub(1).map(Hour);
         let mut callees = Callees::default();
-        for _ in 0..HOURS_MAX {
+        let mut of_calls = Links::new(self, &companions, first, consistency);
+        for _ in 0..LINK_HOURS_MAX {
             let Some(hour) = next.filter(|hour| *hour >= first && callees.links_read < LINKS_MAX) else { break };
             let mut wanted = Vec::new();
             let add_calls = |page| {
                 callees.add_calls(hour, page, &mut wanted);
                 self.reserve(wanted.len() * LINK_BYTES)
             };
-            next = self.read_links(&companions, hour, consistency, add_calls).await?;
+            next = of_calls.read(hour, add_calls).await?;
             if !wanted.is_empty() {
                 let wanted = self.compute(|| unambiguous(wanted)).await;
                 let add_requests = |page| {
                     callees.add_requests(page, &wanted);
                     Ok(())
                 };
-                self.read_links(&filters(None, "", ""), hour, consistency, add_requests).await?;
+                Links::new(self, &[AppFilter::all()], hour, consistency).read(hour, add_requests).await?;
             }
         }
         Ok(callees)
-    }
-
-    /// Passes each page of an hour to `each`. Returns the next earlier hour that may have links.
-    async fn read_links(
-        &self,
-        filters: &[AppFilter],
-        hour: Hour,
-        consistency: &Consistency,
-        mut each: impl FnMut(LinkPage) -> Result<(), Error>,
-    ) -> Result<Option<Hour>, Error> {
-        let mut earlier = None;
-        for apps in filters {
-            for partition in self.partitions_with(apps) {
-                let mut next = Some(LinkSelection { apps: apps.clone(), hour, after: None });
-                while let Some(selection) = next {
-                    let page = self.link_page(partition, &selection, consistency).await?;
-                    earlier = earlier.max(page.earlier);
-                    next = page.through.clone().map(|app| LinkSelection { after: Some(app), ..selection });
-                    each(page)?;
-                }
-            }
-        }
-        Ok(earlier)
-    }
-
-    async fn link_page(
-        &self,
-        partition: PartitionId,
-        selection: &LinkSelection,
-        consistency: &Consistency,
-    ) -> Result<LinkPage, Error> {
-        let deadline = Instant::now() + self.settings().read_timeout;
-        match consistency {
-            Consistency::Local(_) => match self.inner.local.links(partition, selection, deadline).await {
-                Err(ReadError::NoReplica) => Ok(LinkPage::default()),
-                page => Ok(page?),
-            },
-            Consistency::Linearizable => {
-                match self.call_leader(partition, LeaderRequest::Links(selection.clone()), deadline).await? {
-                    LeaderResponse::Links(page) => Ok(page),
-                    other => Err(mismatch(&other)),
-                }
-            }
-        }
     }
 }
 

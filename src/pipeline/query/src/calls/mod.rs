@@ -1,6 +1,7 @@
 //! Lists the outgoing calls of apps, with the apps behind their targets.
 
 mod callees;
+mod links;
 mod operations;
 mod recorded;
 mod resolver;

@@ -17,13 +17,13 @@ use crate::request::grid::Grid;
 use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
-use crate::scan::{SCAN_TIME_MAX, Scan};
+use crate::scan::{PERIODS_MAX, SCAN_TIME_MAX, Scan};
 use futures::TryStreamExt as _;
 use hourmark_detect::deploys::{self, Found, Traffic};
 use hourmark_model::domain::{AppId, Hour, LabelName, LabelValue, MINUTES, Minute, Resolution};
 use hourmark_result_rows::Times;
 use hourmark_scan::{AppFilter, LabelFilter, Spans};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 const DAY_HOURS: u32 = 24;
@@ -44,7 +44,7 @@ const FEW_VERSIONS: usize = 24;
 /// The history of a quiet app is extended until it has this many received events.
 const HISTORY_SAMPLES_MIN: u64 = 1000;
 
-/// The most hours whose minutes are read, with one scan each. It covers the default retention of minutes.
+/// The most hours whose minutes are read. It covers the default retention of minutes.
 const REFINED_HOURS_MAX: usize = 200;
 
 /// A search in progress.
@@ -133,22 +133,31 @@ impl Search<'_> {
     /// Replaces hours with their minutes. The last two hours before `from` decide which version leads at its start.
     async fn read_minutes(&mut self, from: Minute) -> Result<(), Error> {
         let Some(kept_from) = self.query.conditions().minutes_from() else { return Ok(()) };
-        let select = move |windows: &[Traffic]| -> Vec<usize> {
+        let select = move |windows: &[Traffic]| -> Vec<Vec<Hour>> {
             let first = windows.partition_point(|window| window.start < from).saturating_sub(2);
             // Earlier windows may be longer than an hour.
             let oldest = kept_from.max(Hour(from.hour().0.saturating_sub(DAY_HOURS + WEEK_HOURS)));
             let kept = (first..windows.len()).rev().take_while(|index| windows[*index].start.hour() >= oldest);
-            kept.filter(|index| deploys::needs_minutes(windows, *index)).take(REFINED_HOURS_MAX).collect()
+            let newest_first: Vec<usize> =
+                kept.filter(|index| deploys::needs_minutes(windows, *index)).take(REFINED_HOURS_MAX).collect();
+            batches(newest_first.iter().rev().map(|index| &windows[*index]))
         };
-        let newest_first = self.inspect(select).await;
-        for index in newest_first {
-            let hour = Minute::all_of(self.windows[index].start.hour());
-            let minutes = match self.read(hour, 1).await {
-                Err(Error::Undivided(_)) => continue,
-                result => result?,
-            };
-            self.windows.splice(index..=index, minutes);
+        let mut batches = self.inspect(select).await;
+        let mut refined: BTreeMap<Hour, Vec<Traffic>> = BTreeMap::new();
+        while let Some(hours) = batches.pop() {
+            let minutes = hours.iter().flat_map(|hour| steps(Minute::all_of(*hour), 1));
+            match self.read(minutes.collect()).await {
+                // The error names only one of the hours without minutes.
+                Err(Error::Undivided(_)) if hours.len() > 1 => batches.extend(hours.into_iter().map(|hour| vec![hour])),
+                Err(Error::Undivided(_)) => {}
+                result => {
+                    refined.extend(hours.into_iter().map(|hour| (hour, Vec::new())));
+                    result?.into_iter().for_each(|minute| refined.entry(minute.start.hour()).or_default().push(minute));
+                }
+            }
         }
+        let replace = |window: Traffic| refined.remove(&window.start.hour()).unwrap_or_else(|| vec![window]);
+        self.windows = std::mem::take(&mut self.windows).into_iter().flat_map(replace).collect();
         Ok(())
     }
 
@@ -157,18 +166,16 @@ impl Search<'_> {
         let end = Minute::of(self.first);
         self.first = Hour(self.first.0.saturating_sub(hours));
         let period = Minute::of(self.first)..end;
-        let added = self.read(period, hours.div_ceil(WEEK_HOURS) * MINUTES).await?;
+        let added = self.read(steps(period, hours.div_ceil(WEEK_HOURS) * MINUTES).collect()).await?;
         let count = added.len();
         self.windows.splice(..0, added);
         Ok(&self.windows[..count])
     }
 
     /// Returns the windows that have events with a version.
-    async fn read(&mut self, period: Range<Minute>, step_minutes: u32) -> Result<Vec<Traffic>, Error> {
-        let starts = (period.start.0..period.end.0).step_by(step_minutes as usize);
-        let periods: Vec<_> = starts.map(|start| Minute(start)..Minute(start + step_minutes).min(period.end)).collect();
+    async fn read(&mut self, periods: Vec<Range<Minute>>) -> Result<Vec<Traffic>, Error> {
         let mut windows: Vec<Traffic> = periods.iter().map(Traffic::of).collect();
-        let scan = Scan::new(vec![AppFilter::named(self.app)], Spans(periods), Reduction::Apps);
+        let scan = Scan::new(vec![AppFilter::named(self.app)], Spans(periods), Reduction::Groups);
         let scan = Scan { labels: LabelFilter::Each(LabelName::version()), ..scan };
         let mut pages = self.query.pages(scan, self.consistency).await?;
         while let Some((page, as_of)) = pages.try_next().await? {
@@ -186,6 +193,30 @@ impl Search<'_> {
         self.windows = windows;
         result
     }
+}
+
+/// Divides a period into steps. The last one may be shorter.
+fn steps(period: Range<Minute>, step_minutes: u32) -> impl Iterator<Item = Range<Minute>> {
+    let starts = (period.start.0..period.end.0).step_by(step_minutes as usize);
+    starts.map(move |start| Minute(start)..Minute(start + step_minutes).min(period.end))
+}
+
+/// Divides ascending hours among scans of their minutes. Each scan should fit into a page, because each page reads all its hours.
+fn batches<'a>(hours: impl Iterator<Item = &'a Traffic>) -> Vec<Vec<Hour>> {
+    let mut batches: Vec<Vec<Hour>> = Vec::new();
+    let mut counts = 0;
+    for window in hours {
+        let own_counts = window.counts.len() * MINUTES as usize;
+        counts += own_counts;
+        match batches.last_mut().filter(|_| counts <= PERIODS_MAX) {
+            Some(batch) => batch.push(window.start.hour()),
+            None => {
+                batches.push(vec![window.start.hour()]);
+                counts = own_counts;
+            }
+        }
+    }
+    batches
 }
 
 fn versions_of(windows: &[Traffic]) -> BTreeSet<LabelValue> {
@@ -211,4 +242,22 @@ fn list(windows: &[Traffic], period: &Range<Minute>) -> Vec<Deploy> {
         })
     };
     deploys::find(windows, period.start).into_iter().filter_map(describe).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scan_has_fewer_hours_the_more_versions_they_have() {
+        let hour = |(number, versions): (u32, usize)| {
+            let counts = (0..versions).map(|version| (LabelValue::new(&version.to_string()).unwrap(), 1)).collect();
+            Traffic { counts, ..Traffic::of(&Minute::all_of(Hour(number))) }
+        };
+        let versions = [[1; 42].as_slice(), &[100], &[20; 3]].concat();
+        let hours: Vec<Traffic> = (0..).zip(versions).map(hour).collect();
+        let batches = batches(hours.iter());
+        assert_eq!(Vec::from_iter(batches.iter().map(Vec::len)), [41, 1, 1, 2, 1]);
+        assert_eq!(batches.concat(), Vec::from_iter((0..46).map(Hour)));
+    }
 }

@@ -30,10 +30,11 @@ struct NamedLabel {
 }
 
 impl Breakdown {
-    /// Adds a matcher, unless it is for a built-in label or is `=~".*"`, which Grafana sends for *All*.
+    /// Adds a matcher, unless it is for a built-in label or [selects all values](selects_all).
     pub fn add_matcher(&mut self, matcher: &Matcher) {
-        let selects_all = matches!(matcher.op, MatchOp::Re(_)) && matches!(matcher.value.as_str(), ".*" | "(.*)");
-        if !selects_all && let Some(label) = self.label(&matcher.name) {
+        if !selects_all(matcher)
+            && let Some(label) = self.label(&matcher.name)
+        {
             label.matchers.push(matcher.clone());
         }
     }
@@ -169,4 +170,9 @@ impl NamedLabel {
         let equal = self.matchers.iter().find(|matcher| matcher.op == MatchOp::Equal && !matcher.value.is_empty());
         equal.map(|matcher| matcher.value.as_str())
     }
+}
+
+/// Returns whether a matcher is `=~".*"`, which Grafana sends for *All*.
+pub fn selects_all(matcher: &Matcher) -> bool {
+    matches!(matcher.op, MatchOp::Re(_)) && matches!(matcher.value.as_str(), ".*" | "(.*)")
 }

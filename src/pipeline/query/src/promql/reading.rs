@@ -11,7 +11,7 @@ use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{Rollup, SketchConfig};
-use hourmark_scan::{SeriesRollups, add_to};
+use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, add_to};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -37,6 +37,8 @@ pub struct Reading {
     excluded: BTreeMap<Labels, Vec<(usize, Rollup)>>,
     /// The memory of those rollups.
     group_bytes: usize,
+    /// Whether the scan has exactly the apps that match.
+    has_exact_apps: bool,
     /// Series as they were read.
     fresh: Vec<Series>,
     /// The aggregation of earlier ones.
@@ -69,6 +71,7 @@ impl Reading {
             groups: BTreeMap::new(),
             excluded: BTreeMap::new(),
             group_bytes: 0,
+            has_exact_apps: apps.is_exact,
             fresh: Vec::new(),
             aggregated: Vec::new(),
         };
@@ -79,6 +82,15 @@ impl Reading {
     pub fn begin_pass(&mut self, pass: Requests, whole: &Scan) -> Option<Scan> {
         let reduction = if pass.is_split() { Reduction::Apps } else { whole.reduction.clone() };
         self.read.requests.insert(pass).scan(whole.apps.clone(), whole.periods.clone(), reduction)
+    }
+
+    /// Returns a replacement for the scan of this pass in which the leaders add up all routes, if only their sum is needed.
+    pub fn sum_of_routes(&self, scan: &Scan) -> Option<Scan> {
+        let requests = self.read.requests.as_ref().filter(|requests| requests.matches_all_routes())?;
+        let is_sum = self.has_exact_apps && self.read.merge_by.is_some_and(|by| !by.has(APP) && !by.has(ROUTE));
+        // The response times of successes are estimated from each rollup whose outcomes are not all known.
+        let is_plain = !requests.is_split() && scan.labels == LabelFilter::Merged && scan.outcome.is_none();
+        (is_sum && is_plain).then(|| Scan { routes: RouteFilter::Any, reduction: Reduction::Totals, ..scan.clone() })
     }
 
     /// Takes an app or group of a page.

@@ -4,7 +4,7 @@
 //! A query selects them only by their exact names, so that a selector such as `{app_id="a"}` needs neither minutes nor routes.
 //! The names of a classic Prometheus histogram are aliases: see [`Suffix`].
 
-use super::breakdown::Breakdown;
+use super::breakdown::{Breakdown, selects_all};
 use super::label_names::stored_name;
 use super::limits::PromqlError;
 use super::methods::MethodCheck;
@@ -298,6 +298,11 @@ impl Requests {
     /// Returns whether its scan returns each route separately.
     pub(super) fn reads_each_route(&self) -> bool {
         self.routes == Some(RouteFilter::Each)
+    }
+
+    /// Returns whether its scan returns each route, and all of them match.
+    pub(super) fn matches_all_routes(&self) -> bool {
+        self.reads_each_route() && self.matchers.iter().filter(|matcher| matcher.name == ROUTE).all(selects_all)
     }
 
     /// Returns the built-in labels that all its series have.

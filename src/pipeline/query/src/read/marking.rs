@@ -20,7 +20,6 @@ impl PartitionReader {
         partition: PartitionId,
         selection: &SeriesSelection,
         reduction: &Reduction,
-        wanted: WantedSeries,
         deadline: Instant,
     ) -> Result<(SeriesPage, LeftOut, StoredAt), ReadError> {
         match selection.outcome {
@@ -31,7 +30,7 @@ impl PartitionReader {
             Some(OutcomeKind::Ok) => {
                 let all = SeriesSelection { outcome: None, ..selection.clone() };
                 // A ranking of all events would rule out the wrong groups.
-                let reduction = if *reduction == Reduction::Totals { reduction } else { &Reduction::Apps };
+                let reduction = if matches!(reduction, Reduction::TopK(_)) { &Reduction::Apps } else { reduction };
                 let mut found = Box::pin(self.scan_all_outcomes(partition, &all, reduction, wanted, deadline)).await?;
                 keep_successes(&mut found.0);
                 Ok(found)
@@ -44,7 +43,6 @@ impl PartitionReader {
         partition: PartitionId,
         selection: &SeriesSelection,
         reduction: &Reduction,
-        wanted: WantedSeries,
         deadline: Instant,
     ) -> Result<(SeriesPage, LeftOut, StoredAt), ReadError> {
         let mut found = self.scan_as_sent(partition, selection, reduction, wanted, deadline).await?;
@@ -53,8 +51,11 @@ impl PartitionReader {
         }
 
         // The store merges the apps of such a page, so they must be read again if one of them may mark only its failures.
-        if *reduction == Reduction::Totals && selection.apps.is_prefix && !selection.needs_breakdowns() {
-            if rollups(&found.0.series).all(|rollup| rollup.count_of(OutcomeKind::Error) == 0) {
+        if *reduction == Reduction::Totals && selection.apps.is_prefix && selection.merges_totals() {
+            // The failures of an app may be among the events that a filter leaves out.
+            if !selection.is_filtered()
+                && rollups(&found.0.series).all(|rollup| rollup.count_of(OutcomeKind::Error) == 0)
+            {
                 return Ok(found);
             }
             found = Box::pin(self.scan_as_sent(partition, selection, &Reduction::Apps, wanted, deadline)).await?;
@@ -102,8 +103,7 @@ impl PartitionReader {
         let mut totals = SeriesSelection::new(named, joined(&selection.periods), selection.reads_max);
         let mut markings = Vec::new();
         loop {
-            let (page, ..) =
-                self.scan_as_sent(partition, &totals, &Reduction::Apps, WantedSeries::All, deadline).await?;
+            let (page, ..) = self.scan_as_sent(partition, &totals, &Reduction::Apps, deadline).await?;
             markings.extend(page.series.chunks(1).map(|total| (total[0].app.clone(), Marking::of(rollups(total)))));
             let through = if totals.apps.is_prefix { page.through.map(|end| end.app) } else { Some(first.clone()) };
             let Some(through) = through.filter(|through| through < last) else { return Ok(markings) };

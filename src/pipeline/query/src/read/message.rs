@@ -80,8 +80,11 @@ pub enum LeaderRequest {
     Groups(SeriesSelection, Vec<hourmark_model::domain::LabelValue>, Reduction),
     /// Like `Page`, for the statistics of its rollups, with these quantiles.
     ///
-    /// With [`Reduction::Apps`], a page of groups has no rows for the apps as a whole.
+    /// With groups, [`Reduction::Apps`] means [`Reduction::Groups`].
     Numbers(SeriesSelection, Reduction, Vec<Quantile>),
+    /// Like `Links` for the first page of an hour, followed by those of some earlier hours, back to this one. It needs the feature
+    /// `NarrowReads`.
+    LinkHours(LinkSelection, Hour),
 }
 
 /// The content of a variant that only keeps its position, because postcard identifies variants by position. It has no values, so a message
@@ -141,6 +144,8 @@ pub enum LeaderResponse {
     Numbers(SeriesResponse),
     /// Contains another encoded response, which may lack quarantined events. From feature level 24 on.
     LacksQuarantined(Bytes),
+    /// To [`LeaderRequest::LinkHours`]. Each further page is of the [earlier](LinkPage::earlier) hour of the page before.
+    LinkHours(Vec<LinkPage>),
 }
 
 /// An hour in a response.

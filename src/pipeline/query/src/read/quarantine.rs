@@ -31,7 +31,7 @@ impl Extent {
             }
             LeaderRequest::RetiredScan(never) | LeaderRequest::RetiredSeries(never) => match *never {},
             // Links only accompany a scan. A reader of retained events gets replayed events when they are replayed.
-            LeaderRequest::Links(_) | LeaderRequest::Events(_) => None,
+            LeaderRequest::Links(_) | LeaderRequest::LinkHours(..) | LeaderRequest::Events(_) => None,
             LeaderRequest::Progress | LeaderRequest::Forgotten(_) => None,
         }
     }

@@ -20,14 +20,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Which series a page of a scan has.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum WantedSeries {
-    All,
-    /// Only routes or label values. Leaving out the apps as a whole saves decoding their hours.
-    Groups,
-}
-
 /// Hours of an app, oldest first.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HoursPage {
@@ -122,18 +114,19 @@ impl PartitionReader {
         self.stored.events(partition, selection, after).await
     }
 
-    /// Returns a page of links. The first page includes all links that are not stored yet.
+    /// Returns pages of links, as [`StoredReads::links`] does. The first page of an hour includes all its links that are not stored yet.
     pub(crate) async fn links(
         &self,
         partition: PartitionId,
         selection: &LinkSelection,
+        first: Hour,
         deadline: Instant,
-    ) -> Result<LinkPage, ReadError> {
+    ) -> Result<Vec<LinkPage>, ReadError> {
         let open = match self.open.as_ref().filter(|_| selection.after.is_none()) {
             Some(open) => open.open_exemplars(partition, selection.apps.clone(), deadline).await?,
             None => OpenExemplars::new(),
         };
-        self.stored.links(partition, selection.clone(), open).await
+        self.stored.links(partition, selection.clone(), first, open).await
     }
 
     /// Like [`PartitionReader::scan`], but the events have only the outcomes that they were sent with.
@@ -142,7 +135,6 @@ impl PartitionReader {
         partition: PartitionId,
         selection: &SeriesSelection,
         reduction: &Reduction,
-        wanted: WantedSeries,
         deadline: Instant,
     ) -> Result<(SeriesPage, LeftOut, StoredAt), ReadError> {
         loop {
@@ -152,7 +144,7 @@ impl PartitionReader {
             };
             let last = tables.iter().filter_map(|table| Some(table.page.through.as_ref()?.app.clone())).min();
             let (stored, left_out) = match reduction {
-                _ if wanted == WantedSeries::Groups => self.stored.groups(partition, selection, last, None).await?,
+                Reduction::Groups => self.stored.groups(partition, selection, last, None).await?,
                 Reduction::Totals => (self.stored.totals(partition, selection, last).await?, LeftOut::default()),
                 Reduction::TopK(ranking)
                     if let Some(shortlist) = ranking.shortlist(selection, tables.iter().map(|table| &table.page)) =>
@@ -163,7 +155,7 @@ impl PartitionReader {
             };
             if self.align(&mut tables, |table| table.base, &stored.at, deadline).await? {
                 let mut page = tables.into_iter().fold(stored.page, |all, table| all.merge(table.page, &self.sketch));
-                if wanted == WantedSeries::Groups {
+                if *reduction == Reduction::Groups {
                     page.series.retain(|series| series.route.is_some());
                 }
                 return Ok((page, left_out, stored.at));

@@ -76,13 +76,15 @@ pub trait StoredReads: Send + Sync + 'static {
         Err(ReadError::Failed("it keeps no exemplars".to_owned()))
     }
 
-    /// Like [`StoredReads::exemplars`], for a page of links.
+    /// Like [`StoredReads::exemplars`], for a page of links. The first page of each [earlier](LinkPage::earlier) hour from `first`
+    /// on may follow.
     async fn links(
         &self,
         _partition: PartitionId,
         _selection: LinkSelection,
+        _first: Hour,
         _open: OpenExemplars,
-    ) -> Result<LinkPage, ReadError> {
+    ) -> Result<Vec<LinkPage>, ReadError> {
         Err(ReadError::Failed("it keeps no links".to_owned()))
     }
 

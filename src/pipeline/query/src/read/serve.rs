@@ -6,7 +6,7 @@ use super::message::{
 };
 use super::numbers_message;
 use super::quarantine::Extent;
-use super::reader::{PartitionReader, WantedSeries};
+use super::reader::PartitionReader;
 use super::replica::ReadError;
 use super::scan_message::{SeriesResponse, encode_rollup};
 use crate::scan::accumulator::{Accumulator, Reduction};
@@ -99,7 +99,11 @@ impl PartitionReader {
                 self.exemplars(partition, &selection, deadline).await.map(|(list, _)| LeaderResponse::Exemplars(list))
             }
             LeaderRequest::Links(selection) => {
-                self.links(partition, &selection, deadline).await.map(LeaderResponse::Links)
+                let mut pages = self.links(partition, &selection, selection.hour, deadline).await?;
+                Ok(LeaderResponse::Links(pages.pop().unwrap_or_default()))
+            }
+            LeaderRequest::LinkHours(selection, first) => {
+                self.links(partition, &selection, first, deadline).await.map(LeaderResponse::LinkHours)
             }
             LeaderRequest::Events(selection) => {
                 self.events(partition, selection, deadline).await.map(LeaderResponse::Events)
@@ -132,11 +136,11 @@ impl PartitionReader {
     ) -> Result<SeriesResponse, ReadError> {
         let is_table_of_groups =
             matches!(form, RowForm::Numbers(_)) && reduction == Reduction::Apps && selection.has_groups();
-        let wanted = if is_table_of_groups { WantedSeries::Groups } else { WantedSeries::All };
-        let (page, left_out, _) = self.scan(partition, &selection, &reduction, wanted, deadline).await?;
+        let reduction = if is_table_of_groups { Reduction::Groups } else { reduction };
+        let (page, left_out, _) = self.scan(partition, &selection, &reduction, deadline).await?;
         let (through, undivided) = (page.through.clone(), page.undivided);
         // Only series in the order of their names can be left for the next page. A ranking has few.
-        let bytes_max = if reduction == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
+        let bytes_max = if reduction.keeps_each_series() { RESPONSE_BYTES_MAX } else { usize::MAX };
         let sketch = self.sketch.clone();
         let encode = move || {
             let kept = Accumulator::of(page, &selection, &reduction, &sketch).with_left_out(left_out);

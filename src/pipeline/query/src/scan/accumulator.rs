@@ -19,6 +19,9 @@ pub enum Reduction {
     Totals,
     /// The totals, and the first apps in an order. If the scan has groups, they take the place of the apps.
     TopK(Ranking),
+    /// Like `Apps`, but the apps as a whole may be left out, which saves reading their hours and minutes. A leader gets `Apps` instead
+    /// unless the cluster has the feature `NarrowReads`.
+    Groups,
 }
 
 /// An order of the apps that have events in a period. Ties are ordered by name.
@@ -102,7 +105,7 @@ impl Accumulator {
         if *reduction == Reduction::Totals {
             let apps = series.iter_mut().filter(|series| series.route.is_none());
             apps.for_each(|app| merge_into(&mut totals, std::mem::take(&mut app.rollups), sketch));
-        } else if *reduction != Reduction::Apps {
+        } else if !reduction.keeps_each_series() {
             let apps = series.iter().filter(|series| series.route.is_none());
             apps.flat_map(|app| &app.rollups).for_each(|(place, rollup)| add_to(&mut totals, *place, rollup, sketch));
         }
@@ -156,9 +159,14 @@ fn merge_into(totals: &mut Vec<(usize, Rollup)>, others: Vec<(usize, Rollup)>, s
 }
 
 impl Reduction {
+    /// Returns whether the series stay as they are, in the order of their names.
+    pub(crate) fn keeps_each_series(&self) -> bool {
+        matches!(self, Reduction::Apps | Reduction::Groups)
+    }
+
     fn of(&self, apps: Vec<SeriesRollups>, sketch: &SketchConfig) -> Vec<SeriesRollups> {
         match self {
-            Reduction::Apps => apps,
+            Reduction::Apps | Reduction::Groups => apps,
             Reduction::Totals => Vec::new(),
             Reduction::TopK(ranking) => ranking.first(apps, sketch),
         }

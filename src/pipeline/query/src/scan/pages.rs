@@ -7,13 +7,13 @@ use crate::execute::Query;
 use crate::leader::mismatch;
 use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::read::quarantine::Extent;
-use crate::read::reader::WantedSeries;
 use crate::request::Consistency;
 use crate::response::AsOf;
 use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, Hour, Minute, slot_of};
+use hourmark_model::features::Feature;
 use hourmark_scan::{AppFilter, Cursor, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -151,7 +151,9 @@ impl Query {
         scan: Scan,
         consistency: &Consistency,
     ) -> Result<BoxStream<'static, Result<ReducedPage, Error>>, Error> {
-        let reduction = scan.reduction.clone();
+        // An app that is counted from histograms marks the response, even if it has no groups.
+        let needs_apps = scan.reduction == Reduction::Groups && self.may_have_buckets(&scan);
+        let reduction = if needs_apps { Reduction::Apps } else { scan.reduction.clone() };
         let pages = self.read_parts(self.parts(scan, consistency).await?, reduction, consistency);
         Ok(pages.map(|page| page?.complete()).boxed())
     }
@@ -277,7 +279,8 @@ impl Query {
         }
         self.admit(consistency, Instant::now() + self.settings().read_timeout).await?;
         let is_totals = reduction == Reduction::Totals;
-        let shares = if is_totals {
+        // Each share decides by itself how its apps mark failures, and the sum of all routes must agree with the single routes.
+        let shares = if is_totals && routes != RouteFilter::Any {
             (self.pages_at_once(&reduction) / parts.len().max(1)).min(periods.0.len() / SHARE_PERIODS_MIN)
         } else {
             1
@@ -351,7 +354,7 @@ impl Query {
     ) -> Result<(PartialPage, Option<Cursor>), Error> {
         let deadline = Instant::now() + self.settings().read_timeout;
         if is_local {
-            let read = Box::pin(self.inner.local.scan(partition, selection, reduction, WantedSeries::All, deadline));
+            let read = Box::pin(self.inner.local.scan(partition, selection, reduction, deadline));
             let (page, left_out, at) = self.read_local(partition, Extent::of_scan(selection), read, |_| true).await?;
             let undivided = page.undivided;
             let through = page.through.clone();
@@ -362,6 +365,8 @@ impl Query {
                 .with_left_out(left_out);
             return Ok((PartialPage { page: (kept, Some(AsOf::new(partition, &at))), undivided }, through));
         }
+        let is_unknown = *reduction == Reduction::Groups && !self.conditions().supports(Feature::NarrowReads);
+        let reduction = if is_unknown { &Reduction::Apps } else { reduction };
         let request = match selection.groups.is_empty() {
             true => LeaderRequest::Page(selection.clone(), reduction.clone()),
             false => LeaderRequest::Groups(selection.clone(), selection.groups.clone(), reduction.clone()),

@@ -42,14 +42,14 @@ pub fn visit(
 
 fn cached_sum(cursor: &mut Cursor, apps: &[Wanted], names: u128, sketch: &SketchConfig) -> Result<Bytes, Error> {
     let segment = cursor.listed().segment.clone();
-    let (totals, id) = segment.totals();
-    if let Some(sum) = totals.get((id, names)) {
+    let (caches, id) = segment.caches();
+    if let Some(sum) = caches.totals.get((id, names)) {
         return Ok(sum);
     }
     let mut merger = Merger::new(sketch);
     visit_each_app(cursor, apps, &mut |_, chunk, windows| merger.add_to_sum(chunk, windows))?;
     let sum = merger.take_sum().map_or_else(Bytes::new, |sum| Bytes::copy_from_slice(sum.0));
-    totals.insert((id, names), sum.clone());
+    caches.totals.insert((id, names), sum.clone());
     Ok(sum)
 }
 

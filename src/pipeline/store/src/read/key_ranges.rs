@@ -1,14 +1,19 @@
 //! Locates the series of a scan among the [keys](SeriesKey) of an app. Pure.
 //!
-//! Each function returns a prefix of all wanted keys. Other keys may have the same prefix.
+//! Each function returns a prefix of all wanted keys. Other keys may have the same prefix. The series of a label that have no common prefix
+//! are left to [`label_series`](super::label_series).
 
 use hourmark_model::domain::{AppId, LabelName, LabelValue, Route};
 use hourmark_model::segment::SeriesKey;
 use hourmark_scan::{LabelFilter, RouteFilter, SeriesSelection};
 
-/// Returns the prefix of the series in the total of a filtered scan.
-pub fn of_total(app: &AppId, selection: &SeriesSelection) -> Vec<u8> {
-    prefix(app, selection.route(), selection.label().map(|label| (&label.name, &label.value)))
+/// Returns the prefix of the series in the total of a filtered scan; `None` if they are scattered.
+pub fn of_total(app: &AppId, selection: &SeriesSelection) -> Option<Vec<u8>> {
+    match selection.label() {
+        _ if selection.routes == RouteFilter::Any => Some(SeriesKey::routes_prefix(app)),
+        Some(label) => of_label(app, selection.route(), &label.name, &label.value),
+        None => Some(SeriesKey::encode(app, selection.route())),
+    }
 }
 
 /// Returns the prefix of the series in all groups, if their keys are ordered by group. Versions and operations are scattered among
@@ -25,19 +30,17 @@ pub fn of_ordered_groups(app: &AppId, selection: &SeriesSelection) -> Option<Vec
     }
 }
 
-/// Returns the prefixes of the series that show an overflow.
-pub fn of_overflows(app: &AppId, selection: &SeriesSelection) -> impl Iterator<Item = Vec<u8>> {
+/// Returns the prefix of each kind of series that shows an overflow; `None` for a kind that is scattered.
+pub fn of_overflows(app: &AppId, selection: &SeriesSelection) -> impl Iterator<Item = Option<Vec<u8>>> {
     let other = LabelValue::other();
-    let of_routes = (selection.routes != RouteFilter::Merged).then(|| prefix(app, Some(&other), None));
-    of_routes.into_iter().chain(selection.labels.name().map(|name| prefix(app, None, Some((name, &other)))))
+    let of_routes = (selection.routes != RouteFilter::Merged).then(|| Some(SeriesKey::encode(app, Some(&other))));
+    of_routes.into_iter().chain(selection.labels.name().map(|name| of_label(app, None, name, &other)))
 }
 
-fn prefix(app: &AppId, route: Option<&Route>, label: Option<(&LabelName, &LabelValue)>) -> Vec<u8> {
+fn of_label(app: &AppId, route: Option<&Route>, name: &LabelName, value: &LabelValue) -> Option<Vec<u8>> {
     let mut key = SeriesKey::encode(app, route);
-    if let Some((name, value)) = label.filter(|(name, _)| !is_scattered(app, route, name)) {
-        SeriesKey::push_label(name, value, &mut key);
-    }
-    key
+    SeriesKey::push_label(name, value, &mut key);
+    (!is_scattered(app, route, name)).then_some(key)
 }
 
 fn is_scattered(app: &AppId, route: Option<&Route>, name: &LabelName) -> bool {

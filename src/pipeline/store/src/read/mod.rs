@@ -10,7 +10,9 @@
 mod app_minutes;
 pub mod exemplars;
 mod key_ranges;
+mod label_series;
 pub mod links;
+mod memo;
 mod page;
 pub mod quarantined_hours;
 pub mod scan;

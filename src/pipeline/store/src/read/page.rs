@@ -2,11 +2,11 @@
 
 use super::scattered::ScatteredGroups;
 use super::slices::Slices;
-use super::{app_minutes, key_ranges};
+use super::{app_minutes, key_ranges, label_series};
 use crate::error::Error;
-use crate::segments::cursor::{Cursor as SegmentCursor, Cursors, damage_among};
+use crate::segments::cursor::{Cursor as SegmentCursor, Cursors, Visit, damage_among};
 use hourmark_model::domain::{AppId, Hour, LabelValue, Minute, Rollup, SketchConfig};
-use hourmark_model::segment::{Bucket, Outline, SeriesKey, WindowSet};
+use hourmark_model::segment::{Bucket, Outline, WindowSet};
 use hourmark_scan::{Collector, Cursor, LeftOut, SeriesPage, SeriesSelection, Shortlist, group_name};
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -37,7 +37,7 @@ pub enum Grouping<'a> {
     Ranked(&'a Shortlist),
     /// Only the groups are needed, so the rollups of apps as a whole may lack hours.
     OnlyGroups,
-    /// All apps are merged under the name of the first app. Only valid for scans of apps as a whole.
+    /// All apps are merged under the name of the first app. Only valid if the selection [allows it](SeriesSelection::merges_totals).
     Total,
 }
 
@@ -119,7 +119,9 @@ impl<'a> PageBuilder<'a> {
         }
         let name = if self.is_total { self.first_app.get_or_insert_with(|| app.clone()) } else { app };
         let events = rollup.count();
-        if let Some(needed) = self.collector.take_hour(name, None, hour, rollup, self.minutes_from) {
+        // A page of only groups takes the hour too, so that it reports the same hours without minutes as any other page.
+        let needed = self.collector.take_hour(name, None, hour, rollup, self.minutes_from);
+        if let Some(needed) = needed.filter(|_| self.has_app_hours) {
             self.app_minutes.push((hour, app.clone(), minute_windows(hour, &needed)));
             self.collector.count_reads(1 + (events.min(HOUR_EVENTS_MAX) / READ_EVENTS) as usize);
         }
@@ -149,8 +151,7 @@ impl<'a> PageBuilder<'a> {
 
         // Add the total of a filtered scan, unless an earlier page has already started this app. The groups follow the total.
         if selection.is_filtered() && selection.last_route(app).is_none() {
-            self.read_selected(app)?;
-            self.collect(app, None);
+            self.add_selected(app)?;
         }
         let last = match ordered {
             Some(prefix) if selection.has_groups() => self.add_ordered_groups(app, &prefix),
@@ -172,6 +173,7 @@ impl<'a> PageBuilder<'a> {
     pub fn finish(mut self, through: Option<Cursor>) -> Result<(SeriesPage, LeftOut), Error> {
         if let Some(name) = self.first_app.take() {
             self.add_app_minutes(&name)?;
+            self.collect(&name, None);
         }
         Ok((self.collector.finish(through), self.shortlist.map(|shortlist| shortlist.left_out()).unwrap_or_default()))
     }
@@ -218,9 +220,10 @@ impl<'a> PageBuilder<'a> {
     }
 
     fn find_overflow(&mut self, app: &AppId) -> Result<(), Error> {
+        let series = AppSeries { app, selection: self.selection, sketch: self.sketch };
         for prefix in key_ranges::of_overflows(app, self.selection) {
             for (day, windows) in &self.days {
-                self.cursors.visit_prefix((*day, *windows), &prefix, &mut |key, chunk, windows| {
+                series.visit(&mut self.cursors, (*day, *windows), prefix.as_deref(), &mut |key, chunk, windows| {
                     if self.selection.is_overflow(key.parts()) && chunk.windows()? & windows != 0 {
                         self.collector.note_overflow();
                     }
@@ -321,19 +324,19 @@ impl<'a> PageBuilder<'a> {
         rollups
     }
 
-    /// Adds the groups of an app in one pass over all its keys. If the page has no room for all groups, returns the last group that
+    /// Adds the groups of an app in one pass over its labels. If the page has no room for all groups, returns the last group that
     /// was added.
     fn add_scattered_groups(&mut self, app: &AppId) -> Result<Option<LabelValue>, Error> {
         let selection = self.selection;
         let after = selection.last_route(app).map(|after| after.as_str().as_bytes());
-        let prefix = SeriesKey::encode(app, None);
+        let series = AppSeries { app, selection, sketch: self.sketch };
         // Periods may overlap, and one slice then becomes many rollups. Reduce the limit for slices accordingly.
         let periods = &selection.periods;
         let overlap = periods.0.iter().take_while(|period| period.start < periods.0[0].end).count().max(1);
         let mut groups = ScatteredGroups::new(periods, selection.reads_max / overlap, self.sketch);
         let mut bytes = 0;
         for (&bucket, &windows) in &self.series_windows {
-            self.cursors.visit_prefix((bucket, windows), &prefix, &mut |key, chunk, windows| {
+            series.visit(&mut self.cursors, (bucket, windows), None, &mut |key, chunk, windows| {
                 bytes += chunk.0.len();
                 let parts = key.parts();
                 if selection.is_overflow(parts) && chunk.windows()? & windows != 0 {
@@ -353,12 +356,30 @@ impl<'a> PageBuilder<'a> {
         Ok(groups.end.and(last))
     }
 
+    /// Adds the total of a filtered scan. The totals of merged apps stay in the current sum, so that they share their rollups.
+    fn add_selected(&mut self, app: &AppId) -> Result<(), Error> {
+        let name = if self.is_total { self.first_app.get_or_insert_with(|| app.clone()) } else { app }.clone();
+        // Only the counts of this app show whether its incomplete hours lack minutes.
+        let is_apart = !self.is_total || !self.incomplete.is_empty();
+        if is_apart && self.is_total {
+            let incomplete = std::mem::take(&mut self.incomplete);
+            self.collect(&name, None);
+            self.incomplete = incomplete;
+        }
+        self.read_selected(app)?;
+        if is_apart {
+            self.collect(&name, None);
+        }
+        Ok(())
+    }
+
     /// Adds the series that a filtered scan selects to the current sum.
     fn read_selected(&mut self, app: &AppId) -> Result<(), Error> {
+        let series = AppSeries { app, selection: self.selection, sketch: self.sketch };
         let prefix = key_ranges::of_total(app, self.selection);
         let mut bytes = 0;
         for (&bucket, &windows) in &self.series_windows {
-            self.cursors.visit_prefix((bucket, windows), &prefix, &mut |key, chunk, windows| {
+            series.visit(&mut self.cursors, (bucket, windows), prefix.as_deref(), &mut |key, chunk, windows| {
                 bytes += chunk.0.len();
                 if !self.selection.selects(key.parts()) {
                     return Ok(());
@@ -396,6 +417,29 @@ impl<'a> PageBuilder<'a> {
         for (start, mut rollup) in hours {
             rollup.set_has_minutes(in_minutes.get(&start.hour()).is_none_or(|count| *count == rollup.count()));
             self.collector.take_hour(app, group, start.hour(), Cow::Owned(rollup), self.minutes_from);
+        }
+    }
+}
+
+/// The series of one app, as a scan needs them.
+struct AppSeries<'a> {
+    app: &'a AppId,
+    selection: &'a SeriesSelection,
+    sketch: &'a SketchConfig,
+}
+
+impl AppSeries<'_> {
+    /// Visits the series with a prefix, or without one the scattered series of the selected labels.
+    fn visit(
+        &self,
+        cursors: &mut Cursors,
+        windows: (Bucket, WindowSet),
+        prefix: Option<&[u8]>,
+        each: &mut Visit<'_>,
+    ) -> Result<(), Error> {
+        match prefix {
+            Some(prefix) => cursors.visit_prefix(windows, prefix, each),
+            None => label_series::visit(cursors.of(windows.0), windows, self.app, self.selection, self.sketch, each),
         }
     }
 }

@@ -65,10 +65,10 @@ impl Reader {
     ///
     /// Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
     pub fn scan_totals(&self, selection: &SeriesSelection, last: Option<&AppId>) -> Result<StoredSeries, Error> {
-        if selection.needs_breakdowns() {
-            self.series(selection)
-        } else {
+        if selection.merges_totals() {
             Ok(self.page(selection, Grouping::Total, last)?.0)
+        } else {
+            self.series(selection)
         }
     }
 

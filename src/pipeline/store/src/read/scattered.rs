@@ -55,7 +55,11 @@ impl<'a> ScatteredGroups<'a> {
         }
         let start = self.waiting_bytes.len();
         self.waiting_bytes.extend_from_slice(chunk.0);
-        self.waiting.entry(group.to_vec()).or_default().push((start..self.waiting_bytes.len(), windows));
+        let chunk = (start..self.waiting_bytes.len(), windows);
+        match self.waiting.get_mut(group) {
+            Some(chunks) => chunks.push(chunk),
+            None => drop(self.waiting.insert(group.to_vec(), vec![chunk])),
+        }
         if self.waiting_bytes.len() >= WAITING_BYTES_MAX { self.flush(bucket) } else { Ok(()) }
     }
 

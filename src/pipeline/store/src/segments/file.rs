@@ -9,7 +9,7 @@
 //! | number | varint | as in the name of the file |
 //! | pages | the rest | for each page its length (varint) and its first key (length, bytes) |
 
-use super::totals::Totals;
+use super::cache::Caches;
 use crate::error::Error;
 use bytes::Bytes;
 use cluster_base::PartitionId;
@@ -73,7 +73,7 @@ pub struct Files {
     next_number: Arc<AtomicU64>,
     /// The damage that reads have found, by the number of the file.
     damage: Arc<Mutex<BTreeMap<u64, String>>>,
-    totals: Arc<Totals>,
+    caches: Arc<Caches>,
     /// Whether new files have uncompressed exemplars, like the files of releases before 0.7.0.
     #[cfg(test)]
     pub writes_plain_pages: Arc<AtomicBool>,
@@ -87,7 +87,7 @@ pub fn page_writer(bucket: Bucket) -> PageWriter {
 /// The pages of one bucket, with ascending keys.
 pub struct Segment {
     files: Files,
-    /// Identifies the segment in [`Totals`].
+    /// Identifies the segment in the [`Caches`].
     id: u64,
     index: Index,
     location: Location,
@@ -132,7 +132,7 @@ impl Files {
                 content,
                 next_number,
                 damage: Arc::default(),
-                totals: Arc::default(),
+                caches: Arc::default(),
                 #[cfg(test)]
                 writes_plain_pages: Arc::default(),
             },
@@ -252,7 +252,7 @@ impl Files {
     fn segment(&self, index: Index, location: Location) -> Segment {
         Segment {
             files: self.clone(),
-            id: self.totals.next_id(),
+            id: self.caches.next_id(),
             index,
             location,
             lacks_instances: AtomicBool::new(false),
@@ -324,9 +324,9 @@ impl Segment {
         self.number().is_some_and(|number| lock(&self.files.damage).contains_key(&number))
     }
 
-    /// Returns the cache for the sums of apps, and the segment's ID in that cache.
-    pub fn totals(&self) -> (&Totals, u64) {
-        (&self.files.totals, self.id)
+    /// Returns the partition's caches, and the segment's ID in them.
+    pub fn caches(&self) -> (&Caches, u64) {
+        (&self.files.caches, self.id)
     }
 
     /// Returns the total size of the pages.

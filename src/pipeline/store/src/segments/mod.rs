@@ -19,6 +19,7 @@
 //!
 //! Reading order: `file`, `list`, `cursor`, `merge`, `runs`, `publish`, `compaction`, `loader`.
 
+pub mod cache;
 pub mod compaction;
 pub mod cursor;
 pub mod file;
@@ -28,4 +29,3 @@ pub mod merge;
 pub mod publish;
 pub mod runs;
 pub mod summation;
-pub mod totals;

@@ -140,6 +140,7 @@ impl World {
             has_overflow |= *routes != RouteFilter::Merged && *number == 3 && selection.periods.has_hour(hour);
             let names = match routes {
                 RouteFilter::One(wanted) if own.as_ref() != Some(wanted) => continue,
+                RouteFilter::Any if own.is_none() => continue,
                 RouteFilter::Each if own.is_some() => vec![None, own],
                 _ => vec![None],
             };
@@ -164,6 +165,8 @@ impl World {
             selection.after = Some(through);
         }
         assert_eq!(flags, (undivided, has_overflow), "{routes:?} {periods:?}");
+        let (total_undivided, totals) = totals(replica, SeriesSelection { after: None, ..selection.clone() });
+        assert_eq!(total_undivided, undivided, "{routes:?} {periods:?}");
         if undivided.is_none() {
             assert_eq!(found, expected.into_iter().collect::<Vec<_>>(), "{routes:?} {periods:?}");
             if *routes == RouteFilter::Each {
@@ -172,14 +175,14 @@ impl World {
                 assert_eq!(groups(replica, SeriesSelection { after: None, ..selection.clone() }), routes);
             }
             let found = found.into_iter().map(|((_, _, place), rollup)| (place, rollup));
-            assert_eq!(totals(replica, SeriesSelection { after: None, ..selection }), by_period(found));
+            assert_eq!(totals, by_period(found));
         }
     }
 
     /// Compares all kinds of scans with the events, and the replica's data with the digest of the first one.
     pub async fn compare_all(&self, replica: &Replica) {
         assert_eq!(replica.state.verify().await.unwrap(), self.replicas[0].state.digest());
-        for routes in [RouteFilter::Merged, RouteFilter::Each, RouteFilter::One(route(1).unwrap())] {
+        for routes in [RouteFilter::Merged, RouteFilter::Each, RouteFilter::Any, RouteFilter::One(route(1).unwrap())] {
             self.compare(replica, &routes, &[0..120, 60..360], 4096);
             self.compare(replica, &routes, &[17..200, 190..301], 3);
             self.compare(replica, &routes, &[245..250, 250..251, 299..360], 40);
@@ -203,14 +206,17 @@ fn by_period(rollups: impl Iterator<Item = (usize, Rollup)>) -> BTreeMap<usize, 
     sums
 }
 
-fn totals(replica: &Replica, mut selection: SeriesSelection) -> BTreeMap<usize, Rollup> {
+/// Also returns the latest hour that lacks minutes.
+fn totals(replica: &Replica, mut selection: SeriesSelection) -> (Option<Hour>, BTreeMap<usize, Rollup>) {
+    let mut undivided = None;
     let mut rollups = Vec::new();
     loop {
         // As if the open windows ended the first page early.
         let last = selection.after.is_none().then(|| name(0));
         let page = replica.state.reader().scan_totals(&selection, last.as_ref()).unwrap().page;
         rollups.extend(page.series.into_iter().flat_map(|series| series.rollups));
-        let Some(through) = page.through else { return by_period(rollups.into_iter()) };
+        undivided = undivided.max(page.undivided);
+        let Some(through) = page.through else { return (undivided, by_period(rollups.into_iter())) };
         selection.after = Some(through);
     }
 }

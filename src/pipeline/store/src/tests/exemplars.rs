@@ -1,4 +1,4 @@
-//! Exemplars give the same results from plain pages, from compressed pages and from a mix of both.
+//! Exemplars give the same results from plain pages, from compressed pages and from a mix of both, and from the cache.
 
 use super::breakdowns::{Event, NO_LIMITS, World, files, hour, minute, name, route};
 use super::disk::Crash;
@@ -7,9 +7,11 @@ use super::world::{Replica, events};
 use crate::dedup::Limits;
 use crate::segments::list::Listed;
 use cluster_base::Payload;
-use hourmark_model::domain::{EventTime, Exemplar, ExemplarKind, Hour, Outcome, ResponseTime, Selection, TraceId};
+use hourmark_model::domain::{
+    EventTime, Exemplar, ExemplarKind, Hour, Link, Outcome, ResponseTime, Selection, TraceId,
+};
 use hourmark_model::segment::{self, Bucket, Chunk, PageWriter, SeriesKey};
-use hourmark_scan::{ExemplarList, ExemplarSelection, OpenExemplars, RouteFilter};
+use hourmark_scan::{AppFilter, ExemplarList, ExemplarSelection, LinkSelection, OpenExemplars, RouteFilter};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
@@ -49,7 +51,8 @@ fn add_exemplars(world: &mut World, added: &[Event], new_writer: fn() -> PageWri
     let mut writers = BTreeMap::new();
     for ((hour, key), mut all) in chunks {
         let writer = writers.entry(Bucket::Exemplars(hour)).or_insert_with(new_writer);
-        writer.push(SeriesKey(&key), Chunk::select_exemplars(&mut all, &mut Vec::new(), &mut Vec::new()));
+        let mut links = vec![Link { window: all[0].window(), hash: all[0].response_time.0 }];
+        writer.push(SeriesKey(&key), Chunk::select_exemplars(&mut all, &mut links, &mut Vec::new()));
     }
     let runs = writers.into_iter().map(|(bucket, mut writer)| (bucket, writer.take_all())).collect();
     let through = world.log.push_events(&events(1, world.log.entries.len() as u64, 1, &[(None, Vec::new())])).0;
@@ -125,4 +128,43 @@ async fn an_erasure_leaves_no_byte_in_a_compressed_page() {
     upkeep(&replica.state).await.unwrap();
     assert!(!has_secret(replica) && files(replica).iter().all(|file| !old_files.contains(file)));
     assert_eq!((versions(replica), &lists(replica)[..4]), ([2].into(), &kept[..]));
+}
+
+#[tokio::test]
+async fn cached_lists_are_not_read_again_but_follow_late_events_and_erasures() {
+    let mut world = upgraded_in(0).await;
+    for step in 0..3 {
+        upkeep(&world.replicas[1].state).await.unwrap();
+        // The first replica never flushes, so nothing of it is cached.
+        let before = lists(&world.replicas[0]);
+        assert_eq!(lists(&world.replicas[1]), before);
+        world.replicas[1].disk.take_bytes_read();
+        assert_eq!((lists(&world.replicas[1]), world.replicas[1].disk.take_bytes_read()), (before.clone(), 0));
+
+        match step {
+            0 => add_exemplars(&mut world, &[(0, 2, 7, 9000)], PageWriter::compressing),
+            1 => world.erase_route(Selection::Prefix(String::new(), hour(0)..hour(1)), 2, &[], NO_LIMITS),
+            _ => world.checkpoint(Some(Selection::Prefix(name(1).to_string(), hour(0)..hour(2))), &[], NO_LIMITS),
+        }
+        let after = lists(&world.replicas[0]);
+        assert_ne!(after, before);
+        assert_eq!(lists(&world.replicas[1]), after);
+    }
+}
+
+#[tokio::test]
+async fn the_links_of_several_hours_equal_those_of_each_and_include_late_ones() {
+    let mut world = upgraded_in(0).await;
+    let links = |world: &World, app, last, first| {
+        let selection = LinkSelection { apps: AppFilter::named(&name(app)), hour: hour(last), after: None };
+        world.replicas[1].state.reader().links(&selection, hour(first), OpenExemplars::new()).unwrap()
+    };
+    let counts = |world: &World| Vec::from_iter(links(world, 2, 1, 0).iter().map(|page| page.series.len()));
+    upkeep(&world.replicas[1].state).await.unwrap();
+    assert_eq!(links(&world, 0, 5, 0), [5, 1, 0].map(|only| links(&world, 0, only, only)).concat());
+    assert_eq!([counts(&world), counts(&world)], [[0, 0], [0, 0]]);
+    add_exemplars(&mut world, &[(2, 1, 7, 5)], PageWriter::compressing);
+    assert_eq!(counts(&world), [0, 1]);
+    world.replicas[1].state.flush().await.unwrap();
+    assert_eq!(counts(&world), [0, 1]);
 }

@@ -114,7 +114,9 @@ impl World {
             filters.push(LabelFilter::Each(name.parse().unwrap()));
             filters.push(LabelFilter::One(Label::new(name, "a").unwrap()));
         }
-        for routes in [RouteFilter::Merged, RouteFilter::Each, RouteFilter::One(Route::new("a").unwrap())] {
+        for routes in
+            [RouteFilter::Merged, RouteFilter::Each, RouteFilter::Any, RouteFilter::One(Route::new("a").unwrap())]
+        {
             for labels in filters.iter().filter(|labels| labels.is_stored_with(&routes)) {
                 for (periods, reads_max) in [([0..120, 60..240], 1), ([1..130, 125..200], 4), ([0..7, 7..239], 4096)] {
                     let spans = Spans(periods.iter().map(|period| minute(period.start)..minute(period.end)).collect());
@@ -126,6 +128,10 @@ impl World {
                         let groups = ["a", "absent", "version"].into_iter().filter_map(Route::new).collect();
                         self.compare(replica, SeriesSelection { groups, ..all.clone() });
                     }
+                    // Only the versions of one app are cached, so this repeats a read from before the latest changes.
+                    if reads_max == 4 {
+                        self.compare(replica, SeriesSelection { apps: AppFilter::named(&name(0)), ..all.clone() });
+                    }
                     self.compare(replica, all);
                 }
             }
@@ -135,7 +141,7 @@ impl World {
     fn compare(&self, replica: &Replica, mut selection: SeriesSelection) {
         let mut expected: BTreeMap<_, Rollup> = BTreeMap::new();
         let mut expects_overflow = false;
-        for event in &self.events {
+        for event in self.events.iter().filter(|event| selection.apps.has(name(event.app).as_str())) {
             let is_other = |name: &str| event.labels.get(name) == Some(&Route::OTHER);
             expects_overflow |= selection.routes != RouteFilter::Merged && is_other("route");
             expects_overflow |= selection.labels.name().is_some_and(|name| is_other(name.as_str()));
@@ -166,7 +172,8 @@ impl World {
 /// Returns the groups of a scan in which an event counts. `None` is the total.
 fn groups(event: &Event, selection: &SeriesSelection) -> Vec<Option<Route>> {
     let value_of = |name: &str| event.labels.get(name).copied();
-    if selection.route().is_some_and(|route| value_of("route") != Some(route.as_str()))
+    if (selection.routes == RouteFilter::Any && value_of("route").is_none())
+        || selection.route().is_some_and(|route| value_of("route") != Some(route.as_str()))
         || selection.label().is_some_and(|label| value_of(label.name.as_str()) != Some(label.value.as_str()))
     {
         return Vec::new();
@@ -345,6 +352,17 @@ async fn scans_and_checks_read_each_byte_about_once_however_many_values_have_com
         let stored = size(|bucket| matches!(bucket, Bucket::Day(_)));
         assert!((1..stored * 3 / 2).contains(&read), "{name}: {read} of {stored} bytes");
     }
+
+    // The series of the routes are most of a day, and a repeated scan of the versions of one app skips them.
+    let days = Spans(vec![minute(0)..minute(DAYS * 1440)]);
+    let of_app = SeriesSelection::new(AppFilter::named(&name(0)), days, 4096);
+    let [first, second] = [(); 2].map(|()| {
+        let labels = LabelFilter::Each("version".parse().unwrap());
+        world.compare(&world.replicas[1], SeriesSelection { labels, ..of_app.clone() });
+        disk.take_bytes_read()
+    });
+    assert!(second < first / 2, "{second} bytes after {first}");
+
     state.check_stored().await.unwrap();
     let read = disk.take_bytes_read();
     assert!((size(|_| true) / 2..size(|_| true) * 3 / 2).contains(&read), "{read} bytes");

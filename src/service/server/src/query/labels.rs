@@ -187,7 +187,7 @@ impl Listing {
     async fn read(&self, query: &Query, grid: Grid) -> Result<List, Error> {
         let period = self.range.period(grid);
         let times = Times::from(&period);
-        let scan = Scan::new(self.apps.clone(), Spans(vec![period]), Reduction::Apps);
+        let scan = Scan::new(self.apps.clone(), Spans(vec![period]), Reduction::Groups);
         let mut pages = query.pages(Scan { labels: self.groups.clone(), ..scan }, &self.consistency).await?;
         let mut counts = BTreeMap::new();
         let mut oldest = BTreeMap::new();

@@ -4,11 +4,12 @@ use super::ApiRequest;
 use futures::TryStreamExt as _;
 use hourmark_admin_api::LACKS_QUARANTINED;
 use hourmark_model::domain::{Hour, Resolution};
+use hourmark_model::features::Feature;
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::promql::{Budget, Columns, Minutes, Plan, Reading, Shape, Steps, check_regexes, render};
-use hourmark_query::scan::accumulator::Accumulator;
+use hourmark_query::scan::accumulator::{Accumulator, Reduction};
 use hourmark_query::scan::{MINUTE_ATTEMPTS_MAX, Scan};
-use hourmark_scan::LabelFilter;
+use hourmark_scan::{LabelFilter, RouteFilter};
 use std::sync::Arc;
 
 const ESTIMATED: &str = "some results are estimates, because they include sampled events with weights";
@@ -186,12 +187,21 @@ impl ApiRequest {
     async fn read(
         &self,
         mut reading: Reading,
-        scan: Scan,
+        mut scan: Scan,
         columns: &Arc<Columns>,
         regex_bytes: usize,
         mut caveats: Option<&mut Caveats>,
     ) -> Result<Reading, Error> {
         let labels = scan.labels.clone();
+        // Totals are marked as from buckets if any selected app could be, and single routes only if their own app is.
+        let may_sum = self.query.conditions().supports(Feature::NarrowReads) && !self.query.may_have_buckets(&scan);
+        if let Some((sum, caveats)) = reading.sum_of_routes(&scan).filter(|_| may_sum).zip(caveats.as_mut()) {
+            // A scan of single routes also has their apps as a whole. Reading those keeps the rounding and the warnings of a sum equal
+            // to those of its parts.
+            let apps = Scan { routes: RouteFilter::Merged, reduction: Reduction::Totals, ..scan };
+            caveats.add(&self.query.run_scan(apps, &self.consistency).await?.0, &labels);
+            scan = sum;
+        }
         let mut pages = self.query.pages(scan, &self.consistency).await?;
         while let Some((page, _)) = pages.try_next().await? {
             if let Some(caveats) = &mut caveats {
