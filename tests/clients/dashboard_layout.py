@@ -7,7 +7,7 @@ gets recorded incidents, so those are mocked. All other responses come from the 
 import re
 from urllib.parse import urlencode
 
-from browsing import HOUR, MINUTE, hourmark, iso, loaded, now
+from browsing import HOUR, MINUTE, hourmark, iso, loaded, mock_problems, now
 from playwright.sync_api import expect
 
 WIDTHS = 390, 1440
@@ -185,6 +185,19 @@ def faults_of(page, view):
             yield f"{view}, {page.viewport_size['width']} px, {theme}: {fault}"
 
 
+def faults_of_closed_incidents(page, url):
+    """The overview lists closed incidents only while it has no problem."""
+    closed = {"id": INCIDENT, "app_id": APP, "problem": "failing", "route": ROUTE, "since": iso(START), "until": iso(SINCE)}
+    closed |= {"ending": "dismissed", "actions": [{"at": iso(SINCE), "action": "closed", "by": POD}]}
+    mock_problems(page, {"at": iso(END), "app_count": 4, "flagged_count": 0, "apps": []}, [closed])
+    page.goto("about:blank")
+    page.goto(f"{url}/#from={iso(START)}&to={iso(END)}")
+    expect(page.locator("main[aria-busy=false] .closed")).to_be_visible()
+    faults = list(faults_of(page, "closed incidents"))
+    mock_incidents(page)
+    return faults
+
+
 def check_that_planted_faults_are_found(page):
     """Plants them in the brand, which the page never renders again."""
     for style, words in ("margin-right: -4rem", "overlaps"), ("translate: 0 2rem", "spills out of"), ("color: #ccc", "color-contrast"):
@@ -212,6 +225,7 @@ def every_view_fits_and_is_accessible(page, url, axe):
                     summary.click()
                     faults += faults_of(page, f"{view} with a menu")
                     summary.click()
+        faults += faults_of_closed_incidents(page, url)
         page.route("**/v1/**", lambda route: route.fulfill(status=401, json={"code": "key_required", "detail": "a key is required"}))
         page.reload()
         loaded(page)

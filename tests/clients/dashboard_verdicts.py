@@ -96,6 +96,31 @@ def a_closed_incident_is_named_only_where_its_problem_may_last(page, url):
     expect(problems(page)).to_contain_text("but the incidents cannot be loaded")
 
 
+def the_overview_is_green_only_if_no_closed_incident_can_hide_a_problem(page, url):
+    def show(view, **week):
+        mock(page, [], [])
+        page.route(re.compile(r"/v1/incidents\?(?!.*(open|from|last)=)"), lambda route: route.fulfill(**week))
+        visit(page, f"{url}/#{view}")
+
+    def history(incidents, truncated=False):
+        return {"incidents": incidents, "truncated": truncated}
+
+    closed = [incident(letter, f"app-{letter}", until=iso(DEPLOY + MINUTE), ending="dismissed") for letter in "123456"]
+    recovered = {**closed[0], "id": "b" * 16, "since": iso(DEPLOY + 2 * MINUTE), "until": iso(DEPLOY + 3 * MINUTE), "ending": "recovered"}
+    for view in "range=6h", RANGE:
+        show(view, json=history(closed))
+        expect(problems(page)).to_contain_text("No new problem is detected at ")
+        expect(problems(page).locator(".good")).to_have_count(0)
+        expect(problems(page).get_by_role("listitem")).to_have_count(5)
+        click(problems(page), "Show more incidents")
+        expect(problems(page).get_by_role("listitem").last).to_contain_text("app-6: The incident “Failing” was closed on ")
+    for week in {"status": 503, "json": {"code": "unavailable"}}, {"json": history([recovered], truncated=True)}:
+        show("range=6h", **week)
+        expect(problems(page)).to_contain_text("but the incidents cannot be loaded in full")
+    show("range=6h", json=history([recovered, closed[0]]))
+    expect(problems(page).locator(".good")).to_contain_text("Nothing needs attention")
+
+
 def critical_incidents_come_first_and_only_they_are_red(page, url):
     minor = [incident(letter, f"app-{letter}") for letter in "1234"]
     recovering = incident("5", "app-5", severity="critical", recovering_since=iso(END - MINUTE))
@@ -118,6 +143,11 @@ def a_list_has_neither_later_events_nor_the_numbers_of_an_ended_symptom(page, ur
     mock(page, incidents, incidents)
     visit(page, f"{url}/#{RANGE}")
     expect(problems(page).locator(".evidence")).to_have_text("several apps had trouble with ita: 0% errors now. Also affected: b")
+    # An incident that `/v1/attention` does not list comes from its record, whose last measurement is later than the range.
+    ended = {"until": iso(END + MINUTE), "ending": "recovered", "origin_detail": "calls to db have 18% errors"}
+    mock(page, [incident("c", "c", origin={"app_id": "c", "target": "db"}, **ended)], [])
+    visit(page, f"{url}/#{RANGE}")
+    expect(problems(page).locator(".spread")).to_have_text("Origin: db, which c calls.")
 
 
 def the_link_of_a_notice_leads_to_its_acknowledgement(page, url):
@@ -200,6 +230,7 @@ TESTS = [
     a_list_says_what_it_cannot_show,
     a_history_has_every_action_and_who_has_closed,
     a_closed_incident_is_named_only_where_its_problem_may_last,
+    the_overview_is_green_only_if_no_closed_incident_can_hide_a_problem,
     critical_incidents_come_first_and_only_they_are_red,
     a_list_has_neither_later_events_nor_the_numbers_of_an_ended_symptom,
     the_link_of_a_notice_leads_to_its_acknowledgement,

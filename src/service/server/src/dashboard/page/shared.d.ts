@@ -339,6 +339,12 @@ interface Outlook {
   now: number;
   doubt: string;
 }
+/** A list shows its first `rows` rows, and `moreHref` leads to the rest. */
+interface ListOptions {
+  href: SubjectHref;
+  rows: number;
+  moreHref: string;
+}
 /** A Raft group. `replicas` are the nodes that are up to date. `holders` have any replica, and are all such nodes if `isComplete`. */
 interface ReplicaGroup {
   leader: number | null;

@@ -417,7 +417,7 @@ export function attentionSource(state) {
   const apps = { app_id: state.app, prefix: prefixOf(state), contains: state.app ? "" : state.search };
   const whileOpen = at ? spanParams({ from: end - MINUTE, to: end }) : { open: "true" };
   // The default range is a week, which is as long as a closed incident can hide its problem.
-  const period = state.app ? { to: at } : whileOpen;
+  const week = { to: at };
   const explain = (/** @type {unknown} */ error) => {
     if (!(error instanceof ApiError) || error.needsKey || error.affectsAll) throw error;
     const unavailable = `cannot check for problems: ${error.message}`;
@@ -427,18 +427,26 @@ export function attentionSource(state) {
     key: ["attention", apps, at],
     isOptional: true,
     async load(signal) {
+      /** @param {Params} period @returns {Promise<IncidentList | undefined>} */
+      const readIncidents = period => getOptional("v1/incidents", { ...apps, ...period, limit: 1000 }, signal);
       /** @type {Promise<[AttentionResponse, IncidentList | undefined]>} */
       const loaded = Promise.all([
         query("v1/attention", { ...apps, at, limit: 100 }, signal).catch(explain),
-        getOptional("v1/incidents", { ...apps, ...period, limit: 1000 }, signal),
+        readIncidents(state.app ? week : whileOpen),
       ]);
       attentionLoaded = Promise.allSettled([loaded]);
       const [attention, list] = await loaded;
       const open = list?.incidents.filter(({ until }) => !until || Date.parse(until) > end) ?? [];
-      const findings = withIncidents(attention.apps, open).map(finding => (at ? asOf(finding, end) : finding));
+      const findings = withIncidents(attention.apps, open).map(finding =>
+        at ? asOf(finding, end) : withoutEndedDetails(finding, finding.recovering_since),
+      );
       const unchecked = attention.unchecked ?? (findings.length && !list ? { detail: INCIDENTS_MISSING } : undefined);
-      const closed = list && closedByHand(list.incidents).filter(incident => !open.includes(incident));
-      return { ...attention, isPast: Boolean(at), apps: findings.map(withoutEndedDetails), unchecked, closed };
+      const result = { ...attention, isPast: Boolean(at), apps: findings, unchecked };
+      // The week of all apps can be long, and matters only if no problem is listed. It is read last, to include what was just closed.
+      if (!state.app && findings.length) return result;
+      const history = state.app ? list : list && (await readIncidents(week));
+      const closed = closedByHand(history?.incidents ?? []).filter(incident => !open.includes(incident));
+      return { ...result, closed: closed.length || (history && !history.truncated) ? closed : undefined };
     },
   };
 }
@@ -465,18 +473,25 @@ function withIncidents(findings, incidents) {
   return [...completed, ...others];
 }
 
-/** Removes what has happened to an incident after a time. @param {Finding} finding @param {number} at @returns {Finding} */
+/**
+ * Removes what has happened to an incident after a time.
+ * @param {Finding & {until?: string | null}} finding @param {number} at @returns {Finding}
+ */
 function asOf(finding, at) {
-  const { acknowledged, recovering_since: recovering } = finding;
+  const { acknowledged, recovering_since: recovering, until } = finding;
   return {
-    ...finding,
+    // A record has only the last measurement of the origin, which is from the end of the problem.
+    ...withoutEndedDetails(finding, until ?? recovering),
     acknowledged: acknowledged && Date.parse(acknowledged.at) <= at ? acknowledged : undefined,
     recovering_since: recovering && Date.parse(recovering) < at ? recovering : undefined,
     muted: false,
   };
 }
 
-/** These sentences are in the present tense, but stay as they were when the symptom ends. @param {Finding} finding @returns {Finding} */
-function withoutEndedDetails(finding) {
-  return finding.recovering_since ? { ...finding, origin_detail: undefined, load_detail: undefined } : finding;
+/**
+ * These sentences are in the present tense, but stay as they were when the symptom ends.
+ * @param {Finding} finding @param {string | null | undefined} end of the symptom @returns {Finding}
+ */
+function withoutEndedDetails(finding, end) {
+  return end ? { ...finding, origin_detail: undefined, load_detail: undefined } : finding;
 }

@@ -263,7 +263,10 @@ interface AttentionResponse {
   at: string;
   /** Set by the page if the time range has ended. */
   isPast?: boolean;
-  /** Set by the page for one app: the incidents that were closed by hand, whose problems may last. Absent if they cannot be loaded. */
+  /**
+   * Set by the page for one app, or if `apps` is empty: the incidents that were closed by hand, whose problems may last. Absent if it is
+   * not known whether there are any.
+   */
   closed?: Incident[];
   latest_round?: boolean;
   app_count: number;

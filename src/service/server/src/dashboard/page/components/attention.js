@@ -290,14 +290,37 @@ function checkedWhen(attention, now) {
   return attention.latest_round || now - at > NOW_MS ? `at ${recentTime(at)}` : "now";
 }
 
-/** The node does not report the problem of a closed incident, and does not say whether it has ended. @param {Incident} incident */
-function closedNote(incident) {
+/** Says who has closed an incident, and when. @param {Incident} incident @returns {Child} */
+function closingText(incident) {
   const { route, until, actions } = incident;
   const { by = "anybody", at = until } = actions?.find(one => one.action === "closed") ?? {};
   const subject = [`The incident “${problemOf(incident).label}”`, route && [" of ", nameText(route)]];
   const when = moment(Math.floor(Date.parse(at ?? "") / MINUTE) * MINUTE);
-  const closing = h("b", {}, subject, " was closed", by !== "anybody" && [" by ", nameText(by)], ` on ${when}.`);
-  return neutralNote(h("span", {}, closing, " It stays closed while its problem lasts, so check the numbers below."));
+  return [subject, " was closed", by !== "anybody" && [" by ", nameText(by)], ` on ${when}.`];
+}
+
+/** The node does not report the problem of a closed incident, and does not say whether it has ended. @param {Incident} incident */
+function closedNote(incident) {
+  const advice = " It stays closed while its problem lasts, so check the numbers below.";
+  return neutralNote(h("span", {}, h("b", {}, closingText(incident)), advice));
+}
+
+/** Lists the closed incidents of several apps. @param {Incident[]} closed @param {ListOptions} options */
+function closedList(closed, { href, rows, moreHref }) {
+  const items = closed.slice(0, rows).map(incident => {
+    const { app_id: app, notice } = incident;
+    return h("li", {}, h("b", {}, notice ? nameText(app) : appAnchor(app, href)), ": ", closingText(incident));
+  });
+  const hidden = closed.length - items.length;
+  return [
+    h("ul.closed", {}, items),
+    hidden > 0 && h("footer", {}, `${whole(hidden)} more`, h("a", { href: moreHref }, "Show more incidents")),
+  ];
+}
+
+/** @param {string} when */
+function unknownClosingsNote(when) {
+  return neutralNote(`No new problem is detected ${when}, but the incidents cannot be loaded in full.`);
 }
 
 /**
@@ -316,29 +339,42 @@ export function noProblemNote(attention, subject, closed, { now, doubt }) {
   if (!attention.app_count) return neutralNote(`This app has no recent events to check ${when}.`);
   // Of the problems that have no incident, the node reports only an app's worst one.
   if (findingsOf(attention).length) return neutralNote(`No incident is open for this route ${when}, but another route has a problem.`);
-  if (!attention.closed) return neutralNote(`No new problem is detected ${when}, but the incidents cannot be loaded.`);
+  if (!attention.closed) return unknownClosingsNote(when);
   return neutralNote(h("b", {}, `No problem is detected for this ${subject} ${when}.`));
 }
 
 /**
+ * Says what an empty list means. It is green only if nothing can hide a problem.
+ * @param {AttentionResponse} attention @param {ListOptions} options @param {Outlook} outlook @returns {Child}
+ */
+function emptyListNote(attention, options, { now, doubt }) {
+  const { closed, app_count: count } = attention;
+  const when = checkedWhen(attention, now);
+  if (attention.unavailable) return null;
+  if (doubt) return h("p.calm", {}, icon("alert"), doubt);
+  if (closed?.length) {
+    const verdict = h("b", {}, count ? `No new problem is detected ${when}.` : `No app has recent events to check ${when}.`);
+    const caveat = " A closed incident stays closed while its problem lasts, so check the following:";
+    return [neutralNote(h("span", {}, verdict, caveat)), closedList(closed, options)];
+  }
+  if (!count && !attention.unchecked) return neutralNote(`No app has recent events to check ${when}.`);
+  if (!closed) return unknownClosingsNote(when);
+  if (attention.unchecked) return h("footer", {}, `No other app needs attention ${when}.`);
+  const detail = h("span.wide", {}, `${counted(count, "app")} checked.`);
+  return h("p.calm.good", {}, icon("check"), h("span", {}, h("b", {}, `Nothing needs attention ${when}. `), detail));
+}
+
+/**
  * @param {AttentionResponse | undefined} attention absent while it is loading
- * @param {{href: SubjectHref, rows: number, moreHref: string}} options
+ * @param {ListOptions} options
  * @param {Outlook} outlook
  */
-export function attentionCard(attention, { href, rows, moreHref }, { now, doubt }) {
+export function attentionCard(attention, options, outlook) {
   if (!attention) return attentionSection(neutralNote("Checking for problems…"));
-  const when = checkedWhen(attention, now);
   const findings = findingsOf(attention);
-  if (!findings.length) {
-    if (attention.unavailable) return attentionSection(uncheckedNote(attention));
-    if (doubt) return attentionSection(uncheckedNote(attention), h("p.calm", {}, icon("alert"), doubt));
-    if (attention.unchecked) return attentionSection(uncheckedNote(attention), h("footer", {}, `No other app needs attention ${when}.`));
-    if (!attention.app_count) return attentionSection(neutralNote(`No app has recent events to check ${when}.`));
-    const detail = `${counted(attention.app_count, "app")} checked.`;
-    return attentionSection(
-      h("p.calm.good", {}, icon("check"), h("span", {}, h("b", {}, `Nothing needs attention ${when}. `), h("span.wide", {}, detail))),
-    );
-  }
+  if (!findings.length) return attentionSection(uncheckedNote(attention), emptyListNote(attention, options, outlook));
+  const { href, rows, moreHref } = options;
+  const when = checkedWhen(attention, outlook.now);
   const groups = byOrigin(findings);
   const cut = groups.slice(rows).flat();
   const unlisted = Math.max(0, attention.flagged_count - new Set(attention.apps.map(one => one.app_id)).size);
