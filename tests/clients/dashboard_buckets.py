@@ -50,6 +50,11 @@ def open_page(page, link):
     loaded(page)
 
 
+def cell_under(page, name, row, heading):
+    headings = [text.strip() for text in table(page, name).locator("thead th").all_text_contents()]
+    return table(page, name).get_by_role("row", name=row).locator("> *").nth(headings.index(heading))
+
+
 def response_times_from_buckets_are_marked_and_exact_numbers_are_not(page, url):
     send_traffic(page, url)
     open_page(page, f"{url}/#app=metered&{RANGE}")
@@ -95,11 +100,19 @@ def other_apps_have_no_marks(page, url):
     expect(page.locator("main")).not_to_contain_text(re.compile("≈|buckets"))
 
 
-def an_average_without_a_sum_is_marked(page, url):
+def an_average_and_a_total_time_without_a_sum_are_marked(page, url):
     hourmark(url, "otlp", "histograms", "--app", "unsummed", "--from", iso(START - HOUR))
     send_histogram(page, url, "unsummed", has_sum=False)
+    send_histogram(page, url, "unsummed", START + MINUTE, version="2", has_sum=False)
     open_page(page, f"{url}/#app=unsummed&{RANGE}")
-    expect(tile(page, "Average")).to_contain_text("≈40 ms")
+    expect(tile(page, "Average")).to_have_text("≈40 ms")
+    expect(page.locator(".tiles")).to_contain_text("≈4 s in total")
+    expect(cell_under(page, "Routes", "/pay", "Total time")).to_have_text("≈4 s")
+    expect(table(page, "By hour").locator("tbody td").nth(1)).to_have_text("≈40 ms")
+    expect(cell_under(page, "Version comparison", "All requests", "Average")).to_have_text("≈40 ms → ≈40 ms")
+    open_page(page, f"{url}/#{RANGE}")
+    expect(cell_under(page, "Apps", "unsummed", "Total time")).to_have_text("≈4 s")
+    expect(cell_under(page, "Apps", "metered", "Total time")).to_have_text("4 s")
 
 
 def a_budget_with_a_limit_above_the_reported_maximum_is_exact(page, url):
@@ -163,7 +176,7 @@ TESTS = [
     other_apps_have_no_marks,
     the_version_card_shows_the_verdict_of_the_node_and_the_average,
     a_budget_with_a_limit_above_the_reported_maximum_is_exact,
-    an_average_without_a_sum_is_marked,
+    an_average_and_a_total_time_without_a_sum_are_marked,
     an_incident_says_that_it_is_from_buckets,
     the_advice_of_the_node_is_shown_and_its_command_switches_the_app,
     many_services_and_odd_names_get_their_next_step,

@@ -2,9 +2,10 @@
 
 import re
 
-from browsing import DAY, HOUR, MINUTE, Event, cells, click, hourmark, iso, loaded
+from browsing import DAY, HOUR, MINUTE, Event, cells, click, hourmark, iso, loaded, now, send
 from dashboard_incidents import link_state
 from dashboard_labels import downloaded_count, table
+from dashboard_verdicts import visit
 from playwright.sync_api import expect
 
 # 2025-03-01T00:00:00+09:00.
@@ -12,6 +13,17 @@ MARCH = 1_740_754_800_000
 START = MARCH + 10 * DAY
 RANGE = f"from={iso(START)}&to={iso(START + HOUR)}"
 ODD_ROUTE = "/<b>export"
+
+# Returns whether each line of a link's text is within the screen, and within every element that could cut it.
+IS_WHOLE = """link => {
+  const range = new Range();
+  range.selectNodeContents(link);
+  const frames = [{ left: 0, right: innerWidth, bottom: Infinity }];
+  for (let element = link; element; element = element.parentElement)
+    if (getComputedStyle(element).overflow !== "visible") frames.push(element.getBoundingClientRect());
+  const isInside = (line, frame) => line.left >= frame.left - 1 && line.right <= frame.right + 1 && line.bottom <= frame.bottom + 1;
+  return [...range.getClientRects()].every(line => frames.every(frame => isInside(line, frame)));
+}"""
 
 
 def events():
@@ -101,9 +113,66 @@ def a_chosen_month_begins_at_midnight_in_the_time_zone(page, url):
     assert link_state(page)["from"].endswith("T15:00:00Z")
 
 
+def open_budgets(page, url, app, percent, below, requests):
+    """Stores an objective, and opens the form with the same values beside it. `requests` are the events' times and statuses."""
+    send(url, [Event(app, now() - 10 * MINUTE, ms, status) for ms, status in requests])
+    hourmark(url, "slo", "set", app, "--objective", percent, "--below", below)
+    visit(page, f"{url}/#app={app}&slo={percent}&below={below}")
+    expect(page.locator(".budget")).to_have_count(2)
+    return page.locator(".budget").all()
+
+
+def a_budget_with_requests_near_its_limit_is_an_estimate_with_bounds(page, url):
+    # The times rise evenly across the limit, and 444 of them reach it.
+    requests = [(50, 200)] * 59_156 + [(300 + number / 10, 200) for number in range(-400, 444)]
+    estimates = set()
+    for budget in open_budgets(page, url, "spread", "99", "300", requests):
+        expect(budget.locator(".chip")).to_have_text("Met")
+        found = re.search(r"^.*≈(\S+%) of the error budget.*≈(\d+) of 60,000.*between (\d+) and (\d+)", budget.text_content())
+        assert found and int(found[3]) < 444 < int(found[4]) and abs(int(found[2]) - 444) <= 5, budget.text_content()
+        estimates.add(found.groups())
+    [(left, bad, _, _)] = estimates
+    visit(page, f"{url}/#view=objectives")
+    expect(cells(page, "spread")).to_contain_text([f"≈{bad}", f"≈{left}"])
+
+
+def a_budget_that_may_be_spent_five_times_is_not_met(page, url):
+    requests = [(50, 200)] * 949 + [(301, 200)] * 50 + [(900, 200)]
+    for budget in open_budgets(page, url, "near", "99", "300", requests):
+        expect(budget.locator(".chip")).to_have_text("Undecided")
+        expect(budget).to_contain_text("The true number is between 1 and 51.")
+    visit(page, f"{url}/#view=objectives")
+    expect(cells(page, "near").last).to_contain_text("Undecided ≈")
+
+
+def an_objective_that_is_met_exactly_is_met(page, url):
+    for budget in open_budgets(page, url, "exact", "99.9", "300", [(50, 200)] * 999 + [(50, 500)]):
+        expect(budget.locator(".chip")).to_have_text("Met")
+        expect(budget.locator("strong")).to_have_text("0%")
+    visit(page, f"{url}/#view=objectives")
+    expect(cells(page, "exact")).to_have_text(["99.9% under 300 ms", "99.9%", "1,000", "1", "0%"])
+    assert "-0" not in hourmark(url, "slo", "list", "-o", "table")
+
+
+def routes_that_differ_only_at_their_end_are_whole_on_a_phone(page, url):
+    routes = [f"GET /storefront/catalog/departments/products/recommendations/{end}" for end in ("popular", "similar")]
+    send(url, [Event("store-front", now() - 10 * MINUTE, 5, 200, route, {"version": version}) for route in routes for version in "12"])
+    size = page.viewport_size
+    page.set_viewport_size({"width": 390, "height": 844})
+    for view, name in ("view=routes", "Routes"), ("app=store-front", "Routes"), ("app=store-front", "Version comparison"):
+        visit(page, f"{url}/#{view}")
+        for route in routes:
+            assert table(page, name).get_by_role("link", name=route).evaluate(IS_WHOLE), (view, name, route)
+    page.set_viewport_size(size)
+
+
 TESTS = [
     the_routes_of_all_apps_are_ranked,
     an_incomplete_earlier_period_is_named_and_a_mostly_empty_one_shows_no_changes,
     objectives_have_their_budgets_for_any_range_or_month,
     a_chosen_month_begins_at_midnight_in_the_time_zone,
+    a_budget_with_requests_near_its_limit_is_an_estimate_with_bounds,
+    a_budget_that_may_be_spent_five_times_is_not_met,
+    an_objective_that_is_met_exactly_is_met,
+    routes_that_differ_only_at_their_end_are_whole_on_a_phone,
 ]
