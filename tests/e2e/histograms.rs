@@ -188,7 +188,8 @@ fn a_switch_that_would_silence_an_app_or_count_it_twice_is_refused_with_advice()
     assert!(refusal("otlp histograms --app sh* --from 2023-11-14").contains("count twice"));
     nodes[1].run(0, "otlp histograms --app sh* --from 2023-11-15");
     assert!(refusal("otlp histograms --app sh* --off --from 2023-11-16").contains("switched back from"));
-    assert!(refusal("otlp histograms --app shop --off").contains("no setting"));
+    assert!(refusal("otlp histograms --app shop --off").contains(r#"switch "sh*" back"#));
+    assert!(refusal("otlp histograms --app mail --off").contains("no setting"));
 }
 
 #[test]

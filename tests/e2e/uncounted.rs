@@ -1,7 +1,7 @@
 //! Requests that arrive in histograms are either counted or reported.
 
 use crate::mcp::call;
-use crate::support::{Node, eventually, hourmark, request, three_with};
+use crate::support::{Node, eventually, hourmark, request, single, three_with};
 use serde_json::{Value, json};
 
 const RANGE: &str = "--from 2023-11-14 --to 2023-11-15";
@@ -52,12 +52,12 @@ fn commands_name_uncounted_services_and_the_rejected_replica_on_any_node() {
     export(&nodes[0], &[resource("shop", "pod-1", DELTA), resource("shop", "pod-2", CUMULATIVE)]);
     // Points that count must not hide the rejection.
     export(&nodes[0], &[resource("shop", "pod-3", DELTA), resource("search", "pod-4", DELTA)]);
-    for line in [&format!("top {RANGE}"), &format!("query shop {RANGE}"), "status"] {
-        let printed = prints(&nodes[1], line, r#""shop" are too low: histogram points from the instance "pod-2""#);
+    for line in [&format!("top {RANGE}"), &format!("query shop {RANGE}"), "status", "top --attention"] {
+        let printed = prints(&nodes[1], line, r#""shop" are too low: requests from the instance "pod-2""#);
         assert!(printed.contains("TEMPORALITY_PREFERENCE=delta") && !printed.contains("exact"), "{printed}");
     }
-    let printed = prints(&nodes[1], &format!("query search {RANGE}"), "are exact");
-    assert!(!printed.contains("warning"), "{printed}");
+    let printed = prints(&nodes[1], &format!("query search {RANGE}"), "only the accepted points");
+    assert!(!printed.contains("warning") && !printed.contains("exact"), "{printed}");
 
     for (scope, is_told) in [("search", false), ("shop", true)] {
         let created = nodes[1].run(0, &format!("key create {scope} --can read --apps {scope}"));
@@ -106,4 +106,40 @@ fn an_assistant_is_told_of_the_rejected_points_of_the_apps_that_it_asks_about() 
     let key = nodes[1].run(0, "key create search --can read --apps search");
     let text = eventually("the ranking", || ask(key.trim(), "rank", json!({})).ok());
     assert!(!text.contains("INCOMPLETE") && !text.contains("shop"), "{text}");
+}
+
+#[test]
+fn points_from_a_wrong_clock_are_a_warning_also_in_an_empty_promql_result() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    export(node, &[resource("mail", "mail-1", DELTA)]);
+    node.run(0, "otlp histograms --app s* --from 2023-11-14");
+    // These times are in the year 2150.
+    let ahead = resource("shop", "pod-2", DELTA).to_string().replace("16999560", "56999560");
+    export(node, &[ahead.parse().unwrap()]);
+    let printed = prints(node, "status -o json", "cluster_warnings");
+    assert!(printed.contains(r#"instance "pod-2""#) && printed.contains("synchronize the clocks"), "{printed}");
+
+    let promql = |app: &str| node.query(&format!("/api/v1/query?query=hourmark_responses%7Bapp_id=%22{app}%22%7D"));
+    let result = eventually("PromQL warns", || Some(promql("shop")).filter(|all| all.to_string().contains("pod-2")));
+    assert_eq!(result["data"]["result"], json!([]));
+    assert!(!promql("search").to_string().contains("pod-2"));
+}
+
+#[test]
+fn points_without_a_status_stay_unknown_beside_failures() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.run(0, "otlp histograms --app shop --from 2023-11-14");
+    let changed = |old, new| resource("shop", "pod-1", DELTA).to_string().replace(old, new).parse().unwrap();
+    export(node, &[changed("http.response.status_code", "other"), changed(r#""200""#, r#""500""#)]);
+    let day = "from=2023-11-14&to=2023-11-15";
+    for numbers in [
+        node.query(&format!("/v1/summary?app_id=shop&{day}")),
+        node.query(&format!("/v1/top?{day}"))["total"].take(),
+        node.query("/v1/apps/shop/hours/2023-11-14T10"),
+    ] {
+        assert_eq!([&numbers["count"], &numbers["outcome_count"], &numbers["error_count"]], [20, 10, 10], "{numbers}");
+    }
 }

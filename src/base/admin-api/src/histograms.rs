@@ -48,7 +48,7 @@ pub struct HistogramPeriodView {
     pub width: f64,
 }
 
-/// The latest rejection of an app's histogram points. The requests in these points are missing from its results.
+/// The latest requests of a switched app that were discarded. They are missing from its results.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RejectedPoints {
     /// When it happened, in RFC 3339.
@@ -64,7 +64,7 @@ impl RejectedPoints {
     pub fn warning(&self, app: &str) -> String {
         let from = self.instance.as_ref().map(|name| format!(" from the instance {name:?}")).unwrap_or_default();
         format!(
-            "the counts of {app:?} are too low: histogram points{from} were rejected at {}, because {}",
+            "the counts of {app:?} are too low: requests{from} were discarded at {}, because {}",
             self.time, self.advice
         )
     }

@@ -74,7 +74,7 @@ pub struct MetricsOnlyResponse {
     /// status. Present only if there are any.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub histograms: BTreeMap<String, HistogramSender>,
-    /// The switched apps of which any points were rejected in that time, also if other points count. Present only if there are any.
+    /// The switched apps of which any requests were discarded in that time, also if others count. Present only if there are any.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub rejected: BTreeMap<String, RejectedPoints>,
 }

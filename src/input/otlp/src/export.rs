@@ -6,6 +6,7 @@
 
 use crate::namespaces::Namespaces;
 use crate::protocol::{Encoding, Signal};
+use crate::rejected::Instance;
 use crate::response::{PartialSuccess, dropped_calls, dropped_weights};
 use crate::rules::Rules;
 use crate::traces::{Remarks, read_traces};
@@ -32,6 +33,8 @@ pub struct Exported {
     pub ignored: u64,
     /// The apps that have spans in it, but no requests.
     pub apps_without_requests: BTreeSet<String>,
+    /// The instances whose spans were discarded, because their app counts from histograms.
+    pub switched_instances: BTreeSet<Instance>,
     /// Whether it has waited to share a write with other exports.
     pub is_paced: bool,
 }
@@ -54,7 +57,8 @@ pub async fn export(
     let checked = intake.check(submission, permit).await?;
     let is_paced = checked.is_paced();
     let receipt = checked.deliver().await?;
-    let Remarks { ignored, services, apps_without_requests, .. } = std::mem::take(&mut *traces.remarks());
+    let Remarks { ignored, services, apps_without_requests, switched_instances, .. } =
+        std::mem::take(&mut *traces.remarks());
     let mut response = PartialSuccess::of(&receipt.rejections);
     if receipt.rejections.count > 0 {
         static WITH_REJECTED_SPANS: AtomicU64 = AtomicU64::new(0);
@@ -74,7 +78,7 @@ pub async fn export(
         tracing::warn!("{warning}");
         response.warn(warning);
     }
-    Ok(Exported { response, ignored, apps_without_requests, is_paced })
+    Ok(Exported { response, ignored, apps_without_requests, switched_instances, is_paced })
 }
 
 /// Returns the uncompressed message, and the identity under which its retries are recognized.

@@ -37,7 +37,7 @@ mod wire;
 pub use export::{Exported, export};
 pub use namespaces::Namespaces;
 pub use protocol::{Encoding, Malformed, Signal};
-pub use rejected::{RejectedSender, rejected_senders};
+pub use rejected::{Instance, RejectedSender, Reporter, Unreported};
 pub use response::{Code, PartialSuccess, Status};
 pub use rules::{AppTemplate, Rules};
 pub use traces::{Remarks, read_exports, read_traces};

@@ -1,83 +1,124 @@
-//! Finds out whose points an export of metrics loses. Usually one replica of many has a wrong setting, so its instance matters.
+//! Says whose requests are missing from a switched app. Usually one replica of many has a wrong setting, so its instance matters.
+//!
+//! A flawed point is a loss immediately. Discarded spans are a loss only if no node gets a request histogram from their instance, so
+//! nodes look for a [`Reporter`] of each [`Unreported`] instance.
 
-use crate::histograms::{Flaw, Survey, survey};
-use crate::protocol::Encoding;
+use crate::histograms::Flaw;
 use crate::resource::Resource;
 use crate::rules::Rules;
-use crate::span::Detail;
-use crate::wire::{Fields, bytes_field};
-use crate::{json, protobuf};
-use hourmark_readers::spans::elements;
-use hourmark_readers::spans::json::fields;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
-
-const REQUEST_RESOURCE_METRICS: u8 = 1;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Enough for a UUID or the name of a pod. Nodes remember an instance for each app.
 const INSTANCE_BYTES_MAX: usize = 80;
 
-/// A process whose points are rejected. Nodes send it to each other with postcard.
+/// Stand for any instance of an app, and for one whose spans may have another name. No app has a control character.
+const ANY: &str = "\u{1}";
+const UNNAMED: &str = "\u{2}";
+
+/// A process whose requests are discarded. Nodes send it to each other with postcard.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RejectedSender {
     /// Its label `instance`.
     pub instance: Option<String>,
-    /// What is wrong with its points.
+    /// Why its requests do not count.
     pub flaw: Flaw,
 }
 
-/// Returns the first such process of each switched app. `whole` is the survey of `body`.
-///
-/// This costs nothing without a flawed point, and otherwise about as much as the survey.
-pub fn rejected_senders(
-    body: &[u8],
-    encoding: Encoding,
-    rules: &Rules,
-    whole: &Survey,
-) -> BTreeMap<String, RejectedSender> {
-    let mut found = BTreeMap::new();
-    let flawed: BTreeSet<&String> = flaws(whole).map(|(app, _)| app).collect();
-    if flawed.is_empty() || !whole.has_switched_points() {
-        return found;
+/// A process of an app.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Instance {
+    /// The name under which its events are stored.
+    pub app: String,
+    /// Its label `instance`.
+    pub name: Option<String>,
+}
+
+/// An instance of a switched app that has sent a request histogram.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Reporter {
+    /// Who has sent it.
+    pub instance: Instance,
+    /// Whether its spans would have the same instance.
+    pub is_named_like_spans: bool,
+}
+
+/// An instance of a switched app that has shown requests in a form that does not count.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Unreported {
+    /// Who has sent them.
+    pub instance: Instance,
+    /// [`Flaw::OnlySpans`] or [`Flaw::OtherMetric`].
+    pub flaw: Flaw,
+}
+
+impl Instance {
+    pub(crate) fn of(resource: &Resource<'_>, rules: &Rules) -> Instance {
+        Instance { app: resource.stored_app(rules), name: resource.instance(rules).map(str::to_owned) }
     }
-    for_each_resource(body, encoding, rules, &mut |resource, export| {
-        let app = resource.stored_app(rules);
-        if flawed.contains(&app)
-            && !found.contains_key(&app)
-            && let Ok(own) = survey(&export(), encoding, rules)
-            && let Some((_, flaw)) = flaws(&own).next().filter(|_| own.has_switched_points())
-        {
-            let shorten = |name: &str| name[..name.floor_char_boundary(INSTANCE_BYTES_MAX)].to_owned();
-            found.insert(app, RejectedSender { instance: resource.instance(rules).map(shorten), flaw });
-        }
-    });
-    found
+
+    /// Returns the note that its requests are discarded.
+    pub fn rejected(&self, flaw: Flaw) -> RejectedSender {
+        let shorten = |name: &str| name[..name.floor_char_boundary(INSTANCE_BYTES_MAX)].to_owned();
+        RejectedSender { instance: self.name.as_deref().map(shorten), flaw }
+    }
+
+    fn own_id(&self) -> u64 {
+        self.id(&format!("\0{}", self.name.as_deref().unwrap_or_default()))
+    }
+
+    /// Nodes send these hashes to each other, so they must not change.
+    fn id(&self, suffix: &str) -> u64 {
+        xxh3_64([&self.app, suffix].concat().as_bytes())
+    }
 }
 
-fn flaws(survey: &Survey) -> impl Iterator<Item = (&String, Flaw)> {
-    survey.histogram_senders.iter().filter_map(|(app, flaw)| Some((app, (*flaw)?)))
+impl Reporter {
+    pub(crate) fn of(instance: Instance, metric: &str) -> Reporter {
+        // A Collector names a scraped target by its address, and can merge the instances of span metrics.
+        let is_address = |name: &str| name.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+        let is_of_sdk = metric.contains('.') && !metric.starts_with("traces.");
+        let is_named_like_spans = is_of_sdk && instance.name.as_deref().is_some_and(|name| !is_address(name));
+        Reporter { instance, is_named_like_spans }
+    }
+
+    /// Returns what a node remembers of it.
+    pub fn ids(&self) -> impl Iterator<Item = u64> {
+        let unnamed = (!self.is_named_like_spans).then(|| self.instance.id(UNNAMED));
+        [self.instance.own_id(), self.instance.id(ANY)].into_iter().chain(unnamed)
+    }
 }
 
-/// Gets a resource, and a function that returns an export of only that resource.
-type Visitor<'v> = dyn FnMut(&Resource<'_>, &dyn Fn() -> Vec<u8>) + 'v;
+impl Unreported {
+    /// Returns whether a histogram may have its requests. `is_known` accepts the [`Reporter::ids`] that have been seen.
+    pub fn is_reported(&self, is_known: impl Fn(u64) -> bool) -> bool {
+        let instance = &self.instance;
+        let others = if instance.name.is_some() { UNNAMED } else { ANY };
+        is_known(instance.own_id()) || (self.flaw == Flaw::OnlySpans && is_known(instance.id(others)))
+    }
+}
 
-/// The survey has already rejected a body that is malformed.
-fn for_each_resource(body: &[u8], encoding: Encoding, rules: &Rules, visit: &mut Visitor<'_>) {
-    match encoding {
-        Encoding::Protobuf => {
-            let mut request = Fields(body);
-            while let Ok(Some(metrics)) = request.find(REQUEST_RESOURCE_METRICS.into())
-                && let Ok(resource) = protobuf::read_resource(metrics, rules, Detail::Requests)
-            {
-                visit(&resource, &|| bytes_field(REQUEST_RESOURCE_METRICS, metrics));
-            }
-        }
-        Encoding::Json => {
-            let [all] = fields(str::from_utf8(body).unwrap_or_default(), ["resourceMetrics"]);
-            elements(all, &mut |metrics| {
-                let resource = json::read_resource(fields(metrics, ["resource"])[0], rules);
-                visit(&resource, &|| format!(r#"{{"resourceMetrics":[{metrics}]}}"#).into_bytes());
-            });
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spans_are_missed_only_if_the_histograms_certainly_come_from_other_instances() {
+        const SDK: &str = "http.server.request.duration";
+        let instance = |app: &str, name: Option<&str>| Instance { app: app.to_owned(), name: name.map(str::to_owned) };
+        for (of_spans, app, of_histogram, metric, is_reported) in [
+            (Some("pod-1"), "shop", Some("pod-1"), SDK, true),
+            (Some("pod-1"), "shop", Some("pod-2"), SDK, false),
+            (Some("pod-1"), "mail", Some("pod-1"), SDK, false),
+            (Some("pod-1"), "shop", None, SDK, true),
+            (Some("pod-1"), "shop", Some("10.0.0.1:8000"), SDK, true),
+            (Some("pod-1"), "shop", Some("target"), "http_request_duration_seconds", true),
+            (None, "shop", Some("pod-2"), SDK, true),
+            (None, "mail", None, SDK, false),
+        ] {
+            let ids = Vec::from_iter(Reporter::of(instance(app, of_histogram), metric).ids());
+            let spans = Unreported { instance: instance("shop", of_spans), flaw: Flaw::OnlySpans };
+            assert_eq!(spans.is_reported(|id| ids.contains(&id)), is_reported, "{of_spans:?} {app} {of_histogram:?}");
         }
     }
 }

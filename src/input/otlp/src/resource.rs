@@ -28,6 +28,7 @@ pub struct Resource<'a> {
     namespace: Option<Cow<'a, str>>,
     has_spans: Cell<bool>,
     has_requests: Cell<bool>,
+    has_discarded_spans: Cell<bool>,
 }
 
 /// Collects the attributes of one resource.
@@ -52,6 +53,12 @@ impl Resource<'_> {
     #[inline]
     pub fn is_first_request(&self) -> bool {
         !self.has_requests.replace(true)
+    }
+
+    /// Notes a span that a histogram should count, and returns whether that is its first.
+    #[inline]
+    pub fn is_first_discarded_span(&self) -> bool {
+        !self.has_discarded_spans.replace(true)
     }
 
     /// Returns its labels, in a form that can only be hashed.

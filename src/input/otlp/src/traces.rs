@@ -4,6 +4,7 @@ use crate::ancestry::{NO_ROUTE, Owner, RouteNumber};
 use crate::calls::Calls;
 use crate::namespaces::{SERVICES_MAX, Service};
 use crate::protocol::{Encoding, Malformed};
+use crate::rejected::Instance;
 use crate::relatives::{Body, Relatives};
 use crate::resource::Resource;
 use crate::response::UNWEIGHTED;
@@ -34,6 +35,8 @@ pub struct Remarks {
     pub(crate) services: BTreeSet<Service>,
     /// The stored names of the apps that have spans, but no events.
     pub(crate) apps_without_requests: BTreeSet<String>,
+    /// The instances with requests that are left to their histograms.
+    pub(crate) switched_instances: BTreeSet<Instance>,
 }
 
 /// Gives `sink` an event or a rejection for each span that is a request. Spans are numbered from 1, in the order of the body.
@@ -118,7 +121,12 @@ fn read_requests<'r>(
         }
         match mapped {
             Ok(mapped @ (Mapped::Pushed(_) | Mapped::InHistogram(_))) => {
-                remarks.ignored += u64::from(matches!(mapped, Mapped::InHistogram(_)));
+                if matches!(mapped, Mapped::InHistogram(_)) {
+                    remarks.ignored += 1;
+                    if resource.is_first_discarded_span() && remarks.switched_instances.len() < SERVICES_MAX {
+                        remarks.switched_instances.insert(Instance::of(resource, rules));
+                    }
+                }
                 if let Some((span, links)) = linked.filter(|(span, _)| span.attributes.is_inbound_sidecar()) {
                     calls.add_own_app(resource, span, links, sink);
                 }

@@ -89,7 +89,8 @@ impl Query {
         let limits = Limits::new(&settings, tasks, metrics);
         let sketch = settings.sketch.clone();
         let inner = Inner {
-            local: PartitionReader::new(stored.clone(), None, sketch, settings.lateness, limits.workers.clone()),
+            local: PartitionReader::new(stored.clone(), None, sketch, settings.lateness, limits.workers.clone())
+                .with_conditions(conditions.clone()),
             partitions,
             stored,
             conditions,

@@ -15,7 +15,7 @@ use crate::response::body::Body;
 use crate::response::hours_writer::HoursWriter;
 use crate::state::HourRow;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{AppId, Hour, Marking};
+use hourmark_model::domain::{AppId, Hour, Marking, Minute};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::HourSelection;
 use std::collections::BTreeMap;
@@ -135,7 +135,11 @@ impl Query {
         } else {
             (self.request_hours(source, selection).await?, None)
         };
-        let marking = Marking::of(page.rows.iter().map(|row| &row.stored.rollup));
+        let mut marking = Marking::of(page.rows.iter().map(|row| &row.stored.rollup));
+        let periods = || Vec::from_iter(page.rows.iter().map(|row| Minute::all_of(row.hour)));
+        if marking == Marking::OnlyFailures && !self.inner.local.may_mark(&app, &periods()) {
+            marking = Marking::AsSent;
+        }
         for row in page.rows.iter_mut().filter(|row| marking.changes(&row.stored.rollup)) {
             marking.apply(&mut Arc::make_mut(&mut row.stored).rollup, &self.settings().sketch);
         }

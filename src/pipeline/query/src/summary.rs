@@ -61,12 +61,14 @@ impl Query {
             ends.totals.iter().for_each(|(_, rollup)| summary.add(rollup, &self.settings().sketch));
             // The ends have their own marking, but the whole period must decide.
             if summary.rollup.has_unknown_outcomes() && summary.rollup.count_of(OutcomeKind::Error) > 0 {
-                let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals);
+                let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period.clone()]), Reduction::Totals);
                 let (mut whole, _) = Box::pin(self.run_scan(scan, consistency)).await?;
                 summary.rollup = whole.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();
             }
         }
-        Marking::of([&summary.rollup]).apply(&mut summary.rollup, &self.settings().sketch);
+        if self.inner.local.may_mark(app, &[period]) {
+            Marking::of([&summary.rollup]).apply(&mut summary.rollup, &self.settings().sketch);
+        }
         Ok((summary, as_of))
     }
 

@@ -3,7 +3,7 @@
 use super::brokers;
 use super::checks::{Checks, is_whole_at};
 use super::rehearsal::Rehearsals;
-use super::senders::{ContentNote, HistogramNote, RejectionNote, Senders};
+use super::senders::{ContentNote, HistogramNote, Instances, RejectionNote, Senders};
 use super::shortage::Shortage;
 use super::warnings::{DiskOutlook, Warnings};
 use super::{outcomes, retained};
@@ -58,6 +58,7 @@ pub struct ProductHost {
     pub histogram_senders: Senders<HistogramNote>,
     pub histogram_contents: Senders<ContentNote>,
     pub rejected_senders: Senders<RejectionNote>,
+    pub instances: Instances,
 }
 
 impl ProductHost {
@@ -95,6 +96,7 @@ impl ProductHost {
             histogram_senders: Senders::of_histograms(),
             histogram_contents: Senders::of_contents(),
             rejected_senders: Senders::of_rejections(),
+            instances: Instances::default(),
         }
     }
 
@@ -253,6 +255,7 @@ impl Host for ProductHost {
             Some(NodeRequest::HistogramSenders) => self.histogram_senders.serve(),
             Some(NodeRequest::HistogramContents) => self.histogram_contents.serve(),
             Some(NodeRequest::RejectedSenders) => self.rejected_senders.serve(),
+            Some(NodeRequest::HistogramInstances) => self.instances.serve(),
             Some(NodeRequest::RetainedEvents) => match self.store.get() {
                 Some(store) => retained::serve(store, &self.environment.tasks, partition, &request).await,
                 None => Bytes::new(),

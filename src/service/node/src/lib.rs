@@ -258,6 +258,8 @@ impl Node {
             histogram_senders: host.histogram_senders.clone(),
             histogram_contents: host.histogram_contents.clone(),
             rejected_senders: host.rejected_senders.clone(),
+            instances: host.instances.clone(),
+            discarded: Default::default(),
             uncounted: Default::default(),
             widening: Default::default(),
             apps: apps.clone(),
@@ -297,6 +299,7 @@ impl Node {
         let stored_settings = Arc::new(StoredSettings { cluster: cluster.clone(), current: current.clone() });
 
         let queries = hourmark_server::query::endpoints(query.clone());
+        let queries = hourmark_server::query::warn_of_discards(queries, otlp.clone());
         let incidents = hourmark_server::incidents::endpoints(incidents, query.clone());
         let otlp_admin = hourmark_server::admin::otlp_endpoints(otlp.clone());
         let read_by_tools = queries.routes.clone().merge(incidents.routes.clone()).merge(otlp_admin.routes.clone());
@@ -380,7 +383,8 @@ fn start_reads(
     #[cfg(feature = "planted-bugs")]
     let stored = planted::stored(stored);
     let lateness = Duration::from_millis(settings.lateness_ms);
-    host.serve_with(PartitionReader::new(stored.clone(), Some(Arc::new(open)), settings.sketch(), lateness, scanners));
+    let led = PartitionReader::new(stored.clone(), Some(Arc::new(open)), settings.sketch(), lateness, scanners);
+    host.serve_with(led.with_conditions(Arc::new(current.clone())));
     let query_settings = hourmark_query::Settings {
         sketch: settings.sketch(),
         lateness,

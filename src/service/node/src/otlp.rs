@@ -4,13 +4,13 @@ mod histograms;
 mod losses;
 mod uncounted;
 
-use super::senders::{ContentNote, HistogramNote, RejectionNote, Senders};
+use super::senders::{ContentNote, HistogramNote, Instances, RejectionNote, Senders};
 use super::{confirmation, setting_changes};
 use async_trait::async_trait;
 use cluster::Cluster;
 use futures::future::join4;
 use futures::{StreamExt as _, stream};
-use hourmark_admin_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
+use hourmark_admin_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse, RejectedPoints};
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_cluster_settings::{CurrentSettings, Settings};
 use hourmark_kafka::values::SpanRules;
@@ -20,7 +20,7 @@ use hourmark_node_config::OtlpConfig;
 use hourmark_query::{Conditions as _, Query};
 use hourmark_server::admin::OtlpAdmin;
 use hourmark_server::http::Problem;
-use hourmark_server::ingest::otlp::{Flaw, Host, RejectedSender, Rules, Shown};
+use hourmark_server::ingest::otlp::{Flaw, Host, RejectedSender, Reporter, Rules, Shown, Unreported};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -35,6 +35,9 @@ const LOOKUPS_AT_ONCE: usize = 16;
 /// The list is only a hint, so it does not wait long for nodes, or for leaders.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The latest discarded requests of each switched app.
+type Discarded = BTreeMap<String, RejectedPoints>;
+
 pub struct Otlp {
     pub cluster: Cluster,
     pub settings: CurrentSettings,
@@ -45,6 +48,9 @@ pub struct Otlp {
     pub histogram_senders: Senders<HistogramNote>,
     pub histogram_contents: Senders<ContentNote>,
     pub rejected_senders: Senders<RejectionNote>,
+    pub instances: Instances,
+    /// What the nodes have last reported for PromQL, and when.
+    pub discarded: tokio::sync::Mutex<Option<(Instant, Arc<Discarded>)>>,
     /// The warnings about the apps that send request histograms to this node, and have no events.
     pub uncounted: Mutex<Vec<String>>,
     /// Held while the bounds of buckets are widened. After a switch, all senders need that at the same time.
@@ -90,9 +96,9 @@ impl Host for Otlp {
 
     fn note_histograms(&self, apps: BTreeMap<String, Option<Flaw>>) {
         let now = self.settings.now().0;
-        // Older nodes could not decode a list with this flaw.
+        // Older nodes could not decode a list with the newer flaws.
         let is_known =
-            |flaw| flaw != Flaw::LongInterval || Feature::Repetitions.is_supported_at(self.cluster.feature_level());
+            |flaw| flaw < Flaw::LongInterval || Feature::Repetitions.is_supported_at(self.cluster.feature_level());
         let sendable = |flaw| if is_known(flaw) { flaw } else { Flaw::Invalid };
         self.histogram_senders.note(apps.iter().map(|(app, flaw)| (app.as_str(), (now, flaw.map(sendable)))));
     }
@@ -105,6 +111,17 @@ impl Host for Otlp {
     fn note_rejections(&self, apps: BTreeMap<String, RejectedSender>) {
         let now = self.settings.now().0;
         self.rejected_senders.note(apps.iter().map(|(app, sender)| (app.as_str(), (now, sender.clone()))));
+    }
+
+    fn note_reporters(&self, reporters: Vec<Reporter>) {
+        self.instances.note_reporters(&reporters);
+    }
+
+    fn note_unreported(&self, instances: Vec<Unreported>) {
+        // An older node could not say which histograms it has received.
+        if Feature::RejectedSenders.is_supported_at(self.cluster.feature_level()) {
+            self.instances.note_unreported(instances);
+        }
     }
 
     async fn widen_buckets(&self, periods: &[HistogramPeriod]) -> Result<(), Problem> {
@@ -139,13 +156,14 @@ impl OtlpAdmin for Otlp {
     }
 
     async fn metrics_only(&self, key: &RequestQuota) -> MetricsOnlyResponse {
-        let (mut apps, apps_with_spans, mut histograms, rejected) = join4(
+        let (mut apps, apps_with_spans, mut histograms, mut rejected) = join4(
             self.without_events(&self.metric_senders, key),
             self.without_events(&self.span_senders, key),
             self.recent_histograms(),
-            self.rejected_points(key),
+            self.rejected_points(),
         )
         .await;
+        rejected.retain(|app, _| key.check_app(app).is_ok());
         apps.retain(|app| !apps_with_spans.contains(app));
         let is_listed = |app: &String| apps.contains(app) || apps_with_spans.contains(app);
         histograms.retain(|app, sender| {

@@ -1,5 +1,9 @@
 //! Remembers which services have recently sent which telemetry to this node, and tells other nodes. Nothing is stored.
 
+mod instances;
+
+pub use instances::{Instances, Reported};
+
 use super::peers;
 use bytes::Bytes;
 use cluster::Cluster;
@@ -33,7 +37,7 @@ pub struct Senders<Note = ()> {
 /// When an app has sent request histograms, in ms since the Unix epoch, and why they cannot count.
 pub type HistogramNote = (u64, Option<Flaw>);
 
-/// When points of a switched app were last rejected, in ms since the Unix epoch, and whose. Points that count do not replace it.
+/// When requests of a switched app were last discarded, in ms since the Unix epoch, and whose. Points that count do not replace it.
 pub type RejectionNote = (u64, RejectedSender);
 
 /// When an app has sent request histograms, in ms since the Unix epoch, and what they show.

@@ -95,7 +95,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if uncounted.has_rejections() && !fail_if.is_empty() {
         return Err(Failure::new(
             Exit::Failed,
-            "the conditions cannot be checked while points of the app are rejected",
+            "the conditions cannot be checked while requests of the app are discarded",
         ));
     }
     match compare_versions(pair, &arguments.noise.applied_to(fail_if), arguments.format) {

@@ -167,6 +167,17 @@ fn check_removals(change: &OtlpChange, current: &OtlpResponse) -> Outcome {
         .filter(|(apps, rate)| rate.is_none() && !current.sampling_rates.contains_key(*apps));
     let is_switched = |apps: &String| current.histograms.iter().any(|period| period.apps == *apps);
     let switches = change.histograms.iter().filter(|(apps, switch)| !switch.enabled && !is_switched(apps));
+    for (apps, _) in switches.clone() {
+        let covers = |pattern: &str| pattern.strip_suffix('*').is_some_and(|prefix| apps.starts_with(prefix));
+        if let Some(wider) = current.histograms.iter().find(|period| period.to.is_none() && covers(&period.apps)) {
+            let advice = format!(
+                "no setting for {apps:?}, which is switched by {0:?}: switch {0:?} back, and then switch the apps that \
+                 send histograms by their names",
+                wider.apps
+            );
+            return Err(Failure::new(Exit::NotFound, advice));
+        }
+    }
     let apps = rates.map(|(apps, _)| apps).chain(switches.map(|(apps, _)| apps));
     match routes.chain(user_agents).chain(targets).chain(apps).next() {
         Some(unknown) => {

@@ -173,10 +173,15 @@ impl Listing {
             Format::Json => json(&list),
         })?;
         notes::gaps(&list.gaps).for_each(tell);
-        if lines(&list).iter().any(|line| line.budget.is_some_and(|budget| budget.from_buckets)) {
-            let uncounted = Uncounted::fetch(&client, |name| self.app.as_ref().is_none_or(|app| app == name)).await;
+        let shown = lines(&list);
+        // An app whose requests are all discarded has no budget from buckets, and needs the warning most.
+        if shown.iter().any(|line| line.budget.is_some()) {
+            let has_objective = |name: &str| shown.iter().any(|line| line.app.is_none_or(|app| app == name));
+            let is_selected = |name: &str| self.app.as_ref().is_none_or(|app| app == name) && has_objective(name);
+            let uncounted = Uncounted::fetch(&client, is_selected).await;
+            let has_buckets = shown.iter().any(|line| line.budget.is_some_and(|budget| budget.from_buckets));
             // The other formats mark these budgets themselves.
-            if format == Format::Csv { uncounted.tell_with_buckets() } else { uncounted.tell() }
+            if has_buckets && format == Format::Csv { uncounted.tell_with_buckets() } else { uncounted.tell() }
         }
         if lines(&list).iter().any(|line| line.budget.is_some_and(cannot_burn)) {
             tell(CANNOT_BURN);

@@ -117,7 +117,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Format::Json => json(&status),
         Format::Csv => status.to_csv(),
     })?;
-    // The released fields have no place for these warnings, and a script must not take the cluster for flawless.
+    // The field `warnings` is only about security, and a script must not take the cluster for flawless.
     if format != Format::Table {
         status.unchecked_warnings().for_each(|warning| tell(format_args!("warning: {warning}")));
     }
@@ -207,7 +207,7 @@ struct Status {
     retained_events: Option<RetainedEvents>,
     /// `None` if they could not be read.
     environments: Option<Vec<tiers::Treatment>>,
-    #[serde(skip)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     cluster_warnings: Vec<String>,
     #[serde(skip)]
     replica_note: Option<String>,

@@ -6,8 +6,9 @@ use hourmark_console::output::times::Clock;
 use hourmark_model::domain::{LABEL_NAMES_MAX, LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
 use hourmark_result_rows::{Gap, Incomplete, IncompleteReason};
 
-pub const FROM_BUCKETS: &str = "note: some numbers come from histogram buckets: their counts and errors are exact, as are \
-                                their averages if the sender reports a sum, and their other response times are estimates";
+/// Nodes forget discarded requests, so a result without a warning may lack some too.
+pub const FROM_BUCKETS: &str = "note: some numbers come from histogram buckets: their percentiles are estimates, and they \
+                                count only the accepted points. Warnings about discarded requests last at most 10 minutes";
 
 /// Returns the note that weights have contributed to these rows, if they have.
 pub fn estimates(rows: &[Row]) -> Option<String> {

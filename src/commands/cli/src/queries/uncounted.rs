@@ -13,9 +13,6 @@ const TIME_MAX: Duration = Duration::from_secs(5);
 /// The apps that get a line of each kind.
 const NAMED_APPS_MAX: usize = 5;
 
-const PERHAPS_INCOMPLETE: &str = "note: some numbers come from histogram buckets: they lack the requests of rejected \
-                                  points, and their percentiles are estimates";
-
 /// What the cluster has not counted of some apps in the last 10 minutes.
 pub struct Uncounted(Option<MetricsOnlyResponse>);
 
@@ -36,14 +33,14 @@ impl Uncounted {
         Uncounted::fetch(client.plain(), |other| other == app).await
     }
 
-    /// Returns whether points are known to have been rejected.
+    /// Returns whether requests are known to have been discarded.
     pub fn has_rejections(&self) -> bool {
         self.0.as_ref().is_some_and(|response| !response.rejected.is_empty())
     }
 
-    /// Prints the note of a result that comes from histograms, and the warnings. Only counts that lack nothing are called exact.
+    /// Prints the note of a result that comes from histograms, and the warnings.
     pub fn tell_with_buckets(&self) {
-        tell(if self.0.is_none() || self.has_rejections() { PERHAPS_INCOMPLETE } else { notes::FROM_BUCKETS });
+        tell(notes::FROM_BUCKETS);
         self.tell();
     }
 
@@ -56,8 +53,14 @@ impl Uncounted {
     /// break.
     pub fn hint(&self) -> String {
         let mut lines = self.warnings();
-        if let Some(MetricsOnlyResponse { apps, histograms, .. }) = &self.0 {
-            let others = apps.iter().filter(|app| !histograms.contains_key(*app));
+        if let Some(MetricsOnlyResponse { apps, histograms, rejected, .. }) = &self.0 {
+            let waiting = histograms
+                .iter()
+                .filter(|(app, sender)| sender.switched && sender.advice.is_none() && !rejected.contains_key(*app));
+            lines.extend(waiting.take(NAMED_APPS_MAX).map(|(app, _)| {
+                format!("note: the request histograms of {app:?} count from the minute that `hourmark otlp list` shows")
+            }));
+            let others = apps.iter().filter(|app| !histograms.contains_key(*app) && !rejected.contains_key(*app));
             lines.extend(first_few(
                 others.map(|app| format!("{app:?} sends metrics, but no spans or request histograms")),
             ));

@@ -5,10 +5,11 @@ use super::point::Point;
 use super::resources::{Sender, for_each_sender};
 use super::values::{Bucket, Distribution};
 use crate::protocol::{Encoding, Malformed};
+use crate::rejected::Instance;
 use crate::resource::SelectedLabels;
 use crate::rules::Rules;
 use crate::traces::write_hex;
-use hourmark_model::domain::{Minute, Outcome, RouteKind};
+use hourmark_model::domain::{AppId, Minute, Outcome, RouteKind};
 use hourmark_model::format::{LabelSet, LabelSets};
 use std::ops::Range;
 use std::sync::Arc;
@@ -25,6 +26,8 @@ pub struct Collected {
 pub struct Requests {
     /// As the resource names it.
     pub app: Arc<str>,
+    /// Who is named if the write path rejects them.
+    pub instance: Arc<Instance>,
     /// The minutes in which the app is switched.
     pub switched: Vec<Range<Minute>>,
     /// `None` if they are excluded.
@@ -50,8 +53,12 @@ pub struct Shared {
 pub fn collect(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Collected, Malformed> {
     let mut collected = Collected::default();
     for_each_sender(body, encoding, rules, &mut |sender| {
+        if sender.periods.is_empty() || AppId::check(&sender.resource.app).is_err() {
+            return Ok(());
+        }
         let app = Arc::<str>::from(&*sender.resource.app);
-        for histogram in sender.histograms.iter().filter(|_| !sender.periods.is_empty()) {
+        let instance = Arc::new(Instance::of(sender.resource, rules));
+        for histogram in &sender.histograms {
             histogram.for_each_point(&mut |point| {
                 let Some(point) = point else { return };
                 let periods = sender.periods.iter().filter(|period| period.overlaps(&point.minutes()));
@@ -67,6 +74,7 @@ pub fn collect(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Collect
                     });
                     collected.points.push(Requests {
                         app: app.clone(),
+                        instance: instance.clone(),
                         switched,
                         shared: shared(sender, point, rules, &mut collected.labels),
                         interval_ns: point.start_ns..point.end_ns,

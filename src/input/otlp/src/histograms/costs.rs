@@ -47,7 +47,7 @@ fn stored(pieces: &[Arc<Piece>]) -> (usize, Vec<Rollup>) {
     for piece in pieces {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
-        assert_eq!(piece.write(&mut sink), 0);
+        assert!(piece.write(&mut sink).is_empty());
         let bytes = sink.finish().0.remove(0).2;
         let batch = Batch::decode(&bytes).unwrap();
         assert!(batch.rows() as u64 <= piece.rows && (!Batch::has_weights(&bytes) || batch.repetitions().is_empty()));

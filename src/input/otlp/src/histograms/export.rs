@@ -2,9 +2,11 @@
 
 use super::collected::{Collected, Requests, collect};
 use super::division::Division;
+use super::point::Flaw;
 use super::survey::Survey;
 use crate::export::{identify, log_sparingly};
 use crate::protocol::{Encoding, Signal};
+use crate::rejected::RejectedSender;
 use crate::response::{PartialSuccess, explain};
 use crate::rules::Rules;
 use bytes::Bytes;
@@ -13,10 +15,10 @@ use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
 use hourmark_model::domain::{Annotation, Details, Event, EventTime, Minute, NS_PER_MS, Weight};
 use hourmark_model::format::{LabelTable, Overflow, Repetitions, RequestKey};
 use hourmark_readers::{Encoding as Compression, Rejections, Sink};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The memory of a row while it is generated, collected and encoded. A tiny body can claim any count, so its size says nothing.
 const ROW_MEMORY_BYTES: usize = 128;
@@ -27,6 +29,8 @@ const WHOLE_ROWS_MAX: u64 = 1_000_000;
 /// Ingests the histograms of switched apps, and returns when their events are durable.
 ///
 /// `survey` is that of the uncompressed `message`, whose bytes `permit` has reserved. [`Survey::widened`] must be stored already.
+///
+/// Also returns the senders whose points have passed the survey, and were rejected later.
 pub async fn export(
     intake: &Intake,
     rules: Rules,
@@ -34,9 +38,10 @@ pub async fn export(
     message: Bytes,
     survey: Survey,
     mut permit: Permit,
-) -> Result<PartialSuccess, Error> {
+) -> Result<(PartialSuccess, BTreeMap<String, RejectedSender>), Error> {
     let memory_bytes = survey.memory_bytes()?;
     let Survey { mut rejected, rejection: mut explanation, counted_apps, .. } = survey;
+    let mut senders = BTreeMap::new();
     if !counted_apps.is_empty() {
         permit.grow(memory_bytes)?;
         let (message, permit, key) =
@@ -58,7 +63,12 @@ pub async fn export(
             pieces = vec![Piece::whole(&collected)?];
         }
         let rejections = submit(intake, key, &pieces, counted_apps, permit).await?;
-        rejected += pieces.iter().map(|piece| piece.rejected.load(Ordering::Relaxed)).sum::<u64>();
+        for place in pieces.iter().flat_map(|piece| std::mem::take(&mut *piece.rejected())) {
+            rejected += 1;
+            // The survey has checked all that does not depend on the clock.
+            let instance = &collected.points[place].instance;
+            senders.entry(instance.app.clone()).or_insert_with(|| instance.rejected(Flaw::TimeOutOfRange));
+        }
         if explanation.is_empty() {
             explanation = match rejections.listed.first() {
                 Some((_, reason)) => format!("a histogram point was rejected: {}", explain(*reason)),
@@ -70,7 +80,7 @@ pub async fn export(
         static WITH_REJECTED_POINTS: AtomicU64 = AtomicU64::new(0);
         log_sparingly(&WITH_REJECTED_POINTS, &explanation);
     }
-    Ok(PartialSuccess::of_points(rejected, explanation))
+    Ok((PartialSuccess::of_points(rejected, explanation), senders))
 }
 
 /// Stores the pieces, and returns the rejections of the first one that has any.
@@ -100,8 +110,8 @@ pub(super) struct Piece {
     division: Division,
     /// It has at most this many rows.
     pub rows: u64,
-    /// The points of which the last read has rejected any event.
-    rejected: AtomicU64,
+    /// The places of the points of which the last read has rejected any event.
+    rejected: Mutex<Vec<usize>>,
 }
 
 impl Piece {
@@ -123,16 +133,21 @@ impl Piece {
         Ok(whole)
     }
 
-    /// Gives `sink` the events of its points. Returns the number of points of which the sink has rejected any event.
-    pub fn write(&self, sink: &mut Sink<'_>) -> u64 {
+    /// Gives `sink` the events of its points. Returns the places of the points of which the sink has rejected any event.
+    pub fn write(&self, sink: &mut Sink<'_>) -> Vec<usize> {
         let labels = self.collected.labels.table();
-        let numbered = (self.places.start as u64 + 1..).zip(self.points());
-        numbered.map(|(number, point)| u64::from(!self.write_point(number, point, &labels, sink))).sum()
+        let mut is_rejected =
+            |place: usize| !self.write_point(place as u64 + 1, &self.collected.points[place], &labels, sink);
+        self.places.clone().filter(|place| is_rejected(*place)).collect()
+    }
+
+    fn rejected(&self) -> MutexGuard<'_, Vec<usize>> {
+        self.rejected.lock().expect("nothing panics while it holds the lock")
     }
 
     fn new(collected: &Arc<Collected>, places: Range<usize>, division: Division) -> Arc<Piece> {
         let rows = division.rows(&collected.points[places.clone()]);
-        Arc::new(Piece { collected: collected.clone(), places, division, rows, rejected: AtomicU64::new(0) })
+        Arc::new(Piece { collected: collected.clone(), places, division, rows, rejected: Mutex::default() })
     }
 
     fn points(&self) -> &[Requests] {
@@ -180,7 +195,8 @@ impl Source for Piece {
 
     /// The sequence number covers the whole message already, so nothing is hashed here.
     fn read(&self, sink: &mut Sink<'_>, _: &mut BodyHash) -> Result<(), Error> {
-        self.rejected.store(catching_panics(|| Ok(self.write(sink)))?, Ordering::Relaxed);
+        let rejected = catching_panics(|| Ok(self.write(sink)))?;
+        *self.rejected() = rejected;
         Ok(())
     }
 }

@@ -44,7 +44,17 @@ pub fn for_each_histogram<'a>(scopes: &'a str, visit: &mut dyn FnMut(Histogram<'
                 let is_delta = matches!(&*scalar(temporality), "1" | "AGGREGATION_TEMPORALITY_DELTA");
                 let [name, unit] = [name, unit].map(text);
                 let points = Encoded::Json(points);
-                visit(Histogram { scope: scope.as_bytes(), name, unit, is_delta, is_exponential, is_summary, points });
+                let scope = scope.as_bytes();
+                visit(Histogram {
+                    scope,
+                    name,
+                    unit,
+                    is_delta,
+                    is_exponential,
+                    is_summary,
+                    is_ambiguous: false,
+                    points,
+                });
             }
         });
     });
@@ -93,8 +103,8 @@ fn explicit<'a>(object: &str, point: Point<'a>) -> Option<Point<'a>> {
 }
 
 fn exponential<'a>(object: &str, point: Point<'a>) -> Option<Point<'a>> {
-    let [scale, zero_count, zero_threshold, positive] =
-        fields(object, ["scale", "zeroCount", "zeroThreshold", "positive"]);
+    let [scale, zero_count, zero_threshold, positive, negative] =
+        fields(object, ["scale", "zeroCount", "zeroThreshold", "positive", "negative"]);
     let [offset, counts] = fields(positive, ["offset", "bucketCounts"]);
     let layout = Exponential {
         scale: number(scale)?,
@@ -102,7 +112,8 @@ fn exponential<'a>(object: &str, point: Point<'a>) -> Option<Point<'a>> {
         zero_count: number(zero_count)?,
         zero_threshold: number(zero_threshold)?,
     };
-    Some(Point { counts: numbers(counts)?, exponential: Some(layout), ..point })
+    let has_negatives = numbers::<u64>(fields(negative, ["bucketCounts"])[0])?.iter().any(|count| *count > 0);
+    Some(Point { counts: numbers(counts)?, exponential: Some(layout), has_negatives, ..point })
 }
 
 fn read_exemplar(object: &str) -> Option<Exemplar<'_>> {

@@ -17,6 +17,8 @@ mod costs;
 mod division;
 mod export;
 mod json;
+#[cfg(test)]
+mod losses;
 mod point;
 mod protobuf;
 mod resources;

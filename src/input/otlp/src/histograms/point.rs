@@ -33,9 +33,15 @@ const UNSTATED_ZERO_NS_MAX: f64 = 1e6;
 /// The flag of a point that only marks its series as stale.
 const NO_RECORDED_VALUE: u64 = 1;
 
+/// A time in March 1973. Any present time in seconds, milliseconds or microseconds is a smaller number.
+const TIME_NS_MIN: u64 = 100_000_000_000_000_000;
+
+/// The relative error that a sender's floating-point additions may leave in a sum.
+const SUM_SLACK: f64 = 1e-6;
+
 const NS_MAX: f64 = ResponseTime::MAX.0 as f64;
 
-/// Why a point cannot be counted. Nodes send it to each other with postcard, so new variants go last.
+/// Why requests cannot be counted. Nodes send it to each other with postcard, so new variants go last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, thiserror::Error)]
 pub enum Flaw {
     /// Subtracting points in a node's memory would count twice behind a load balancer.
@@ -68,12 +74,39 @@ pub enum Flaw {
     /// No requests can have such numbers.
     #[error("a point is malformed, or its count, sum, times and buckets contradict each other")]
     Invalid,
-    /// Its requests may have counted already. Only a cluster with repetitions may send this variant.
+    /// Its requests may have counted already. Only a cluster with repetitions may send this variant and the later ones.
     #[error(
         "a point covers more than an hour, as when a Collector repeats history after failed scrapes: export \
          at least once a minute, and let each delta begin where the last one ended"
     )]
     LongInterval,
+    /// Its time does not say whether its app was switched.
+    #[error("a point has no timeUnixNano, or its times are not in nanoseconds since 1970")]
+    NoTime,
+    /// The write path has rejected its events.
+    #[error(
+        "a point is too far ahead of the node's clock, or older than event_age_max or the retention allow: \
+         synchronize the clocks"
+    )]
+    TimeOutOfRange,
+    /// It has requests in the negative buckets of an exponential histogram.
+    #[error("a point has negative durations: measure them with a monotonic clock")]
+    Negative,
+    /// Counting both metrics could count requests twice.
+    #[error(
+        "a second request histogram has requests that the first one lacks, and may repeat others: give both the \
+         same name if they describe two servers, or else choose one with `hourmark otlp histograms --metric`"
+    )]
+    SecondMetric,
+    /// An instance sends HTTP spans, and no node has a request histogram of it.
+    #[error(
+        "its app is switched to histograms, and it sends HTTP spans but no request histogram: export that histogram \
+         with the same resource attributes as the spans, or switch only the apps that send one"
+    )]
+    OnlySpans,
+    /// An instance sends what looks like a request histogram, and none that is read.
+    #[error("its request histogram has an unknown name: name it with `hourmark otlp histograms --metric`")]
+    OtherMetric,
 }
 
 /// A part of a body that has not been decoded.
@@ -84,6 +117,7 @@ pub enum Encoded<'a> {
 }
 
 /// A metric that is a histogram, or a summary in place of one.
+#[derive(Clone)]
 pub struct Histogram<'a> {
     /// Identifies the instrumentation within its resource.
     pub scope: &'a [u8],
@@ -92,6 +126,8 @@ pub struct Histogram<'a> {
     pub is_delta: bool,
     pub is_exponential: bool,
     pub is_summary: bool,
+    /// Whether it is a [second metric](Flaw::SecondMetric) of its resource.
+    pub is_ambiguous: bool,
     pub points: Encoded<'a>,
 }
 
@@ -111,6 +147,8 @@ pub struct Point<'a> {
     /// The explicit bounds.
     pub bounds: Vec<f64>,
     pub exponential: Option<Exponential>,
+    /// Whether a negative bucket of an exponential point has requests.
+    pub has_negatives: bool,
     pub exemplars: Vec<Exemplar<'a>>,
 }
 
@@ -137,6 +175,11 @@ impl Point<'_> {
         self.flags & NO_RECORDED_VALUE != 0 || (self.count == 0 && self.counts.iter().all(|count| *count == 0))
     }
 
+    /// Returns whether it says when its requests have happened.
+    pub fn has_time(&self) -> bool {
+        self.end_ns >= TIME_NS_MIN
+    }
+
     /// Returns the minutes that its requests may be in.
     pub fn minutes(&self) -> Range<Minute> {
         let [start, end] = [self.start_ns, self.end_ns].map(|ns| Minute::at(EventTime(ns / NS_PER_MS)));
@@ -153,6 +196,9 @@ impl Point<'_> {
         }
         if self.count > REQUESTS_MAX || self.counts.len().max(self.bounds.len()) > BUCKETS_MAX {
             return Err(Flaw::TooLarge);
+        }
+        if self.has_negatives {
+            return Err(Flaw::Negative);
         }
         let (mut buckets, bounds) = match self.exponential {
             Some(exponential) => self.exponential_buckets(exponential, unit_ns)?,
@@ -187,9 +233,10 @@ impl Point<'_> {
         exemplars.sort_unstable();
 
         let bounds = if max_ns.is_some() { bounds } else { bounds.without_max() };
-        let bounds = bounds.with_lack_of_min(min_ns.is_none()).with_lack_of_sum(sum_ns.is_none());
         let [has_min, has_max] = [min_ns, max_ns].map(|extreme| extreme.is_some());
-        Ok((Distribution { buckets, count, sum_ns, has_min, has_max, exemplars }, bounds))
+        let distribution = Distribution { buckets, count, sum_ns, has_min, has_max, exemplars };
+        let bounds = bounds.with_lack_of_min(!has_min).with_lack_of_sum(!keeps_sum(&distribution));
+        Ok((distribution, bounds))
     }
 
     fn explicit_buckets(&self, unit_ns: f64) -> Result<(Vec<Bucket>, BucketBounds), Flaw> {
@@ -228,6 +275,24 @@ impl Point<'_> {
         let others = filled.map(|(place, count)| bucket(start_of(place).max(zero_ns), start_of(place + 1), *count));
         Ok((zeros.into_iter().chain(others).collect::<Result<_, _>>()?, bounds))
     }
+}
+
+/// Returns whether there is a sum, and whether requests within the buckets can have it.
+fn keeps_sum(distribution: &Distribution) -> bool {
+    let Distribution { buckets, count, sum_ns: Some(sum_ns), has_min, has_max, .. } = distribution else {
+        return false;
+    };
+    let (mut least, mut most) = (0.0, 0.0);
+    for (place, bucket) in buckets.iter().enumerate() {
+        let [low, high] = [bucket.low_ns as f64, bucket.high_ns as f64];
+        let at_low = u64::from(*has_min && place == 0);
+        let at_high = u64::from(*has_max && place == buckets.len() - 1);
+        least += low * (bucket.count - at_high) as f64 + high * at_high as f64;
+        most += high * (bucket.count - at_low) as f64 + low * at_low as f64;
+    }
+    // Each edge is rounded to a nanosecond.
+    let slack = sum_ns * SUM_SLACK + 2.0 * *count as f64;
+    (least - slack..=most + slack).contains(sum_ns)
 }
 
 /// Returns the bucket of the whole nanoseconds above `start_ns`, up to `end_ns`.

@@ -39,6 +39,7 @@ const EXPONENTIAL_ATTRIBUTES: u64 = 1;
 const EXPONENTIAL_SCALE: u64 = 6;
 const EXPONENTIAL_ZERO_COUNT: u64 = 7;
 const EXPONENTIAL_POSITIVE: u64 = 8;
+const EXPONENTIAL_NEGATIVE: u64 = 9;
 const EXPONENTIAL_EXEMPLARS: u64 = 11;
 const EXPONENTIAL_MIN: u64 = 12;
 const EXPONENTIAL_MAX: u64 = 13;
@@ -51,7 +52,7 @@ const EXEMPLAR_DOUBLE: u64 = 3;
 const EXEMPLAR_TRACE_ID: u64 = 5;
 const EXEMPLAR_INTEGER: u64 = 6;
 
-/// Calls `visit` with each readable resource and its metrics.
+/// Calls `visit` with each resource and its metrics.
 pub fn for_each_resource<'a>(
     body: &'a [u8],
     rules: &Rules,
@@ -59,9 +60,8 @@ pub fn for_each_resource<'a>(
 ) -> Result<(), Malformed> {
     let mut request = Fields(body);
     while let Some(message) = request.find(REQUEST_RESOURCE_METRICS)? {
-        if let Ok(resource) = read_resource(message, rules, Detail::Requests) {
-            visit(&resource, Encoded::Protobuf(message))?;
-        }
+        // The points of an unreadable resource are rejected for their empty app.
+        visit(&read_resource(message, rules, Detail::Requests).unwrap_or_default(), Encoded::Protobuf(message))?;
     }
     Ok(())
 }
@@ -138,7 +138,8 @@ fn read_histogram<'a>(scope: &'a [u8], metric: &'a [u8]) -> Result<Option<Histog
         is_delta |= matches!(field, (HISTOGRAM_TEMPORALITY, Value::Varint(TEMPORALITY_DELTA)));
     }
     let [name, unit] = [name, unit].map(String::from_utf8_lossy);
-    Ok(Some(Histogram { scope, name, unit, is_delta, is_exponential, is_summary, points: Encoded::Protobuf(message) }))
+    let points = Encoded::Protobuf(message);
+    Ok(Some(Histogram { scope, name, unit, is_delta, is_exponential, is_summary, is_ambiguous: false, points }))
 }
 
 fn read_point(message: &[u8], mut exponential: Option<Exponential>) -> Result<Point<'_>, Malformed> {
@@ -178,6 +179,11 @@ fn read_point(message: &[u8], mut exponential: Option<Exponential>) -> Result<Po
             }
             ((EXPONENTIAL_POSITIVE, Value::Bytes(buckets)), Some(layout)) => {
                 read_buckets(buckets, &mut layout.offset, &mut point.counts)?;
+            }
+            ((EXPONENTIAL_NEGATIVE, Value::Bytes(buckets)), Some(_)) => {
+                let mut counts = Vec::new();
+                read_buckets(buckets, &mut 0, &mut counts)?;
+                point.has_negatives |= counts.iter().any(|count| *count > 0);
             }
             _ => {}
         }

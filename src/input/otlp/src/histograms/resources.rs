@@ -1,13 +1,13 @@
-//! Walks the resources of an `ExportMetricsServiceRequest`, and chooses the one histogram of each that describes its requests.
+//! Walks the resources of an `ExportMetricsServiceRequest`, and chooses the histograms of each that describe its requests.
 
 use super::point::{Encoded, Flaw, Histogram, Point};
-use super::scopes::without_repeats;
+use super::scopes::{merge_metrics, without_repeats};
 use super::values::Distribution;
 use super::{json, protobuf};
 use crate::protocol::{Encoding, Malformed};
 use crate::resource::Resource;
 use crate::rules::Rules;
-use hourmark_model::domain::{AppId, BucketBounds, HistogramPeriod};
+use hourmark_model::domain::{BucketBounds, HistogramPeriod};
 
 /// The metrics of requests, the preferred one first. Some SDKs export the first two for the same requests.
 const NAMES: [&str; 6] = [
@@ -22,21 +22,40 @@ const NAMES: [&str; 6] = [
 /// A resource has one for each instrumentation, or for each batch that a Collector has joined.
 const HISTOGRAMS_MAX: usize = 16_384;
 
+/// The histograms with unknown names that are searched for requests, in each resource.
+const LOOKALIKES_MAX: usize = 4;
+
 /// The units in UCUM and in words, with their nanoseconds.
 const UNITS: [(&str, &str, f64); 4] =
     [("s", "seconds", 1e9), ("ms", "milliseconds", 1e6), ("us", "microseconds", 1e3), ("ns", "nanoseconds", 1.0)];
 
-/// A resource that has a valid app.
+/// A resource. Its app may be invalid.
 pub struct Sender<'r, 'a> {
     pub resource: &'r Resource<'a>,
     /// The name under which its events are stored.
     pub app: String,
     pub periods: Vec<&'r HistogramPeriod>,
-    /// Its histograms of requests. They have the same name, come from different scopes, and have different requests.
+    /// Its histograms of requests. They have different requests.
     pub histograms: Vec<Histogram<'a>>,
+    /// Some histograms that are not read, but are named like those of requests.
+    lookalikes: Vec<Histogram<'a>>,
 }
 
-/// Calls `visit` for each resource that has a valid app.
+impl Sender<'_, '_> {
+    /// Returns whether it has none of the known histograms, but requests with a route in another one.
+    pub fn has_only_other_metric(&self) -> bool {
+        let mut has_route = false;
+        for histogram in self.lookalikes.iter().filter(|_| self.histograms.is_empty()) {
+            // A metric that is not read must not fail its export.
+            _ = histogram.for_each_point(&mut |point| {
+                has_route = has_route || point.is_some_and(|point| !point.series().route().is_empty());
+            });
+        }
+        has_route
+    }
+}
+
+/// Calls `visit` for each resource.
 pub fn for_each_sender<'a>(
     body: &'a [u8],
     encoding: Encoding,
@@ -44,13 +63,10 @@ pub fn for_each_sender<'a>(
     visit: &mut dyn FnMut(&Sender<'_, 'a>) -> Result<(), Malformed>,
 ) -> Result<(), Malformed> {
     let mut visit_resource = |resource: &Resource<'a>, metrics: Encoded<'a>| {
-        if AppId::check(&resource.app).is_err() {
-            return Ok(());
-        }
         let app = resource.stored_app(rules);
         let periods: Vec<_> = rules.cluster.histograms_of(&app).collect();
-        let histograms = choose(metrics, periods.last().and_then(|period| period.metric.as_deref()))?;
-        visit(&Sender { resource, app, periods, histograms })
+        let [histograms, lookalikes] = choose(metrics, periods.last().and_then(|period| period.metric.as_deref()))?;
+        visit(&Sender { resource, app, periods, histograms, lookalikes })
     };
     match encoding {
         Encoding::Protobuf => protobuf::for_each_resource(body, rules, &mut visit_resource),
@@ -58,28 +74,37 @@ pub fn for_each_sender<'a>(
     }
 }
 
-fn choose<'a>(metrics: Encoded<'a>, preferred: Option<&str>) -> Result<Vec<Histogram<'a>>, Malformed> {
-    let (mut chosen, mut best) = (Vec::new(), usize::MAX);
+/// Returns [`Sender::histograms`] and [`Sender::lookalikes`].
+fn choose<'a>(metrics: Encoded<'a>, preferred: Option<&str>) -> Result<[Vec<Histogram<'a>>; 2], Malformed> {
+    let (mut found, mut lookalikes) = (Vec::new(), Vec::new());
     let mut consider = |histogram: Histogram<'a>| {
-        let Some(rank) = preferred.into_iter().chain(NAMES).position(|name| name == histogram.name) else { return };
-        // Any histogram is better than a summary.
-        let rank = if histogram.is_summary { rank + NAMES.len() + 1 } else { rank };
-        if rank < best {
-            chosen.clear();
-            best = rank;
-        }
-        if rank == best && chosen.len() <= HISTOGRAMS_MAX && histogram.has_points() {
-            chosen.push(histogram);
+        match preferred.into_iter().chain(NAMES).position(|name| name == histogram.name) {
+            // Any histogram is better than a summary.
+            Some(rank) if found.len() <= HISTOGRAMS_MAX && histogram.has_points() => {
+                found.push(((histogram.is_summary, rank), histogram));
+            }
+            None if lookalikes.len() < LOOKALIKES_MAX && is_lookalike(&histogram.name) => lookalikes.push(histogram),
+            _ => {}
         }
     };
     match metrics {
         Encoded::Protobuf(message) => protobuf::for_each_histogram(message, &mut consider)?,
         Encoded::Json(scopes) => json::for_each_histogram(scopes, &mut consider),
     }
-    if chosen.len() > HISTOGRAMS_MAX {
+    if found.len() > HISTOGRAMS_MAX {
         return Err(Malformed::TooManyHistograms);
     }
-    without_repeats(chosen)
+    found.sort_by_key(|(rank, _)| *rank);
+    // The user has said which metric describes the requests.
+    let is_chosen = found.first().is_some_and(|(_, first)| !first.is_summary && preferred == Some(&*first.name));
+    let by_name = found.chunk_by(|(one, _), (next, _)| one == next).take(if is_chosen { 1 } else { usize::MAX });
+    let by_name = by_name.map(|all| without_repeats(all.iter().map(|(_, histogram)| histogram.clone()).collect()));
+    Ok([merge_metrics(by_name.collect::<Result<_, _>>()?)?, lookalikes])
+}
+
+fn is_lookalike(name: &str) -> bool {
+    let is_of_times = ["duration", "latency", "seconds"].iter().any(|word| name.contains(word));
+    is_of_times && name.contains("http") && !name.contains("client")
 }
 
 impl<'a> Histogram<'a> {
@@ -107,6 +132,12 @@ impl<'a> Histogram<'a> {
         }
         if !self.is_delta {
             return Err(Flaw::Cumulative);
+        }
+        if !point.has_time() {
+            return Err(Flaw::NoTime);
+        }
+        if self.is_ambiguous {
+            return Err(Flaw::SecondMetric);
         }
         point.distribution(self.unit_ns().ok_or(Flaw::UnknownUnit)?)
     }

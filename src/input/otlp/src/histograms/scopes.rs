@@ -19,7 +19,10 @@ const RACING_ONE_IN: u64 = 50;
 const OUTER_RATIO_MAX: f64 = 4.0;
 const OUTER_NS_MAX: f64 = 1e6;
 
-/// The requests of one scope.
+/// The requests that can race like that however few there are.
+const RACING_MIN: u64 = 2;
+
+/// The requests of one scope, or of one metric.
 #[derive(Default)]
 struct Tally {
     /// By method and status.
@@ -38,7 +41,7 @@ pub fn without_repeats(histograms: Vec<Histogram<'_>>) -> Result<Vec<Histogram<'
     if !(2..=SCOPES_MAX).contains(&histograms.len()) {
         return Ok(histograms);
     }
-    let tallies = histograms.iter().map(Tally::of).collect::<Result<Vec<_>, _>>()?;
+    let tallies = histograms.iter().map(|histogram| Tally::of([histogram])).collect::<Result<Vec<_>, _>>()?;
     let mut places = Vec::from_iter(0..histograms.len());
     places.sort_by_key(|place| Reverse((tallies[*place].count_with_route, tallies[*place].routes.len())));
     let mut kept: Vec<usize> = Vec::new();
@@ -53,18 +56,48 @@ pub fn without_repeats(histograms: Vec<Histogram<'_>>) -> Result<Vec<Histogram<'
     Ok(histograms.into_iter().zip(0..).filter(|(_, place)| kept.contains(place)).map(|(one, _)| one).collect())
 }
 
+/// Returns the histograms of the first metric, and those of later metrics that have other requests. `metrics` has the preferred one first.
+///
+/// Two metrics usually describe the same requests, in ways that differ more than those of one metric do. So a later metric counts only if
+/// it clearly describes another server.
+pub fn merge_metrics(metrics: Vec<Vec<Histogram<'_>>>) -> Result<Vec<Histogram<'_>>, Malformed> {
+    let mut metrics = metrics.into_iter();
+    let mut kept = metrics.next().unwrap_or_default();
+    for mut later in metrics {
+        let mut busy_scopes = BTreeSet::new();
+        for histogram in &kept {
+            histogram.for_each_point(&mut |_| _ = busy_scopes.insert(histogram.scope))?;
+        }
+        // An instrumentation that exports an old and a new metric has each request in both.
+        later.retain(|histogram| !busy_scopes.contains(histogram.scope));
+        let own = Tally::of(&later)?;
+        if own.count == 0 {
+            continue;
+        }
+        let counted = Tally::of(&kept)?;
+        if busy_scopes.is_empty() || own.is_other_server(&counted) {
+            kept.extend(later);
+        } else if own.missing_from(&counted) > RACING_MIN.max(own.count / RACING_ONE_IN) {
+            kept.extend(later.into_iter().map(|histogram| Histogram { is_ambiguous: true, ..histogram }));
+        }
+    }
+    Ok(kept)
+}
+
 impl Tally {
     /// A histogram whose points cannot count is empty, and so replaces no other.
-    fn of(histogram: &Histogram<'_>) -> Result<Tally, Malformed> {
+    fn of<'h, 'a: 'h>(histograms: impl IntoIterator<Item = &'h Histogram<'a>>) -> Result<Tally, Malformed> {
         let mut tally = Tally::default();
-        histogram.for_each_point(&mut |point| {
-            if let Some(point) = point
-                && let Ok((distribution, _)) = histogram.distribution(point)
-            {
-                tally.add(point);
-                tally.sum_ns += distribution.sum_ns.unwrap_or(0.0);
-            }
-        })?;
+        for histogram in histograms {
+            histogram.for_each_point(&mut |point| {
+                if let Some(point) = point
+                    && let Ok((distribution, _)) = histogram.distribution(point)
+                {
+                    tally.add(point);
+                    tally.sum_ns += distribution.sum_ns.unwrap_or(0.0);
+                }
+            })?;
+        }
         Ok(tally)
     }
 
@@ -85,23 +118,59 @@ impl Tally {
     }
 
     fn matches(&self, other: &Tally) -> bool {
-        let surplus = |one: &Tally, other: &Tally| -> u64 {
-            one.counts.iter().map(|(key, count)| count.saturating_sub(*other.counts.get(key).unwrap_or(&0))).sum()
-        };
         let is_outer =
             |one: &Tally, other: &Tally| one.sum_ns <= other.sum_ns * OUTER_RATIO_MAX + one.count as f64 * OUTER_NS_MAX;
-        // A router that is mounted within another one has longer routes.
-        let extends = |one: &Tally, other: &Tally| {
-            let is_start = |route: &String| {
-                one.routes.range::<String, _>(route..).next().is_some_and(|next| next.starts_with(route))
-            };
-            other.routes.is_empty() || other.routes.iter().any(is_start)
-        };
         other.times_ns.contains(&self.times_ns.start.midpoint(self.times_ns.end))
-            && surplus(self, other) + surplus(other, self) <= self.count.max(other.count) / RACING_ONE_IN
+            && self.has_counts_of(other)
             && is_outer(self, other)
             && is_outer(other, self)
-            && (extends(self, other) || extends(other, self))
-            && (self.ports.is_empty() || other.ports.is_empty() || !self.ports.is_disjoint(&other.ports))
+            && (self.extends(other) || other.extends(self))
+            && !self.has_other_ports(other)
     }
+
+    /// Returns whether at least two of the counts, the routes and the ports differ. Any one of them can differ for the same requests.
+    fn is_other_server(&self, other: &Tally) -> bool {
+        let shares_routes = |one: &Tally, other: &Tally| one.extends(other) || one.prefixes_routes_of(other);
+        let has_other_routes = !shares_routes(self, other) && !shares_routes(other, self);
+        u8::from(!self.has_counts_of(other)) + u8::from(has_other_routes) + u8::from(self.has_other_ports(other)) >= 2
+    }
+
+    /// Returns how many of its requests `other` cannot have.
+    fn missing_from(&self, other: &Tally) -> u64 {
+        let [own, others] = [self, other].map(|tally| {
+            let mut by_status = BTreeMap::new();
+            tally.counts.iter().for_each(|((_, status), count)| *by_status.entry(*status).or_insert(0) += count);
+            by_status
+        });
+        if own.contains_key(&None) || others.contains_key(&None) {
+            return self.count.saturating_sub(other.count);
+        }
+        surplus(&own, &others)
+    }
+
+    fn has_counts_of(&self, other: &Tally) -> bool {
+        surplus(&self.counts, &other.counts) + surplus(&other.counts, &self.counts)
+            <= self.count.max(other.count) / RACING_ONE_IN
+    }
+
+    fn has_other_ports(&self, other: &Tally) -> bool {
+        !self.ports.is_empty() && !other.ports.is_empty() && self.ports.is_disjoint(&other.ports)
+    }
+
+    /// A router that is mounted within another one has longer routes.
+    fn extends(&self, other: &Tally) -> bool {
+        let is_start =
+            |route: &String| self.routes.range::<String, _>(route..).next().is_some_and(|next| next.starts_with(route));
+        other.routes.is_empty() || other.routes.iter().any(is_start)
+    }
+
+    /// The Java agent's routes begin with the servlet's context path, and those of Micrometer do not.
+    fn prefixes_routes_of(&self, other: &Tally) -> bool {
+        let mut ends = self.routes.iter().flat_map(|route| route.match_indices('/').map(|(at, _)| &route[at + 1..]));
+        ends.any(|end| other.routes.contains(end))
+    }
+}
+
+fn surplus<Key: Ord>(one: &BTreeMap<Key, u64>, other: &BTreeMap<Key, u64>) -> u64 {
+    one.iter().map(|(key, count)| count.saturating_sub(*other.get(key).unwrap_or(&0))).sum()
 }

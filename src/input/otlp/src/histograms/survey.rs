@@ -6,13 +6,20 @@ use super::point::{Flaw, Histogram};
 use super::resources::{Sender, for_each_sender};
 use crate::namespaces::SERVICES_MAX;
 use crate::protocol::{Encoding, Malformed};
+use crate::rejected::{Instance, RejectedSender, Reporter, Unreported};
+use crate::response::explain;
 use crate::rules::Rules;
 use hourmark_ingest::Error;
-use hourmark_model::domain::{HistogramPeriod, Minute};
+use hourmark_model::domain::{AppId, HistogramPeriod, Minute};
+use hourmark_readers::Reason;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// The most buckets with requests in an export. A Collector's default batch has 8,192 points, and an SDK's point at most 160 buckets.
 const BUCKETS_MAX: usize = 1_500_000;
+
+/// A point without a time counts as switched if its app has not been switched back.
+const UNKNOWN_TIME: Range<Minute> = Minute(u32::MAX - 1)..Minute(u32::MAX);
 
 /// What an export of metrics has.
 #[derive(Debug, Default)]
@@ -23,6 +30,12 @@ pub struct Survey {
     pub histogram_senders: BTreeMap<String, Option<Flaw>>,
     /// What the points of each of them show.
     pub shown: BTreeMap<String, Shown>,
+    /// The first process of each switched app whose points are rejected.
+    pub rejected_senders: BTreeMap<String, RejectedSender>,
+    /// The instances of switched apps that have requests in a known histogram, also if its points are rejected.
+    pub reporters: BTreeSet<Reporter>,
+    /// Those that have requests only in a histogram with another name.
+    pub unreported: BTreeSet<Unreported>,
     /// The apps that get events.
     pub counted_apps: BTreeSet<String>,
     /// The periods whose bounds do not hold for these events, with the bounds that do. They must be stored before the events.
@@ -41,10 +54,17 @@ pub struct Survey {
 pub fn survey(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Survey, Error> {
     let mut survey = Survey::default();
     for_each_sender(body, encoding, rules, &mut |sender| {
+        if AppId::check(&sender.resource.app).is_err() {
+            return survey.reject_nameless(sender, rules);
+        }
+        if !sender.periods.is_empty() && survey.unreported.len() < SERVICES_MAX && sender.has_only_other_metric() {
+            let instance = Instance::of(sender.resource, rules);
+            survey.unreported.insert(Unreported { instance, flaw: Flaw::OtherMetric });
+        }
         if survey.senders.len() < SERVICES_MAX {
             survey.senders.extend(sender.resource.named_app(rules));
         }
-        sender.histograms.iter().try_for_each(|histogram| survey.add(sender, histogram))
+        sender.histograms.iter().try_for_each(|histogram| survey.add(sender, histogram, rules))
     })
     .map_err(|error| Error::Unread(error.to_string()))?;
     Ok(survey)
@@ -65,14 +85,15 @@ impl Survey {
         Ok(self.memory_bytes)
     }
 
-    fn add(&mut self, sender: &Sender<'_, '_>, histogram: &Histogram<'_>) -> Result<(), Malformed> {
+    fn add(&mut self, sender: &Sender<'_, '_>, histogram: &Histogram<'_>, rules: &Rules) -> Result<(), Malformed> {
         let mut first_flaw = None;
+        let mut first_rejected = None;
         let mut shown = self.shown.get(&sender.app).copied().unwrap_or_default();
         histogram.for_each_point(&mut |point| {
             point.into_iter().for_each(|point| shown.add(point));
             let checked = point.ok_or(Flaw::Invalid).and_then(|point| histogram.distribution(point));
             first_flaw = Some(first_flaw.flatten().or(checked.as_ref().err().copied()));
-            let minutes = point.map_or(Minute(0)..Minute(u32::MAX), |point| point.minutes());
+            let minutes = point.filter(|point| point.has_time()).map_or(UNKNOWN_TIME, |point| point.minutes());
             match checked {
                 Ok((distribution, bounds)) => {
                     let mut periods = sender.periods.iter().filter(|period| period.overlaps(&minutes)).peekable();
@@ -86,19 +107,40 @@ impl Survey {
                 }
                 Err(flaw) => {
                     // A cumulative point begins when its process did, so only its end says whether its app is switched.
-                    let end = point.map_or(minutes.start, |_| Minute(minutes.end.0 - 1))..minutes.end;
+                    let end = Minute(minutes.end.0 - 1)..minutes.end;
                     if sender.periods.iter().any(|period| period.overlaps(&end)) {
+                        first_rejected.get_or_insert(flaw);
                         self.reject(|| format!("{} of {} was rejected, because {flaw}", histogram.name, sender.app));
                     }
                 }
             }
         })?;
+        if first_flaw.is_some() && !sender.periods.is_empty() {
+            let instance = Instance::of(sender.resource, rules);
+            if let Some(flaw) = first_rejected.filter(|_| self.rejected_senders.len() < SERVICES_MAX) {
+                self.rejected_senders.entry(sender.app.clone()).or_insert_with(|| instance.rejected(flaw));
+            }
+            if self.reporters.len() < SERVICES_MAX {
+                self.reporters.insert(Reporter::of(instance, &histogram.name));
+            }
+        }
         if let Some(flaw) = first_flaw.filter(|_| self.histogram_senders.len() < SERVICES_MAX) {
             let known = self.histogram_senders.entry(sender.app.clone()).or_default();
             *known = known.or(flaw);
             self.shown.insert(sender.app.clone(), shown);
         }
         Ok(())
+    }
+
+    /// Rejects the points of a resource without a valid app, unless no app is switched. The resource may belong to any of them.
+    fn reject_nameless(&mut self, sender: &Sender<'_, '_>, rules: &Rules) -> Result<(), Malformed> {
+        if !rules.cluster.histograms.iter().any(|period| period.overlaps(&UNKNOWN_TIME)) {
+            return Ok(());
+        }
+        sender.histograms.iter().try_for_each(|histogram| {
+            let why = || format!("{} was rejected: {}", histogram.name, explain(Reason::BadAppId));
+            histogram.for_each_point(&mut |_| self.reject(why))
+        })
     }
 
     fn count(&mut self, app: &str, buckets: usize) {

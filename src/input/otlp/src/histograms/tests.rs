@@ -260,7 +260,7 @@ pub(super) fn events_of(body: &[u8], rules: &Rules) -> (Vec<(String, u64)>, usiz
     let whole = Piece::whole(&Arc::new(collect(body, Encoding::Json, rules).unwrap())).unwrap();
     let mut builder = BatchBuilder::default();
     let mut sink = Sink::unlimited(&mut builder);
-    assert_eq!(whole.write(&mut sink), 0);
+    assert!(whole.write(&mut sink).is_empty());
     let (batches, _) = sink.finish();
     let batch = Batch::decode(&batches[0].2).unwrap();
     let mut events = Vec::new();

@@ -68,6 +68,10 @@ impl<'a> Series<'a> {
                 fields.evidence.add_fault(Status::of_word(word.as_bytes()).has_failed(statuses));
             }
         }
+        if attributes.status.is_none() && attributes.micrometer.has_outcome {
+            let outcome = labels.named(&["outcome"]).find(|word| *word != "UNKNOWN");
+            fields.evidence.add_fault(outcome.map(|word| word == "SERVER_ERROR"));
+        }
         fields.evidence.status = attributes.status.map_or(Status::Missing, Status::Number);
         Series { attributes, outcome: fields.evidence.outcome(statuses), port, span }
     }
@@ -125,7 +129,9 @@ impl<'a> Labels<'a> {
     }
 
     fn statuses(&self) -> impl Iterator<Item = &'a str> {
-        self.named(STATUS_NAMES).chain(self.named(VAGUE_STATUS_NAMES)).chain(self.named(&["otelstatuscode"]))
+        self.named(STATUS_NAMES)
+            .chain(self.named(VAGUE_STATUS_NAMES))
+            .chain(self.named(&["otelstatuscode", "statusclass"]))
     }
 
     /// A smaller or larger number is a code of the service's own.
@@ -213,6 +219,10 @@ mod tests {
             ("uri=/a,outcome=UNKNOWN,status=UNKNOWN,error=none", None, None),
             ("status=2xx", None, Some(false)),
             ("status=5xx", None, Some(true)),
+            ("status_class=5xx", None, Some(true)),
+            ("outcome=SERVER_ERROR,exception=None", None, Some(true)),
+            ("outcome=CLIENT_ERROR", None, Some(false)),
+            ("outcome=paid", None, None),
             ("status=error", None, Some(true)),
             ("status=Not Found", None, Some(false)),
             ("status=Internal Server Error", None, Some(true)),

@@ -7,7 +7,7 @@ use super::reader::{PartitionReader, WantedSeries};
 use super::replica::ReadError;
 use crate::scan::accumulator::Reduction;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{AppId, Marking, Minute, OutcomeKind, Rollup};
+use hourmark_model::domain::{AppId, Marking, Minute, OutcomeKind, Rollup, is_companion};
 use hourmark_scan::{AppFilter, Cursor, LeftOut, SeriesPage, SeriesRollups, SeriesSelection, Spans, StoredAt};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -75,7 +75,7 @@ impl PartitionReader {
         if let Some((first, last)) = undecided.first().zip(undecided.last()) {
             markings.extend(Box::pin(self.markings(partition, selection, [first, last], deadline)).await?);
         }
-        markings.retain(|_, marking| *marking == Marking::OnlyFailures);
+        markings.retain(|app, marking| *marking == Marking::OnlyFailures && self.may_mark(app, &selection.periods.0));
         if markings.is_empty() {
             return Ok(found);
         }
@@ -88,6 +88,16 @@ impl PartitionReader {
             found
         };
         Ok(self.workers.run(None, apply).await)
+    }
+
+    /// Returns whether an app can mark only its failures in these periods.
+    ///
+    /// An app that counts from histograms cannot. Its points without a status may be those of another replica or route, or an SDK's
+    /// overflow, and can have failures of their own.
+    pub(crate) fn may_mark(&self, app: &AppId, periods: &[Range<Minute>]) -> bool {
+        let settings = self.conditions.as_ref().and_then(|conditions| conditions.otlp_settings());
+        let Some(settings) = settings.filter(|_| !is_companion(app.as_str())) else { return true };
+        !settings.histograms_of(app.as_str()).any(|switched| periods.iter().any(|minutes| switched.overlaps(minutes)))
     }
 
     /// Reads the markings of at least the selected apps from `first` to `last`.

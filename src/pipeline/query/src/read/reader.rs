@@ -2,6 +2,7 @@
 //!
 //! With the open windows, a result includes every event that was acknowledged before the read began.
 
+use super::partitions::Conditions;
 use super::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
 use crate::scan::accumulator::Reduction;
 use crate::state::{HourRow, Version};
@@ -64,6 +65,8 @@ pub struct PartitionReader {
     lateness: Duration,
     /// Reduce and encode the pages of scans.
     pub(super) workers: Arc<Workers>,
+    /// Say which apps count from histograms. Without them, none does.
+    pub(super) conditions: Option<Arc<dyn Conditions>>,
 }
 
 /// Pause before both reads are repeated, because a checkpoint was applied between them.
@@ -81,7 +84,12 @@ impl PartitionReader {
         lateness: Duration,
         workers: Arc<Workers>,
     ) -> PartitionReader {
-        PartitionReader { stored, open, sketch, lateness, workers }
+        PartitionReader { stored, open, sketch, lateness, workers, conditions: None }
+    }
+
+    /// Returns a reader that follows the cluster's settings.
+    pub fn with_conditions(self, conditions: Arc<dyn Conditions>) -> PartitionReader {
+        PartitionReader { conditions: Some(conditions), ..self }
     }
 
     /// Returns how far this node has aggregated a partition's events.

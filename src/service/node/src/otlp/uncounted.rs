@@ -1,13 +1,16 @@
-//! Reports the requests that arrive in histograms and are not counted. Exporters rarely log that, so results would just be too low.
+//! Reports the requests that arrive over OTLP and are not counted. Exporters rarely log that, so results would just be too low.
 
-use super::{Otlp, STEP_TIMEOUT};
-use crate::senders::RejectionNote;
+use super::{Discarded, Otlp, STEP_TIMEOUT};
+use crate::peers;
+use crate::senders::{RejectionNote, Reported};
+use async_trait::async_trait;
 use cluster::environment::lock;
 use hourmark_admin_api::RejectedPoints;
-use hourmark_auth::RequestQuota;
 use hourmark_model::domain::EventTime;
 use hourmark_model::features::Feature;
-use std::collections::BTreeMap;
+use hourmark_model::format::NodeRequest;
+use hourmark_server::ingest::otlp::{Host as _, Unreported};
+use hourmark_server::query::DiscardSource;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -16,6 +19,9 @@ use tokio::time::{Instant, sleep};
 const NAMED_APPS_MAX: usize = 5;
 
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The nodes' lists of instances can be long, so only one lookup in this many asks for them.
+const LOOKUPS_PER_SETTLEMENT: u64 = 4;
 
 impl Otlp {
     /// Returns the codes and the texts of this node's warnings.
@@ -27,8 +33,11 @@ impl Otlp {
 
     /// Keeps [`Otlp::uncounted`] current. Histograms beside spans are normal, so only an app without events gets a warning.
     pub async fn watch_uncounted(self: Arc<Self>) {
-        loop {
+        for lookup in 1.. {
             sleep(LOOKUP_INTERVAL).await;
+            if lookup % LOOKUPS_PER_SETTLEMENT == 0 && self.instances.expire() {
+                self.settle_instances().await;
+            }
             let senders = self.described(self.histogram_senders.recent().into_iter().collect());
             let unswitched = senders.iter().filter(|(_, sender)| !sender.switched).map(|(app, _)| app.as_str());
             let candidates = self.apps.unknown(unswitched).into_iter().map(str::to_owned).collect();
@@ -37,13 +46,40 @@ impl Otlp {
         }
     }
 
-    /// Returns the latest rejection on any node, for each app of a key.
-    pub(super) async fn rejected_points(&self, key: &RequestQuota) -> BTreeMap<String, RejectedPoints> {
+    /// Returns the latest rejection on any node, for each app.
+    pub(super) async fn rejected_points(&self) -> Discarded {
         let notes = match Feature::RejectedSenders.is_supported_at(self.cluster.feature_level()) {
             true => self.rejected_senders.of_cluster(&self.cluster, Instant::now() + STEP_TIMEOUT).await,
             false => self.rejected_senders.recent().into_iter().collect(),
         };
-        notes.into_iter().filter(|(app, _)| key.check_app(app).is_ok()).map(|(app, note)| (app, points(note))).collect()
+        notes.into_iter().map(|(app, note)| (app, points(note))).collect()
+    }
+
+    /// Notes a rejection for each instance whose request histogram has reached no node in time.
+    async fn settle_instances(&self) {
+        let deadline = Instant::now() + STEP_TIMEOUT;
+        let mut responses = peers::ask_all::<Reported>(&self.cluster, NodeRequest::HistogramInstances, deadline).await;
+        let nodes = self.cluster.status().nodes.into_iter().filter(|node| self.cluster.is_alive(node.id));
+        let of_nodes = Vec::from_iter(nodes.map(|node| responses.remove(&node.id).flatten()));
+        let rejected = |Unreported { instance, flaw }| (instance.app.clone(), instance.rejected(flaw));
+        self.note_rejections(self.instances.settle(&of_nodes).into_iter().map(rejected).collect());
+    }
+}
+
+#[async_trait]
+impl DiscardSource for Otlp {
+    async fn discarded(&self) -> Arc<Discarded> {
+        if self.settings.get().unwrap_or_default().settings.otlp.histograms.is_empty() {
+            return Arc::default();
+        }
+        // The queries of a dashboard arrive together, and share one request to each node.
+        let mut latest = self.discarded.lock().await;
+        if let Some((_, discarded)) = latest.as_ref().filter(|(time, _)| time.elapsed() < LOOKUP_INTERVAL) {
+            return discarded.clone();
+        }
+        let discarded = Arc::new(self.rejected_points().await);
+        *latest = Some((Instant::now(), discarded.clone()));
+        discarded
     }
 }
 
@@ -54,7 +90,7 @@ fn points((time_ms, sender): RejectionNote) -> RejectedPoints {
 fn first_few(mut warnings: impl Iterator<Item = String>) -> Vec<String> {
     let mut first = Vec::from_iter(warnings.by_ref().take(NAMED_APPS_MAX));
     if warnings.next().is_some() {
-        first.push("the histograms of further apps are not counted either: see GET /v1/otlp/metrics-only".to_owned());
+        first.push("the requests of further apps are not counted either: see GET /v1/otlp/metrics-only".to_owned());
     }
     first
 }

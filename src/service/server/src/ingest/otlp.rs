@@ -23,7 +23,7 @@ use hourmark_metrics::OtlpMetrics;
 use hourmark_model::domain::HistogramPeriod;
 pub use hourmark_otlp::histograms::{Flaw, Shown};
 use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess, Signal, grpc, histograms};
-pub use hourmark_otlp::{RejectedSender, Rules};
+pub use hourmark_otlp::{Instance, RejectedSender, Reporter, Rules, Unreported};
 use hourmark_readers::Encoding as Compression;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -53,6 +53,12 @@ pub trait Host: Send + Sync + 'static {
 
     /// Notes that points of these switched apps were rejected.
     fn note_rejections(&self, apps: BTreeMap<String, RejectedSender>);
+
+    /// Notes that these instances of switched apps have sent request histograms.
+    fn note_reporters(&self, reporters: Vec<Reporter>);
+
+    /// Notes that requests of these instances were discarded, which is a loss unless they also send request histograms.
+    fn note_unreported(&self, instances: Vec<Unreported>);
 
     /// Stores wider bounds for these periods, and waits a little for all nodes to know them.
     async fn widen_buckets(&self, periods: &[HistogramPeriod]) -> Result<(), Problem>;
@@ -130,7 +136,11 @@ async fn export_traces(
     confirm_settings(&receiver.intake, &key).await?;
     let outcome = accept(&receiver, transport, request).await.map_err(|problem| advise_exporter(problem, "spans"));
     errors::count_request(&receiver.intake, &key, outcome.as_ref().err());
-    let Exported { response, ignored, mut apps_without_requests, is_paced } = outcome?;
+    let Exported { response, ignored, mut apps_without_requests, switched_instances, is_paced } = outcome?;
+    if !switched_instances.is_empty() {
+        let allowed = switched_instances.into_iter().filter(|instance| key.check_app(&instance.app).is_ok());
+        receiver.host.note_unreported(allowed.map(|instance| Unreported { instance, flaw: Flaw::OnlySpans }).collect());
+    }
     apps_without_requests.retain(|app| key.check_app(app).is_ok());
     if !apps_without_requests.is_empty() {
         receiver.host.note_spans(apps_without_requests);
@@ -232,17 +242,20 @@ async fn accept_metrics(
     let read = move |permit: &mut Permit| {
         let message = decompress(message, compression, bytes_max, permit)?;
         let survey = catching_panics(|| histograms::survey(&message, encoding, &rules))?;
-        let rejected = catching_panics(|| Ok(hourmark_otlp::rejected_senders(&message, encoding, &rules, &survey)))?;
-        Ok((rules, message, survey, rejected))
+        Ok((rules, message, survey))
     };
-    let ((rules, message, mut survey, rejected), permit) =
-        intake.prepare(permit, read).await.map_err(errors::rejection)?;
+    let ((rules, message, mut survey), permit) = intake.prepare(permit, read).await.map_err(errors::rejection)?;
     let is_allowed = |app: &String| key.check_app(app).is_ok();
     host.note_metrics(std::mem::take(&mut survey.senders).into_iter().filter(is_allowed).collect());
     let senders = std::mem::take(&mut survey.histogram_senders);
     host.note_histograms(senders.into_iter().filter(|(app, _)| is_allowed(app)).collect());
     host.note_shown(std::mem::take(&mut survey.shown).into_iter().filter(|(app, _)| is_allowed(app)).collect());
+    let rejected = std::mem::take(&mut survey.rejected_senders);
     host.note_rejections(rejected.into_iter().filter(|(app, _)| is_allowed(app)).collect());
+    let reporters = std::mem::take(&mut survey.reporters);
+    host.note_reporters(reporters.into_iter().filter(|one| is_allowed(&one.instance.app)).collect());
+    let unreported = std::mem::take(&mut survey.unreported);
+    host.note_unreported(unreported.into_iter().filter(|one| is_allowed(&one.instance.app)).collect());
     if !survey.has_switched_points() {
         return Ok(None);
     }
@@ -255,7 +268,10 @@ async fn accept_metrics(
             .map_err(|denied| errors::rejection(denied.into()))?;
         host.widen_buckets(&survey.widened).await?;
     }
-    histograms::export(intake, rules, encoding, message, survey, permit).await.map(Some).map_err(errors::rejection)
+    let (response, rejected) =
+        histograms::export(intake, rules, encoding, message, survey, permit).await.map_err(errors::rejection)?;
+    host.note_rejections(rejected.into_iter().filter(|(app, _)| is_allowed(app)).collect());
+    Ok(Some(response))
 }
 
 async fn receive(receiver: &Receiver, transport: Transport, request: Request) -> Result<Received, Problem> {

@@ -154,7 +154,7 @@ impl Api {
         let mut lines =
             Vec::from_iter(named.map(|(app, points)| format!("INCOMPLETE: {}", quoted(&points.warning(app)))));
         if selected.next().is_some() {
-            lines.push("INCOMPLETE: Histogram points of further apps were rejected too. Name an app.".to_owned());
+            lines.push("INCOMPLETE: Requests of further apps were discarded too. Name an app.".to_owned());
         }
         Ok(lines)
     }

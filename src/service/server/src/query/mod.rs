@@ -23,6 +23,8 @@ mod shortcut;
 mod tests;
 mod top;
 
+pub use prometheus::{DiscardSource, warn_of_discards};
+
 use crate::access::Caller;
 use crate::http::{Endpoints, Problem, description, read_parameters};
 use axum::Router;

@@ -2,12 +2,15 @@
 //!
 //! Prometheus defines these routes, and their errors use its format instead of [`Problem`], so `/openapi.json` omits them.
 
+mod discarded;
 mod form;
 mod labels;
 mod lists;
 mod run;
 #[cfg(test)]
 mod tests;
+
+pub use discarded::{DiscardSource, warn_of_discards};
 
 use super::limited::Limited;
 use super::respond::{Exchange, to_problem};
@@ -46,6 +49,7 @@ struct ApiRequest {
     form: Form,
     scope: Option<Scope>,
     consistency: Consistency,
+    discards: Option<Arc<dyn DiscardSource>>,
     /// Dropped with the request, see [`ApiRequest::check_alive`].
     alive: Arc<()>,
 }
@@ -126,10 +130,12 @@ async fn serve<F: Future<Output = Result<String, Error>>>(
     let start = Instant::now();
     let body = async {
         let scope = Caller::of(request.extensions()).0.scope().cloned();
+        let discards = request.extensions().get().cloned();
         let form = Form::read(request).await?;
         let consistency = super::consistency(&query, form.get("consistency"), form.get("after"))?;
         query.admit(&consistency, start + ADMISSION_WAIT_MAX).await?;
-        let body = handler(ApiRequest { query: query.clone(), form, scope, consistency, alive: Arc::new(()) }).await?;
+        let alive = Arc::new(());
+        let body = handler(ApiRequest { query: query.clone(), form, scope, consistency, discards, alive }).await?;
         query.count_response(body.into())
     };
     let response = match timeout_at(start + TIME_MAX, body).await.unwrap_or_else(|_| Err(too_long())) {

@@ -136,10 +136,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
     }
     let (client, clock) = (QueryClient::new(&arguments.query_flags)?, range.clock());
     let (format, screen) = (arguments.output.format(), Screen::of_stdout());
+    let is_selected = |name: &str| selection.has(name) && app.as_ref().is_none_or(|app| app == name);
     if arguments.attention {
         let own =
             vec![("app_id", app.clone()), ("at", range.to()), ("tz", range.zone()), ("limit", Some(limit.to_string()))];
-        return attention::run(&client, [own, selection.parameters()].concat(), format, &clock).await;
+        attention::run(&client, [own, selection.parameters()].concat(), format, &clock).await?;
+        // Detection cannot see a problem in requests that were discarded.
+        Uncounted::fetch(client.plain(), is_selected).await.tell();
+        return Ok(());
     }
     let shown = by.strip_suffix("_change").unwrap_or(by);
     let shown = if Statistic::named(shown).is_some() { shown } else { "p99" };
@@ -149,7 +153,6 @@ async fn execute(arguments: &Arguments) -> Outcome {
         client.get("top", [arguments.ranking(), range.parameters(*compare), size].concat()).await?;
     let top: Top = serde_json::from_str(response.get()).map_err(unreadable)?;
     let covered_range = vec![("from", Some(top.from.clone())), ("to", Some(top.to.clone()))];
-    let is_selected = |name: &str| selection.has(name) && app.as_ref().is_none_or(|app| app == name);
     let uncounted = Uncounted::fetch(client.plain(), is_selected).await;
     if top.total.is_none() {
         // The hints below say where the data begins.

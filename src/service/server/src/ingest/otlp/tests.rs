@@ -47,6 +47,10 @@ impl Host for Rules {
 
     fn note_rejections(&self, _: BTreeMap<String, RejectedSender>) {}
 
+    fn note_reporters(&self, _: Vec<Reporter>) {}
+
+    fn note_unreported(&self, _: Vec<Unreported>) {}
+
     async fn widen_buckets(&self, _: &[HistogramPeriod]) -> Result<(), Problem> {
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Carries out a query: a scan for each selector, with all computing off the async threads.
 
-use super::ApiRequest;
+use super::{ApiRequest, discarded};
 use futures::TryStreamExt as _;
 use hourmark_admin_api::LACKS_QUARANTINED;
 use hourmark_model::domain::{Hour, Resolution};
@@ -162,10 +162,29 @@ impl ApiRequest {
             .filter(|(applies, _)| *applies)
             .map(|(_, text)| (*text).to_owned())
             .chain(method_warnings)
+            .chain(self.discard_warnings(&compiled).await?)
             .collect();
         let if_empty = self.scope_warning();
         let write = move || render(&compiled.plan, &columns, (read, budget), shape, warnings, if_empty);
         Ok(Attempt::Done(self.query.compute(write).await?))
+    }
+
+    async fn discard_warnings(&self, compiled: &Arc<Compiled>) -> Result<Vec<String>, Error> {
+        let Some(source) = &self.discards else { return Ok(Vec::new()) };
+        let discarded = source.discarded().await;
+        if discarded.is_empty() {
+            return Ok(Vec::new());
+        }
+        let compiled = compiled.clone();
+        let scope = self.scope.clone();
+        let check_alive = self.check_alive();
+        let select = move || {
+            let is_read =
+                |app: &str| compiled.plan.reads.iter().any(|read| check_alive().is_ok() && read.apps.has(app));
+            let is_selected = |app: &str| scope.as_ref().is_none_or(|scope| scope.has(app)) && is_read(app);
+            Ok::<_, Error>(discarded::warnings(&discarded, is_selected))
+        };
+        self.query.compute(select).await
     }
 
     /// Begins the read at `place`. That parses its regular expressions once more, to narrow the scan.
