@@ -5,8 +5,8 @@ use crate::protocol::{Encoding, Malformed};
 use crate::resource::{Resource, ResourceBuilder, SelectedLabels};
 use crate::rules::Rules;
 use crate::span::{Detail, INTERNAL, PRODUCER, Span, Visitor, link_of, whole};
-use hourmark_readers::spans::json::{self, OtlpSpan, checked_fields, fields};
-use hourmark_readers::spans::{AttributeSink, Key, Kind, elements, scalar};
+use hourmark_readers::spans::json::{self, OtlpSpan, checked_fields, fields, for_each_object};
+use hourmark_readers::spans::{AttributeSink, Key, Kind, scalar};
 use std::borrow::Cow;
 use std::rc::Rc;
 
@@ -14,8 +14,7 @@ use std::rc::Rc;
 pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Visitor<'_>) -> Result<(), Malformed> {
     let text = str::from_utf8(body).map_err(|_| Malformed::Json)?;
     let [all] = checked_fields(text, ["resourceSpans"]).ok_or(Malformed::Json)?;
-    elements(all, &mut |resource_spans| {
-        let [resource, scopes] = fields(resource_spans, ["resource", "scopeSpans"]);
+    for_each_object(all, ["resource", "scopeSpans"], |[resource, scopes]| {
         let resource = read_resource(resource, rules);
         json::for_each_span(scopes, |span| match span {
             Some(span) => visit_span(&span, detail, rules, &resource, visit),
@@ -28,8 +27,8 @@ pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Vis
 /// Returns the app of the first resource in the field `list`.
 pub fn first_app(body: &[u8], list: &str, rules: &Rules) -> Option<String> {
     let mut app = None;
-    elements(fields(str::from_utf8(body).ok()?, [list])[0], &mut |spans| {
-        app.get_or_insert_with(|| read_resource(fields(spans, ["resource"])[0], rules).app);
+    for_each_object(fields(str::from_utf8(body).ok()?, [list])[0], ["resource"], |[resource]| {
+        app.get_or_insert_with(|| read_resource(resource, rules).app);
     });
     app
 }
@@ -83,8 +82,8 @@ fn visit_span(found: &OtlpSpan<'_>, detail: Detail, rules: &Rules, resource: &Re
             span.attributes.set_failed();
         }
         span.finish(found.is_parent_remote());
-        elements(found.links, &mut |link| {
-            let [trace_id, span_id] = fields(link, ["traceId", "spanId"]).map(scalar);
+        for_each_object(found.links, ["traceId", "spanId"], |ids| {
+            let [trace_id, span_id] = ids.map(scalar);
             span.add_link(link_of(trace_id.as_bytes(), span_id.as_bytes(), Encoding::Json));
         });
     }

@@ -12,6 +12,13 @@ pub fn elements<'a>(array: &'a str, each: &mut dyn FnMut(&'a str)) {
     list(array.as_bytes(), *b"[]", |at| json::value(array.as_bytes(), at).inspect(|end| each(&array[at..*end])));
 }
 
+/// Like [`elements`], but `read` gets the text from each element on, and returns the element's length. It can therefore look into an
+/// element without scanning it twice.
+#[inline]
+pub fn read_elements<'a>(array: &'a str, mut read: impl FnMut(&'a str) -> Option<usize>) {
+    list(array.as_bytes(), *b"[]", |at| Some(at + read(&array[at..])?));
+}
+
 /// Like [`entries`] for the object at the start of a text. Returns the position after it and its spaces.
 #[inline]
 pub fn members<'a>(text: &'a str, mut each: impl FnMut(&str, &'a str)) -> Option<usize> {
