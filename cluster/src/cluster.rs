@@ -372,10 +372,14 @@ impl Cluster {
         self.node.context.log.activity()
     }
 
-    /// Returns the partitions whose old entries keep a log above its bound, because a replica's state is not durable that far. Each
-    /// partition comes with the last such entry. The log may be this node's, or any member's for the partitions that this node leads. The
-    /// product should make the state durable up to that entry, and the log then purges the entries by itself. The result is empty while
-    /// there is room.
+    /// Returns whether this node's log is waiting for its [blocked purges](Cluster::blocked_purges). Otherwise they only save writes.
+    pub fn needs_purges(&self) -> bool {
+        !self.node.context.log.needed_purges().is_empty()
+    }
+
+    /// Returns the partitions whose old entries keep a log's segments from being released, because a replica's state is not durable that
+    /// far. Each partition comes with the last such entry. The log may be this node's, or any member's for the partitions that this node
+    /// leads. The product should make the state durable up to that entry, and the log then purges the entries by itself.
     pub fn blocked_purges(&self) -> BTreeMap<PartitionId, Offset> {
         self.node.blocked_purges()
     }

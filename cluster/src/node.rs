@@ -1,6 +1,7 @@
 //! A node: its open replicas, its settings, and what it knows of itself and the other nodes. All tasks of a node build on this module.
 
 use crate::config::{Build, Config};
+use crate::log::NeededPurge;
 use crate::membership::command::NodeAddress;
 use crate::membership::conflict::{self, Conflict};
 use crate::membership::incarnations::Incarnations;
@@ -309,14 +310,23 @@ impl Node {
         reports.get(&other).is_some_and(|report| report.accepts_appends)
     }
 
-    /// Returns the purges that this node's log needs but cannot do, because the entries are not in the durable state yet. Each partition
+    /// Returns the purges that this node's log needs, or else those that would let it recycle a segment.
+    pub fn wanted_purges(&self) -> Vec<NeededPurge> {
+        let needed = self.context.log.needed_purges();
+        if !needed.is_empty() || self.replicas().iter().any(|replica| replica.inner.is_upgrading()) {
+            return needed;
+        }
+        self.context.log.lingering_purges()
+    }
+
+    /// Returns the purges that this node's log wants but cannot do, because the entries are not in the durable state yet. Each partition
     /// comes with the last entry to purge.
     pub fn own_blocked_purges(&self) -> BTreeMap<PartitionId, Offset> {
         let is_durable = |replica: &Replica, upto| {
             let durable = replica.inner.machine.durable().position;
             durable.is_some_and(|durable| durable.offset >= upto)
         };
-        let blocked = self.context.log.needed_purges().into_iter().filter_map(|purge| {
+        let blocked = self.wanted_purges().into_iter().filter_map(|purge| {
             let partition = purge.group.partition()?;
             let replica = self.replica_of(purge.group)?;
             (!is_durable(&replica, purge.upto.offset)).then_some((partition, purge.upto.offset))

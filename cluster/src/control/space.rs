@@ -1,7 +1,7 @@
 //! Keeps the log within its bound, by purging old entries of idle groups.
 //!
-//! One old entry of an idle group keeps every newer segment on the disk, so purging only the busy groups is not enough. While the log is
-//! too large or the disk is full, a node checks about once a second which groups keep old segments.
+//! One old entry of an idle group keeps every newer segment on the disk, so purging only the busy groups is not enough. A node checks about
+//! once a second which groups keep a segment that is almost unused, or any old segment if the log is too large or the disk is full.
 //!
 //! The entries that the state machines of these groups hold durably are purged immediately. The remaining entries are reported to the
 //! product ([`crate::Cluster::blocked_purges`]) and to the other nodes, because only a partition's leader can advance the durable state,
@@ -49,7 +49,7 @@ pub async fn run(node: Arc<Node>) {
             let lacks_quorum = !full.is_empty() && 2 * (1 + with_room.len()) <= voters.len();
             replica.inner.lacks_quorum_with_room.store(lacks_quorum, Ordering::Relaxed);
         }
-        for purge in node.context.log.needed_purges() {
+        for purge in node.wanted_purges() {
             if let Some(replica) = node.replica_of(purge.group) {
                 replica.purge_soon(purge.upto.offset);
             }

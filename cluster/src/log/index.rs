@@ -166,6 +166,11 @@ impl Group {
         self.entries.front().map(|entry| entry.place.generation)
     }
 
+    /// Returns the entries that are in the segment `generation` or in an older segment.
+    pub fn entries_in(&self, generation: u64) -> impl Iterator<Item = &Located> {
+        self.entries.iter().take_while(move |entry| entry.place.generation <= generation)
+    }
+
     /// Returns the last entry that is in the segment `generation` or in an older segment.
     pub fn last_in(&self, generation: u64) -> Option<&Located> {
         let behind = self.entries.partition_point(|entry| entry.place.generation <= generation);

@@ -36,6 +36,7 @@ mod config;
 mod error;
 mod group_state;
 mod index;
+mod pins;
 mod purge;
 mod reader;
 mod record;
@@ -50,11 +51,12 @@ pub use allowance::{Allowance, Unmeasured};
 pub use config::LogConfig;
 pub use error::Error;
 pub use group_state::GroupState;
+pub use pins::NeededPurge;
 pub use record::Record;
 pub use segment::Done;
 pub(crate) use segment::generation_of;
 pub use shared::Activity;
-pub use state::{NeededPurge, Space};
+pub use state::Space;
 
 use bytes::Bytes;
 use cluster_base::environment::{Environment, lock};
@@ -229,7 +231,13 @@ impl Log {
     /// Returns which groups have to be purged, and how far. Once more than `bytes_max` is in use, half of `bytes_max` may stay. While the
     /// disk is full, only the newest segment may stay. Otherwise the result is empty, unless the log is being [scrubbed](Log::scrub).
     pub fn needed_purges(&self) -> Vec<NeededPurge> {
-        self.shared.lock().needed_purges()
+        pins::needed_purges(&self.shared.lock())
+    }
+
+    /// Returns the purges that would release the oldest segment, if only a few old entries keep it. These purges are not urgent. Without
+    /// them, an idle group would make the log grow to its bound, and fill each new segment with zeros instead of recycling one.
+    pub fn lingering_purges(&self) -> Vec<NeededPurge> {
+        pins::lingering_purges(&self.shared.lock())
     }
 
     /// Returns whether old entries have to be purged even if followers still need them, except for followers that are catching up. This is

@@ -43,15 +43,6 @@ pub enum Space {
     Full,
 }
 
-/// A purge that the log needs: a group's old entries keep segments from being removed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NeededPurge {
-    /// The group to purge.
-    pub group: GroupId,
-    /// The group's last entry in these segments. After a purge up to this entry, the group no longer needs the segments.
-    pub upto: LogPosition,
-}
-
 /// A job for the segment files, see purge.rs.
 pub(super) enum SegmentJob {
     /// No record in this segment is needed any more. Recycle the segment with this generation, or remove the segment if there is none.
@@ -118,13 +109,13 @@ pub(super) struct State {
     releases: VecDeque<(u64, u64)>,
     released_below: u64,
     /// Segments below this generation are to be removed soon, and not recycled.
-    scrub_below: u64,
+    pub scrub_below: u64,
     /// Records whose payload is cached, oldest first. Some of the records may have been dropped from the log since.
     cached: VecDeque<(GroupId, Offset, u64)>,
     cached_bytes: usize,
     /// The length of `cached` at which the dropped records are removed from the list.
     tidy_at: usize,
-    bounds: Bounds,
+    pub bounds: Bounds,
 }
 
 /// The size limits of the log.
@@ -389,29 +380,6 @@ impl State {
         self.bytes_in_use() + self.spares.iter().map(|segment| segment.bytes).sum::<u64>()
     }
 
-    /// See [`super::Log::needed_purges`].
-    pub fn needed_purges(&self) -> Vec<NeededPurge> {
-        let kept = match self.bytes_in_use() {
-            _ if self.is_disk_full || self.is_disk_tight => 0,
-            bytes if bytes > self.bounds.bytes_max => self.bounds.bytes_max / 2,
-            _ => u64::MAX,
-        };
-        // Choose the segments to release, oldest first, until at most `kept` bytes are in use. The current segment always stays.
-        let mut rest = self.bytes_in_use();
-        let older = self.segments.values().take(self.segments.len() - 1);
-        let last = older.take_while(|segment| {
-            let goes = rest > kept || segment.generation < self.scrub_below;
-            rest -= segment.bytes;
-            goes
-        });
-        let Some(generation) = last.last().map(|segment| segment.generation) else { return Vec::new() };
-        let purges = self.groups.iter().filter_map(|(id, group)| {
-            let last = group.last_in(generation)?;
-            Some(NeededPurge { group: *id, upto: last.position })
-        });
-        purges.collect()
-    }
-
     /// Marks all segments for removal, including the next segment, which may be in the middle of being recycled.
     pub fn begin_scrub(&mut self) {
         self.scrub_below = self.spares.back().unwrap_or(self.current()).generation + 2;
@@ -439,7 +407,7 @@ impl State {
     }
 
     /// Bytes of the segments that have begun.
-    fn bytes_in_use(&self) -> u64 {
+    pub fn bytes_in_use(&self) -> u64 {
         self.segments.values().map(|segment| segment.bytes).sum()
     }
 

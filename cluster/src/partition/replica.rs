@@ -207,11 +207,14 @@ impl Inner {
     /// Returns how many durable entries the log keeps. During an upgrade, the log keeps all entries, because an older member may be unable
     /// to read this node's snapshots. Followers keep the entries too, since they may become the leader.
     fn entries_kept(&self) -> u64 {
-        let (config, view) = (&self.context.config, self.group.view());
-        let is_older =
-            |member| member != self.context.node && (self.context.levels)(member) < config.build.feature_level;
-        let is_upgrading = view.all_voters().into_iter().any(is_older);
-        if is_upgrading && !self.holds_too_much() { u64::MAX } else { config.log_entries_kept }
+        if self.is_upgrading() && !self.holds_too_much() { u64::MAX } else { self.context.config.log_entries_kept }
+    }
+
+    /// Returns whether another voter runs an older build.
+    pub(crate) fn is_upgrading(&self) -> bool {
+        let level = self.context.config.build.feature_level;
+        let is_older = |member| member != self.context.node && (self.context.levels)(member) < level;
+        self.group.view().all_voters().into_iter().any(is_older)
     }
 
     fn holds_too_much(&self) -> bool {

@@ -319,6 +319,28 @@ async fn purging_ends_a_full_disk_without_any_space() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_few_old_entries_linger_only_once_the_busy_group_has_left_their_segment() {
+    let disk = SimulatedDisk::new(1);
+    let (_environment, log) = open(&disk).await.unwrap();
+    let (idle, busy) = (log.group(GroupId(1)), log.group(GroupId(2)));
+    append(&idle, 1, 10).await.unwrap();
+    while log.bytes() < 4 * SEGMENT_BYTES {
+        append(&busy, 1, 500).await.unwrap();
+        settle().await;
+        assert!(log.lingering_purges().is_empty(), "the busy group still needs the segment");
+    }
+    busy.purge(busy.state().last.unwrap()).await.unwrap();
+    let purges = log.lingering_purges();
+    assert_eq!(purges.iter().map(|purge| purge.group).collect::<Vec<_>>(), [GroupId(1)]);
+    assert!(log.needed_purges().is_empty());
+
+    idle.purge(purges[0].upto).await.unwrap();
+    settle().await;
+    append(&idle, 1, 10).await.unwrap();
+    assert!(log.lingering_purges().is_empty(), "a new entry stays");
+}
+
 /// Checks that the log opens with these entries, whatever a power cut leaves of the disk.
 async fn opens_after_any_cut(disk: &SimulatedDisk, expected: &Models) {
     for tear in [Tear::Nothing, Tear::Everything, Tear::Subset(0b01), Tear::Subset(0b10), Tear::Subset(0b101)] {

@@ -20,6 +20,7 @@ pub fn start(environment: &Environment, cluster: &Cluster, store: &Store, aggreg
             seen = purge(&cluster, &store, &seen);
             cluster.yield_room(store.is_disk_full());
             make_room(&cluster, &store, &aggregation);
+            aggregation.previews().release_outdated();
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
     });
@@ -43,15 +44,15 @@ fn purge(cluster: &Cluster, store: &Store, seen: &DurableOffsets) -> DurableOffs
     durable
 }
 
-/// Requests what is needed to purge the entries that keep the log too large: a flush if they are in rollups already,
-/// otherwise a checkpoint, which the leader writes.
+/// Requests what is needed to purge the entries that keep old segments: a flush if they are in rollups already, otherwise a
+/// checkpoint, which the leader writes. Unless the log is too large, the regular flush is soon enough.
 fn make_room(cluster: &Cluster, store: &Store, aggregation: &Aggregation) {
     for (partition, upto) in cluster.blocked_purges() {
         let Some(state) = store.find(partition) else { continue };
         let statistics = state.figures();
         if statistics.consumed < Some(upto) {
             aggregation.request_checkpoint(partition);
-        } else if statistics.durable < Some(upto) {
+        } else if statistics.durable < Some(upto) && cluster.needs_purges() {
             store.request_flush();
         }
     }
