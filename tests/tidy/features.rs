@@ -4,8 +4,19 @@ use hourmark_model::features::FEATURE_LEVEL_MIN;
 use hourmark_model::features::Feature::{self, *};
 
 /// Older nodes rely on these levels.
-const PINNED: &[(u16, &[Feature])] =
-    &[(24, &[Replays, IncidentHistory, RejectedSenders, HistogramContents, BucketEdges, Repetitions, NarrowReads])];
+const PINNED: &[(u16, &[Feature])] = &[(
+    24,
+    &[
+        Replays,
+        IncidentHistory,
+        RejectedSenders,
+        HistogramContents,
+        BucketEdges,
+        Repetitions,
+        CompressedEntries,
+        NarrowReads,
+    ],
+)];
 
 #[test]
 fn every_feature_keeps_its_level() {

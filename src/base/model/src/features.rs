@@ -55,6 +55,10 @@ features! {
     ///
     /// Until then, each request of a histogram is a row, and a large export gets weights or is rejected.
     Repetitions = 24,
+    /// Version 2 of the entry of events, whose batches are compressed.
+    ///
+    /// Until then, all entries are plain.
+    CompressedEntries = 24,
     /// Requests to leaders for only the groups of a scan, for the sum of all routes, and for the links of several hours.
     ///
     /// Until then, these queries have the same results, but read and send more.

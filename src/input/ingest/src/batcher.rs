@@ -22,15 +22,15 @@ pub use queue::{Outcome, SEQUENCE_SPAN_MAX};
 use super::admission::{Admission, Permit};
 use super::lane::Lane;
 use super::log::{AppendError, EventLog};
-use super::pace::until_tick;
+use bytes::Bytes;
 use cluster_base::PartitionId;
-use cluster_base::environment::{Environment, WallClock};
+use cluster_base::environment::Environment;
 use futures::future::Either;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use hourmark_metrics::IngestMetrics;
 use hourmark_model::domain::DedupResults;
-use hourmark_model::format::Part;
+use hourmark_model::format::{EventsEntry, Part};
 use queue::{AGE_MAX, PARTS_WAITING_MAX, PendingEntry, Queue, QueuedPart, Waiter};
 use std::future::Future;
 use std::sync::Arc;
@@ -43,8 +43,6 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 #[derive(Clone)]
 pub struct Batcher {
     parts: mpsc::Sender<QueuedPart>,
-    /// The clock whose ticks its parts wait for, in the paced lane.
-    ticks: Option<WallClock>,
 }
 
 impl Batcher {
@@ -65,19 +63,22 @@ impl Batcher {
             "ingest batcher",
             run(environment.clone(), appender, Queue::new(lane.edge(edge), lane), admission, arrivals),
         );
-        Batcher { parts, ticks: (lane == Lane::Paced).then(|| environment.clock.clone()) }
+        Batcher { parts }
     }
 
     /// Sends a part and waits for its outcome, until `deadline` at most. Dropping the future does not stop a part that was sent.
+    ///
+    /// `tick` is when a part of the paced lane is due.
     pub fn send(
         &self,
         part: Part,
+        tick: Option<Instant>,
         deadline: Instant,
         permit: Arc<Permit>,
     ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
         let (reply, outcome) = oneshot::channel();
         let waiter = Waiter { deadline, reply, permit };
-        let due = Instant::now() + self.ticks.as_ref().map_or(AGE_MAX, |clock| until_tick(clock.since_epoch()));
+        let due = tick.unwrap_or_else(|| Instant::now() + AGE_MAX);
         let outcome = match self.parts.try_send(QueuedPart { part, due, waiter }) {
             // Boxed, because it is rare, and every request holds the memory of this future.
             Err(TrySendError::Full(part)) => {
@@ -165,27 +166,35 @@ struct Appender {
 impl Appender {
     /// Appends an entry; returns its sequence and the deduplication results of its parts.
     async fn append(self, entry: PendingEntry) -> (u64, Result<DedupResults, AppendError>) {
-        let begin = Instant::now();
-        let results = self.append_and_decode(&entry).await;
+        let (begin, sequence) = (Instant::now(), entry.events.edge_sequence);
+        let results = self.append_and_decode(entry).await;
         self.metrics.append_seconds.observe(begin.elapsed().as_secs_f64());
         if results == Err(AppendError::ClockSkew) {
             self.metrics.clock_skew.inc();
         }
-        (entry.sequence, results)
+        (sequence, results)
     }
 
-    async fn append_and_decode(&self, entry: &PendingEntry) -> Result<DedupResults, AppendError> {
-        let append = self.log.append(self.lane, self.partition, entry.bytes.clone(), entry.deadline);
-        let answer = match timeout_at(entry.deadline, append).await.unwrap_or_else(|_| Err(too_late())) {
+    /// Only small requests of periodic senders repeat each other enough to be worth compressing.
+    fn encode(&self, entry: EventsEntry) -> Bytes {
+        let pays = self.lane == Lane::Paced && entry.parts.len() > 1;
+        if pays && self.log.reads_compressed() { entry.encode_compressed() } else { entry.encode() }
+    }
+
+    async fn append_and_decode(&self, entry: PendingEntry) -> Result<DedupResults, AppendError> {
+        let PendingEntry { events, deadline } = entry;
+        let parts = events.parts.len();
+        let append = self.log.append(self.lane, self.partition, self.encode(events), deadline);
+        let answer = match timeout_at(deadline, append).await.unwrap_or_else(|_| Err(too_late())) {
             // Each of the requests may fit by itself, so none is told to give up.
-            Err(AppendError::TooLarge) if entry.parts > 1 => {
+            Err(AppendError::TooLarge) if parts > 1 => {
                 return Err(AppendError::Unavailable("the request shared a log entry that was too large".to_owned()));
             }
             answer => answer?,
         };
         // The queue matches results to requests by their index. The response may come from a peer, so a mismatch is not asserted.
         match postcard::from_bytes::<DedupResults>(&answer) {
-            Ok(results) if results.parts.len() == entry.parts => Ok(results),
+            Ok(results) if results.parts.len() == parts => Ok(results),
             _ => Err(AppendError::Unavailable("the leader's response does not match the log entry".to_owned())),
         }
     }

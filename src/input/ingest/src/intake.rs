@@ -56,7 +56,7 @@ use tokio::time::{Instant, timeout_at};
 /// Bodies up to this size are read on the async thread: 32 KiB are 400 events, some 50 µs.
 const INLINE_BYTES_MAX: usize = 32 * 1024;
 
-/// Requests that wait for a tick may use at most 1 / `WAITING_SHARE` of [`Settings::in_flight_requests_max`].
+/// The requests of a third of a second that wait for a tick may use at most 1 / `WAITING_SHARE` of [`Settings::in_flight_requests_max`].
 const WAITING_SHARE: u64 = 8;
 
 /// How often a write that waits for the confirmation of the settings looks again. Nodes report to each other twice a second.
@@ -294,7 +294,7 @@ impl Intake {
             is_prepaid: false,
             deadline,
             events: 0,
-            is_paced: AtomicBool::new(false),
+            tick: Mutex::default(),
             permit: Arc::new(permit),
         };
         delivery.check(source, self.parsing(), identity).await
@@ -381,9 +381,11 @@ impl Intake {
         }
     }
 
-    /// Returns whether a request that could wait for the next tick should do so.
-    fn should_wait(&self) -> bool {
-        lock(&self.shared.pace).admit(self.now(), self.shared.settings.in_flight_requests_max / WAITING_SHARE)
+    /// Returns the tick for which a request that could wait should do so, if any.
+    fn next_tick(&self) -> Option<Instant> {
+        let Settings { in_flight_requests_max, deadline, .. } = self.shared.settings;
+        let wait = lock(&self.shared.pace).admit(self.now(), in_flight_requests_max / WAITING_SHARE, deadline)?;
+        Some(Instant::now() + wait)
     }
 
     fn batcher(&self, partition: PartitionId, lane: Lane) -> Batcher {

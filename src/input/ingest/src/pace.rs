@@ -14,45 +14,60 @@ const TICK_NS: u32 = 1_000_000_000_u32.div_ceil(TICKS_PER_SECOND);
 /// How long before a tick the waiting requests are read. Any that are not read in this time wait for another tick.
 const READING_TIME: Duration = Duration::from_millis(30);
 
-/// Senders are counted over this many ticks. That is five seconds, the default interval of OpenTelemetry's SDKs.
-const WINDOW_TICKS: u128 = 5 * TICKS_PER_SECOND as u128;
+/// Senders are counted over this many seconds, the default interval of OpenTelemetry's SDKs.
+const WINDOW_SECONDS: u64 = 5;
 
 /// With fewer senders, a tick would have at most one request for each partition, and waiting would save nothing.
 const SENDERS_MIN: u64 = 40;
 
+/// With more senders, requests wait for the next whole second. That saves a tenth of the CPU time, and the entries compress better.
+const MANY_SENDERS: u64 = 200;
+
+/// A request with less time does not wait for a whole second, because it must still survive an election.
+const LONG_DEADLINE: Duration = Duration::from_secs(5);
+
 /// Counts the requests that could wait.
 #[derive(Debug, Default)]
 pub struct Pace {
-    tick: u128,
+    /// The tick for which the last request could wait, as a time since the epoch.
+    tick: Duration,
     in_tick: u64,
+    window: u64,
     in_window: u64,
     in_last_window: u64,
 }
 
 impl Pace {
-    /// Returns whether a request that could wait should do so. At most `waiting_max` do, so that they cannot use up a node's budget.
-    pub fn admit(&mut self, since_epoch: Duration, waiting_max: u64) -> bool {
-        let tick = u128::from((since_epoch * TICKS_PER_SECOND).as_secs());
-        match (tick / WINDOW_TICKS).checked_sub(self.tick / WINDOW_TICKS) {
-            _ if tick == self.tick => {}
-            Some(0) => *self = Pace { tick, in_tick: 0, ..*self },
-            Some(1) => *self = Pace { tick, in_last_window: self.in_window, ..Pace::default() },
-            _ => *self = Pace { tick, ..Pace::default() },
+    /// Returns how long a request that could wait should do so, if at all. `deadline` is the time that a request may take.
+    ///
+    /// At most `waiting_max` wait for each third of a second, so that they cannot use up a node's budget.
+    pub fn admit(&mut self, since_epoch: Duration, waiting_max: u64, deadline: Duration) -> Option<Duration> {
+        let window = since_epoch.as_secs() / WINDOW_SECONDS;
+        if window != self.window {
+            let in_last_window = if window == self.window + 1 { self.in_window } else { 0 };
+            *self = Pace { window, in_last_window, ..Pace::default() };
+        }
+        let ticks = if self.in_last_window > MANY_SENDERS && deadline >= LONG_DEADLINE { TICKS_PER_SECOND } else { 1 };
+        let wait = until_multiple(since_epoch, ticks * TICK_NS);
+        if since_epoch + wait != self.tick {
+            self.tick = since_epoch + wait;
+            self.in_tick = 0;
         }
         self.in_tick += 1;
         self.in_window += 1;
-        self.in_window.max(self.in_last_window) > SENDERS_MIN && self.in_tick <= waiting_max
+        let are_many = self.in_window.max(self.in_last_window) > SENDERS_MIN;
+        (are_many && self.in_tick <= waiting_max * u64::from(ticks)).then_some(wait)
     }
-}
-
-/// Returns the time until the next tick.
-pub fn until_tick(since_epoch: Duration) -> Duration {
-    Duration::new(0, TICK_NS - since_epoch.subsec_nanos() % TICK_NS)
 }
 
 /// Returns the time until the requests that wait for a tick are next read.
 pub fn until_paced_reading(since_epoch: Duration) -> Duration {
-    until_tick(since_epoch + READING_TIME)
+    until_multiple(since_epoch + READING_TIME, TICK_NS)
+}
+
+/// Returns the time until the next multiple of `period_ns` after the start of the second.
+fn until_multiple(since_epoch: Duration, period_ns: u32) -> Duration {
+    Duration::new(0, period_ns - since_epoch.subsec_nanos() % period_ns)
 }
 
 #[cfg(test)]
@@ -64,20 +79,25 @@ mod tests {
         for arrival in (0..2000).map(Duration::from_millis) {
             let wait = until_paced_reading(arrival);
             assert!(wait.as_millis() <= 333, "{arrival:?}");
-            assert!(until_tick(arrival + wait).abs_diff(READING_TIME).as_micros() == 0, "{arrival:?}");
+            assert!(until_multiple(arrival + wait, TICK_NS).abs_diff(READING_TIME).as_micros() == 0, "{arrival:?}");
         }
+    }
+
+    /// Returns how many requests wait, and the longest wait in ms.
+    fn waiting(pace: &mut Pace, seconds: std::ops::Range<u64>, gap_ms: usize, deadline: Duration) -> (u64, u128) {
+        let times = (1000 * seconds.start..1000 * seconds.end).step_by(gap_ms);
+        let waits: Vec<_> = times.filter_map(|ms| pace.admit(Duration::from_millis(ms), 100, deadline)).collect();
+        (waits.len() as u64, waits.iter().map(Duration::as_millis).max().unwrap_or(0))
     }
 
     #[test]
     fn requests_wait_only_while_there_are_many_and_never_too_many_at_a_time() {
         let mut pace = Pace::default();
-        let mut waiting = |seconds: std::ops::Range<u64>, gap_ms: usize| {
-            let times = (1000 * seconds.start..1000 * seconds.end).step_by(gap_ms);
-            times.filter(|ms| pace.admit(Duration::from_millis(*ms), 100)).count() as u64
-        };
-        assert_eq!(waiting(0..60, 500), 0);
-        assert_eq!(waiting(60..120, 10), 6000 - SENDERS_MIN);
-        assert_eq!(waiting(120..125, 1), 100 * WINDOW_TICKS as u64);
-        assert_eq!(waiting(130..190, 500), 0);
+        assert_eq!(waiting(&mut pace, 0..60, 500, LONG_DEADLINE), (0, 0));
+        assert_eq!(waiting(&mut pace, 60..120, 50, LONG_DEADLINE), (1200 - SENDERS_MIN, 333));
+        assert_eq!(waiting(&mut pace, 120..125, 1, LONG_DEADLINE), (1500, 333));
+        assert_eq!(waiting(&mut pace, 125..130, 1, LONG_DEADLINE), (1500, 1000));
+        assert_eq!(waiting(&mut pace, 130..135, 1, Duration::from_secs(1)), (1500, 333));
+        assert_eq!(waiting(&mut pace, 140..200, 500, LONG_DEADLINE), (0, 0));
     }
 }

@@ -238,6 +238,10 @@ impl EventLog for FakeLog {
         *self.confirmation.borrow()
     }
 
+    fn reads_compressed(&self) -> bool {
+        true
+    }
+
     fn stores_calls(&self) -> bool {
         false
     }

@@ -100,7 +100,8 @@ pub async fn identify(
         Encoding::Protobuf => format!("otlp {name} protobuf {}", rules.app),
         Encoding::Json => format!("otlp {name} json {}", rules.app),
     };
-    let sent = Sent { declared: Declared::Other, encoding: compression, bytes: message, is_strict: false };
+    let sent =
+        Sent { declared: Declared::Other, encoding: compression, bytes: message, is_strict: false, is_periodic: false };
     let naming = Rules { app: rules.app.clone(), ..Rules::default() };
     let first_app = move |body: &[u8]| match encoding {
         Encoding::Protobuf => protobuf::first_app(body, &naming),

@@ -1,22 +1,22 @@
-//! The log entry that carries parts of many requests. Replicas read only its header when they apply it; the aggregator reads the
-//! batches:
+//! The log entry that carries parts of many requests. Replicas deduplicate it by its header, and the aggregator reads the batches:
 //!
 //! | field | size | meaning |
 //! |---|---|---|
 //! | kind | 1 | [`EntryKind::Events`] |
 //! | header length | 4 | bytes of the header, little endian |
-//! | header | | a sealed layout (version 1, CRC32C): |
+//! | header | | a sealed layout (version 1 or 2, CRC32C): |
 //! | – edge | 16 | the node that made the entry: a random number, new at each start of the node, little endian |
 //! | – edge sequence | varint | the entry's number at that edge; the two together identify a retried append |
 //! | – stamp | varint | wall clock of that node when it made the entry, ms since the epoch |
 //! | – parts | varint | how many follow |
 //! | – part | each | events (varint), bytes of its batch (varint), has an identity (0 or 1), and if so: producer (length, bytes), sequence (varint), body hash (8, little endian), earliest and latest event time its lines were read with (varints, ms since the epoch) |
-//! | batches | | of the parts, one after the other; a part without events has none |
+//! | batches | | of the parts, one after the other; a part without events has none. In version 2, they are one frame of zstd |
 
 use super::batch::{BATCH_BYTES_MAX, WEIGHTED_BATCH_BYTES_MAX};
 use super::checkpoint::{DELTA_RATIO, DETAILED_DELTA_RATIO};
 use super::codec::{self, Error, Reader, put_bytes, put_limits, put_varint, take_limits};
 use super::command::Envelope;
+use super::compression;
 use super::entry_kind::EntryKind;
 use super::write_id::{PackedId, WriteId};
 use crate::domain::{ProducerId, Sequence};
@@ -24,6 +24,7 @@ use bytes::Bytes;
 
 const LAYOUT: &str = "events entry";
 const VERSION: u8 = 1;
+const COMPRESSED_VERSION: u8 = 2;
 const KIND: u8 = EntryKind::Events as u8;
 
 /// Largest entry in bytes. The deltas of the largest events entry must fit into one checkpoint, and that into the log.
@@ -79,10 +80,37 @@ impl EventsEntry {
         self.parts.iter().map(|part| u64::from(part.events)).sum()
     }
 
+    /// Returns the size of the batches of all parts.
+    pub fn batch_bytes(&self) -> usize {
+        self.parts.iter().map(|part| part.batch.len()).sum()
+    }
+
     /// Writes its log entry.
     pub fn encode(&self) -> Bytes {
+        let mut out = self.encode_header(VERSION, self.batch_bytes());
+        for part in &self.parts {
+            out.extend_from_slice(&part.batch);
+        }
+        out.into()
+    }
+
+    /// Like [`EventsEntry::encode`], but compresses the batches if that saves a quarter. It does if many senders repeat the same routes
+    /// and labels. Needs [`Feature::CompressedEntries`](crate::features::Feature::CompressedEntries).
+    pub fn encode_compressed(&self) -> Bytes {
+        let batches = self.parts.iter().map(|part| &*part.batch).collect::<Vec<_>>().concat();
+        let frame = compression::compress(&batches);
+        if frame.len() > batches.len() / 4 * 3 {
+            return self.encode();
+        }
+        let mut out = self.encode_header(COMPRESSED_VERSION, frame.len());
+        out.extend_from_slice(&frame);
+        out.into()
+    }
+
+    /// Writes everything before the batches, and reserves `rest_bytes` for them.
+    fn encode_header(&self, version: u8, rest_bytes: usize) -> Vec<u8> {
         // Edge, sequence and stamp take some 30 bytes, a part without an identity four.
-        let mut header = codec::begin_for(VERSION, 32 + 4 * self.parts.len());
+        let mut header = codec::begin_for(version, 32 + 4 * self.parts.len());
         header.extend_from_slice(&self.edge.to_le_bytes());
         put_varint(&mut header, u128::from(self.edge_sequence));
         put_varint(&mut header, u128::from(self.stamp_ms));
@@ -99,15 +127,21 @@ impl EventsEntry {
             }
         }
         let header = codec::seal(header);
-        let batches: usize = self.parts.iter().map(|part| part.batch.len()).sum();
-        let mut out = Vec::with_capacity(5 + header.len() + batches);
+        let mut out = Vec::with_capacity(5 + header.len() + rest_bytes);
         out.push(KIND);
         out.extend_from_slice(&u32::try_from(header.len()).expect("PARTS_MAX bounds the header").to_le_bytes());
         out.extend_from_slice(&header);
-        for part in &self.parts {
-            out.extend_from_slice(&part.batch);
-        }
-        out.into()
+        out
+    }
+
+    /// Returns the size that an encoded entry of any kind has without compression. The entry is not checked.
+    pub fn plain_bytes_of(entry: &[u8]) -> usize {
+        let expanded = || {
+            let [KIND, a, b, c, d, COMPRESSED_VERSION, ..] = *entry else { return None };
+            let (head, frame) = entry.split_at_checked(5 + u32::from_le_bytes([a, b, c, d]) as usize)?;
+            head.len().checked_add(compression::content_bytes(frame)?)
+        };
+        expanded().unwrap_or(entry.len())
     }
 
     /// The stamp of an encoded events entry, read without checking the checksum; `None` for other entries.
@@ -120,7 +154,7 @@ impl EventsEntry {
         reader.varint().ok()
     }
 
-    /// Reads an encoded events entry. Batches are slices of `bytes`, and are not checked.
+    /// Reads an encoded events entry. Batches are not checked, and are slices of `bytes` unless they were compressed.
     pub fn decode(bytes: &Bytes) -> Result<EventsEntry, Error> {
         match bytes.first() {
             Some(&KIND) => EventsEntry::decode_body(&bytes.slice(1..)),
@@ -132,18 +166,25 @@ impl EventsEntry {
     fn decode_body(bytes: &Bytes) -> Result<EventsEntry, Error> {
         let mut outer = Reader::new(LAYOUT, bytes);
         let header_length = outer.u32()? as usize;
-        let mut header = codec::open(LAYOUT, VERSION, outer.take(header_length)?)?;
+        let header = outer.take(header_length)?;
+        let is_compressed = header.first() == Some(&COMPRESSED_VERSION);
+        let mut header = codec::open(LAYOUT, if is_compressed { COMPRESSED_VERSION } else { VERSION }, header)?;
+        let mut batches = bytes.slice(4 + header_length..);
+        if is_compressed {
+            batches = compression::decompress(&batches, EVENTS_BYTES_MAX).ok_or(header.invalid("frame"))?.into();
+        }
         let edge = header.u128()?;
         let (edge_sequence, stamp_ms, count) = (header.varint()?, header.varint()?, header.length()?);
         if count > PARTS_MAX {
             return Err(header.invalid("number of parts"));
         }
         let mut parts = Vec::with_capacity(count);
-        let mut place = 4 + header_length;
         for _ in 0..count {
             let events = u32::try_from(header.varint()?).map_err(|_| header.invalid("number of events"))?;
             let length = header.length()?;
-            let end = place.checked_add(length).filter(|end| *end <= bytes.len()).ok_or(Error::Truncated(LAYOUT))?;
+            if length > batches.len() {
+                return Err(Error::Truncated(LAYOUT));
+            }
             let identity = match header.byte()? {
                 0 => None,
                 1 => Some(decode_identity(&mut header)?),
@@ -152,11 +193,10 @@ impl EventsEntry {
             if (events == 0) != (length == 0) {
                 return Err(header.invalid("number of events"));
             }
-            parts.push(Part { identity, events, batch: bytes.slice(place..end) });
-            place = end;
+            parts.push(Part { identity, events, batch: batches.split_to(length) });
         }
         header.end()?;
-        if place != bytes.len() {
+        if !batches.is_empty() {
             return Err(header.invalid("tail"));
         }
         Ok(EventsEntry { edge, edge_sequence, stamp_ms, parts })
@@ -203,10 +243,25 @@ mod tests {
     }
 
     #[test]
+    fn batches_that_repeat_each_other_are_compressed() {
+        let repeated = EventsEntry { parts: vec![part(Some("p"), 30); 20], ..entry() };
+        let bytes = repeated.encode_compressed();
+        assert!(bytes.len() < repeated.encode().len() / 2);
+        assert_eq!(EventsEntry::plain_bytes_of(&bytes), repeated.encode().len());
+        assert_eq!(EventsEntry::stamp_of(&bytes), Some(repeated.stamp_ms));
+        assert!((0..bytes.len()).all(|length| Entry::decode(&bytes.slice(..length)).is_err()));
+        assert_eq!(Entry::decode(&bytes), Ok(Entry::Events(repeated.clone())));
+        // Another version of zstd may write other bytes, so the image is only read.
+        assert_eq!(Entry::decode(&golden::read("events-entry-v2").into()), Ok(Entry::Events(repeated)));
+
+        let single = EventsEntry { parts: vec![part(None, 1)], ..entry() };
+        assert_eq!(single.encode_compressed(), single.encode());
+    }
+
+    #[test]
     fn any_flipped_bit_of_the_header_is_refused() {
         let good = entry().encode();
-        let batches: usize = entry().parts.iter().map(|part| part.batch.len()).sum();
-        for place in 0..good.len() - batches {
+        for place in 0..good.len() - entry().batch_bytes() {
             for bit in 0..8 {
                 let mut bytes = good.to_vec();
                 bytes[place] ^= 1 << bit;
@@ -268,6 +323,7 @@ mod tests {
                 ..part(None, events)
             };
             let entry = EventsEntry { edge, edge_sequence, stamp_ms, parts: parts.into_iter().map(part).collect() };
+            prop_assert_eq!(Entry::decode(&entry.encode_compressed()), Ok(Entry::Events(entry.clone())));
             prop_assert_eq!(Entry::decode(&entry.encode()), Ok(Entry::Events(entry)));
         }
 

@@ -3,7 +3,6 @@
 use crate::admission::{Admission, CHECK_INTERVAL, Permit};
 use crate::lane::Lane;
 use crate::log::AppendError;
-use bytes::Bytes;
 use hourmark_model::domain::{DedupResult, DedupResults};
 use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, EventsEntry, PARTS_MAX, Part, WriteId};
 use std::collections::{BTreeMap, VecDeque};
@@ -79,10 +78,7 @@ impl QueuedPart {
 
 /// An entry to append.
 pub struct PendingEntry {
-    pub sequence: u64,
-    pub bytes: Bytes,
-    /// How many parts it has.
-    pub parts: usize,
+    pub events: EventsEntry,
     /// The latest deadline of its waiters.
     pub deadline: Instant,
 }
@@ -197,8 +193,10 @@ impl Queue {
             "sequence {sequence} is already in flight: replicas would drop this entry as a retry"
         );
         self.check_at.get_or_insert(now + SILENCE_MIN);
-        let entry = EventsEntry { edge: self.edge, edge_sequence: sequence, stamp_ms, parts };
-        Some(PendingEntry { sequence, parts: entry.parts.len(), bytes: entry.encode(), deadline })
+        Some(PendingEntry {
+            events: EventsEntry { edge: self.edge, edge_sequence: sequence, stamp_ms, parts },
+            deadline,
+        })
     }
 
     /// Sends the requests that wait for an entry their outcomes.

@@ -27,7 +27,7 @@ impl Fixture {
 
     async fn send(&self, part: Part, seconds: u64) -> Result<Outcome, AppendError> {
         let deadline = Instant::now() + Duration::from_secs(seconds);
-        self.batcher.send(part, deadline, Arc::new(permit())).await
+        self.batcher.send(part, None, deadline, Arc::new(permit())).await
     }
 
     /// Sends parts at the same time. Returns their outcomes in the same order.
@@ -86,7 +86,7 @@ async fn small_parts_whose_labels_would_not_fit_into_one_checkpoint_share_no_ent
     let deadline = Instant::now() + Duration::from_secs(10);
     let (metrics, admission) = (Metrics::new().ingest, Admission::new(1 << 30, 1 << 20, Level::default()));
     let bulk = Batcher::start(&environment(), fixture.log.clone(), PartitionId(0), Lane::Bulk, 8, admission, metrics);
-    let sends = (0..60).map(|_| bulk.send(part.clone(), deadline, Arc::new(permit())));
+    let sends = (0..60).map(|_| bulk.send(part.clone(), None, deadline, Arc::new(permit())));
     assert!(futures::future::join_all(sends).await.iter().all(Result::is_ok));
 
     let parts_max = fixture.entries().into_iter().max().unwrap();
@@ -162,8 +162,8 @@ async fn an_entry_with_its_bytes_does_not_wait() {
 async fn the_task_ends_if_the_last_sender_leaves_only_abandoned_parts() {
     for lane in [Lane::Live, Lane::Bulk, Lane::Paced] {
         let (parts, arrivals) = mpsc::channel(1);
-        let batcher = Batcher { parts, ticks: None };
-        drop(batcher.send(part(1), Instant::now() + AGE_MAX, Arc::new(permit())));
+        let batcher = Batcher { parts };
+        drop(batcher.send(part(1), None, Instant::now() + AGE_MAX, Arc::new(permit())));
         drop(batcher);
         let log = Arc::new(FakeLog::default());
         let appender = Appender { log: log.clone(), partition: PartitionId(0), lane, metrics: Metrics::new().ingest };
@@ -276,7 +276,7 @@ async fn parts_that_nobody_waits_for_are_not_sent() {
     let hasty = async {
         tokio::task::yield_now().await;
         let deadline = Instant::now() + Duration::from_millis(500);
-        fixture.batcher.send(part(1), deadline, Arc::new(permit())).await
+        fixture.batcher.send(part(1), None, deadline, Arc::new(permit())).await
     };
     let (outcomes, hasty) = tokio::join!(patient, hasty);
     assert!(outcomes.iter().all(Result::is_ok));

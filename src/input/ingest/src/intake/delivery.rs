@@ -30,6 +30,7 @@ use crate::batcher::Outcome;
 use crate::lane::Lane;
 use crate::log::AppendError;
 use crate::request::{PartitionEvents, Request};
+use cluster_base::environment::lock;
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
 use hourmark_auth::Denied;
@@ -37,8 +38,7 @@ use hourmark_model::domain::{Coverage, Expiry, SLOTS, TimeLimits};
 use hourmark_model::format::{Naming, Parsing, Part, RequestId, RequestKey, WriteId, WriteResult};
 use hourmark_readers::Reason;
 use std::ops::ControlFlow;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
 
 /// The warning for a duplicate whose client has not asked for deduplication.
@@ -57,9 +57,9 @@ pub(super) struct Delivery<'a> {
     pub(super) deadline: Instant,
     /// The number of events in the request, which selects the [`Lane`] of its parts. Set by [`Delivery::check`].
     pub(super) events: u64,
-    /// Whether the request's next part waits for a tick. Only its first part can wait. The other parts follow that tick, so they are
+    /// The tick for which the request's next part waits. Only its first part can wait. The other parts follow that tick, so they are
     /// batched with those of other requests anyway.
-    pub(super) is_paced: AtomicBool,
+    pub(super) tick: Mutex<Option<Instant>>,
     /// The request's share of the node's memory budget. Each part holds it until the part has an outcome.
     pub(super) permit: Arc<Permit>,
 }
@@ -109,7 +109,7 @@ struct Identified {
 impl Checked<'_> {
     /// Returns whether the request will wait for a tick.
     pub fn is_paced(&self) -> bool {
-        self.delivery.is_paced.load(Ordering::Relaxed)
+        lock(&self.delivery.tick).is_some()
     }
 
     /// Returns the events and the rejected lines, by this node's clock.
@@ -169,7 +169,7 @@ impl<'a> Delivery<'a> {
         }
         self.authorize(&request).await?;
         self.events = self.content.count(&request.partitions);
-        self.is_paced = AtomicBool::new(source.may_wait() && self.intake.should_wait());
+        self.tick = Mutex::new(if source.may_wait() { self.intake.next_tick() } else { None });
         let identified = key.map(|key| Identified {
             source,
             hashing,
@@ -365,12 +365,11 @@ impl<'a> Delivery<'a> {
         identity: Option<RequestId>,
     ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
         let PartitionEvents { partition, events, batch } = part;
-        let lane = match Lane::of(self.events, batch.len()) {
-            Lane::Live if self.is_paced.swap(false, Ordering::Relaxed) => Lane::Paced,
-            lane => lane,
-        };
+        let lane = Lane::of(self.events, batch.len());
+        let tick = lock(&self.tick).take_if(|_| lane == Lane::Live);
+        let lane = if tick.is_some() { Lane::Paced } else { lane };
         let part = Part { identity: identity.map(WriteId::Request), events, batch };
-        self.intake.batcher(partition, lane).send(part, self.deadline, self.permit.clone())
+        self.intake.batcher(partition, lane).send(part, tick, self.deadline, self.permit.clone())
     }
 }
 

@@ -14,8 +14,7 @@ use crate::request::Request;
 use hourmark_model::domain::{EventTime, TimeLimits};
 use hourmark_model::format::{Parsing, RequestId, RequestKey, WriteResult};
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -80,7 +79,7 @@ impl Intake {
             is_prepaid: true,
             deadline: Instant::now() + self.shared.settings.deadline,
             events: 0,
-            is_paced: AtomicBool::new(false),
+            tick: Mutex::default(),
             permit,
         }
     }

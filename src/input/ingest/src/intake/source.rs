@@ -10,6 +10,9 @@ use hourmark_readers::{Format, Layout, Sink};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use xxhash_rust::xxh3::Xxh3Default;
 
+/// A larger body does not wait for a tick, because its events cost more than their round. This is about 1,000 events with labels.
+const PERIODIC_BYTES_MAX: usize = 256 << 10;
+
 /// The events of one request, in any format or protocol.
 ///
 /// A source may be read more than once: a retry is read again under the time limits of the first attempt. It must give the same records
@@ -105,11 +108,17 @@ pub(super) struct Native {
     pub(super) bytes: Bytes,
     pub(super) weight_field: Option<String>,
     pub(super) route_kind: RouteKind,
+    /// See [`Sent::is_periodic`](super::Sent::is_periodic).
+    pub(super) is_periodic: bool,
 }
 
 impl Source for Native {
     fn bytes(&self) -> usize {
         self.bytes.len()
+    }
+
+    fn may_wait(&self) -> bool {
+        self.is_periodic && self.bytes.len() <= PERIODIC_BYTES_MAX
     }
 
     fn hash_omits_labels(&self) -> bool {

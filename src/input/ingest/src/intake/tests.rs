@@ -66,7 +66,8 @@ impl Site {
 
     async fn submit(&self, body: Body, key: Option<RequestKey>, permit: Permit) -> Result<Receipt, Error> {
         let (Body { format, bytes, .. }, permit) = self.intake.decompress(body, permit).await?;
-        let source = Arc::new(Native { format, bytes, weight_field: None, route_kind: RouteKind::Raw });
+        let source =
+            Arc::new(Native { is_periodic: false, format, bytes, weight_field: None, route_kind: RouteKind::Raw });
         self.intake.submit(Submission { source, key, is_strict: false }, permit).await
     }
 
@@ -183,6 +184,7 @@ async fn the_hash_of_a_body_is_xxh3_of_its_bytes_and_its_format_whatever_its_siz
     for text in ["", "x", &lines(1), &lines(100), &lines(5000), &format!("{}x", lines(5000))] {
         for (format, mark) in formats {
             let source = Arc::new(Native {
+                is_periodic: false,
                 route_kind: RouteKind::Raw,
                 format,
                 bytes: Bytes::from(text.to_owned()),

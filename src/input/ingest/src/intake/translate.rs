@@ -83,6 +83,8 @@ pub struct Sent {
     pub bytes: Bytes,
     /// Whether none of its events may count if one of its lines is rejected.
     pub is_strict: bool,
+    /// Whether its sender sends by a timer, and does not mind waiting for a [tick](crate::pace).
+    pub is_periodic: bool,
 }
 
 /// What is known of a body besides its events.
@@ -96,6 +98,8 @@ pub struct Translation {
     pub is_strict: bool,
     /// The times of its first and its last event, if it was declared as [`Declared::Other`]. The sender of such a file may not know them.
     pub times: Option<[EventTime; 2]>,
+    /// Whether it has waited for a tick.
+    pub is_paced: bool,
 }
 
 /// A body whose format is known.
@@ -121,6 +125,7 @@ impl Intake {
         if weight_field.is_some() && sent.declared == Declared::Format(Format::Batch) {
             return Err(Error::Unread(FIELDS_OF_BATCH.to_owned()));
         }
+        let is_periodic = sent.is_periodic;
         let is_file = sent.declared == Declared::Other;
         let fixed_app = options.as_ref().and_then(|options| options.fixed_app.clone());
         let (sent, permit, identity) = self.identify(sent, deduplication, fixed_app, permit).await?;
@@ -128,7 +133,7 @@ impl Intake {
         let source: Arc<dyn Source> = match detected {
             Detected::Native(mut body) => {
                 (body, permit) = self.decompress(body, permit).await?;
-                Arc::new(Native { format: body.format, bytes: body.bytes, weight_field, route_kind })
+                Arc::new(Native { format: body.format, bytes: body.bytes, weight_field, route_kind, is_periodic })
             }
             Detected::Converted(Converted { layout, lines }) => {
                 Arc::new(Converted { layout: layout.with_weights(weight_field.as_deref()), lines })
@@ -136,7 +141,8 @@ impl Intake {
         };
         let checked = self.begin(source, identity, translation.is_strict, permit).await?;
         let times = if is_file { checked.request().times() } else { None };
-        Ok((checked.deliver().await?, Translation { times, ..translation }))
+        let is_paced = checked.is_paced();
+        Ok((checked.deliver().await?, Translation { times, is_paced, ..translation }))
     }
 
     /// Detects the format, off the async threads unless a glance shows that it is native. `permit` must have reserved the body's bytes.
@@ -188,7 +194,7 @@ impl Intake {
             })?;
         permit.shrink(sent.bytes.len());
         self.shared.metrics.bytes.inc_by(sent.bytes.len() as u64);
-        let translation = Translation { read_as: plan.describe(), hint: None, is_strict: sent.is_strict, times: None };
+        let translation = Translation { read_as: plan.describe(), is_strict: sent.is_strict, ..Translation::default() };
         Ok((Detected::Converted(Converted { layout: plan.layout, lines }), permit, translation))
     }
 
@@ -233,7 +239,7 @@ impl Sent {
         (
             Detected::Native(Body { format, encoding, bytes }),
             permit,
-            Translation { read_as: None, hint, is_strict, times: None },
+            Translation { hint, is_strict, ..Translation::default() },
         )
     }
 

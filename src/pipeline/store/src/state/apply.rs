@@ -89,7 +89,7 @@ impl StateMachine for PartitionState {
 
     fn surcharge_bytes(&self, payload: &Bytes) -> u64 {
         let replayed = |_| ReplayEntry::decode(payload).map(|replay| replay.events);
-        EventsEntry::decode(payload).or_else(replayed).map_or(0, |entry| surcharge_bytes(&entry))
+        EventsEntry::decode(payload).or_else(replayed).map_or(0, |entry| surcharge_bytes(&entry, payload.len() as u64))
     }
 
     async fn snapshot(&self) -> io::Result<Snapshot> {
@@ -160,7 +160,7 @@ impl Shared {
     fn decide_events(&self, position: LogPosition, bytes: u64, entry: &EventsEntry) -> Begun {
         let batches = self.batches_to_retain(entry);
         self.decide(position, bytes, entry.envelope(), &entry.parts, |envelope, decision| {
-            Enveloped::of(entry, batches, envelope, decision.acceptance())
+            Enveloped::of(entry, bytes, batches, envelope, decision.acceptance())
         })
     }
 
@@ -172,7 +172,7 @@ impl Shared {
         let mut inner = self.lock();
         let is_accepted = replay.last_command == inner.tail.last_command().or(inner.summary.erasures.last_command());
         let acceptance = if is_accepted { Acceptance::All } else { Acceptance::Nothing };
-        let events = Enveloped::of(&replay.events, batches, replay.events.envelope(), acceptance);
+        let events = Enveloped::of(&replay.events, bytes, batches, replay.events.envelope(), acceptance);
         let kind = TailKind::Enveloped(Enveloped { replayed: Some(replay.offset), ..events });
         inner.push(TailEntry { position, bytes, kind });
         let result = ReplayResult { offset: position.offset.0, is_accepted };

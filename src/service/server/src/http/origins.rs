@@ -14,7 +14,7 @@ use std::net::IpAddr;
 
 /// Headers of requests and of answers that a page may use besides those that browsers always allow.
 const REQUEST_HEADERS: &str = "authorization, content-type, content-encoding, if-none-match, idempotency-key, hourmark-producer, \
-                               hourmark-sequence, hourmark-app, mcp-protocol-version, mcp-method, mcp-name";
+                               hourmark-sequence, hourmark-periodic, hourmark-app, mcp-protocol-version, mcp-method, mcp-name";
 const ANSWER_HEADERS: &str = "etag, retry-after, hourmark-next, hourmark-as-of, hourmark-range, hourmark-cut, hourmark-overflowed, \
                               hourmark-from-buckets, hourmark-lacks-quarantined, hourmark-more";
 

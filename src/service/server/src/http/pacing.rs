@@ -15,7 +15,7 @@ use tokio::time::sleep;
 #[derive(Debug, Clone, Copy)]
 pub struct Periodic;
 
-/// Marks the response to an export that has waited for a tick.
+/// Marks the response to a write that has waited for a tick.
 #[derive(Debug, Clone, Copy)]
 pub struct Paced;
 

@@ -58,6 +58,6 @@ async fn accept(intake: &Intake, request: Request) -> Result<Receipt, Problem> {
     let Headers { declared, encoding, length, .. } = headers;
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(Caller::of(request.extensions()).0);
     let bytes = receive::body(intake, length, request.into_body(), &mut permit).await?;
-    let sent = Sent { declared, encoding, bytes, is_strict: false };
+    let sent = Sent { declared, encoding, bytes, is_strict: false, is_periodic: false };
     intake.accept_calls(sent, deduplication, permit).await.map_err(errors::rejection)
 }

@@ -17,6 +17,8 @@ pub struct Headers {
     pub key: Option<Box<str>>,
     /// `Content-Length`.
     pub length: Option<usize>,
+    /// `Hourmark-Periodic`.
+    pub is_periodic: bool,
 }
 
 impl Headers {
@@ -30,6 +32,8 @@ impl Headers {
             producer: producer(headers)?,
             key: key(headers)?,
             length,
+            // Any other value only costs CPU time, so it is no reason to reject events.
+            is_periodic: headers.get(&PERIODIC).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"true")),
         })
     }
 
@@ -55,6 +59,7 @@ struct Header {
 static PRODUCER: Header = Header { title: "Hourmark-Producer", name: HeaderName::from_static("hourmark-producer") };
 static SEQUENCE: Header = Header { title: "Hourmark-Sequence", name: HeaderName::from_static("hourmark-sequence") };
 static KEY: Header = Header { title: "Idempotency-Key", name: HeaderName::from_static("idempotency-key") };
+static PERIODIC: HeaderName = HeaderName::from_static("hourmark-periodic");
 
 fn ascii(value: &HeaderValue) -> Option<&str> {
     value.to_str().ok()

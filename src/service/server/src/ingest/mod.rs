@@ -13,12 +13,13 @@ mod tests;
 
 use crate::access::Caller;
 use crate::http::description::Binary;
+use crate::http::pacing::Paced;
 use crate::http::{EVENTS_PATH, Endpoints, Problem, Shortcut};
-use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::Method;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use axum::{Extension, Router};
 use description::{BadRequest, Event};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -98,6 +99,7 @@ struct Api;
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, description = "Any text that is new for each request, such as a UUID. Identical requests with the same key count once"),
         ("Hourmark-Producer" = Option<String>, Header, min_length = 1, max_length = 256, example = "web-1", description = "An ID for the sender, 1 to 256 bytes"),
         ("Hourmark-Sequence" = Option<u64>, Header, format = "uint64", example = 1, description = "The request's sequence number. Never reuse a number for a different body, even after a restart"),
+        ("Hourmark-Periodic" = Option<bool>, Header, description = "With `true`, a small request may wait for about a second, so that it shares a round of replication with those of other senders. Set it if a timer sends the request, and nothing waits for the response"),
         ("Content-Encoding" = Option<String>, Header, description = "The compression of the body: gzip or zstd")
     ),
     request_body(
@@ -137,7 +139,10 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
         };
         errors::count_request(&intake, &key, outcome.as_ref().err());
         match outcome {
-            Ok((receipt, translation)) => response::of_receipt(&intake, receipt, translation, errors_max),
+            Ok((receipt, translation)) => {
+                let paced = translation.is_paced.then_some(Extension(Paced));
+                (paced, response::of_receipt(&intake, receipt, translation, errors_max)).into_response()
+            }
             Err(problem) => response::of_problem(problem, &key, errors_max),
         }
     }
@@ -151,10 +156,10 @@ async fn accept(
     body: axum::body::Body,
 ) -> Result<(Receipt, Translation), Problem> {
     let deduplication = headers.deduplication(deduplicate, query);
-    let Headers { declared, route_kind, encoding, length, .. } = headers;
+    let Headers { declared, route_kind, encoding, length, is_periodic, .. } = headers;
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(allowance);
     let bytes = receive::body(intake, length, body, &mut permit).await?;
-    let sent = Sent { declared, encoding, bytes, is_strict };
+    let sent = Sent { declared, encoding, bytes, is_strict, is_periodic };
     intake
         .detect_and_submit(route_kind, sent, options, weight_field, deduplication, permit)
         .await

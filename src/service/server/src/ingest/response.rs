@@ -119,7 +119,7 @@ pub fn of_problem(mut problem: Problem, key: &RequestQuota, errors_max: Option<u
 
 /// The response to a request whose lines were parsed.
 pub fn of_receipt(intake: &Intake, receipt: Receipt, translation: Translation, errors_max: Option<usize>) -> Response {
-    let Translation { read_as, hint, is_strict, times } = translation;
+    let Translation { read_as, hint, is_strict, times, .. } = translation;
     let Receipt { accepted, duplicate, rejections, token } = receipt;
     let error = |&(line, reason): &(u64, Reason)| {
         let message = rejections.message(line, reason) + &by_the_clock(intake, reason).unwrap_or_default();

@@ -350,3 +350,25 @@ async fn a_full_disk_and_a_wrong_clock_are_told_at_once_with_what_to_do() {
         assert_eq!(site.metrics.clock_skew.get(), u64::from(code == "clock_skew"));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn periodic_senders_share_a_compressed_entry_and_other_clients_never_wait() {
+    let site = Site::new();
+    let has_waited = async |headers: &[(&str, &str)]| {
+        let began = tokio::time::Instant::now();
+        assert_eq!(site.post(headers, GOOD).await.status, 200);
+        began.elapsed().as_millis() > 100
+    };
+    let periodic = [("Hourmark-Periodic", "true")];
+    for _ in 0..40 {
+        assert!(!has_waited(&periodic).await, "there are few senders");
+    }
+    assert!(!has_waited(&[]).await && !has_waited(&[("Hourmark-Periodic", "false")]).await);
+
+    let appends = site.log.appends();
+    let together = futures::future::join_all((0..20).map(|_| has_waited(&periodic))).await;
+    assert_eq!((together, site.log.appends() - appends), (vec![true; 20], 1));
+    assert_eq!(site.log.events().into_values().collect::<Vec<_>>(), [62]);
+    let last = (0..PARTITIONS).find_map(|id| site.log.partition(id, |partition| partition.appends.pop())).unwrap().1;
+    assert!(last.len() < hourmark_model::format::EventsEntry::plain_bytes_of(&last) / 2);
+}

@@ -23,6 +23,7 @@ async fn send_body(site: &Site, homes: Homes, body: &str) -> Result<Receipt, Err
         encoding: Encoding::Identity,
         bytes: body.to_owned().into(),
         is_strict: false,
+        is_periodic: false,
     };
     if homes == Shared {
         let (sent, permit, key) = site.intake.identify_by_body(sent, "", usize::MAX, permit(), |_| None).await?;

@@ -96,6 +96,10 @@ impl EventLog for Log {
         Confirmation::ByMajority
     }
 
+    fn reads_compressed(&self) -> bool {
+        true
+    }
+
     fn stores_calls(&self) -> bool {
         true
     }
