@@ -46,8 +46,8 @@ pub struct NodeStart {
     pub segment_bytes: u64,
     /// Limit of the log's size.
     pub log_bytes_max: u64,
-    /// How often aggregators write checkpoints.
-    pub checkpoint_interval: Duration,
+    /// How often aggregators write checkpoints; `None` leaves that to them.
+    pub checkpoint_interval: Option<Duration>,
     /// How often rollups are written to disk.
     pub write_out_interval: Duration,
     /// After how long a silent node's replicas are created again on other nodes.

@@ -92,9 +92,9 @@ fn local_answers_are_young_in_a_quiet_cluster_and_age_without_a_majority() {
 
 #[test]
 fn a_local_question_that_finds_nothing_says_how_far_the_node_is() {
-    let cluster = single(&["--checkpoint-interval", "1m"]);
+    let cluster = single(&[]);
     let node = &cluster.nodes[0];
-    node.post_surely("p", 1, &event("a", TIME, "1"));
+    node.post_surely("p", 1, &event("b", TIME, "1"));
     for path in [HOUR, "/v1/apps/a/hours", "/v1/apps/a/summary"] {
         let ask = || node.get(&format!("{path}?consistency=local")).filter(|answer| answer.status != 503);
         let answer = eventually("a replica", ask);

@@ -22,6 +22,7 @@ mod events;
 mod exemplars;
 mod exit_codes;
 mod files;
+mod freshness;
 mod histogram_deploys;
 mod histograms;
 mod http_reference;

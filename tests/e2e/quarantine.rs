@@ -40,7 +40,7 @@ impl BuggyNode {
             cluster_addr: "127.0.0.1:0".into(),
             node_name: "n".into(),
             partitions: 1,
-            checkpoint_interval: Duration::from_millis(100),
+            checkpoint_interval: Some(Duration::from_millis(100)),
             ..Config::default()
         };
         let mut builder = tokio::runtime::Builder::new_multi_thread();

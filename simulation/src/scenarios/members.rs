@@ -175,7 +175,7 @@ pub(super) fn follower_away(seed: u64) -> Plan {
     let mut plan = Plan::new("follower-away", seed, 90_000);
     plan.world.segment_kib = 64;
     plan.world.write_out_ms = 1000;
-    plan.world.checkpoint_ms = 200;
+    plan.world.checkpoint_ms = Some(200);
     plan.load.pause_ms = 60;
     let who = Who::Node(random.random_range(1..=3));
     plan.at(3000, Fault::PowerCut { who, down_ms: 55_000 })

@@ -100,7 +100,7 @@ mod tests {
             (|plan| plan.world.skew_ms = u64::MAX) as fn(&mut Plan),
             |plan| plan.world.loss_permille = 1001,
             |plan| plan.world.disk_ms = (2, 1),
-            |plan| plan.world.checkpoint_ms = 0,
+            |plan| plan.world.checkpoint_ms = Some(0),
             |plan| plan.load.late_ms = u64::MAX,
             |plan| plan.load.producers = u64::MAX,
             |plan| plan.load.exporters = 4,

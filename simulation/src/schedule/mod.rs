@@ -201,8 +201,9 @@ pub struct Conditions {
     pub wrong_clock: Option<(u64, i64)>,
     /// Size of a file of the log, in KiB.
     pub segment_kib: u64,
-    /// How often aggregators write checkpoints, in ms.
-    pub checkpoint_ms: u64,
+    /// How often aggregators write checkpoints, in ms. By default, they decide that by the traffic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint_ms: Option<u64>,
     /// How often rollups are written to disk, in ms.
     pub write_out_ms: u64,
     /// After how long a silent node's replicas are created again on other nodes, in ms.
@@ -302,7 +303,7 @@ impl Default for Conditions {
             skew_ms: 200,
             wrong_clock: None,
             segment_kib: 256,
-            checkpoint_ms: 2000,
+            checkpoint_ms: None,
             write_out_ms: 5000,
             replace_after_ms: 600_000,
             replication_factor: 3,

@@ -123,7 +123,10 @@ impl Plan {
                 "wrong_clock must be [node, error in ms], with a node that exists",
             ),
             ((64..=1 << 20).contains(&self.world.segment_kib), "segment_kib must be 64 to 1048576"),
-            ((50..=DAY_MS).contains(&self.world.checkpoint_ms), "checkpoint_ms must be 50 to 86400000"),
+            (
+                self.world.checkpoint_ms.is_none_or(|ms| (50..=DAY_MS).contains(&ms)),
+                "checkpoint_ms must be 50 to 86400000",
+            ),
             ((50..=DAY_MS).contains(&self.world.write_out_ms), "write_out_ms must be 50 to 86400000"),
             ((5000..=DAY_MS).contains(&self.world.replace_after_ms), "replace_after_ms must be 5000 to 86400000"),
             (self.world.wait_for_all_ms <= 60_000, "wait_for_all_ms must be at most 60000"),

@@ -353,7 +353,7 @@ fn conditions(random: &mut StdRng) -> Conditions {
         disk_ms: pick(random, &[(1, 2), (2, 40), (10, 80)]),
         skew_ms: pick(random, &[0, 200, 5000]),
         segment_kib: pick(random, &[64, 256, 1024]),
-        checkpoint_ms: pick(random, &[200, 2000, 5000]),
+        checkpoint_ms: pick(random, &[Some(200), None, Some(5000)]),
         write_out_ms: pick(random, &[1000, 5000, 30_000]),
         replace_after_ms: pick(random, &[5000, 20_000, 600_000]),
         ..Conditions::default()

@@ -137,7 +137,7 @@ impl Node {
             replication_factor: plan.world.replication_factor,
             segment_bytes: plan.world.segment_kib << 10,
             log_bytes_max: plan.world.log_bytes_max(),
-            checkpoint_interval: Duration::from_millis(plan.world.checkpoint_ms),
+            checkpoint_interval: plan.world.checkpoint_ms.map(Duration::from_millis),
             write_out_interval: Duration::from_millis(plan.world.write_out_ms),
             replace_after: Duration::from_millis(plan.world.replace_after_ms),
             wait_for_all: Duration::from_millis(plan.world.wait_for_all_ms),

@@ -368,7 +368,7 @@ const PARTITION_GAUGES: [PartitionGauge; 7] = [
     (
         "partition_lag",
         Some(Unit::Seconds),
-        "Age of the oldest event that is in the log but not yet in stored rollups",
+        "Age of the oldest event that the leader has not aggregated, or whose checkpoint is overdue",
         |figures| figures.lag_ms as f64 / 1e3,
     ),
     ("partition_quarantined", None, "Quarantined entries in the partition", |figures| figures.quarantined as f64),

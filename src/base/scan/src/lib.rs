@@ -8,6 +8,7 @@ mod events;
 mod exemplars;
 mod labels;
 mod links;
+mod preview;
 mod quarantine;
 mod reads;
 mod series;
@@ -19,6 +20,7 @@ pub use events::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 pub use exemplars::{ExemplarList, ExemplarSelection, FoundExemplar, OpenExemplars};
 pub use labels::{LabelFilter, RouteFilter, group_name};
 pub use links::{LINK_HOURS_MAX, LinkPage, LinkSelection};
+pub use preview::{Preview, Reach};
 pub use quarantine::QuarantinedHours;
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,

@@ -16,13 +16,16 @@
 
 mod actors;
 mod partition;
+mod preview;
 mod settings;
 #[cfg(test)]
 mod tests;
 mod windows;
 
+pub use actors::schedule::DEFERRAL_MAX;
 pub use partition::{FindPartition, Partition, ProposeError};
-pub use settings::Settings;
+pub use preview::{AwaitsCheckpoint, Previews};
+pub use settings::{PROMPT_INTERVAL, Settings};
 pub use windows::checkpoint_entry;
 pub use windows::watermark::Watermark;
 pub use windows::window_table::WindowTable;
@@ -45,6 +48,7 @@ use tokio::time::Instant;
 pub struct Aggregation {
     supervisor: ActorRef<NodeMessage>,
     registry: Registry,
+    previews: Previews,
 }
 
 /// Why a read of open windows failed. The caller may always retry.
@@ -71,6 +75,7 @@ impl Aggregation {
         mut leaderships: watch::Receiver<BTreeMap<PartitionId, Term>>,
     ) -> Result<Aggregation, ractor::SpawnErr> {
         let registry = Registry::default();
+        let previews = Previews::new(environment.clone(), settings.clone(), metrics.clone(), partitions.clone());
         let arguments = NodeArguments {
             partitions,
             settings,
@@ -88,7 +93,17 @@ impl Aggregation {
                 }
             }
         });
-        Ok(Aggregation { supervisor, registry })
+        Ok(Aggregation { supervisor, registry, previews })
+    }
+
+    /// Returns what local reads add to the stored rollups.
+    pub fn previews(&self) -> &Previews {
+        &self.previews
+    }
+
+    /// Returns the last entry that the partition's aggregator has read; `None` if it has read none, or does not run on this node.
+    pub fn aggregated(&self, partition: PartitionId) -> Option<Offset> {
+        self.registry.get(partition)?.progress.last_aggregated()
     }
 
     /// Waits until everything up to `after` has been aggregated, and returns what is not in the stored rollups yet.

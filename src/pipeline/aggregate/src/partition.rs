@@ -12,14 +12,20 @@ use hourmark_scan::FilledHours;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// A partition's log and replicated state on the node that leads it.
+/// A partition's log and replicated state on this node. Only a leader proposes.
 #[async_trait]
 pub trait Partition: Send + Sync + 'static {
     /// The offset up to which this replica has applied, `None` before the first entry.
     fn applied(&self) -> watch::Receiver<Option<Offset>>;
+
+    /// Returns an age such that the applied entries include all that were acknowledged at least that long ago.
+    fn applied_age(&self) -> Duration {
+        Duration::ZERO
+    }
 
     /// Applied entries from `from` on: about `bytes_max` bytes at most, but at least one entry if there is any.
     async fn tail(&self, from: Offset, bytes_max: usize) -> io::Result<Vec<Committed>>;
@@ -125,5 +131,5 @@ pub enum ProposeError {
     Unknown(String),
 }
 
-/// Finds a partition that this node leads; `None` while its replica is not open.
+/// Finds a partition of this node; `None` while its replica is not open.
 pub type FindPartition = Arc<dyn Fn(PartitionId) -> Option<Arc<dyn Partition>> + Send + Sync>;

@@ -3,6 +3,9 @@
 use hourmark_model::domain::SketchConfig;
 use std::time::Duration;
 
+/// The interval of checkpoints that are not deferred. Readers of the stored state do not accept a longer delay.
+pub const PROMPT_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Limits and intervals of aggregation.
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -12,6 +15,8 @@ pub struct Settings {
     pub lateness_ms: u64,
     /// How often a partition with new events is checkpointed. With very many apps the interval is up to three times as long.
     pub checkpoint_interval: Duration,
+    /// Whether the checkpoints of steady traffic wait for the end of the minute instead.
+    pub defers_checkpoints: bool,
     /// A checkpoint is made earlier once its deltas take about this many bytes, or once its table takes six times as much memory. An
     /// aggregator has two tables. Checkpoints of twice the size were no faster.
     pub checkpoint_bytes: usize,
@@ -32,16 +37,18 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Settings from those of the cluster; all others have their defaults.
-    pub fn new(sketch: SketchConfig, lateness: Duration, checkpoint_interval: Duration) -> Settings {
+    /// Settings from those of the cluster; all others have their defaults. Without a `fixed_interval`, checkpoints may be deferred.
+    pub fn new(sketch: SketchConfig, lateness: Duration, fixed_interval: Option<Duration>) -> Settings {
+        let checkpoint_interval = fixed_interval.unwrap_or(PROMPT_INTERVAL);
         Settings {
             sketch,
             lateness_ms: u64::try_from(lateness.as_millis()).unwrap_or(u64::MAX),
             checkpoint_interval,
+            defers_checkpoints: fixed_interval.is_none(),
             checkpoint_bytes: 5 << 20,
             pull_bytes: 1 << 20,
             propose_timeout: Duration::from_secs(600),
-            tick: (checkpoint_interval / 4).max(Duration::from_millis(10)),
+            tick: (checkpoint_interval.min(PROMPT_INTERVAL) / 4).max(Duration::from_millis(10)),
             idle_after: Duration::from_secs(60),
             check_interval: Duration::from_secs(5),
             stall_after: Duration::from_secs(30),

@@ -3,6 +3,7 @@
 mod full_disk;
 mod history;
 mod limits;
+mod previews;
 mod reads;
 mod restore;
 
@@ -254,7 +255,7 @@ impl TaskRunner for Prompt {
 }
 
 async fn world() -> World {
-    world_with(Settings::new(SketchConfig::default(), Duration::from_secs(3600), Duration::from_secs(1))).await
+    world_with(Settings::new(SketchConfig::default(), Duration::from_secs(3600), Some(Duration::from_secs(1)))).await
 }
 
 async fn world_with(settings: Settings) -> World {
@@ -381,7 +382,7 @@ async fn aggregator_that_hangs_is_replaced_and_nothing_is_counted_twice() {
 /// A world in which no checkpoint is due by time.
 async fn world_without_intervals(checkpoint_bytes: usize) -> World {
     let hour = Duration::from_secs(3600);
-    world_with(Settings { checkpoint_bytes, ..Settings::new(SketchConfig::default(), hour, hour) }).await
+    world_with(Settings { checkpoint_bytes, ..Settings::new(SketchConfig::default(), hour, Some(hour)) }).await
 }
 
 #[tokio::test(start_paused = true)]

@@ -267,7 +267,7 @@ impl Query {
         token.offsets().map(|(partition, _)| partition).find(|partition| !partitions.contains(partition))
     }
 
-    /// Waits until this node's stored rows include `offset`.
+    /// Waits until this node's local reads include `offset`.
     pub(crate) async fn wait_consumed(&self, partition: PartitionId, offset: Option<Offset>) -> Result<(), Error> {
         let Some(offset) = offset else { return Ok(()) };
         let deadline = Instant::now() + self.inner.settings.after_timeout;

@@ -78,7 +78,8 @@ impl Default for Policy {
 /// What a partition has not flushed yet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Backlog {
-    /// When `consumed` first advanced after the last flush; `None` if it has not advanced.
+    /// When the oldest entry that is consumed but not flushed was applied; `None` if there is none. So a checkpoint that was deferred for
+    /// the whole interval is flushed immediately.
     pub since: Option<Instant>,
     /// Rows that have changed.
     pub dirty_rows: usize,

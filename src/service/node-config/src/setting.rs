@@ -48,7 +48,8 @@ pub(crate) enum Kind {
     /// The text is the placeholder of one label.
     Labels(fn(&mut Config) -> &mut Vec<LabelField>, &'static str),
     Duration(fn(&mut Config) -> &mut Duration, RangeInclusive<Duration>),
-    DurationOrOff(fn(&mut Config) -> &mut Option<Duration>, RangeInclusive<Duration>),
+    /// The text is the word for `None`.
+    DurationOr(&'static str, fn(&mut Config) -> &mut Option<Duration>, RangeInclusive<Duration>),
     Bytes(fn(&mut Config) -> &mut usize, RangeInclusive<usize>),
     Integer(fn(&mut Config) -> &mut u16, RangeInclusive<u16>),
     Count(fn(&mut Config) -> &mut usize, RangeInclusive<usize>),
@@ -81,7 +82,7 @@ impl Setting {
             Kind::Count(field, _) => field(&mut config).to_string(),
             Kind::Addresses(field) | Kind::Origins(field) => field(&mut config).join(","),
             Kind::Duration(field, _) => format_duration(*field(&mut config)),
-            Kind::DurationOrOff(field, _) => field(&mut config).map_or("off".into(), format_duration),
+            Kind::DurationOr(word, field, _) => field(&mut config).map_or((*word).into(), format_duration),
             Kind::Bytes(field, _) => format_bytes(*field(&mut config)),
             Kind::Integer(field, _) => field(&mut config).to_string(),
             Kind::Ratio(field, _) => field(&mut config).to_string(),
@@ -111,7 +112,7 @@ impl Setting {
             Kind::KafkaTopics => "a list of topic names, or `*` for any topic".into(),
             Kind::Labels(_, form) => format!("a list of up to {LABEL_FIELDS_MAX} labels, each as `{form}`"),
             Kind::Duration(_, range) => format!("a duration from {}", durations(range)),
-            Kind::DurationOrOff(_, range) => format!("a duration from {}, or `off`", durations(range)),
+            Kind::DurationOr(word, _, range) => format!("a duration from {}, or `{word}`", durations(range)),
             Kind::Bytes(_, range) => {
                 format!("a size from {} to {}", format_bytes(*range.start()), format_bytes(*range.end()))
             }
@@ -135,7 +136,7 @@ impl Setting {
             Kind::OtlpExclude => "PATTERN",
             Kind::KafkaTopics => "TOPIC",
             Kind::Labels(_, form) => form,
-            Kind::Duration(..) | Kind::DurationOrOff(..) => "DURATION",
+            Kind::Duration(..) | Kind::DurationOr(..) => "DURATION",
             Kind::Bytes(..) => "SIZE",
             Kind::Integer(..) | Kind::Count(..) | Kind::Ratio(..) => "NUMBER",
         }
@@ -228,8 +229,8 @@ impl Setting {
                 return None;
             }
             Kind::Duration(field, range) => *field(config) = within(parse_duration(text)?, range)?,
-            Kind::DurationOrOff(field, _) if text == "off" => *field(config) = None,
-            Kind::DurationOrOff(field, range) => *field(config) = Some(within(parse_duration(text)?, range)?),
+            Kind::DurationOr(word, field, _) if text == *word => *field(config) = None,
+            Kind::DurationOr(_, field, range) => *field(config) = Some(within(parse_duration(text)?, range)?),
             Kind::Bytes(field, range) => *field(config) = within(parse_bytes(text)?, range)?,
             Kind::Integer(field, range) => *field(config) = within(text.parse().ok()?, range)?,
             Kind::Ratio(field, range) => *field(config) = within(text.parse().ok()?, range)?,

@@ -79,7 +79,7 @@ pub struct Config {
     /// How long a request may wait for a leader, a majority or an answer.
     pub request_deadline: Duration,
     /// How often an aggregator writes its progress into the log.
-    pub checkpoint_interval: Duration,
+    pub checkpoint_interval: Option<Duration>,
     /// How often changed rollups are made durable in the store.
     pub write_out_interval: Duration,
     /// Size of one file of the log.
@@ -171,7 +171,7 @@ impl Default for Config {
             body_bytes_max: 16 << 20,
             inflight_bytes_max: 256 << 20,
             request_deadline: Duration::from_secs(10),
-            checkpoint_interval: Duration::from_secs(2),
+            checkpoint_interval: None,
             write_out_interval: Duration::from_secs(60),
             segment_bytes: 64 << 20,
             replace_after: Some(Duration::from_secs(600)),

@@ -91,7 +91,7 @@ fn files_that_state_the_old_defaults_keep_their_values() {
         body_bytes_max: 16 << 20,
         inflight_bytes_max: 256 << 20,
         request_deadline: Duration::from_secs(10),
-        checkpoint_interval: Duration::from_secs(2),
+        checkpoint_interval: Some(Duration::from_secs(2)),
         write_out_interval: Duration::from_secs(60),
         segment_bytes: 64 << 20,
         log_bytes_max: 1 << 30,

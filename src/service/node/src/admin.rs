@@ -5,12 +5,14 @@ mod quarantine;
 use super::checks::Checks;
 use super::exposure::Exposure;
 use crate::confirmation::SettingsCheck;
+use crate::deferred;
 use crate::notice::Notices;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{DiskUsage, Environment};
 use cluster::{Cluster, NodeId, Offset, PartitionId};
 use hourmark_admin_api::{Digest, FileCheck, QuarantinedEntry, SecurityResponse, SettingsResponse};
+use hourmark_aggregate::Aggregation;
 use hourmark_cluster_settings::ClusterSettings;
 use hourmark_ingest::Confirmation;
 use hourmark_metrics::{Gauges, HealthGauges, MemberGauges, MinuteGauges, PartitionGauges, ReplicationGauges};
@@ -34,6 +36,8 @@ pub struct NodeSource {
     pub query: Query,
     /// This node's replicas.
     pub store: Store,
+    /// Aggregates those that it leads.
+    pub aggregation: Aggregation,
     /// Reads their files on request.
     pub checks: Checks,
     /// Settings that all nodes share.
@@ -105,7 +109,9 @@ impl Source for NodeSource {
     }
 
     async fn digests(&self) -> Result<Vec<Digest>, String> {
-        let partitions = self.store.partitions().into_iter();
+        let partitions = self.store.partitions();
+        futures::future::join_all(partitions.iter().map(|state| deferred::store(&self.aggregation, state))).await;
+        let partitions = partitions.into_iter();
         // The store has an empty state in place of a lost one.
         let open = partitions.filter(|partition| self.cluster.replica(partition.id()).is_some());
         let digests = open.map(|partition| {
@@ -233,14 +239,16 @@ impl Source for NodeSource {
         let status = self.cluster.status();
         let number = |offset: Option<Offset>| offset.map_or(0, |offset| offset.0);
         let partitions = status.partitions.iter().map(|partition| {
-            let stored = self.store.find(partition.id).map(|state| state.figures()).unwrap_or_default();
+            let state = self.store.find(partition.id);
+            let stored = state.as_ref().map(PartitionState::figures).unwrap_or_default();
+            let lag = state.map(|state| deferred::lag(&self.aggregation, &state)).unwrap_or_default();
             let partition_gauges = PartitionGauges {
                 is_leader: leaderships.contains_key(&partition.id),
                 term: partition.term.0,
                 commit_offset: number(partition.commit_offset),
                 consumed_offset: number(stored.consumed),
                 lag_events: stored.lag_events,
-                lag_ms: u64::try_from(stored.lag.as_millis()).unwrap_or(u64::MAX),
+                lag_ms: u64::try_from(lag.as_millis()).unwrap_or(u64::MAX),
                 quarantined: stored.quarantined_entries,
             };
             (partition.id.0, partition_gauges)

@@ -15,6 +15,7 @@ mod clock_marks;
 mod commands;
 mod configuration;
 mod confirmation;
+mod deferred;
 mod erased_periods;
 mod erasing;
 mod exposure;
@@ -78,7 +79,7 @@ use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
 use hourmark_store::{Engine, Store};
 use kafka::{Kafka, OpenError};
-use partition::LedPartition;
+use partition::HeldPartition;
 use reads::{ClusterPartitions, OpenReads, StoreReads};
 use setting_changes::StoredSettings;
 use shortage::DiskWatch;
@@ -288,6 +289,7 @@ impl Node {
             cluster: cluster.clone(),
             query: query.clone(),
             store: store.clone(),
+            aggregation: aggregation.clone(),
             checks: start_checks(environment, &cluster, &store, &host),
             settings,
             settings_check,
@@ -377,6 +379,8 @@ fn start_reads(
     let scanners = Arc::new(Workers::new(&environment.tasks, Resource::QueryCpu, &metrics.overload));
     let stored: Arc<dyn hourmark_query::StoredReads> = Arc::new(StoreReads {
         store: open.store.clone(),
+        cluster: open.cluster.clone(),
+        aggregation: open.aggregation.clone(),
         tasks: environment.tasks.clone(),
         scanners: scanners.clone(),
     });
@@ -452,7 +456,7 @@ async fn start_aggregation(
     let find: hourmark_aggregate::FindPartition = Arc::new(move |id| {
         let (replica, state) = (found.replica(id)?, stored.find(id)?);
         let partition: Arc<dyn hourmark_aggregate::Partition> =
-            Arc::new(LedPartition { replica, state, settings: current.clone(), cluster: found.clone() });
+            Arc::new(HeldPartition { replica, state, settings: current.clone(), cluster: found.clone() });
         #[cfg(feature = "planted-bugs")]
         let partition = planted::partition(partition);
         Some(partition)

@@ -13,11 +13,12 @@ use hourmark_scan::FilledHours;
 use hourmark_store::PartitionState;
 use std::collections::BTreeMap;
 use std::io;
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// A partition that this node leads.
-pub struct LedPartition {
+/// A partition of which this node has a replica.
+pub struct HeldPartition {
     /// Its replica of the log.
     pub replica: Replica,
     /// Its state machine.
@@ -29,9 +30,13 @@ pub struct LedPartition {
 }
 
 #[async_trait]
-impl hourmark_aggregate::Partition for LedPartition {
+impl hourmark_aggregate::Partition for HeldPartition {
     fn applied(&self) -> watch::Receiver<Option<Offset>> {
         self.replica.applied()
+    }
+
+    fn applied_age(&self) -> Duration {
+        self.state.applied_age()
     }
 
     async fn tail(&self, from: Offset, bytes_max: usize) -> io::Result<Vec<Committed>> {

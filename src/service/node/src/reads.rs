@@ -1,17 +1,18 @@
 //! Implements the partitions, leaders and stored rollups that `query` reads.
 
+use crate::deferred;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::Tasks;
 use cluster::{Cluster, Offset, PartitionId, Target};
-use hourmark_aggregate::Aggregation;
+use hourmark_aggregate::{Aggregation, PROMPT_INTERVAL};
 use hourmark_auth::Workers;
 use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
     AppFilter, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection,
-    LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, QuarantinedHours,
+    LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, Preview, QuarantinedHours,
     SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
@@ -118,6 +119,10 @@ impl OpenReads {
 pub struct StoreReads {
     /// The store.
     pub store: Store,
+    /// Has the replicas of the log.
+    pub cluster: Cluster,
+    /// Has the previews.
+    pub aggregation: Aggregation,
     /// Runs reads of ranges, which may block for long.
     pub tasks: Tasks,
     /// Read the pages of scans and app lists, for the queries of all nodes. Without a limit, they would take most of the CPU time from writes.
@@ -238,6 +243,7 @@ impl StoredReads for StoreReads {
         if state.applied() < Some(after) {
             return Err(behind());
         }
+        deferred::store(&self.aggregation, &state).await;
         match self.scanners.run(None, move || hourmark_store::events::read(&state, selection)).await {
             Err(hourmark_store::Error::Busy) => Err(behind()),
             read => read.map_err(|error| failed(&error)),
@@ -261,6 +267,15 @@ impl StoredReads for StoreReads {
         state.reader().quarantined_hours().await.map_err(|error| failed(&error))
     }
 
+    async fn preview(&self, partition: PartitionId) -> Result<Option<Box<dyn Preview>>, ReadError> {
+        let previews = self.aggregation.previews();
+        let is_needed = |state: PartitionState| state.deferred_for() > PROMPT_INTERVAL || previews.has(partition);
+        if !self.store.find(partition).is_some_and(is_needed) || self.cluster.replica(partition).is_none() {
+            return Ok(None);
+        }
+        previews.read(partition, None).await.map(Some).map_err(|error| ReadError::Unavailable(error.to_string()))
+    }
+
     async fn wait_consumed(
         &self,
         partition: PartitionId,
@@ -269,9 +284,15 @@ impl StoredReads for StoreReads {
     ) -> Result<bool, ReadError> {
         let state = self.store.find(partition).ok_or(ReadError::NoReplica)?;
         reject_restoring(&state)?;
-        let mut consumed = state.watch_consumed();
-        let reached = consumed.wait_for(|consumed| consumed.through >= Some(offset));
-        Ok(timeout_at(deadline, reached).await.is_ok_and(|reached| reached.is_ok()))
+        let previewed = async {
+            self.cluster.replica(partition)?.applied().wait_for(|applied| *applied >= Some(offset)).await.ok()?;
+            self.aggregation.previews().read(partition, Some(offset)).await.ok().map(drop)
+        };
+        tokio::select! {
+            biased;
+            is_consumed = timeout_at(deadline, deferred::wait_consumed(&state, Some(offset))) => Ok(is_consumed == Ok(true)),
+            Some(()) = previewed => Ok(true),
+        }
     }
 
     fn progress(&self, partition: PartitionId) -> Option<Progress> {

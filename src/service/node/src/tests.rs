@@ -63,7 +63,7 @@ async fn the_log_stays_within_its_bound_although_one_partition_is_idle() {
         partitions: 2,
         segment_bytes: 256 << 10,
         log_bytes_max: 1 << 20,
-        checkpoint_interval: Duration::from_millis(100),
+        checkpoint_interval: Some(Duration::from_millis(100)),
         write_out_interval: Duration::from_secs(3600),
         ..Config::default()
     };
@@ -97,7 +97,7 @@ async fn a_stopped_node_exports_the_events_that_are_only_in_its_log() {
         node_name: "n".into(),
         partitions: 2,
         segment_bytes: 256 << 10,
-        checkpoint_interval: Duration::from_secs(3600),
+        checkpoint_interval: Some(Duration::from_secs(3600)),
         ..Config::default()
     };
     let node = start(directory.path(), config).await;

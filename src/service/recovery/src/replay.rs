@@ -24,9 +24,6 @@ use tokio::time::{Instant, timeout};
 /// Bytes of the log that are applied at a time.
 const READ_BYTES_MAX: usize = 4 << 20;
 
-/// Any value works, because the replay requests its checkpoints.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
-
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An aggregator that fails is restarted forever. After this time without a checkpoint, the replay gives up.
@@ -78,7 +75,11 @@ pub async fn replay(replica: &StoppedReplica, settings: &Settings) -> io::Result
     // Today's time would expire minutes and seal hours that the cluster had not.
     let clock = WallClock::new(StoppedClock(Duration::from_millis(stamp_ms)));
     let environment = Environment { clock, ..replica.environment.clone() };
-    let bounds = hourmark_aggregate::Settings::new(settings.sketch.clone(), settings.lateness, CHECKPOINT_INTERVAL);
+    let bounds = hourmark_aggregate::Settings::new(
+        settings.sketch.clone(),
+        settings.lateness,
+        Some(hourmark_aggregate::PROMPT_INTERVAL),
+    );
     let found: Arc<dyn Partition> = partition.clone();
     let find: FindPartition = Arc::new(move |_| Some(found.clone()));
     let (_leaderships, led) = watch::channel(BTreeMap::from([(replica.state.id(), last.term)]));

@@ -12,6 +12,7 @@
 use super::arguments::Arguments;
 use super::messages::{AggregatorMessage, Read, Wanted};
 use super::proposal::{Proposal, is_gone};
+use super::schedule::{self, Pending};
 use crate::partition::ProposeError;
 use crate::windows::checkpoint_entry;
 use crate::windows::condensing::Condensing;
@@ -23,9 +24,8 @@ use bytes::Bytes;
 use cluster_base::history::{self, Observation};
 use cluster_base::{Committed, Offset, Payload, ReaderPosition};
 use futures::FutureExt;
-use hourmark_model::domain::SketchConfig;
-use hourmark_model::format::{Checkpoint, CheckpointResult};
-use hourmark_scan::{OpenExemplars, OpenSelection, OpenSeries, OpenTable, OpenWindows};
+use hourmark_model::format::{Checkpoint, CheckpointResult, EventsEntry};
+use hourmark_scan::{OpenExemplars, OpenSeries, OpenWindows};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
@@ -48,12 +48,6 @@ const READS_EXPECTED_FOR: Duration = Duration::from_secs(10);
 /// After a backfill, hours that ended long ago are sealed this soon. Sealing too early does no harm there, because the requests of a
 /// backfill that continues are not late.
 const BACKFILL_IDLE_AFTER: Duration = Duration::from_secs(5);
-
-/// With many apps, a checkpoint waits one interval for each group of this many. Merging an app costs every replica some
-/// microseconds, whether it has one event or a hundred, so larger and rarer checkpoints are cheaper then.
-const APPS_AN_INTERVAL: usize = 8192;
-/// The most intervals that a checkpoint waits.
-const INTERVALS_MAX: usize = 3;
 
 /// The actor; its state is [`State`].
 pub struct Aggregator;
@@ -154,13 +148,7 @@ fn phase(arguments: &Arguments) -> Duration {
 }
 
 fn payload_bytes(entry: &Committed) -> usize {
-    if let Payload::Data(payload) = &entry.payload { payload.len() } else { 0 }
-}
-
-/// How long after the last checkpoint the next one is due if it has this many apps.
-fn due_after(interval: Duration, apps: usize) -> Duration {
-    let intervals = (apps / APPS_AN_INTERVAL).clamp(1, INTERVALS_MAX);
-    interval * u32::try_from(intervals).expect("few intervals")
+    if let Payload::Data(payload) = &entry.payload { EventsEntry::plain_bytes_of(payload) } else { 0 }
 }
 
 /// Spawns a task that wakes the aggregator when entries have been applied. At most one wake is in flight: the
@@ -246,8 +234,7 @@ impl State {
     /// Makes a checkpoint if one is due, if idle time has sealed a window, or if one was requested.
     fn tick(&mut self, myself: &ActorRef<AggregatorMessage>) -> Result<(), ActorProcessingErr> {
         self.bound_lag();
-        let interval = due_after(self.arguments.settings.checkpoint_interval, self.filling.table.app_count());
-        let is_due = self.last_checkpoint.elapsed() >= interval && !self.filling.table.is_empty();
+        let is_due = self.is_checkpoint_due();
         let seals_by_idleness = self.advance_watermark_if_idle();
         // A request is left pending while a checkpoint is in flight, so that a later tick serves it.
         let is_wanted =
@@ -261,6 +248,19 @@ impl State {
             self.before_idleness_ms
         );
         Ok(())
+    }
+
+    fn is_checkpoint_due(&self) -> bool {
+        let table = &self.filling.table;
+        let pending = Pending {
+            apps: table.app_count(),
+            bytes: table.bytes(),
+            events: table.tally().total(),
+            since_checkpoint: self.last_checkpoint.elapsed(),
+            since_event: self.last_event.elapsed(),
+        };
+        !table.is_empty()
+            && schedule::is_due(&self.arguments.settings, pending, self.arguments.environment.clock.now_ms())
     }
 
     /// Returns whether a checkpoint can be proposed now. It has to cover at least one entry.
@@ -328,7 +328,7 @@ impl State {
     ) {
         let proposal = Proposal {
             partition: self.arguments.partition.clone(),
-            term: self.arguments.term,
+            term: self.arguments.term.expect("an aggregator runs on a leader"),
             timeout: self.arguments.settings.propose_timeout,
             metrics: self.arguments.metrics.clone(),
             condensed_until: self.filling.condensing.end(),
@@ -482,7 +482,7 @@ impl State {
         match read.wanted {
             Wanted::Windows(selection, reply) => {
                 let tables = tables.map(|(base, table, erasures)| {
-                    erasures.unexpired(select(base, table, &selection, sketch), &selection)
+                    erasures.unexpired(table.select(base, &selection, sketch), &selection)
                 });
                 let watermark_ms = self.before_idleness_ms.unwrap_or(self.filling.watermark.reached_ms());
                 let _ = reply.send(OpenWindows { tables: tables.collect(), watermark_ms });
@@ -497,31 +497,5 @@ impl State {
                 let _ = reply.send(pages.collect());
             }
         }
-    }
-}
-
-/// Returns the part of a table that a read selects.
-fn select(base: Option<Offset>, table: &WindowTable, selection: &OpenSelection, sketch: &SketchConfig) -> OpenTable {
-    match selection {
-        OpenSelection::Hours(app, hours) => OpenTable {
-            base,
-            is_known: table.knows(app),
-            deltas: table.hours(app, hours, sketch),
-            ..OpenTable::default()
-        },
-        OpenSelection::Apps(selection) => OpenTable { base, apps: table.apps(selection), ..OpenTable::default() },
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn checkpoints_of_very_many_apps_are_rarer() {
-        let interval = Duration::from_secs(2);
-        let seconds = |apps| due_after(interval, apps).as_secs();
-        assert_eq!([0, 1000, 9000].map(seconds), [2, 2, 2]);
-        assert_eq!([2 * APPS_AN_INTERVAL, 100_000, 10_000_000].map(seconds), [4, 6, 6]);
     }
 }

@@ -15,8 +15,8 @@ use std::sync::Arc;
 
 /// What an aggregator is started with.
 pub struct Arguments {
-    /// The term it aggregates in.
-    pub term: Term,
+    /// The term it aggregates in; `None` for a [preview](crate::preview).
+    pub term: Option<Term>,
     /// The partition's log and state.
     pub partition: Arc<dyn Partition>,
     /// Limits and intervals.

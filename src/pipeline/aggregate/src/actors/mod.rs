@@ -9,3 +9,4 @@ pub mod partition_supervisor;
 pub mod progress;
 pub mod proposal;
 pub mod registry;
+pub mod schedule;

@@ -141,7 +141,7 @@ impl State {
         let is_careful = self.deaths_in_a_row > 0 || !self.deaths.is_empty();
         let applied = *partition.applied().borrow();
         let arguments = Arguments {
-            term,
+            term: Some(term),
             partition,
             settings: self.arguments.settings.clone(),
             progress: progress.clone(),

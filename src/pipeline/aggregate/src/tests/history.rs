@@ -66,7 +66,7 @@ async fn an_unsorted_import_fills_any_number_of_gaps() {
 
 /// A world whose tables are full after some twenty requests of one event, and whose checkpoints take ten seconds.
 async fn slow_world() -> World {
-    let settings = Settings::new(SketchConfig::default(), Duration::from_secs(3600), Duration::from_secs(1));
+    let settings = Settings::new(SketchConfig::default(), Duration::from_secs(3600), Some(Duration::from_secs(1)));
     let world = world_with(Settings { checkpoint_bytes: 100, ..settings }).await;
     world.script.consumed_through(world.script.append_events("a", &[1])).await;
     world.script.merging_s.store(10, Relaxed);
@@ -148,7 +148,7 @@ async fn a_backfill_hides_no_late_event_before_beside_or_after_it() {
 #[tokio::test(start_paused = true)]
 async fn the_last_hours_of_a_backfill_are_sealed_within_seconds() {
     let dial = Dial(Arc::new(Hour(NOW).start().0.into()));
-    let settings = Settings::new(SketchConfig::default(), Duration::from_secs(3600), Duration::from_secs(1));
+    let settings = Settings::new(SketchConfig::default(), Duration::from_secs(3600), Some(Duration::from_secs(1)));
     let world = world_by(WallClock::new(dial), settings).await;
     let last = append_as(&world, "file", NOW - 10, 64, 0);
     world.script.consumed_through(last).await;

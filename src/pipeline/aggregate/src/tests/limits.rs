@@ -68,7 +68,7 @@ async fn after_backlog(world: World, sizes: &[u64]) -> World {
 
 /// A world whose clock is at the time of the events, so that they keep their minutes and exemplars.
 async fn world_at_epoch(checkpoint_bytes: usize) -> World {
-    let settings = Settings::new(SketchConfig::default(), Duration::from_secs(3600), Duration::from_secs(1));
+    let settings = Settings::new(SketchConfig::default(), Duration::from_secs(3600), Some(Duration::from_secs(1)));
     world_by(WallClock::new(Dial(Arc::default())), Settings { checkpoint_bytes, ..settings }).await
 }
 

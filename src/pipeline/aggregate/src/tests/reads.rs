@@ -20,7 +20,7 @@ impl Clock for Dial {
 async fn world_at(clock_ms: u64) -> (World, Dial, WallClock, Offset) {
     let dial = Dial(Arc::new(AtomicU64::new(clock_ms)));
     let clock = WallClock::new(dial.clone());
-    let settings = Settings::new(SketchConfig::default(), Duration::from_millis(HOUR_MS), Duration::from_secs(1));
+    let settings = Settings::new(SketchConfig::default(), Duration::from_millis(HOUR_MS), Some(Duration::from_secs(1)));
     let world = world_by(clock.clone(), settings).await;
     let last = world.script.append_events("a", &[5]);
     world.script.consumed_through(last).await;

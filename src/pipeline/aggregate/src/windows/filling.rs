@@ -232,7 +232,7 @@ impl Filling {
     ) -> Result<Result<(), format::Error>, Overtaken> {
         arguments.progress.aggregating(offset);
         tracing::debug!(target: HISTORY, offset = offset.0, hash = crc32c::crc32c(payload), "folding");
-        if history::is_observed() {
+        if history::is_observed() && arguments.term.is_some() {
             history::record(Observation::EntryConsuming { offset, checksum: crc32c::crc32c(payload) });
         }
         let acceptance = arguments.partition.acceptance(offset).ok_or(Overtaken);

@@ -16,13 +16,17 @@ use super::routes::{RouteName, RoutePlaces};
 use super::scan;
 use super::series::Admission;
 use super::watermark::Watermark;
+use cluster_base::Offset;
 use hourmark_model::domain::{
     Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, Minute, Outcome, ResponseTime, Rollup, SketchConfig, Window,
     is_companion,
 };
 use hourmark_model::format;
 use hourmark_model::format::{Batch, Detail, EventsEntry, LabelSet, Quarantined, Tally};
-use hourmark_scan::{AppFilter, AppHours, AppSelection, FilledHours, OpenExemplars, SeriesPage, SeriesSelection};
+use hourmark_scan::{
+    AppFilter, AppHours, AppSelection, FilledHours, OpenExemplars, OpenSelection, OpenTable, SeriesPage,
+    SeriesSelection,
+};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 
@@ -303,6 +307,19 @@ impl WindowTable {
         let from = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let apps = self.apps.first_where(from, prefix, *apps_max, |name| !is_companion(name)).into_iter();
         apps.filter_map(|app| app.span().map(|(first, last)| AppHours { app: app.id.clone(), first, last })).collect()
+    }
+
+    /// Returns the part that a read selects. `base` is the `consumed` offset that the table builds on.
+    pub(crate) fn select(&self, base: Option<Offset>, selection: &OpenSelection, config: &SketchConfig) -> OpenTable {
+        match selection {
+            OpenSelection::Hours(app, hours) => OpenTable {
+                base,
+                is_known: self.knows(app),
+                deltas: self.hours(app, hours, config),
+                ..OpenTable::default()
+            },
+            OpenSelection::Apps(selection) => OpenTable { base, apps: self.apps(selection), ..OpenTable::default() },
+        }
     }
 
     /// Returns a page of a scan of series.

@@ -1,6 +1,7 @@
 //! Reads one partition on this node: its stored rollups, and on the leader also its open windows.
 //!
-//! With the open windows, a result includes every event that was acknowledged before the read began.
+//! With the leader's open windows, a result includes every event that was acknowledged before the read began. A local read adds the
+//! replica's preview instead, if the stored rollups are not recent enough.
 
 use super::partitions::Conditions;
 use super::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
@@ -12,8 +13,8 @@ use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
     AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection,
-    HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenWindows, SeriesPage,
-    SeriesSelection, StoredAt, StoredHours,
+    HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, Reach,
+    SeriesPage, SeriesSelection, StoredAt, StoredHours,
 };
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -104,11 +105,10 @@ impl PartitionReader {
         selection: &ExemplarSelection,
         deadline: Instant,
     ) -> Result<(ExemplarList, StoredAt), ReadError> {
-        let open = match &self.open {
-            Some(open) => open.open_exemplars(partition, AppFilter::named(&selection.app), deadline).await?,
-            None => OpenExemplars::new(),
-        };
-        self.stored.exemplars(partition, selection.clone(), open).await
+        let (open, reach) = self.open_exemplars(partition, AppFilter::named(&selection.app), deadline).await?;
+        let (list, mut at) = self.stored.exemplars(partition, selection.clone(), open).await?;
+        reach.inspect(|reach| reach.extend(&mut at));
+        Ok((list, at))
     }
 
     /// Returns retained events. Only a leader knows where they end.
@@ -130,9 +130,9 @@ impl PartitionReader {
         first: Hour,
         deadline: Instant,
     ) -> Result<Vec<LinkPage>, ReadError> {
-        let open = match self.open.as_ref().filter(|_| selection.after.is_none()) {
-            Some(open) => open.open_exemplars(partition, selection.apps.clone(), deadline).await?,
-            None => OpenExemplars::new(),
+        let open = match selection.after {
+            None => self.open_exemplars(partition, selection.apps.clone(), deadline).await?.0,
+            Some(_) => OpenExemplars::new(),
         };
         self.stored.links(partition, selection.clone(), first, open).await
     }
@@ -146,12 +146,9 @@ impl PartitionReader {
         deadline: Instant,
     ) -> Result<(SeriesPage, LeftOut, StoredAt), ReadError> {
         loop {
-            let mut tables = match &self.open {
-                Some(open) => open.open_series(partition, selection.clone(), deadline).await?,
-                None => Vec::new(),
-            };
+            let (mut tables, reach) = self.open_series(partition, selection, deadline).await?;
             let last = tables.iter().filter_map(|table| Some(table.page.through.as_ref()?.app.clone())).min();
-            let (stored, left_out) = match reduction {
+            let (mut stored, left_out) = match reduction {
                 Reduction::Groups => self.stored.groups(partition, selection, last, None).await?,
                 Reduction::Totals => (self.stored.totals(partition, selection, last).await?, LeftOut::default()),
                 Reduction::TopK(ranking)
@@ -161,7 +158,7 @@ impl PartitionReader {
                 }
                 _ => (self.stored.scan(partition, selection).await?, LeftOut::default()),
             };
-            if self.align(&mut tables, |table| table.base, &stored.at, deadline).await? {
+            if self.align(&mut tables, |table| table.base, &mut stored.at, reach, deadline).await? {
                 let mut page = tables.into_iter().fold(stored.page, |all, table| all.merge(table.page, &self.sketch));
                 if *reduction == Reduction::Groups {
                     page.series.retain(|series| series.route.is_some());
@@ -182,9 +179,9 @@ impl PartitionReader {
         let apps_max = selection.apps_max.saturating_add(1);
         let select = || OpenSelection::Apps(AppSelection { apps_max, ..selection.clone() });
         loop {
-            let mut open = self.open_windows(partition, select, deadline).await?;
-            let stored = self.stored.apps(partition, selection).await?;
-            if self.align(&mut open.tables, |table| table.base, &stored.at, deadline).await? {
+            let (mut open, reach) = self.open_windows(partition, select, deadline).await?;
+            let mut stored = self.stored.apps(partition, selection).await?;
+            if self.align(&mut open.tables, |table| table.base, &mut stored.at, reach, deadline).await? {
                 let open_apps = open.tables.into_iter().flat_map(|table| table.apps);
                 let page = merge_apps(stored.apps.into_iter().chain(open_apps), selection.apps_max);
                 return Ok((AppsPage { has_more: page.has_more || stored.has_more, ..page }, stored.at));
@@ -223,9 +220,9 @@ impl PartitionReader {
         let mut oldest_state = None;
         loop {
             let select = || OpenSelection::Hours(selection.app.clone(), selection.hours.clone());
-            let mut open = self.open_windows(partition, select, deadline).await?;
-            let page = self.stored.summary(partition, &selection).await?;
-            if !self.align(&mut open.tables, |table| table.base, &page.at, deadline).await? {
+            let (mut open, reach) = self.open_windows(partition, select, deadline).await?;
+            let mut page = self.stored.summary(partition, &selection).await?;
+            if !self.align(&mut open.tables, |table| table.base, &mut page.at, reach, deadline).await? {
                 continue;
             }
             // The first page has the oldest state, so the whole summary is at least as new.
@@ -256,9 +253,9 @@ impl PartitionReader {
     ) -> Result<StoredHours, ReadError> {
         let select = || OpenSelection::Hours(selection.app.clone(), selection.hours.clone());
         let (mut page, open) = loop {
-            let mut open = self.open_windows(partition, select, deadline).await?;
-            let stored = self.stored.hours(partition, selection).await?;
-            if self.align(&mut open.tables, |table| table.base, &stored.at, deadline).await? {
+            let (mut open, reach) = self.open_windows(partition, select, deadline).await?;
+            let mut stored = self.stored.hours(partition, selection).await?;
+            if self.align(&mut open.tables, |table| table.base, &mut stored.at, reach, deadline).await? {
                 break (stored, open);
             }
         };
@@ -295,29 +292,60 @@ impl PartitionReader {
         partition: PartitionId,
         select: impl FnOnce() -> OpenSelection,
         deadline: Instant,
-    ) -> Result<OpenWindows, ReadError> {
-        match &self.open {
-            Some(open) => open.open_windows(partition, select(), deadline).await,
-            None => Ok(OpenWindows { tables: Vec::new(), watermark_ms: 0 }),
+    ) -> Result<(OpenWindows, Option<Reach>), ReadError> {
+        if let Some(open) = &self.open {
+            return Ok((open.open_windows(partition, select(), deadline).await?, None));
         }
+        Ok(match self.stored.preview(partition).await? {
+            Some(preview) => (preview.windows(&select()), Some(preview.reach())),
+            None => (OpenWindows { tables: Vec::new(), watermark_ms: 0 }, None),
+        })
+    }
+
+    async fn open_series(
+        &self,
+        partition: PartitionId,
+        selection: &SeriesSelection,
+        deadline: Instant,
+    ) -> Result<(Vec<OpenSeries>, Option<Reach>), ReadError> {
+        if let Some(open) = &self.open {
+            return Ok((open.open_series(partition, selection.clone(), deadline).await?, None));
+        }
+        let preview = self.stored.preview(partition).await?;
+        Ok(preview.map(|preview| (vec![preview.series(selection)], Some(preview.reach()))).unwrap_or_default())
+    }
+
+    async fn open_exemplars(
+        &self,
+        partition: PartitionId,
+        apps: AppFilter,
+        deadline: Instant,
+    ) -> Result<(OpenExemplars, Option<Reach>), ReadError> {
+        if let Some(open) = &self.open {
+            return Ok((open.open_exemplars(partition, apps, deadline).await?, None));
+        }
+        let preview = self.stored.preview(partition).await?;
+        Ok(preview.map(|preview| (preview.exemplars(&apps), Some(preview.reach()))).unwrap_or_default())
     }
 
     /// Drops the tables of open windows that the stored rollups contain, so that the sum of both counts each event once.
     ///
     /// The tables must have been read first. If the stored rollups are past all of them, this pauses and returns `false`, and the
-    /// caller reads both again.
+    /// caller reads both again. `reach` is that of the preview from which the tables are, and extends `stored`.
     async fn align<T>(
         &self,
         tables: &mut Vec<T>,
         base: fn(&T) -> Option<Offset>,
-        stored: &StoredAt,
+        stored: &mut StoredAt,
+        reach: Option<Reach>,
         deadline: Instant,
     ) -> Result<bool, ReadError> {
-        if self.open.is_none() {
+        if self.open.is_none() && reach.is_none() {
             return Ok(true);
         }
         if let Some(first) = tables.iter().position(|table| base(table) == stored.consumed) {
             tables.drain(..first);
+            reach.inspect(|reach| reach.extend(stored));
             return Ok(true);
         }
         if Instant::now() + REREAD_PAUSE >= deadline {

@@ -14,7 +14,7 @@ use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
     AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection,
-    HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows,
+    HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, Preview,
     QuarantinedHours, SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
@@ -101,7 +101,12 @@ pub trait StoredReads: Send + Sync + 'static {
     /// Returns the apps and hours that have quarantined events; `None` if nothing is quarantined, or if this node has no replica.
     async fn quarantined(&self, partition: PartitionId) -> Result<Option<Arc<QuarantinedHours>>, ReadError>;
 
-    /// Waits until the stored rows include everything up to `offset`. Returns `false` if they do not by the deadline.
+    /// Returns the events that a local read has to add to the stored rows; `None` if these are recent enough. Drop it before reading them.
+    async fn preview(&self, _partition: PartitionId) -> Result<Option<Box<dyn Preview>>, ReadError> {
+        Ok(None)
+    }
+
+    /// Waits until local reads include everything up to `offset`. Returns `false` if they do not by the deadline.
     async fn wait_consumed(&self, partition: PartitionId, offset: Offset, deadline: Instant)
     -> Result<bool, ReadError>;
 

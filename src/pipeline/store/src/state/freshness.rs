@@ -10,8 +10,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How many observations are remembered until the rollups reach their offsets. At the limit, each new observation replaces the newest one,
-/// so the age is overstated.
-const WAITING_MAX: usize = 64;
+/// so the age is overstated. Five arrive in a second, and a checkpoint can be a minute away.
+const WAITING_MAX: usize = 512;
 
 /// The data from which a replica computes its age.
 #[derive(Debug)]
@@ -38,6 +38,12 @@ impl Freshness {
         while let Some((at, _)) = self.waiting.pop_front_if(|(_, committed)| Some(*committed) <= complete) {
             self.known = (at, Duration::ZERO);
         }
+    }
+
+    /// Returns the age of a state that has all entries up to `complete`, which is not before the rollups.
+    pub fn age_through(&self, complete: Option<Offset>) -> Duration {
+        let reached = self.waiting.iter().rfind(|(_, committed)| Some(*committed) <= complete);
+        reached.map_or_else(|| self.age(), |(at, _)| at.elapsed())
     }
 
     /// The age now.
@@ -71,7 +77,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_replica_that_is_far_behind_never_looks_younger_than_it_is() {
         let mut freshness = Freshness::new(Duration::ZERO);
-        for second in 0..500 {
+        for second in 0..2000 {
             freshness.note(Instant::now(), Offset(second), Some(Offset(second / 2)));
             assert!(freshness.age().as_secs() >= second - second / 2 && freshness.waiting.len() <= WAITING_MAX);
             tokio::time::advance(SECOND).await;

@@ -183,7 +183,9 @@ pub(crate) struct Inner {
     pub is_changing: bool,
     /// The age of local responses.
     pub freshness: Freshness,
-    /// When `consumed` first advanced after the last flush; `None` if it has not advanced.
+    /// When `consumed` last advanced, or the replica was opened.
+    pub consumed_at: Instant,
+    /// When the oldest entry that is consumed but not flushed was applied; `None` if `consumed` has not advanced since the last flush.
     pub behind_since: Option<Instant>,
     /// When a checkpoint last contained the large runs of an import.
     pub imported_at: Option<Instant>,
@@ -221,8 +223,6 @@ pub struct Gauges {
     pub applied: Option<Offset>,
     /// Events applied and not in the stored rollups yet.
     pub lag_events: u64,
-    /// How long the oldest of the `lag_events` has been waiting.
-    pub lag: Duration,
     /// Rows that changed since the last flush.
     pub dirty_rows: usize,
     /// Bytes of the log that cannot be purged before the next flush.
@@ -246,6 +246,23 @@ impl PartitionState {
         let is_complete = inner.tail.events() == 0 && !inner.tail.has_commands();
         let complete = if is_complete { inner.applied() } else { inner.summary.offset() };
         inner.freshness.note(at, committed, complete);
+    }
+
+    /// Returns an age such that the applied entries include all that were acknowledged at least that long ago.
+    pub fn applied_age(&self) -> Duration {
+        let inner = self.shared.lock();
+        inner.freshness.age_through(inner.applied())
+    }
+
+    /// Returns how long ago the oldest event was applied that is neither in the stored rollups nor in an entry up to `offset`.
+    pub fn waiting_time_after(&self, offset: Option<Offset>) -> Duration {
+        self.shared.lock().tail.first_applied_after(offset).map_or(Duration::ZERO, |at| at.elapsed())
+    }
+
+    /// Returns for how long events have been waiting without any checkpoint. While checkpoints work through a backlog, this is short.
+    pub fn deferred_for(&self) -> Duration {
+        let inner = self.shared.lock();
+        inner.tail.first_applied_after(None).map_or(Duration::ZERO, |at| at.max(inner.consumed_at).elapsed())
     }
 
     /// Returns how far the applied checkpoints have aggregated the log.
@@ -381,13 +398,11 @@ impl PartitionState {
     /// Returns statistics for status and metrics.
     pub fn figures(&self) -> Gauges {
         let inner = self.shared.lock();
-        let oldest = inner.tail.oldest_events();
         Gauges {
             consumed: inner.summary.offset(),
             durable: inner.durable.position.map(|position| position.offset),
             applied: inner.applied(),
             lag_events: inner.tail.events(),
-            lag: oldest.map_or(Duration::ZERO, |events| events.applied_at.elapsed()),
             dirty_rows: inner.dirty_rows(),
             log_bytes: inner.applied_bytes - inner.durable_bytes,
             rollups: inner.summary.rollups,

@@ -139,6 +139,7 @@ impl StoredPartition {
             condition: Condition::Sound,
             is_changing: false,
             freshness: Freshness::new(age),
+            consumed_at: Instant::now(),
             behind_since: loaded.is_outdated.then(Instant::now),
             imported_at: None,
             applied_bytes: 0,

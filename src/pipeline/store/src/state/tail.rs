@@ -56,7 +56,7 @@ pub struct Enveloped {
     pub accepted: u64,
     /// See [`surcharge_bytes`].
     pub surcharge_bytes: u64,
-    /// When this replica applied the entry. Used only for metrics.
+    /// When this replica applied the entry.
     pub applied_at: Instant,
     /// The entry's command, unless the entry is a duplicate.
     pub command: Option<Arc<ScopedCommand>>,
@@ -87,15 +87,24 @@ pub struct Tail {
     marks: VecDeque<RetentionMark>,
 }
 
-/// Returns how much larger an entry has to count, so that [`GROWTH_FACTOR_MAX`] also covers the text that the store repeats.
-pub fn surcharge_bytes(entry: &EventsEntry) -> u64 {
+/// Returns how much larger an entry of `payload_bytes` has to count, so that [`GROWTH_FACTOR_MAX`] also covers what its compression has
+/// saved, and the text that the store repeats.
+pub fn surcharge_bytes(entry: &EventsEntry, payload_bytes: u64) -> u64 {
     let parts = entry.parts.iter().filter(|part| part.events > 1);
-    parts.map(|part| Batch::repeated_bytes(&part.batch)).sum::<u64>() / (GROWTH_FACTOR_MAX / REPEATED_FACTOR_MAX)
+    let repeated_bytes: u64 = parts.map(|part| Batch::repeated_bytes(&part.batch)).sum();
+    let saved_bytes = (entry.batch_bytes() as u64).saturating_sub(payload_bytes);
+    saved_bytes + repeated_bytes / (GROWTH_FACTOR_MAX / REPEATED_FACTOR_MAX)
 }
 
 impl Enveloped {
     /// Combines an entry of events with its deduplication result. `batches` has the batch of every part, or is empty.
-    pub fn of(entry: &EventsEntry, batches: Vec<Bytes>, envelope: Envelope, acceptance: Acceptance) -> Enveloped {
+    pub fn of(
+        entry: &EventsEntry,
+        payload_bytes: u64,
+        batches: Vec<Bytes>,
+        envelope: Envelope,
+        acceptance: Acceptance,
+    ) -> Enveloped {
         let counting = entry.parts.iter().enumerate().filter(|(index, _)| acceptance.counts(*index));
         let accepted = counting.map(|(_, part)| u64::from(part.events)).sum();
         let counts = |index| acceptance.counts(index) || cluster_base::planted::has("retains-duplicates");
@@ -109,7 +118,7 @@ impl Enveloped {
             acceptance,
             events: entry.events(),
             accepted,
-            surcharge_bytes: surcharge_bytes(entry),
+            surcharge_bytes: surcharge_bytes(entry, payload_bytes),
             applied_at: Instant::now(),
             command: None,
             batches,
@@ -184,10 +193,11 @@ impl Tail {
         self.input_bytes
     }
 
-    /// The first entry with events, if there is one.
-    pub fn oldest_events(&self) -> Option<&Enveloped> {
-        self.entries.iter().find_map(|entry| match &entry.kind {
-            TailKind::Enveloped(events) if events.events > 0 => Some(events),
+    /// Returns when the first entry with events after `offset` was applied, if there is one.
+    pub fn first_applied_after(&self, offset: Option<Offset>) -> Option<Instant> {
+        let skipped = self.entries.partition_point(|entry| Some(entry.position.offset) <= offset);
+        self.entries.range(skipped..).find_map(|entry| match &entry.kind {
+            TailKind::Enveloped(events) if events.events > 0 => Some(events.applied_at),
             _ => None,
         })
     }

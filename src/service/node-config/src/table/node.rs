@@ -90,6 +90,6 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default is long enough because nodes try to connect to a missing member at least once per second.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.founding_wait, SECOND..=HOUR),
+        kind: Kind::DurationOr("off", |config| &mut config.founding_wait, SECOND..=HOUR),
     },
 ];

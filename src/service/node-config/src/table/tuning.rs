@@ -14,7 +14,7 @@ pub const SETTINGS: &[Setting] = &[
               another app's hour.",
         empty_default: "",
         is_basic: true,
-        kind: Kind::DurationOrOff(|config| &mut config.max_future, Duration::ZERO..=CENTURIES),
+        kind: Kind::DurationOr("off", |config| &mut config.max_future, Duration::ZERO..=CENTURIES),
     },
     Setting {
         name: "event_age_max",
@@ -24,7 +24,7 @@ pub const SETTINGS: &[Setting] = &[
               in which they happened.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.event_age_max, HOUR..=CENTURIES),
+        kind: Kind::DurationOr("off", |config| &mut config.event_age_max, HOUR..=CENTURIES),
     },
     Setting {
         name: "lateness",
@@ -110,13 +110,14 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "checkpoint_interval",
-        what: "How often an aggregator records its progress in the log, if it has made any.",
-        why: "With the default, a new leader aggregates at most two seconds of events again. With tens of thousands of \
-              apps this grows to six seconds, because each app in a checkpoint costs time. With labels and trace IDs, a longer \
-              interval writes much less, because each checkpoint has every active series.",
+        what: "How often an aggregator records its progress in the log, if it has made any. With `auto`, steady traffic is \
+               recorded ten seconds after each minute. Sparse traffic, imports and the end of a burst are recorded after two \
+               seconds. With tens of thousands of apps, an interval is up to three times as long.",
+        why: "Each checkpoint has every active series, so rare checkpoints write much less. Queries are as fresh with any \
+              interval. With the default, a new leader aggregates at most about 500,000 events again.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Duration(|config| &mut config.checkpoint_interval, Duration::from_millis(50)..=MINUTE),
+        kind: Kind::DurationOr("auto", |config| &mut config.checkpoint_interval, Duration::from_millis(50)..=MINUTE),
     },
     Setting {
         name: "write_out_interval",
@@ -156,7 +157,7 @@ pub const SETTINGS: &[Setting] = &[
               would block the cluster for this long.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.wait_for_all, SECOND..=CENTURIES),
+        kind: Kind::DurationOr("off", |config| &mut config.wait_for_all, SECOND..=CENTURIES),
     },
     Setting {
         name: "replace_after",
@@ -167,7 +168,7 @@ pub const SETTINGS: &[Setting] = &[
               is unlikely. A node that returns receives replicas again.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.replace_after, Duration::from_secs(5)..=CENTURIES),
+        kind: Kind::DurationOr("off", |config| &mut config.replace_after, Duration::from_secs(5)..=CENTURIES),
     },
     Setting {
         name: "heartbeat_interval",

@@ -31,6 +31,10 @@ impl Partition for Wrong {
         self.0.applied()
     }
 
+    fn applied_age(&self) -> std::time::Duration {
+        self.0.applied_age()
+    }
+
     async fn tail(&self, from: Offset, bytes_max: usize) -> io::Result<Vec<Committed>> {
         let entries = self.0.tail(from, bytes_max).await?;
         // The first leader has a term of at most 2; any later one cannot read the log.

@@ -91,6 +91,10 @@ impl StoredReads for Misread {
         Ok(found)
     }
 
+    async fn preview(&self, partition: PartitionId) -> Result<Option<Box<dyn hourmark_scan::Preview>>, ReadError> {
+        self.stored.preview(partition).await
+    }
+
     async fn wait_consumed(
         &self,
         partition: PartitionId,

@@ -228,6 +228,7 @@ impl Inner {
     /// Removes the covered entries from the tail and deduplicates them again, now with the windows as of `consumed`. The results must equal
     /// the original results, because a replica that restarts has only these windows.
     fn consume(&mut self, checkpoint: &Checkpoint) -> Result<(), String> {
+        let oldest_applied_at = self.tail.first_applied_after(None);
         for entry in self.tail.take_through(Offset(checkpoint.through)) {
             self.consumed_bytes += entry.bytes;
             self.summary.consumed = Some(entry.position);
@@ -290,7 +291,8 @@ impl Inner {
                 summary.tally.total()
             ));
         }
-        self.behind_since.get_or_insert_with(Instant::now);
+        self.consumed_at = Instant::now();
+        self.behind_since.get_or_insert(oldest_applied_at.unwrap_or(self.consumed_at));
         Ok(())
     }
 }
