@@ -7,7 +7,7 @@ use crate::promql::limits::{PromqlError, bad};
 use crate::promql::plan::{Node, Read};
 use crate::promql::requests::{DURATION, REQUESTS, RequestMetric, Requests, Suffix};
 use crate::promql::selector::Selector;
-use crate::promql::series::{APP, BUCKET, Labels, Names, OUTCOME, STATUS};
+use crate::promql::series::{APP, BUCKET, Labels, Names, OUTCOME, ROUTE, STATUS};
 use hourmark_model::domain::Statistic;
 use promql_parser::parser::{Expr, LabelModifier, MatrixSelector};
 
@@ -136,8 +136,9 @@ pub fn aggregate_while_reading(read: &mut Read, aggregation: Aggregation) -> boo
         requests.add_zero(aggregation.by);
     }
     let adds_up = read.merge_by.is_none() && read.kinds.iter().all(Kind::adds_up);
-    if is_sum && adds_up && !aggregation.by.has(APP) && !requests.reads_each_route() {
-        // The leaders can merge the apps. The merged rollups still have the counts by outcome and status.
+    let merges_routes = requests.matches_all_routes() && !aggregation.by.has(ROUTE) && !requests.names_labels();
+    if is_sum && adds_up && !aggregation.by.has(APP) && (merges_routes || !requests.reads_each_route()) {
+        // The leaders can merge the apps and routes. The merged rollups still have the counts by outcome and status.
         read.merge_by = Some(aggregation.by);
     }
     read.aggregation = Some(aggregation);
