@@ -3,8 +3,8 @@
 
     TOOLS/python/bin/python tests/clients/dashboard.py TOOLS [--layout]
 
-TOOLS is where `tests/clients/run install` has put Playwright and axe-core. Needs chromium, nginx, and the binary that
-HOURMARK_BINARY names. With --layout, only the test of dashboard_layout.py runs.
+TOOLS is where `tests/clients/run install` has put Playwright and axe-core. Needs chromium, nginx, libfaketime, and the binary
+that HOURMARK_BINARY names. With --layout, only the test of dashboard_layout.py runs.
 """
 
 import subprocess
@@ -19,6 +19,7 @@ import dashboard_actions
 import dashboard_buckets
 import dashboard_calls
 import dashboard_causes
+import dashboard_endings
 import dashboard_hours
 import dashboard_incidents
 import dashboard_labels
@@ -77,6 +78,8 @@ def run_behavior(browser: Browser, axe: str) -> None:
         single.wait_highest_level()
         send(single.urls[0], dashboard_actions.events())
         run(browser, dashboard_actions.TESTS, single.urls[0])
+    with dashboard_endings.stepped_node(PORT + 110) as node:
+        run(browser, dashboard_endings.TESTS, node)
     with cluster(1, PORT) as single:
         for tests in dashboard_views.TESTS_BY_TAB:
             run(browser, tests, single.urls[0])

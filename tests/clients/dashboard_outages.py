@@ -22,10 +22,11 @@ http {{
 # Records each moment in which the header and the Cluster view have different verdicts.
 WATCH_VERDICTS = """() => {
   window.disagreements = [];
-  new MutationObserver(() => {
+  window.watcher = new MutationObserver(() => {
     const texts = [".health", ".coverage"].map(selector => document.querySelector(selector).textContent);
     if (texts[0] !== texts[1]) disagreements.push(texts);
-  }).observe(document.body, { subtree: true, childList: true, characterData: true });
+  });
+  watcher.observe(document.body, { subtree: true, childList: true, characterData: true });
 }"""
 
 
@@ -119,12 +120,14 @@ def outages_are_shown_and_numbers_stay(page, nodes):
     for group in groups.first, groups.last:
         expect(group.locator(".chip")).to_have_text([re.compile(rf"node-{number}( leader)? at \d+") for number in (1, 2, 3)])
         expect(group.locator(".chip.leader")).to_have_count(1)
+    page.evaluate(WATCH_VERDICTS)
     third.kill()
     while all(node["alive"] for node in nodes.result("/v1/cluster")["nodes"]):
         time.sleep(0.1)
     skip_pause(page)
     expect(tile(page, "Nodes up")).to_have_text("2 of 3")
     expect(page.get_by_role("table", name="Nodes").get_by_role("row", name="node-3")).to_contain_text("down")
+    assert page.evaluate("watcher.disconnect(), disagreements") == []
     second.process.send_signal(signal.SIGSTOP)
     click(page, "Apps")
     expect(page.get_by_role("status")).to_contain_text("2 of 3 nodes are down: new events are not accepted. Showing this node's local data")
