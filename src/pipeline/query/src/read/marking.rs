@@ -3,7 +3,7 @@
 //! A page in which every event has an outcome costs nothing extra. Otherwise each app's total over the periods of the scan decides, and is
 //! read if the page lacks it.
 
-use super::reader::{PartitionReader, WantedSeries};
+use super::reader::PartitionReader;
 use super::replica::ReadError;
 use crate::scan::accumulator::Reduction;
 use cluster_base::PartitionId;
@@ -23,15 +23,13 @@ impl PartitionReader {
         deadline: Instant,
     ) -> Result<(SeriesPage, LeftOut, StoredAt), ReadError> {
         match selection.outcome {
-            None => self.scan_all_outcomes(partition, selection, reduction, wanted, deadline).await,
-            Some(OutcomeKind::Error) => {
-                Box::pin(self.scan_as_sent(partition, selection, reduction, wanted, deadline)).await
-            }
+            None => self.scan_all_outcomes(partition, selection, reduction, deadline).await,
+            Some(OutcomeKind::Error) => Box::pin(self.scan_as_sent(partition, selection, reduction, deadline)).await,
             Some(OutcomeKind::Ok) => {
                 let all = SeriesSelection { outcome: None, ..selection.clone() };
                 // A ranking of all events would rule out the wrong groups.
                 let reduction = if matches!(reduction, Reduction::TopK(_)) { &Reduction::Apps } else { reduction };
-                let mut found = Box::pin(self.scan_all_outcomes(partition, &all, reduction, wanted, deadline)).await?;
+                let mut found = Box::pin(self.scan_all_outcomes(partition, &all, reduction, deadline)).await?;
                 keep_successes(&mut found.0);
                 Ok(found)
             }
@@ -45,7 +43,7 @@ impl PartitionReader {
         reduction: &Reduction,
         deadline: Instant,
     ) -> Result<(SeriesPage, LeftOut, StoredAt), ReadError> {
-        let mut found = self.scan_as_sent(partition, selection, reduction, wanted, deadline).await?;
+        let mut found = self.scan_as_sent(partition, selection, reduction, deadline).await?;
         if !rollups(&found.0.series).any(Rollup::has_unknown_outcomes) {
             return Ok(found);
         }
@@ -58,7 +56,7 @@ impl PartitionReader {
             {
                 return Ok(found);
             }
-            found = Box::pin(self.scan_as_sent(partition, selection, &Reduction::Apps, wanted, deadline)).await?;
+            found = Box::pin(self.scan_as_sent(partition, selection, &Reduction::Apps, deadline)).await?;
         }
 
         let mut markings = BTreeMap::new();
