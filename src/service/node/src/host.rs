@@ -2,6 +2,7 @@
 
 use super::brokers;
 use super::checks::{Checks, is_whole_at};
+use super::otlp::Otlp;
 use super::rehearsal::Rehearsals;
 use super::senders::{ContentNote, HistogramNote, Instances, RejectionNote, Senders};
 use super::shortage::Shortage;
@@ -11,7 +12,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
 use cluster::{Cluster, Host, KeySource, NodeId, Offset, PartitionId, StateMachine};
-use hourmark_cluster_settings::ClusterSettings;
+use hourmark_auth::KnownApps;
+use hourmark_cluster_settings::{ClusterSettings, CurrentSettings};
 use hourmark_incidents::Incidents;
 use hourmark_metrics::{Metrics, StoreMetrics};
 use hourmark_model::format::NodeRequest;
@@ -20,6 +22,7 @@ use hourmark_query::{PartitionReader, Query};
 use hourmark_recovery::Replicas;
 use hourmark_server::access::KeyGate;
 use hourmark_server::admin::Starting;
+use hourmark_server::ingest::otlp::Rules;
 use hourmark_sources::Supervisor;
 use hourmark_store::{Engine, Policy, Store};
 use std::io;
@@ -128,6 +131,33 @@ impl ProductHost {
                 }
                 opened => return opened,
             }
+        }
+    }
+
+    /// Returns the node's side of OTLP, whose notes about senders this host serves to other nodes.
+    pub fn otlp(
+        &self,
+        cluster: &Cluster,
+        settings: &CurrentSettings,
+        rules: Rules,
+        apps: &KnownApps,
+        query: &Query,
+    ) -> Otlp {
+        Otlp {
+            cluster: cluster.clone(),
+            settings: settings.clone(),
+            rules,
+            metric_senders: self.metric_senders.clone(),
+            span_senders: self.span_senders.clone(),
+            histogram_senders: self.histogram_senders.clone(),
+            histogram_contents: self.histogram_contents.clone(),
+            rejected_senders: self.rejected_senders.clone(),
+            instances: self.instances.clone(),
+            discarded: Default::default(),
+            uncounted: Default::default(),
+            widening: Default::default(),
+            apps: apps.clone(),
+            query: query.clone(),
         }
     }
 

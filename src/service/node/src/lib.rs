@@ -250,22 +250,8 @@ impl Node {
 
         // Requests and Kafka sources write through one intake, so that they share its limits.
         let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
-        let otlp = Arc::new(otlp::Otlp {
-            cluster: cluster.clone(),
-            settings: current.clone(),
-            rules: otlp::rules(&config.otlp).map_err(Error::Configuration)?,
-            metric_senders: host.metric_senders.clone(),
-            span_senders: host.span_senders.clone(),
-            histogram_senders: host.histogram_senders.clone(),
-            histogram_contents: host.histogram_contents.clone(),
-            rejected_senders: host.rejected_senders.clone(),
-            instances: host.instances.clone(),
-            discarded: Default::default(),
-            uncounted: Default::default(),
-            widening: Default::default(),
-            apps: apps.clone(),
-            query: query.clone(),
-        });
+        let rules = otlp::rules(&config.otlp).map_err(Error::Configuration)?;
+        let otlp = Arc::new(host.otlp(&cluster, &current, rules, &apps, &query));
         let log =
             append(ClusterAppend::new(environment, &cluster, &current, settings_check.clone(), apps), environment);
         let intake = intake::start(

@@ -33,9 +33,9 @@ impl Otlp {
 
     /// Keeps [`Otlp::uncounted`] current. Histograms beside spans are normal, so only an app without events gets a warning.
     pub async fn watch_uncounted(self: Arc<Self>) {
-        for lookup in 1.. {
+        for lookup in (1..=LOOKUPS_PER_SETTLEMENT).cycle() {
             sleep(LOOKUP_INTERVAL).await;
-            if lookup % LOOKUPS_PER_SETTLEMENT == 0 && self.instances.expire() {
+            if lookup == LOOKUPS_PER_SETTLEMENT && self.instances.expire() {
                 self.settle_instances().await;
             }
             let senders = self.described(self.histogram_senders.recent().into_iter().collect());
