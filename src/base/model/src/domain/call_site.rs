@@ -3,7 +3,7 @@
 //! Labels are not combined with each other, so the route, the target, the operation and the risk together are the value of one label.
 
 use super::{ErasedSeries, LabelName, LabelValue};
-use std::fmt;
+use std::fmt::{self, Write};
 
 /// The name of the label. Only companions have it.
 pub const CALL_SITE_LABEL: &str = "call\u{241f}site";
@@ -80,7 +80,10 @@ impl<'a> CallSite<'a> {
 
     /// Returns the value of its label. Returns `None` if that is too long, or if an erasure could not find its parts again.
     pub fn value(self) -> Option<String> {
-        Some(self.to_string()).filter(|value| LabelValue::is_valid(value) && CallSite::parse(value) == Some(self))
+        // Every small export names its sites again, and growing the text would take half of that time.
+        let mut value = String::with_capacity(self.route.len() + self.target.len() + self.operation.len() + 16);
+        write!(value, "{self}").expect("writing to a string cannot fail");
+        Some(value).filter(|value| LabelValue::is_valid(value) && CallSite::parse(value) == Some(self))
     }
 
     /// Returns the site with `(other)` in place of its erased parts.

@@ -98,7 +98,7 @@ fn read_routes(reader: &mut Reader<'_>) -> Result<Texts, Error> {
 fn read_labels(reader: &mut Reader<'_>) -> Result<(Texts, PerRoute), Error> {
     let mut labels = Texts { count: reader.varint()?, ..Texts::default() };
     let mut per_route = PerRoute::default();
-    let mut sizes = Vec::new();
+    let mut sizes = Vec::with_capacity(reader.remaining().min(labels.count as usize));
     for _ in 0..labels.count {
         let name = reader.bytes()?;
         let bytes = (name.len() + reader.bytes()?.len()) as u64 + SERIES_BYTES;
