@@ -78,6 +78,20 @@ fn a_node_without_a_majority_shows_every_event_that_it_has_applied() {
 }
 
 #[test]
+fn status_causes_no_checkpoint() {
+    let cluster = cluster();
+    let node = &cluster.nodes[0];
+    node.run(0, "settings --event-retention 1h");
+    before_a_checkpoint(node, |count, _| {
+        // A local read shows the event once it has waited for long enough that a reader could ask for a checkpoint.
+        for node in &cluster.nodes {
+            eventually("the event", || local_count(node).filter(|found| *found == count));
+        }
+        node.run(0, "status");
+    });
+}
+
+#[test]
 fn followers_of_events_and_verify_cause_the_checkpoint_that_they_need() {
     let cluster = cluster();
     let node = &cluster.nodes[0];

@@ -11,9 +11,9 @@ use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
-    AppFilter, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection,
-    LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, Preview, QuarantinedHours,
-    SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    AppFilter, AppSelection, EventGap, EventRun, EventSelection, EventStart, ExemplarList, ExemplarSelection,
+    HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, Preview,
+    QuarantinedHours, SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;
@@ -243,7 +243,10 @@ impl StoredReads for StoreReads {
         if state.applied() < Some(after) {
             return Err(behind());
         }
-        deferred::store(&self.aggregation, &state).await;
+        // `status` asks for the latest position only, and must not cause a checkpoint each time.
+        if selection.start != EventStart::Latest {
+            deferred::store(&self.aggregation, &state).await;
+        }
         match self.scanners.run(None, move || hourmark_store::events::read(&state, selection)).await {
             Err(hourmark_store::Error::Busy) => Err(behind()),
             read => read.map_err(|error| failed(&error)),

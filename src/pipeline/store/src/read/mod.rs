@@ -404,7 +404,7 @@ fn at(inner: &Inner) -> StoredAt {
     StoredAt {
         consumed: inner.summary.offset(),
         watermark_ms: inner.summary.watermark_ms,
-        age: inner.freshness.age(),
+        age: inner.freshness.age(inner.summary.offset()),
         revision_floor: inner.summary.erasures.revision_floor,
     }
 }

@@ -20,12 +20,13 @@ pub struct Freshness {
     known: (Instant, Duration),
     /// The observations that the rollups have not reached yet, oldest first. Each is a time and the commit offset at that time.
     waiting: VecDeque<(Instant, Offset)>,
+    has_caught_up: bool,
 }
 
 impl Freshness {
     /// Returns the state of a replica that has not heard from a leader yet, given an upper bound of its age.
     pub fn new(age: Duration) -> Freshness {
-        Freshness { known: (Instant::now(), age), waiting: VecDeque::new() }
+        Freshness { known: (Instant::now(), age), waiting: VecDeque::new(), has_caught_up: false }
     }
 
     /// Records that no entry after `committed` had been acknowledged at the time `at`. The rollups contain all events and erasures up
@@ -37,18 +38,19 @@ impl Freshness {
         self.waiting.push_back((at, committed));
         while let Some((at, _)) = self.waiting.pop_front_if(|(_, committed)| Some(*committed) <= complete) {
             self.known = (at, Duration::ZERO);
+            self.has_caught_up = true;
         }
     }
 
-    /// Returns the age of a state that has all entries up to `complete`, which is not before the rollups.
-    pub fn age_through(&self, complete: Option<Offset>) -> Duration {
-        let reached = self.waiting.iter().rfind(|(_, committed)| Some(*committed) <= complete);
-        reached.map_or_else(|| self.age(), |(at, _)| at.elapsed())
+    /// Returns whether the rollups have reached a commit offset since the replica was opened.
+    pub fn has_caught_up(&self) -> bool {
+        self.has_caught_up
     }
 
-    /// The age now.
-    pub fn age(&self) -> Duration {
-        let (at, age) = self.known;
+    /// Returns the age of a state that has all entries up to `complete`, which is not before the rollups.
+    pub fn age(&self, complete: Option<Offset>) -> Duration {
+        let reached = self.waiting.partition_point(|(_, committed)| Some(*committed) <= complete);
+        let (at, age) = reached.checked_sub(1).map_or(self.known, |last| (self.waiting[last].0, Duration::ZERO));
         age + at.elapsed()
     }
 }
@@ -66,12 +68,22 @@ mod tests {
         // The replica catches up, is idle, gets an event, and applies the event's checkpoint.
         for (committed, complete) in [(5, 1), (6, 2), (7, 5), (7, 7), (7, 7), (8, 7), (9, 9)] {
             freshness.note(Instant::now(), Offset(committed), Some(Offset(complete)));
-            ages.push(freshness.age().as_secs());
+            ages.push(freshness.age(None).as_secs());
             tokio::time::advance(SECOND).await;
         }
         assert_eq!(ages, [100, 101, 2, 0, 0, 1, 0]);
         tokio::time::advance(9 * SECOND).await;
-        assert_eq!(freshness.age(), 10 * SECOND, "without a leader it grows");
+        assert_eq!(freshness.age(None), 10 * SECOND, "without a leader it grows");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_checkpoint_makes_the_rollups_young_before_the_next_observation() {
+        let mut freshness = Freshness::new(Duration::ZERO);
+        for second in 0..60 {
+            freshness.note(Instant::now(), Offset(second + 1), Some(Offset(0)));
+            tokio::time::advance(SECOND).await;
+        }
+        assert_eq!([0, 30, 60].map(|complete| freshness.age(Some(Offset(complete))).as_secs()), [60, 31, 1]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -79,7 +91,7 @@ mod tests {
         let mut freshness = Freshness::new(Duration::ZERO);
         for second in 0..2000 {
             freshness.note(Instant::now(), Offset(second), Some(Offset(second / 2)));
-            assert!(freshness.age().as_secs() >= second - second / 2 && freshness.waiting.len() <= WAITING_MAX);
+            assert!(freshness.age(None).as_secs() >= second - second / 2 && freshness.waiting.len() <= WAITING_MAX);
             tokio::time::advance(SECOND).await;
         }
     }

@@ -251,7 +251,7 @@ impl PartitionState {
     /// Returns an age such that the applied entries include all that were acknowledged at least that long ago.
     pub fn applied_age(&self) -> Duration {
         let inner = self.shared.lock();
-        inner.freshness.age_through(inner.applied())
+        inner.freshness.age(inner.applied())
     }
 
     /// Returns how long ago the oldest event was applied that is neither in the stored rollups nor in an entry up to `offset`.
@@ -262,7 +262,12 @@ impl PartitionState {
     /// Returns for how long events have been waiting without any checkpoint. While checkpoints work through a backlog, this is short.
     pub fn deferred_for(&self) -> Duration {
         let inner = self.shared.lock();
-        inner.tail.first_applied_after(None).map_or(Duration::ZERO, |at| at.max(inner.consumed_at).elapsed())
+        match inner.tail.first_applied_after(None) {
+            None => Duration::ZERO,
+            // The events that a start has applied again may have waited for any time before it.
+            Some(_) if !inner.freshness.has_caught_up() => Duration::MAX,
+            Some(at) => at.max(inner.consumed_at).elapsed(),
+        }
     }
 
     /// Returns how far the applied checkpoints have aggregated the log.
