@@ -1,4 +1,4 @@
-//! The log that two nodes keep for a third one, whose disk is full.
+//! The log that a leader keeps for a follower, whose disk is full.
 
 use crate::small_disk::{fill, on_small_disk};
 use crate::support::{Node, Nodes, eventually};
@@ -33,8 +33,8 @@ fn finished_segments(disk: &Path) -> usize {
 }
 
 #[test]
-fn a_held_log_is_dropped_when_the_other_disks_reach_their_reserve() {
-    on_small_disk("held_log::a_held_log_is_dropped_when_the_other_disks_reach_their_reserve", "1m", |root| {
+fn a_held_log_is_dropped_when_the_leaders_disk_reaches_its_reserve() {
+    on_small_disk("held_log::a_held_log_is_dropped_when_the_leaders_disk_reaches_its_reserve", "1m", |root| {
         let disks = ["n1", "n2", "n3"].map(|name| root.join(name));
         let mut cluster = Nodes { nodes: Vec::new(), directory: tempfile::tempdir().unwrap() };
         for (number, disk) in (1..).zip(&disks) {
@@ -59,22 +59,24 @@ fn a_held_log_is_dropped_when_the_other_disks_reach_their_reserve() {
         let node = &cluster.nodes[0];
         node.wait_for_breakdowns();
 
-        // The third node stops in its second segment, so the others hold all later ones.
+        // The third node stops when it needs another segment, so the leader holds all later ones.
         fill(&disks[2].join("ballast"));
         let body = body();
         let mut sent = 0;
-        // Once both have a spare, neither allocates a segment while the test fills their disks.
-        while disks[..2].iter().any(|disk| finished_segments(disk) < 5) {
+        // Once the leader has a spare, it allocates no segment while the test fills its disk.
+        let (leader, disk) = loop {
+            if let Some(holder) = cluster.nodes.iter().zip(&disks).find(|(_, disk)| finished_segments(disk) >= 5) {
+                break holder;
+            }
+            assert!(sent < 5000, "no node holds the log");
             node.post_surely("test", sent, &body);
             sent += 1;
-        }
+        };
 
-        for (node, disk) in cluster.nodes.iter().zip(&disks[..2]) {
-            eventually("the flush", || (node.metric("store_dirty_rows") == Some(0.0)).then_some(()));
-            let free = node.metric("disk_free_bytes").unwrap() as usize;
-            std::fs::write(disk.join("ballast"), vec![1; free - LEFT_BYTES]).unwrap();
-        }
-        eventually("a shorter log", || disks[..2].iter().all(|disk| segments(disk) < 4).then_some(()));
+        eventually("the flush", || (leader.metric("store_dirty_rows") == Some(0.0)).then_some(()));
+        let free = leader.metric("disk_free_bytes").unwrap() as usize;
+        std::fs::write(disk.join("ballast"), vec![1; free - LEFT_BYTES]).unwrap();
+        eventually("a shorter log", || (segments(disk) < 4).then_some(()));
         node.post_surely("test", sent, &body);
         assert_eq!(node.query("/v1/apps/shop/summary")["count"], (sent + 1) * 900);
     });
