@@ -103,10 +103,20 @@ fn stuck(root: &Path, count: usize, partitions: &str) -> Nodes {
     // Accepting a batch takes a small fraction of the work of aggregating it.
     (FLUSHED_APPS..).zip(&batches).for_each(|(app, batch)| assert!(send(node, app, batch)));
     disks.iter().for_each(|disk| take_free_space(disk));
-    eventually("a stalled backlog", || {
-        cluster.nodes.iter().any(|node| node.told().contains("no room to aggregate")).then_some(())
-    });
+    eventually("a stalled backlog", || cluster.nodes.iter().any(is_stalled).then_some(()));
     cluster
+}
+
+fn is_stalled(node: &Node) -> bool {
+    node.told().contains("no room to aggregate")
+}
+
+/// Erases the history through one node, and checks that the cluster recovers.
+fn assert_erased(cluster: &Nodes, node: &Node) {
+    let erased: Value = serde_json::from_str(&node.run(0, "erase --prefix old- --yes -o json")).unwrap();
+    assert_eq!([&erased["apps"], &erased["events"]], [APPS, APPS * DAYS], "{erased}");
+    assert_recovered(cluster);
+    assert_eq!(node.query("/v1/apps")["apps"].as_array().unwrap().len(), 1);
 }
 
 /// Checks that writes and linearizable queries work again on every node, and that the replicas agree.
@@ -167,10 +177,18 @@ fn a_lower_retention_drops_a_backlog_that_the_disk_has_no_room_for() {
 fn an_erasure_drops_a_backlog_that_the_disks_of_three_nodes_have_no_room_for() {
     on_small_disk("backlog::an_erasure_drops_a_backlog_that_the_disks_of_three_nodes_have_no_room_for", "1m", |root| {
         let cluster = stuck(root, 3, "1");
-        let node = cluster.nodes.iter().find(|node| node.told().contains("no room to aggregate")).unwrap();
-        let erased: Value = serde_json::from_str(&node.run(0, "erase --prefix old- --yes -o json")).unwrap();
-        assert_eq!([&erased["apps"], &erased["events"]], [APPS, APPS * DAYS], "{erased}");
-        assert_recovered(&cluster);
-        assert_eq!(node.query("/v1/apps")["apps"].as_array().unwrap().len(), 1);
+        assert_erased(&cluster, cluster.nodes.iter().find(|node| is_stalled(node)).unwrap());
+    });
+}
+
+#[test]
+fn a_leader_with_more_room_than_its_followers_leaves_theirs_to_an_erasure() {
+    on_small_disk("backlog::a_leader_with_more_room_than_its_followers_leaves_theirs_to_an_erasure", "1m", |root| {
+        let cluster = stuck(root, 3, "1");
+        let place = cluster.nodes.iter().position(|node| !is_stalled(node)).unwrap_or(0);
+        mount(&root.join(format!("n{}", place + 1)), "remount,size=64g");
+        let node = &cluster.nodes[place];
+        eventually("a leader that waits for its followers", || is_stalled(node).then_some(()));
+        assert_erased(&cluster, node);
     });
 }

@@ -48,6 +48,12 @@ pub async fn run(node: Arc<Node>) {
             let (with_room, full): (Vec<_>, Vec<_>) = peers.partition(|report| report.accepts_appends);
             let lacks_quorum = !full.is_empty() && 2 * (1 + with_room.len()) <= voters.len();
             replica.inner.lacks_quorum_with_room.store(lacks_quorum, Ordering::Relaxed);
+            let exhausted =
+                voters.iter().filter(|voter| **voter != node.id() && reports.contains_key(voter) && !can_append(voter));
+            replica
+                .inner
+                .lacks_quorum_with_reserve
+                .store(2 * exhausted.count() >= voters.len().max(1), Ordering::Relaxed);
         }
         for purge in node.wanted_purges() {
             if let Some(replica) = node.replica_of(purge.group) {

@@ -5,6 +5,7 @@ use super::rounds::{Priority, Proposal};
 use crate::log::{Allowed, Space};
 use crate::raft::{WriteError, Written};
 use bytes::Bytes;
+use cluster_base::environment::lock;
 use cluster_base::{LIVE_BYTES_MAX, NodeId, Offset, Term};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -63,7 +64,8 @@ impl Replica {
     /// On a full disk, such entries are accepted for longer than clients' appends, because checkpoints let the log shrink again. The entry
     /// must still be certain to fit.
     pub async fn propose(&self, term: Term, payload: Bytes, deadline: Instant) -> Result<Appended, AppendError> {
-        self.append_here(Some(term), Priority::Live, payload, deadline).await.map_err(|refusal| match refusal {
+        let appended = self.append_here(Some(term), Priority::Live, payload, deadline).await;
+        appended.inspect(|_| *lock(&self.inner.proposed_at) = Some(Instant::now())).map_err(|refusal| match refusal {
             Rejection::NotLeader(_) => AppendError::NotLeading,
             Rejection::Failed(error) => error,
         })

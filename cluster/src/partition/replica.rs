@@ -36,6 +36,12 @@ const BEHIND_BYTES_MAX: u64 = 8 << 20;
 /// The most entries that are kept for a member that is catching up. The log's index keeps each entry in memory.
 const HELD_ENTRIES_MAX: u64 = 1 << 22;
 
+/// A voter without a reserve does not report how much room is left. It is taken to have room for this share of the largest entry.
+const FULL_VOTER_SHARE: usize = 4;
+
+/// By this time, a leader knows what an entry has left of its voters' room: they report twice a second, and it looks once a second.
+const REPORT_DELAY_MAX: Duration = Duration::from_secs(2);
+
 /// The pause before a purge is retried, if members still needed some of its entries.
 const PURGE_RETRY: Duration = Duration::from_secs(1);
 
@@ -64,6 +70,10 @@ pub(crate) struct Inner {
     is_closing: AtomicBool,
     /// Whether so many voters have reported full disks that every commit needs one of them.
     pub(crate) lacks_quorum_with_room: AtomicBool,
+    /// Like `lacks_quorum_with_room`, for the voters whose logs have also used up their reserve.
+    pub(crate) lacks_quorum_with_reserve: AtomicBool,
+    /// When the last proposal of the leader itself was applied.
+    pub(super) proposed_at: Mutex<Option<Instant>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -98,6 +108,8 @@ impl Replica {
             needed_purge: Mutex::default(),
             is_closing: AtomicBool::new(false),
             lacks_quorum_with_room: AtomicBool::new(false),
+            lacks_quorum_with_reserve: AtomicBool::new(false),
+            proposed_at: Mutex::default(),
             tasks: Mutex::default(),
         });
         let tasks = &context.environment.tasks;
@@ -130,10 +142,18 @@ impl Replica {
         self.inner.context.payload_bytes_max()
     }
 
-    /// Returns whether the log is in the last quarter of its files, cannot get another file, and has no room for this many bytes.
+    /// Returns whether the log is in the last quarter of its files, cannot get another file, and has no room for this many bytes. The
+    /// same applies to the logs of other voters if every commit needs one of them.
     pub fn lacks_room_for(&self, bytes: usize) -> bool {
-        let log = &self.inner.context.log;
-        log.space() == Space::Full && !log.admits_entry(bytes)
+        let inner = &self.inner;
+        if inner.context.log.space() == Space::Full {
+            return !inner.context.log.admits_entry(bytes);
+        }
+        // A voter with a reserve has room for one large entry. Whether it has room for another one shows only in its next report.
+        let awaits_reports = inner.lacks_quorum_with_room.load(Ordering::Relaxed)
+            && lock(&inner.proposed_at).is_some_and(|at| at.elapsed() < REPORT_DELAY_MAX);
+        (awaits_reports || inner.lacks_quorum_with_reserve.load(Ordering::Relaxed))
+            && bytes > self.payload_bytes_max() / FULL_VOTER_SHARE
     }
 
     /// Returns the term in which this node leads and may serve, or `None` if it may not serve.
