@@ -75,6 +75,39 @@ fn calls_are_divided_by_the_requests_of_the_time_that_has_calls() {
 }
 
 #[test]
+fn many_callers_with_pauses_get_the_same_numbers_as_each_one_alone() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let hour = Timestamp::now().as_second() / 3600 * 3600;
+    let line = |app: i64, hours_ago: i64, mut fields: Value| {
+        fields["app_id"] = format!("app-{app}").into();
+        fields["timestamp"] = (hour - hours_ago * 3600).into();
+        fields["response_time_ms"] = 2.into();
+        format!("{fields}\n")
+    };
+    // More callers than are read by name. Each pauses in other hours, and each hour has another number of requests.
+    let hours = || (0..70).flat_map(|app| (1..=6).map(move |ago| (app, ago)));
+    let requests: String = hours().map(|(app, ago)| line(app, ago, json!({})).repeat(ago as usize)).collect();
+    node.post_surely("test", 0, &requests);
+    let calls: String = hours()
+        .filter(|(app, ago)| (app + ago) % 3 != 0)
+        .map(|(app, ago)| line(app, ago, json!({"target": format!("app-{}", app + 1)})).repeat(2 * ago as usize))
+        .collect();
+    let sent = request(&node.http, "POST", "/v1/calls", &[("content-type", "application/x-ndjson")], calls.as_bytes());
+    assert_eq!(sent.unwrap().status, 200);
+    let list = |query: &str| node.query(&format!("/v1/calls?{query}"))["calls"].as_array().unwrap().clone();
+    for range in ["last=4h", "last=24h"] {
+        let all = list(&format!("{range}&limit=100"));
+        assert_eq!(all.len(), 70);
+        assert!(all.iter().all(|entry| entry["calls_per_request"] == 2.0), "{all:?}");
+    }
+    let all = list("last=24h&limit=100");
+    assert_eq!(list("last=24h&limit=3"), all[..3]);
+    assert_eq!(list("last=24h&callee=app-8"), Vec::from_iter(all.into_iter().find(|entry| entry["caller"] == "app-7")));
+}
+
+#[test]
 fn calls_are_exact_and_apart_from_requests_after_a_crash_a_retry_a_restore_and_an_erasure() {
     let mut cluster = three();
     cluster.nodes.iter().for_each(Node::wait_for_breakdowns);

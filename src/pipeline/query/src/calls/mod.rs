@@ -18,16 +18,16 @@ use crate::request::measures::Measures;
 use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
-use crate::scan::{SCAN_TIME_MAX, Scan};
+use crate::scan::{SCAN_TIME_MAX, Scan, named};
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
 use hourmark_detect::{Edge, places};
 use hourmark_model::domain::{AppId, Route};
 use hourmark_result_rows::Times;
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
-use resolver::Resolver;
+use resolver::{NAMED_APPS_MAX, Resolver};
 use response::CallTotals;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The memory for an entry of the result.
 const ENTRY_BYTES: usize = 1024;
@@ -96,8 +96,13 @@ impl Query {
             (Some(Listing { mut resolver, calls: entries, .. }), None) => {
                 let callers = entries.iter().map(|(edge, ..)| edge.caller.to_string()).collect();
                 self.look_up(&mut resolver, callers, consistency).await?;
-                let callers = entries.iter().map(|(edge, ..)| edge.caller.clone()).collect();
-                let recorded = self.requests_with_calls(callers, None, &selection.callers, &period, consistency);
+                let callers: BTreeSet<_> = entries.iter().map(|(edge, ..)| edge.caller.clone()).collect();
+                let omits_callers = selection.callee.is_some() || entries.len() > selection.limit;
+                let selected = match omits_callers && callers.len() <= NAMED_APPS_MAX {
+                    true => named(callers.iter()),
+                    false => selection.callers.clone(),
+                };
+                let recorded = self.requests_with_calls(callers, None, &selected, &period, consistency);
                 resolver.requests.extend(Box::pin(recorded).await?);
                 for (edge, mut entry, totals) in entries {
                     requests = resolver.requests.get(&edge.caller).copied().filter(|requests| *requests > 0);
@@ -130,7 +135,7 @@ impl Query {
     ) -> Result<(Option<Listing>, Vec<AsOf>), Error> {
         let companions: Vec<_> = selection.callers.iter().cloned().map(AppFilter::calls).collect();
         let scan =
-            Scan { routes: RouteFilter::Each, ..Scan::new(companions.clone(), periods.clone(), Reduction::Apps) };
+            Scan { routes: RouteFilter::Each, ..Scan::new(companions.clone(), periods.clone(), Reduction::Groups) };
         // No page may be in flight during a lookup, or it would run into its deadline.
         let mut rounds = self.rounds_of_pages(scan, consistency).await?;
         let mut result: Option<Listing> = None;
@@ -163,9 +168,11 @@ impl Query {
 
 impl Listing {
     fn needed_names(&self, page: &[SeriesRollups]) -> Vec<String> {
+        let callee = self.selection.callee.as_ref();
         page.iter()
-            .filter_map(|series| Some(self.resolver.needed_names(&series.app, series.route.as_ref()?)))
-            .flatten()
+            .filter_map(|series| Some((&series.app, series.route.as_ref()?)))
+            .filter(|(companion, target)| callee.is_none_or(|app| self.resolver.may_lead_to(companion, target, app)))
+            .flat_map(|(companion, target)| self.resolver.needed_names(companion, target))
             .collect()
     }
 

@@ -20,7 +20,7 @@ const APP_BYTES: usize = 96;
 const EDGE_BYTES: usize = 192;
 
 /// Each app that is read by its name takes a request to a leader, so beyond this many, all apps are read.
-const NAMED_APPS_MAX: usize = 64;
+pub const NAMED_APPS_MAX: usize = 64;
 
 pub struct Resolver {
     splits_environments: bool,
@@ -123,6 +123,13 @@ impl Resolver {
         }
         let (name, in_namespace) = self.spelled_names(&companion.owner(), target.as_str());
         in_namespace.into_iter().chain([name]).collect()
+    }
+
+    /// Returns false if a target cannot lead to `app`, whatever a lookup of its names finds.
+    pub fn may_lead_to(&self, companion: &AppId, target: &Route, app: &AppId) -> bool {
+        self.spelled_names(&companion.owner(), target.as_str()).0 == app.as_str()
+            || self.callees.of(companion, target).contains(app)
+            || self.callees.of_sidecar(companion, target).contains(app)
     }
 
     /// Returns the apps behind a target, which can be outside of the scope; `None` for a target that is not shown.
