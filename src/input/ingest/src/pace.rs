@@ -20,7 +20,7 @@ const WINDOW_SECONDS: u64 = 5;
 /// With fewer senders, a tick would have at most one request for each partition, and waiting would save nothing.
 const SENDERS_MIN: u64 = 40;
 
-/// With more senders, requests wait for the next whole second. That saves a tenth of the CPU time, and the entries compress better.
+/// With more senders, requests wait for the next whole second. That needs a third of the rounds, and the entries compress better.
 const MANY_SENDERS: u64 = 200;
 
 /// A request with less time does not wait for a whole second, because it must still survive an election.
