@@ -18,6 +18,7 @@ const DATA_CRATES: &[&str] = &[
     "hourmark-auth",
     "hourmark-ingest",
     "hourmark-otlp",
+    "hourmark-pull",
     "hourmark-kafka",
     "hourmark-aggregate",
     "hourmark-store",

@@ -7,7 +7,7 @@ use cluster::Cluster;
 use cluster::environment::{Environment, Listener, lock};
 use cluster::tls::Tls;
 use hourmark_admin_api::ProducerRecords;
-use hourmark_ingest::{EventLog, Intake};
+use hourmark_ingest::Intake;
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_kafka::broker::{Context, Warnings};
 use hourmark_kafka::consumer::Writer;
@@ -15,6 +15,7 @@ use hourmark_kafka::values::{Mapper, SpanRules};
 use hourmark_metrics::Metrics;
 use hourmark_model::format::RecordCounts;
 use hourmark_node_config::Config;
+use hourmark_pull::RangeWriter;
 use hourmark_server::access::KeyGate;
 use hourmark_server::http::Endpoints;
 use hourmark_server::kafka::{Server, record_endpoints};
@@ -110,11 +111,15 @@ impl Kafka {
         self.server = Some(Server::start(bound.listener, bound.tls, bound.open_files_max, context));
     }
 
-    /// Returns the write path of sources. `intake` must append to `log`.
-    pub fn writer(&self, intake: &Intake, log: Arc<dyn EventLog>, span_rules: SpanRules) -> Writer {
-        let registry = Arc::new(HttpRegistry(self.environment.clone()));
-        let metrics = self.metrics.kafka_records.clone();
-        Writer::new(&self.environment, intake.clone(), log, self.bad_records.clone(), metrics, span_rules, registry)
+    /// Returns what the readers of topics share.
+    pub fn writer(&self, ranges: Arc<RangeWriter>, span_rules: SpanRules) -> Writer {
+        Writer {
+            ranges,
+            bad_records: self.bad_records.clone(),
+            record_metrics: self.metrics.kafka_records.clone(),
+            span_rules,
+            registry: Arc::new(HttpRegistry(self.environment.clone())),
+        }
     }
 
     /// Returns the route that reports the mapping and the counts of records.

@@ -72,6 +72,7 @@ use hourmark_ingest::{EventLog, intake};
 use hourmark_metrics::{Metrics, Resource};
 use hourmark_model::format::ProducerCapacity;
 use hourmark_node_config::Config;
+use hourmark_pull::RangeWriter;
 use hourmark_query::{PartitionReader, Query};
 use hourmark_server::access::{KeyGate, Policy};
 use hourmark_server::admin::{CommandSender, Starting};
@@ -261,7 +262,7 @@ impl Node {
             metrics.ingest.clone(),
             metrics.overload.clone(),
         );
-        let writer = kafka.writer(&intake, log, otlp.span_rules());
+        let writer = kafka.writer(Arc::new(RangeWriter::new(environment, intake.clone(), log)), otlp.span_rules());
         let (supervisor, [sources, corrections]) =
             hourmark_sources::start(environment, &cluster, &store, writer, &metrics.board);
         host.serve_sources(supervisor);

@@ -119,7 +119,7 @@ impl Manager {
             Ok(source.clone())
         });
         let (revision, source) = paused.await?;
-        self.writer.fence(id, revision).await.map_err(|pending| {
+        self.writer.ranges.fence(id, revision).await.map_err(|pending| {
             SourceError::Unavailable(format!("source {name} may still write until you repeat the command: {pending}"))
         })?;
         Ok((revision, source))
@@ -201,7 +201,7 @@ impl Manager {
     fn with_naming(&self, fields: &SourceFields) -> SourceFields {
         let mut fields = fields.clone();
         fields.mapping.remove(source_fields::SPLIT_ENVIRONMENTS);
-        if self.writer.splits_environments() {
+        if self.writer.ranges.log.splits_environments() {
             fields.mapping.insert(source_fields::SPLIT_ENVIRONMENTS.to_owned(), true.to_string());
         }
         fields

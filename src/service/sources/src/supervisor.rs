@@ -95,7 +95,7 @@ impl Supervisor {
             if is_active {
                 let reader = &running.entry(source.id).or_insert_with(|| self.spawn(&name, source)).reader;
                 // The source may have been paused and resumed since the last poll.
-                reader.confirm(revision);
+                reader.cursor().confirm(revision);
                 let progress = reader.progress();
                 gauge.is_running = progress.is_running;
                 gauge.lag_records = progress.lag();

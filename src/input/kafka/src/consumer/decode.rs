@@ -3,13 +3,11 @@
 use crate::codec::{AbortedTransaction, FetchedPartition};
 use crate::records::{self, RecordBatch};
 use crate::values::{Mapper, SchemaId, UnknownSchema, Values};
-use cluster_base::PartitionId;
 use hourmark_ingest::{Intake, Permit, Source as _};
-use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates, TimeLimits, slot_of};
-use hourmark_model::format::{
-    BATCH_BYTES_MAX, Batch, BatchBuilder, CountedOffsets, RecordCounts, WEIGHTED_BATCH_BYTES_MAX,
-};
-use hourmark_readers::{Batches, Expired, Reason, Rejections, Sink};
+use hourmark_model::domain::TimeLimits;
+use hourmark_model::format::{BATCH_BYTES_MAX, Batch, BatchBuilder, RecordCounts, WEIGHTED_BATCH_BYTES_MAX};
+use hourmark_pull::{Destination, requests_in};
+use hourmark_readers::{Batches, Reason, Rejections};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -22,9 +20,6 @@ const WEIGHTED_CHUNK_BYTES_MAX: usize = WEIGHTED_BATCH_BYTES_MAX / 4;
 
 /// Avro grows when it becomes JSON. After this much growth, the rest of a topic partition is fetched again.
 const GROWTH_BYTES_MAX: usize = 16 << 20;
-
-/// Takes the place of the partition for events that a restored backup already has.
-const COUNTED: u16 = u16::MAX;
 
 /// The events of consecutive offsets of a topic partition. A chunk starts where the previous one has ended.
 pub struct Chunk {
@@ -57,18 +52,9 @@ impl From<records::Error> for Error {
 /// Decodes the partitions of one response.
 pub struct Decoder {
     pub mapper: Arc<Mapper>,
-    pub limits: TimeLimits,
-    pub expiry: Option<Arc<Expiry>>,
-    pub templates: RouteTemplates,
-    pub annotations: AnnotationPolicy,
-    /// Whether the cluster keeps events whole.
-    pub is_retained: bool,
+    pub destination: Destination,
     /// Decides whose outgoing calls are kept; `None` if the cluster stores none.
     pub calls: Option<Intake>,
-    /// The Hourmark partition of each slot.
-    pub slots: Arc<[PartitionId]>,
-    /// The events to leave out. None of these offsets may lie inside a wanted range.
-    pub counted: Vec<CountedOffsets>,
     /// The limit for a decompressed record batch.
     pub batch_bytes_max: usize,
     /// No further record batch is read once this many decompressed bytes were. The rest is fetched again.
@@ -182,22 +168,14 @@ impl Decoder {
         values: Values,
         permit: &mut Permit,
     ) -> Result<Chunk, records::Error> {
-        let slots = &self.slots;
-        let ahead: Vec<&CountedOffsets> =
-            self.counted.iter().filter(|counted| counted.offsets.get(&topic_partition) >= Some(&end)).collect();
-        let partition_of = |app: &str| {
-            let slot = slot_of(app);
-            if ahead.iter().any(|counted| counted.has_slot(slot)) { COUNTED } else { slots[usize::from(slot)].0 }
-        };
-        let since = self.mapper.since.filter(|since| *since > self.limits.earliest);
-        let limits = TimeLimits { earliest: since.unwrap_or(self.limits.earliest), ..self.limits };
+        let Destination { limits, .. } = self.destination;
+        let partition_of = self.destination.partition_of(topic_partition, end);
+        let since = self.mapper.since.filter(|since| *since > limits.earliest);
+        let limits = TimeLimits { earliest: since.unwrap_or(limits.earliest), ..limits };
         let calls = self.calls.as_ref().filter(|_| values.has_spans());
         let admits = |app: &str| calls.is_some_and(|intake| intake.admits_caller(app));
         let is_known = |app: &str| calls.is_some_and(|intake| intake.has_requests(app));
-        self.builder.set_retained(self.is_retained);
-        let mut sink = Sink::new(&mut self.builder, limits, Expired::by(self.expiry.as_deref()), &partition_of);
-        sink.use_templates(self.templates.clone());
-        sink.restrict_annotations(self.annotations);
+        let mut sink = self.destination.sink(&mut self.builder, limits, &partition_of);
         if self.mapper.splits_environments {
             sink.split_environments();
         }
@@ -205,9 +183,8 @@ impl Decoder {
             sink.keep_calls(&admits, &is_known);
         }
         values.read_into(&mut sink);
-        let (mut batches, mut rejections) = sink.finish();
+        let (mut batches, mut rejections) = Destination::finish(sink);
         let before_since = since.map_or(0, |_| forget(&mut rejections, Reason::TimestampOutOfRange));
-        batches.retain(|(partition, ..)| *partition != COUNTED);
         // Only a single record of very many lines can be this large. It must not block the records after it.
         if batches.iter().any(|(_, _, batch)| batch.len() > Batch::bytes_max(batch)) {
             batches.clear();
@@ -237,11 +214,6 @@ impl Aborted {
     fn contains(&self, batch: &RecordBatch) -> bool {
         batch.is_transactional() && self.producers.contains(&batch.producer_id)
     }
-}
-
-/// Returns how many of a batch's events are not outgoing calls.
-pub fn requests_in(events: u32, batch: &[u8]) -> u64 {
-    if events == 0 { 0 } else { u64::from(events - Batch::calls_of_own(batch)) }
 }
 
 /// Removes the rejections that have this reason, and returns their number.

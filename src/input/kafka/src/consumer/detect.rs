@@ -104,8 +104,12 @@ async fn detect_at(
             Some((mapper.layout().clone(), lines(writer, &sample, fields, settings.for_all_formats(mapper)).await?));
     }
     let Settings { options, .. } = settings;
-    let chosen =
-        writer.environment.tasks.blocking(move || catching_panics(|| Ok(choose(&options, &written, named)))).await;
+    let chosen = writer
+        .ranges
+        .environment
+        .tasks
+        .blocking(move || catching_panics(|| Ok(choose(&options, &written, named))))
+        .await;
     Ok(chosen.map_err(|error| error.to_string())?.unwrap_or_else(|why| Detection::failed(&why)))
 }
 

@@ -6,10 +6,10 @@
 //!                                      1000: both have the same records up to here
 //! ```
 
-use super::offsets::Offsets;
 use super::topic::{Client, Leader, Position, Topic};
 use crate::codec::EpochEnd;
 use hourmark_model::format::{RecordOrigin, SourceDefinition, TopicPosition, topic_positions};
+use hourmark_pull::Offsets;
 use std::collections::BTreeMap;
 
 /// A partition whose leader lacks records that were read.

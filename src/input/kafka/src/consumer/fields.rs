@@ -72,7 +72,7 @@ impl Settings {
 
 pub fn settings(writer: &Writer, fields: &SourceFields, exclude: &[String]) -> Result<Settings, String> {
     let mut options = Options::default();
-    let clock = AssertUnwindSafe(writer.environment.clock.clone());
+    let clock = AssertUnwindSafe(writer.ranges.environment.clock.clone());
     options.clock = Some(Clock::new(move || EventTime(clock.now_ms())));
     let mut weight_field = None;
     let mut since = None;

@@ -3,11 +3,9 @@
 //! The reader keeps nothing that it cannot load again, so every failure has the same remedy: it starts over from the stored offsets.
 //! It can also be dropped at any time.
 
-use super::crashes::{Crashes, explain_crashes};
 use super::decode::{self, Chunk};
 use super::divergence::divergences;
 use super::fields;
-use super::offsets::Offsets;
 use super::stops::{
     explain_divergence, explain_gaps, explain_other_cluster, explain_other_topic, explain_unreadable, first_batch,
 };
@@ -16,22 +14,19 @@ use super::writer::Writer;
 use crate::codec::ErrorCode;
 use crate::records;
 use crate::values::{Mapper, SchemaId};
-use async_trait::async_trait;
-use bytes::Bytes;
-use cluster_base::PartitionId;
 use cluster_base::environment::{Backoff, lock};
 use futures::FutureExt as _;
 use futures::future::{join, join_all};
 use hourmark_ingest::{Confirmation, Permit};
-use hourmark_model::format::{Part, RecordCounts, RecordOrigin, SourceDefinition, SourceId, TopicOffsets, WriteId};
+use hourmark_model::format::{RecordCounts, RecordOrigin, SourceDefinition};
+use hourmark_pull::{Cursor, Health, Offsets, Parts, Retries, StoredOffsets};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// What a round fetches from all leaders together: some 50,000 uncompressed records.
 const ROUND_BYTES: usize = 4 << 20;
@@ -45,12 +40,6 @@ const SLOW_FETCH_WAIT: Duration = Duration::from_secs(10);
 const METADATA_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_WAIT_MIN: Duration = Duration::from_millis(100);
 const RETRY_WAIT_MAX: Duration = Duration::from_secs(5);
-/// Reads the offsets that the Hourmark partitions have stored. `hourmark-node` implements it.
-#[async_trait]
-pub trait StoredOffsets: Send + Sync + 'static {
-    /// Returns the offsets of a source in one partition, including all that were committed before the call.
-    async fn offsets(&self, partition: PartitionId, source: SourceId) -> Result<TopicOffsets, String>;
-}
 
 /// How far a reader is. Nodes send it to each other in postcard.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,13 +71,13 @@ pub struct PartitionProgress {
 pub struct Reader {
     name: String,
     definition: SourceDefinition,
-    /// The stamp of its ranges.
-    revision: AtomicU64,
+    cursor: Cursor,
+    retries: Retries,
     counts: Mutex<RecordCounts>,
     /// It outlasts a failure, so that its schemas still work while the registry is down.
     mapper: OnceLock<Result<Arc<Mapper>, String>>,
     writer: Arc<Writer>,
-    stored: Arc<dyn StoredOffsets>,
+    /// [`Reader::retries`] has its health.
     progress: Mutex<Progress>,
 }
 
@@ -96,7 +85,7 @@ pub struct Reader {
 #[derive(Default)]
 struct Round {
     chunks: Vec<Chunk>,
-    parts: BTreeMap<PartitionId, Vec<Part>>,
+    parts: Parts,
     permits: Vec<Permit>,
     /// Whether more records can be fetched immediately.
     is_behind: bool,
@@ -175,12 +164,12 @@ impl Reader {
     ) -> Reader {
         Reader {
             name: name.to_owned(),
+            cursor: Cursor::new(definition.id, writer.ranges.clone(), stored),
+            retries: Retries::new(name, &writer.ranges.environment, Backoff::new(RETRY_WAIT_MIN, RETRY_WAIT_MAX)),
             definition,
-            revision: AtomicU64::new(0),
             counts: Mutex::default(),
             mapper: OnceLock::new(),
             writer,
-            stored,
             progress: Mutex::default(),
         }
     }
@@ -190,9 +179,9 @@ impl Reader {
         &self.definition
     }
 
-    /// Notes that the source is active in this revision of the definitions, so that its ranges pass older [fences](WriteId::SourceFence).
-    pub fn confirm(&self, revision: u64) {
-        self.revision.store(revision, Ordering::Relaxed);
+    /// Returns what stamps its ranges.
+    pub fn cursor(&self) -> &Cursor {
+        &self.cursor
     }
 
     /// Counts the records that it has committed.
@@ -202,24 +191,15 @@ impl Reader {
 
     /// Returns how far it is.
     pub fn progress(&self) -> Progress {
-        lock(&self.progress).clone()
+        let Health { is_running, error } = self.retries.health();
+        Progress { is_running, error, ..lock(&self.progress).clone() }
     }
 
     /// Reads, and retries after every failure. Returns only if it must stop, with the reason.
     pub async fn run(&self) -> String {
-        let mut backoff = Backoff::new(RETRY_WAIT_MIN, RETRY_WAIT_MAX);
-        let mut crashes = Crashes::default();
         let offsets = || Vec::from_iter(self.progress().partitions.values().map(|partition| partition.offset));
-        loop {
-            let error = match AssertUnwindSafe(self.read(&mut backoff).boxed()).catch_unwind().await {
-                Ok(Ok(reason)) => return reason,
-                Ok(Err(error)) => error,
-                Err(_) if crashes.is_stuck_after(offsets()) => return explain_crashes(&self.name),
-                Err(_) => "the reader panicked, which is a bug in Hourmark".to_owned(),
-            };
-            self.note_failure(error);
-            sleep(backoff.next_random_wait(&*self.writer.environment.entropy)).await;
-        }
+        let stopped = self.retries.run(|| self.read().boxed(), offsets).await;
+        stopped.unwrap_or_else(|crashed| format!("{crashed}, with --skip-to to pass the record"))
     }
 
     /// Reads only until all Hourmark partitions have the same records, so that the field mapping can change.
@@ -241,7 +221,7 @@ impl Reader {
     }
 
     /// Reads from the stored offsets. Returns the reason to stop, or an error after which to start over.
-    async fn read(&self, backoff: &mut Backoff) -> Result<String, String> {
+    async fn read(&self) -> Result<String, String> {
         let (mapper, mut topic) = self.open().await?;
         if let Some(reason) = explain_other_cluster(&self.definition, &topic) {
             return Ok(reason);
@@ -268,7 +248,7 @@ impl Reader {
             if let Some(error) = round.error.take() {
                 if !round.chunks.is_empty() {
                     self.commit(round).await?;
-                    backoff.reset();
+                    self.retries.note_progress();
                 }
                 return Err(error);
             }
@@ -276,8 +256,7 @@ impl Reader {
             let (next, committed) = join(self.fetch(&mut topic, &mapper, &mut offsets, pace), self.commit(round)).await;
             committed?;
             round = next;
-            backoff.reset();
-            self.note_success();
+            self.retries.note_success();
             if refreshed.elapsed() >= METADATA_INTERVAL && round.error.is_none() {
                 round.error = topic.refresh().await.err();
                 refreshed = Instant::now();
@@ -288,20 +267,11 @@ impl Reader {
     async fn open(&self) -> Result<(Arc<Mapper>, Topic), String> {
         let SourceDefinition { brokers, topic, fields, exclude, .. } = &self.definition;
         let mapper = self.mapper.get_or_init(|| fields::mapper(&self.writer, fields, exclude).map(Arc::new)).clone()?;
-        Ok((mapper, Topic::open(&self.writer.environment, brokers, &fields.credentials, topic).await?))
+        Ok((mapper, Topic::open(&self.writer.ranges.environment, brokers, &fields.credentials, topic).await?))
     }
 
     async fn load_offsets(&self) -> Result<Offsets, String> {
-        let partitions = self.writer.partitions();
-        let mut requests = Vec::new();
-        for partition in &partitions {
-            requests.push(self.stored.offsets(*partition, self.definition.id));
-        }
-        let mut stored = BTreeMap::new();
-        for (partition, offsets) in std::iter::zip(partitions, join_all(requests).await) {
-            stored.insert(partition, offsets?);
-        }
-        Ok(Offsets::new(&self.definition.start, &stored, &self.definition.counted))
+        self.cursor.load(&self.definition.start, &self.definition.counted).await
     }
 
     /// Fetches and decodes a round, and advances `offsets` past it.
@@ -332,9 +302,7 @@ impl Reader {
         }
         for chunk in &round.chunks {
             let origin = RecordOrigin { topic: topic.client.id, epoch: chunk.epoch };
-            for (partition, range) in offsets.advance(chunk.topic_partition, chunk.end) {
-                round.parts.entry(partition).or_default().push(self.part(chunk, partition, range, origin));
-            }
+            self.cursor.advance(offsets, (chunk.topic_partition, chunk.end), origin, &chunk.batches, &mut round.parts);
         }
         round
     }
@@ -352,7 +320,7 @@ impl Reader {
         let fetched = leader.fetch(fetch.client, starts, ROUND_BYTES / fetch.leader_count, fetch.pace.wait()).await?;
 
         let mut round = Round::default();
-        let mut permit = self.writer.intake.admit().map_err(|error| error.to_string())?;
+        let mut permit = self.writer.ranges.intake.admit().map_err(|error| error.to_string())?;
         let mut readable = Vec::new();
         for partition in fetched {
             let Some(wanted) = wanted.remove(&partition.index) else { continue };
@@ -376,7 +344,7 @@ impl Reader {
         if readable.is_empty() {
             return Ok(round);
         }
-        let confirmation = self.writer.confirm_settings().await?;
+        let confirmation = self.writer.ranges.confirm_settings().await?;
         let budget_bytes = ROUND_DECOMPRESSED_BYTES / fetch.leader_count;
         let mut decoder = self.writer.decoder(fetch.mapper.clone(), self.definition.counted.clone(), budget_bytes);
         let work = move |permit: &mut Permit| {
@@ -407,7 +375,7 @@ impl Reader {
         };
         // A panic of the decoder is a crash of this reader, and must not end the thread that all writes share.
         let (mut round, permit) =
-            self.writer.intake.prepare(permit, work).await.unwrap_or_else(|panic| resume_unwind(panic));
+            self.writer.ranges.intake.prepare(permit, work).await.unwrap_or_else(|panic| resume_unwind(panic));
         if round.chunks.iter().any(|chunk| chunk.values.has_spans()) {
             confirmation.check(Confirmation::ByMajority)?;
         }
@@ -438,24 +406,9 @@ impl Reader {
         }
     }
 
-    fn part(&self, chunk: &Chunk, partition: PartitionId, offsets: Range<u64>, origin: RecordOrigin) -> Part {
-        let range = WriteId::SourceRange {
-            source: self.definition.id,
-            topic_partition: chunk.topic_partition,
-            offsets,
-            revision: self.revision.load(Ordering::Relaxed),
-            origin,
-        };
-        let identity = Some(range);
-        match chunk.batches.iter().find(|(id, ..)| *id == partition.0) {
-            Some((_, events, batch)) => Part { identity, events: *events, batch: batch.clone() },
-            None => Part { identity, events: 0, batch: Bytes::new() },
-        }
-    }
-
     async fn commit(&self, round: Round) -> Result<(), String> {
         let Round { chunks, parts, permits, .. } = round;
-        self.writer.commit(parts).await?;
+        self.writer.ranges.commit(parts).await?;
         for chunk in chunks {
             self.writer.report(&self.name, &self.definition.topic, &chunk);
             *lock(&self.counts) += chunk.counts;
@@ -483,23 +436,6 @@ impl Reader {
         let mut progress = lock(&self.progress);
         let known = progress.partitions.entry(partition).or_insert(PartitionProgress { offset, end: None });
         known.end = u64::try_from(end).ok();
-    }
-
-    fn note_success(&self) {
-        let mut progress = lock(&self.progress);
-        progress.is_running = true;
-        if progress.error.take().is_some() {
-            tracing::info!(source = self.name, "the source has recovered");
-        }
-    }
-
-    fn note_failure(&self, error: String) {
-        let mut progress = lock(&self.progress);
-        progress.is_running = false;
-        if progress.error.as_ref() != Some(&error) {
-            tracing::warn!(source = self.name, error, "cannot read the source; retrying");
-        }
-        progress.error = Some(error);
     }
 }
 

@@ -62,12 +62,14 @@ pub async fn decode(
     // Each new schema interrupts the decoder.
     let error = loop {
         let rest = chunks.last().map_or(wanted.start, |chunk| chunk.end)..wanted.end;
-        let mut decoder = writer.decoder(mapper.clone(), Vec::new(), writer.intake.settings().body_bytes_max);
+        let mut decoder = writer.decoder(mapper.clone(), Vec::new(), writer.ranges.intake.settings().body_bytes_max);
         decoder.calls = None;
         let fetched = fetched.clone();
-        let permit = writer.intake.admit().map_err(|error| error.to_string())?;
-        let decoded =
-            writer.intake.prepare(permit, move |permit| catching_panics(|| Ok(decoder.decode(fetched, rest, permit))));
+        let permit = writer.ranges.intake.admit().map_err(|error| error.to_string())?;
+        let decoded = writer
+            .ranges
+            .intake
+            .prepare(permit, move |permit| catching_panics(|| Ok(decoder.decode(fetched, rest, permit))));
         match decoded.await.map_err(|error| error.to_string())?.0 {
             Ok(more) if more.is_empty() => return Ok(chunks),
             Ok(more) => chunks.extend(more),

@@ -1,11 +1,11 @@
 //! Explains why a source has to stop, and how to continue.
 
 use super::divergence::{Divergence, is_recreated};
-use super::offsets::Offsets;
 use super::topic::{Position, Topic};
 use crate::codec::FetchedPartition;
 use crate::records::{self, RecordBatch};
 use hourmark_model::format::{SourceDefinition, SourceMode};
+use hourmark_pull::Offsets;
 use std::ops::Range;
 
 /// The partitions whose missing offsets a message lists.

@@ -50,15 +50,13 @@ impl World {
         let registry = Arc::<Registry>::default();
         let settings = Settings { future_max: None, ..Settings::default() };
         let intake = hourmark_ingest::intake::start(&environment, log.clone(), settings, metrics, Default::default());
-        let writer = Arc::new(Writer::new(
-            &environment,
-            intake,
-            log.clone(),
-            bad_records.clone(),
-            Default::default(),
-            Arc::new(hourmark_otlp::Rules::default),
-            registry.clone(),
-        ));
+        let writer = Arc::new(Writer {
+            ranges: Arc::new(hourmark_pull::RangeWriter::new(&environment, intake, log.clone())),
+            bad_records: bad_records.clone(),
+            record_metrics: Default::default(),
+            span_rules: Arc::new(hourmark_otlp::Rules::default),
+            registry: registry.clone(),
+        });
         let addresses = ["gone:9092", "broker-0:9092", "broker-1:9092"].map(str::to_owned).to_vec();
         let definition = SourceDefinition {
             id: SourceId(1),

@@ -99,7 +99,7 @@ impl Manager {
     async fn level(&self, name: &str, paused: u64, source: &SourceDefinition) -> Result<(), SourceError> {
         let stored = Arc::new(LeaderOffsets(self.definitions.cluster.clone()));
         let reader = Reader::new(name, source.clone(), self.writer.clone(), stored);
-        reader.confirm(paused);
+        reader.cursor().confirm(paused);
         look_up(reader.level()).await.map_err(|error| unfinished(name, error))
     }
 

@@ -1,6 +1,5 @@
 //! A log of three partitions that applies the rule for source ranges, and fails on request.
 
-use crate::consumer::reader::StoredOffsets;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
@@ -11,6 +10,7 @@ use hourmark_model::domain::{AnnotationPolicy, DedupResult, DedupResults, Expiry
 use hourmark_model::format::{
     Batch, EventsEntry, Part, SourceId, TopicOffsets, TopicPosition, WriteId, topic_positions,
 };
+use hourmark_pull::StoredOffsets;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;

@@ -1,0 +1,80 @@
+//! Checks the events of a source as the cluster's settings say, and divides them among the partitions.
+
+use crate::writer::RangeWriter;
+use cluster_base::PartitionId;
+use hourmark_model::domain::{AnnotationPolicy, EventTime, Expiry, RouteTemplates, TimeLimits, slot_of};
+use hourmark_model::format::{BatchBuilder, CountedOffsets};
+use hourmark_readers::{Batches, Expired, Rejections, Sink};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Takes the place of the partition for events that a restored backup already has.
+const COUNTED: u16 = u16::MAX;
+
+/// The settings for events at one moment.
+pub struct Destination {
+    /// The event times that are accepted.
+    pub limits: TimeLimits,
+    expiry: Option<Arc<Expiry>>,
+    templates: RouteTemplates,
+    annotations: AnnotationPolicy,
+    /// Whether the cluster keeps events whole.
+    is_retained: bool,
+    /// The Hourmark partition of each slot.
+    slots: Arc<[PartitionId]>,
+    counted: Vec<CountedOffsets>,
+}
+
+impl Destination {
+    /// Returns the settings that apply now. The events of `counted` are left out, and none of its offsets may lie inside a range.
+    pub fn new(writer: &RangeWriter, counted: Vec<CountedOffsets>) -> Destination {
+        let RangeWriter { intake, log, .. } = writer;
+        let now = intake.now();
+        let settings = intake.settings();
+        let time = |time: Duration| EventTime(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
+        let limits = TimeLimits {
+            earliest: settings.age_max.map_or(TimeLimits::NONE.earliest, |age| time(now.saturating_sub(age))),
+            latest: settings.future_max.map_or(TimeLimits::NONE.latest, |ahead| time(now.saturating_add(ahead))),
+        };
+        Destination {
+            limits,
+            expiry: log.expiry(),
+            templates: log.route_templates(),
+            annotations: log.annotation_policy(),
+            is_retained: log.retains_events(),
+            slots: log.slots(),
+            counted,
+        }
+    }
+
+    /// Returns where the events of each app go, for a range of a topic partition that ends at `end`.
+    pub fn partition_of(&self, topic_partition: i32, end: u64) -> impl Fn(&str) -> u16 {
+        let is_ahead = |counted: &&CountedOffsets| counted.offsets.get(&topic_partition) >= Some(&end);
+        let ahead: Vec<&CountedOffsets> = self.counted.iter().filter(is_ahead).collect();
+        move |app| {
+            let slot = slot_of(app);
+            if ahead.iter().any(|counted| counted.has_slot(slot)) { COUNTED } else { self.slots[usize::from(slot)].0 }
+        }
+    }
+
+    /// Returns a sink for the events within `limits`. `partition_of` comes from [`Destination::partition_of`].
+    pub fn sink<'s>(
+        &'s self,
+        builder: &'s mut BatchBuilder,
+        limits: TimeLimits,
+        partition_of: &'s dyn Fn(&str) -> u16,
+    ) -> Sink<'s> {
+        builder.set_retained(self.is_retained);
+        let mut sink = Sink::new(builder, limits, Expired::by(self.expiry.as_deref()), partition_of);
+        sink.use_templates(self.templates.clone());
+        sink.restrict_annotations(self.annotations);
+        sink
+    }
+
+    /// Encodes the events of such a sink, apart from those that a restored backup already has.
+    pub fn finish(sink: Sink<'_>) -> (Batches, Rejections) {
+        let (mut batches, rejections) = sink.finish();
+        batches.retain(|(partition, ..)| *partition != COUNTED);
+        (batches, rejections)
+    }
+}
