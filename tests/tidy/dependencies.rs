@@ -20,6 +20,7 @@ const DATA_CRATES: &[&str] = &[
     "hourmark-otlp",
     "hourmark-pull",
     "hourmark-kafka",
+    "hourmark-prometheus",
     "hourmark-aggregate",
     "hourmark-store",
     "hourmark-query",

@@ -1,13 +1,14 @@
 //! An HTTP/1.1 client on the network of an [`Environment`], with one connection per request.
 //!
-//! It follows no redirects and reads only the short body of a GET. Errors contain nothing of the URL but its host.
+//! It follows no redirects and reads only the body of a GET or of an error. Errors contain nothing of the URL but its host.
 
 use crate::address;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cluster_base::Secret;
 use cluster_base::environment::{Environment, Stream};
 use cluster_base::tls_client::TlsClient;
-use http_body_util::{BodyExt as _, Limited};
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper::{Method, Response, header};
@@ -33,6 +34,15 @@ pub struct Request {
     pub json: Option<String>,
 }
 
+/// The extension of a response whose body is returned as empty.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unread {
+    /// It exceeds the client's limit.
+    TooLarge,
+    /// It has ended early, or has not arrived in time.
+    Interrupted,
+}
+
 /// The client. Cheap to clone.
 #[derive(Clone)]
 pub struct Client {
@@ -41,6 +51,10 @@ pub struct Client {
     tls: Arc<OnceCell<TlsClient>>,
     /// The trusted certificates in PEM; `None` for those of the system.
     ca: Option<String>,
+    /// A certificate chain and its key, in PEM.
+    certificate: Option<(String, Secret)>,
+    /// The headers of all its requests.
+    headers: Vec<(String, Secret)>,
     body_limits: (usize, Duration),
 }
 
@@ -50,7 +64,7 @@ impl Request {
         Request { headers: Vec::new(), json: Some(json.to_string()) }
     }
 
-    fn build(self, url: &Url) -> hyper::http::Result<hyper::Request<String>> {
+    fn build(self, url: &Url, shared: &[(String, Secret)]) -> hyper::http::Result<hyper::Request<String>> {
         let mut builder = hyper::Request::builder()
             .uri(&url[Position::BeforePath..Position::AfterQuery])
             .header(header::HOST, &url[Position::BeforeHost..Position::AfterPort])
@@ -67,19 +81,30 @@ impl Request {
         for (name, value) in self.headers {
             builder = builder.header(name, value);
         }
+        for (name, value) in shared {
+            builder = builder.header(name, value.reveal());
+        }
         builder.body(self.json.unwrap_or_default())
     }
 }
 
 impl Client {
-    /// Creates a client that trusts `ca`, or else the system's CAs. A body that exceeds either limit is returned as empty.
+    /// Creates a client that trusts `ca`, or else the system's CAs. A body that exceeds either limit is [`Unread`].
     pub fn new(environment: &Environment, ca: Option<String>, body_bytes_max: usize, body_timeout: Duration) -> Client {
         Client {
             environment: environment.clone(),
             tls: Arc::default(),
             ca,
+            certificate: None,
+            headers: Vec::new(),
             body_limits: (body_bytes_max, body_timeout),
         }
+    }
+
+    /// Returns a client that sends these headers, and shows this certificate chain with its key to a server that asks for one.
+    #[must_use]
+    pub fn with_credentials(self, headers: Vec<(String, Secret)>, certificate: Option<(String, Secret)>) -> Client {
+        Client { headers, certificate, tls: Arc::default(), ..self }
     }
 
     /// `url` must come from [`address::parse`]. `limit` is the time from the DNS lookup to the response.
@@ -89,7 +114,7 @@ impl Client {
     }
 
     async fn connect_and_send(&self, url: &Url, request: Request) -> Result<Response<Bytes>, String> {
-        let request = request.build(url).map_err(|error| format!("the URL is invalid: {error}"))?;
+        let request = request.build(url, &self.headers).map_err(|error| format!("the URL is invalid: {error}"))?;
         let host = url.host_str().expect("an HTTP URL has a host");
         let name = format!("{host}:{}", url.port_or_known_default().expect("HTTP has a default port"));
         let mut stream = self.connect(&name).await.map_err(|error| format!("cannot connect: {error}"))?;
@@ -122,7 +147,9 @@ impl Client {
     async fn load_tls(&self) -> Result<TlsClient, String> {
         let ca = self.ca.clone();
         let loaded = self.environment.tasks.blocking(move || TlsClient::load(ca.as_deref())).await;
-        loaded.ok_or_else(|| "the node has no CA certificates; install ca-certificates or set SSL_CERT_FILE".to_owned())
+        let tls = loaded.ok_or("the node has no CA certificates; install ca-certificates or set SSL_CERT_FILE")?;
+        let Some((chain, key)) = &self.certificate else { return Ok(tls) };
+        Ok(tls.with_certificate(chain, key.reveal())?)
     }
 }
 
@@ -148,12 +175,14 @@ async fn exchange(
     let (mut sender, connection) = http1::handshake::<_, String>(TokioIo::new(stream)).await?;
     let mut pending = std::pin::pin!(async {
         let is_get = request.method() == Method::GET;
-        let (head, body) = sender.send_request(request).await?.into_parts();
+        let (mut head, body) = sender.send_request(request).await?.into_parts();
         let mut bytes = Bytes::new();
-        if (is_get || !head.status.is_success())
-            && let Ok(Ok(body)) = timeout(time_max, Limited::new(body, bytes_max).collect()).await
-        {
-            bytes = body.to_bytes();
+        if is_get || !head.status.is_success() {
+            match timeout(time_max, Limited::new(body, bytes_max).collect()).await {
+                Ok(Ok(body)) => bytes = body.to_bytes(),
+                Ok(Err(error)) if error.is::<LengthLimitError>() => _ = head.extensions.insert(Unread::TooLarge),
+                _ => _ = head.extensions.insert(Unread::Interrupted),
+            }
         }
         Ok(Response::from_parts(head, bytes))
     });

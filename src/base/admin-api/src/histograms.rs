@@ -1,13 +1,10 @@
 //! Switching apps between spans and histograms, through `/v1/otlp/settings`.
 
 use hourmark_auth::Scope;
-use hourmark_model::domain::{BucketBounds, HistogramPeriod, Minute};
+use hourmark_model::domain::{BucketBounds, HistogramPeriod, Minute, PeriodSource};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use utoipa::ToSchema;
-
-/// Each resource of an export, and each query, is compared with each of them.
-const PERIODS_MAX: usize = 1000;
 
 /// OpenTelemetry's limit for the name of an instrument.
 const METRIC_BYTES_MAX: usize = 255;
@@ -28,6 +25,9 @@ pub struct HistogramSwitch {
     /// Whether to switch even if recent points of an app would be rejected.
     #[serde(default)]
     pub force: bool,
+    /// The Prometheus source whose histograms count, for an app that is not a prefix. By default, those that arrive over OTLP count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
 }
 
 /// A time in which some apps are counted from histograms.
@@ -46,6 +46,10 @@ pub struct HistogramPeriodView {
     /// The largest ratio between the edges of a bucket so far. The bounds of quantiles are wider by this factor.
     #[schema(example = 2.5)]
     pub width: f64,
+    /// Present if a source reads the histograms from Prometheus.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub source: Option<String>,
 }
 
 /// The latest requests of a switched app that were discarded. They are missing from its results.
@@ -57,11 +61,17 @@ pub struct RejectedPoints {
     pub instance: Option<String>,
     /// Why, and what to change, in English. The wording may change.
     pub advice: String,
+    /// Present and true if the requests were not discarded, but the app's source has not read them yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delayed: bool,
 }
 
 impl RejectedPoints {
     /// Returns the warning for people.
     pub fn warning(&self, app: &str) -> String {
+        if self.delayed {
+            return format!("the counts of {app:?} may be too low: {}", self.advice);
+        }
         let from = self.instance.as_ref().map(|name| format!(" from the instance {name:?}")).unwrap_or_default();
         format!(
             "the counts of {app:?} are too low: requests{from} were discarded at {}, because {}",
@@ -98,12 +108,30 @@ pub struct HistogramSender {
 
 impl HistogramSwitch {
     /// Changes the periods of `apps` from the minute `at` on. Returns the minutes that it has added, or the reason why it cannot.
-    pub fn apply(&self, apps: &str, at: Minute, periods: &mut Vec<HistogramPeriod>) -> Result<Range<Minute>, String> {
+    ///
+    /// `source` is the one that the switch names.
+    pub fn apply(
+        &self,
+        apps: &str,
+        at: Minute,
+        source: Option<&PeriodSource>,
+        periods: &mut Vec<HistogramPeriod>,
+    ) -> Result<Range<Minute>, String> {
         Scope::parse(&[apps.to_owned()])?;
         if self.metric.as_ref().is_some_and(|name| !(1..=METRIC_BYTES_MAX).contains(&name.len())) {
             return Err(format!("the name of a metric must have 1 to {METRIC_BYTES_MAX} bytes"));
         }
-        let last = periods.iter().rposition(|period| period.apps == apps);
+        if source.is_some() && (apps.ends_with('*') || !self.enabled || self.metric.is_some()) {
+            return Err("to switch to a source, name each app without a *, and name no metric".to_owned());
+        }
+        let is_own = |period: &HistogramPeriod| !self.enabled || period.is_of(source.map(|source| source.id));
+        // An app has one owner at a time.
+        for period in periods.iter_mut().filter(|period| period.apps == apps && !is_own(period)) {
+            period.to = Some(period.minutes().end.min(at));
+        }
+        periods.retain(|period| !period.minutes().is_empty());
+        let own = periods.iter().enumerate().filter(|(_, period)| period.apps == apps && is_own(period));
+        let last = own.max_by_key(|(_, period)| period.minutes().end).map(|(place, _)| place);
         match (last.filter(|last| periods[*last].to.is_none_or(|to| to >= at)), self.enabled) {
             (Some(last), true) => {
                 let period = &mut periods[last];
@@ -123,12 +151,20 @@ impl HistogramSwitch {
                 period.metric = self.metric.clone().or(period.metric.take());
                 Ok(added)
             }
-            (None, true) if periods.len() >= PERIODS_MAX => {
-                Err(format!("a cluster can have at most {PERIODS_MAX} periods: use prefixes, such as shop-*"))
-            }
+            (None, true) if periods.len() >= HistogramPeriod::COUNT_MAX => Err(format!(
+                "a cluster can have at most {} periods: use prefixes, such as shop-*",
+                HistogramPeriod::COUNT_MAX
+            )),
             (None, true) => {
                 let (metric, bounds) = (self.metric.clone(), BucketBounds::NARROWEST);
-                periods.push(HistogramPeriod { apps: apps.to_owned(), from: at, to: None, metric, bounds });
+                periods.push(HistogramPeriod {
+                    apps: apps.to_owned(),
+                    from: at,
+                    to: None,
+                    metric,
+                    bounds,
+                    source: source.cloned(),
+                });
                 Ok(at..Minute(u32::MAX))
             }
             (Some(last), false) => {
@@ -153,6 +189,7 @@ impl From<&HistogramPeriod> for HistogramPeriodView {
             to: period.to.map(|to| to.to_string()),
             metric: period.metric.clone(),
             width: period.bounds.width(),
+            source: period.source.as_ref().map(|source| source.name.clone()),
         }
     }
 }
@@ -165,8 +202,8 @@ mod tests {
     fn minutes_that_have_counted_histograms_stay_in_a_period() {
         let mut periods = Vec::new();
         let mut switch = |enabled, at| {
-            let switch = HistogramSwitch { enabled, from: None, metric: None, force: false };
-            let added = switch.apply("shop-*", Minute(at), &mut periods)?;
+            let switch = HistogramSwitch { enabled, from: None, metric: None, force: false, source: None };
+            let added = switch.apply("shop-*", Minute(at), None, &mut periods)?;
             let all: Vec<_> = periods.iter().map(|period| (period.from.0, period.to.map(|to| to.0))).collect();
             Ok::<_, String>((!added.is_empty(), all))
         };
@@ -181,5 +218,22 @@ mod tests {
         assert_eq!(switch(false, 20), Ok((false, vec![(8, Some(20))])));
         assert_eq!(switch(false, 25), Ok((false, vec![(8, Some(20))])));
         assert_eq!(switch(true, 30), Ok((true, vec![(8, Some(20)), (30, None)])));
+    }
+
+    #[test]
+    fn a_switch_to_another_owner_ends_the_period_of_the_app() {
+        let mut periods = Vec::new();
+        let mut switch = |enabled, owner: Option<u64>, at| {
+            let source = owner.map(|id| PeriodSource { id: hourmark_model::format::SourceId(id), name: String::new() });
+            let switch = HistogramSwitch { enabled, from: None, metric: None, force: false, source: None };
+            switch.apply("shop", Minute(at), source.as_ref(), &mut periods).unwrap();
+            let owner = |period: &HistogramPeriod| period.source.as_ref().map(|source| source.id.0);
+            Vec::from_iter(periods.iter().map(|period| (owner(period), period.from.0, period.to.map(|to| to.0))))
+        };
+        switch(true, None, 10);
+        assert_eq!(switch(true, Some(1), 20), [(None, 10, Some(20)), (Some(1), 20, None)]);
+        assert_eq!(switch(true, Some(2), 20), [(None, 10, Some(20)), (Some(2), 20, None)]);
+        assert_eq!(switch(false, None, 30), [(None, 10, Some(20)), (Some(2), 20, Some(30))]);
+        assert_eq!(switch(true, None, 25), [(None, 10, Some(20)), (Some(2), 20, Some(25)), (None, 25, None)]);
     }
 }

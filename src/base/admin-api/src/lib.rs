@@ -12,6 +12,7 @@ mod error_cause;
 mod histograms;
 mod incidents;
 mod otlp;
+mod prometheus;
 mod records;
 mod replicas;
 mod replication;
@@ -41,6 +42,9 @@ pub use incidents::{
     Severity, UncoveredApps,
 };
 pub use otlp::{MetricsOnlyResponse, OtlpChange, OtlpResponse, SpanPatterns};
+pub use prometheus::{
+    PrometheusApp, PrometheusChange, PrometheusRequest, PrometheusStatus, SkippedRequests, left_out_warning,
+};
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};
 pub use replicas::{ReplicaPosition, ReplicaPositions};
 pub use replication::{Replication, ZoneStatus};

@@ -1,5 +1,6 @@
-//! The requests and responses of the routes for sources, which read Kafka topics.
+//! The requests and responses of the routes for sources.
 
+use crate::PrometheusStatus;
 use hourmark_model::format::{SaslMechanism, SourceFields};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -88,7 +89,7 @@ pub struct SourceResponse {
     /// The SASL mechanism, or null if it does not log in.
     #[schema(required)]
     pub sasl: Option<SaslMechanism>,
-    /// The field mapping.
+    /// The field mapping. For Prometheus, it has `url` and `from`, and any `metric`, `app_label` and `select`.
     pub fields: BTreeMap<String, String>,
     /// Patterns for the routes that are left out.
     pub exclude: Vec<String>,
@@ -120,7 +121,7 @@ pub struct SourceStatuses {
 pub struct SourceStatus {
     /// The source's name.
     pub name: String,
-    /// The topic.
+    /// The topic. It is empty for a source that reads Prometheus.
     pub topic: String,
     /// Whether it is reading.
     pub state: SourceState,
@@ -142,6 +143,10 @@ pub struct SourceStatus {
     /// Why it is retrying or has stopped, otherwise null.
     #[schema(required)]
     pub error: Option<String>,
+    /// Present if it reads Prometheus. `rejected` then counts its skipped requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub prometheus: Option<PrometheusStatus>,
 }
 
 /// Whether a source is reading. Only `paused` and `stopped` last until an admin resumes it.
@@ -152,7 +157,7 @@ pub enum SourceState {
     Starting,
     /// It is reading.
     Running,
-    /// Kafka or the log has failed.
+    /// Kafka, Prometheus or the log has failed.
     Retrying,
     /// An admin has paused it.
     Paused,

@@ -18,8 +18,8 @@ pub const METADATA_UNAVAILABLE: &str = "metadata_unavailable";
 pub struct NodeWarning {
     /// `disk_low`, `certificate_expiring`, `key_expiring`, `producers_near_limit`, `apps_near_limit`, `routes_overflowed`,
     /// `clock_wrong`, `expiry_held`, `log_clock_ahead`, `files_damaged`, `replica_kept`, `replica_catching_up`, `no_room_to_replace`,
-    /// `founders_missing`, `certificate_mismatch`, `metadata_unavailable`, `retries_limited`, `senders_rejected` or
-    /// `histograms_not_counted`. Later releases may add codes.
+    /// `founders_missing`, `certificate_mismatch`, `metadata_unavailable`, `retries_limited`, `senders_rejected`,
+    /// `histograms_not_counted` or `source_lagging`. Later releases may add codes.
     pub code: String,
     /// What is wrong, and what to do.
     pub detail: String,

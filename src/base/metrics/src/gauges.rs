@@ -100,6 +100,8 @@ pub struct SourceGauges {
     pub is_paused: bool,
     /// The offsets that were not read yet at the last fetch, if there was one.
     pub lag_records: Option<u64>,
+    /// The age of the oldest scrape that was not read yet, for a source that reads Prometheus.
+    pub lag_seconds: Option<u64>,
 }
 
 /// Shows the values of the last call of each of its `show` methods.
@@ -287,15 +289,16 @@ fn encode_sources(encoder: &mut DescriptorEncoder, sources: &BTreeMap<String, So
 type SourceGauge = (&'static str, &'static str, fn(&SourceGauges) -> Option<u64>);
 
 /// The gauges of each source. Only one node reports them at a time.
-const SOURCE_GAUGES: [SourceGauge; 3] = [
-    (
-        "source_running",
-        "1 if the source is reading its topic, otherwise 0. Only its current node reports a source",
-        |gauges| Some(gauges.is_running.into()),
-    ),
+const SOURCE_GAUGES: [SourceGauge; 4] = [
+    ("source_running", "1 if the source is reading, otherwise 0. Only its current node reports a source", |gauges| {
+        Some(gauges.is_running.into())
+    }),
     ("source_paused", "1 if an admin has paused the source, otherwise 0", |gauges| Some(gauges.is_paused.into())),
     ("source_lag_records", "Offsets of the topic that were not read yet at the last fetch", |gauges| {
         gauges.lag_records
+    }),
+    ("source_lag_seconds", "Age of the oldest scrapes that a source has not read from Prometheus yet", |gauges| {
+        gauges.lag_seconds
     }),
 ];
 

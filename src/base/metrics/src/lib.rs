@@ -431,7 +431,7 @@ mod tests {
         metrics.board.show_last_backup(0);
         metrics.limits.show_warnings(["disk_low".to_owned()].into());
         metrics.incidents.show_open([("shop".to_owned(), "failing")]);
-        let source = SourceGauges { lag_records: Some(0), ..SourceGauges::default() };
+        let source = SourceGauges { lag_records: Some(0), lag_seconds: Some(0), ..SourceGauges::default() };
         metrics.board.show_sources([("shop".to_owned(), source)].into());
         metrics
     }

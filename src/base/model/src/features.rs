@@ -63,6 +63,10 @@ features! {
     ///
     /// Until then, these queries have the same results, but read and send more.
     NarrowReads = 24,
+    /// Sources that read Prometheus, and the periods of histograms that belong to them.
+    ///
+    /// Until then, no such source can be added.
+    PrometheusSources = 24,
 }
 
 impl Feature {

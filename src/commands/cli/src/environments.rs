@@ -69,7 +69,7 @@ pub fn explain(is_split: bool) -> String {
     )
 }
 
-/// Makes the running Kafka sources adopt the setting, and says what to run for the others.
+/// Makes the running sources adopt the setting, and says what to run for the others.
 pub async fn update_sources(client: &Client, is_split: bool, timeout: Duration) -> Outcome {
     let mut outcome = Ok(());
     for SourceStatus { name, state, .. } in outdated(client, is_split, timeout).await? {

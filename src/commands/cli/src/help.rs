@@ -30,7 +30,7 @@ const USUAL_FLAGS: &[(&str, &str)] = &[
     ("start", "config data-dir http-addr cluster-addr join node-name"),
     ("report", "output html from baseline fail-if app fixed-app time value unit"),
     ("send", "server dry-run rejects follow app fixed-app time value unit"),
-    ("source add", "kafka topic from dry-run schema-registry server app fixed-app time value unit"),
+    ("source add", "prometheus kafka topic from dry-run schema-registry server app fixed-app time value unit"),
     ("top", "attention by compare limit last app group-by output server"),
     ("query", "step output date hour last route label quantiles server"),
     ("compare", "version baseline fail-if last output server"),

@@ -1,22 +1,32 @@
 //! Shows the state of sources, for `hourmark status` and `hourmark source list`.
 
-use hourmark_admin_api::SourceStatus;
+use hourmark_admin_api::{SourceState, SourceStatus};
 use hourmark_console::output::Table;
+use hourmark_model::format::PrometheusSource;
 
 /// Returns a row for each source. `node` formats a node number.
 pub fn table(sources: &[SourceStatus], node: impl Fn(u64) -> String) -> Table {
-    let mut table = Table::new(["source", "topic", "state", "node", "lag_records", "accepted", "rejected"]);
+    let columns =
+        ["source", "topic", "state", "node", "lag_records", "accepted", "rejected", "lag_seconds", "history_percent"];
+    let has_prometheus = sources.iter().any(|source| source.prometheus.is_some());
+    let count = columns.len() - if has_prometheus { 0 } else { 2 };
+    let mut table = Table::new(columns);
+    table.header.truncate(count);
     let number = |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
     table.rows.extend(sources.iter().map(|source| {
-        vec![
+        let prometheus = source.prometheus.as_ref();
+        let row = [
             source.name.clone(),
-            source.topic.clone(),
+            prometheus.map_or(source.topic.as_str(), |_| "(Prometheus)").to_owned(),
             source.state.to_string(),
             source.node.map(&node).unwrap_or_default(),
             number(source.lag_records),
             number(source.accepted),
             number(source.rejected),
-        ]
+            number(prometheus.and_then(|status| status.lag_seconds)),
+            number(prometheus.and_then(|status| status.history_percent).map(u64::from)),
+        ];
+        row[..count].to_vec()
     }));
     table
 }
@@ -27,8 +37,25 @@ pub fn problem(source: &SourceStatus) -> Option<String> {
     Some(format!("source {} is {}: {error}", source.name, source.state))
 }
 
+/// Says that a source which should run is far behind Prometheus.
+pub fn lag(source: &SourceStatus) -> Option<String> {
+    let seconds = source.prometheus.as_ref()?.lag_seconds?;
+    let is_lagging = seconds * 1000 > PrometheusSource::LAG_MS_MAX && source.state != SourceState::Paused;
+    is_lagging.then(|| {
+        format!("source {} is {seconds} seconds behind, so its apps lack requests and cannot page", source.name)
+    })
+}
+
+/// Says what a source does not count.
+pub fn losses(source: &SourceStatus) -> Vec<String> {
+    source
+        .prometheus
+        .as_ref()
+        .map_or_else(|| Vec::from_iter(rejections(source)), |status| status.warnings(&source.name))
+}
+
 /// Says that a source skips records. With a wrong field mapping, it would otherwise look healthy.
-pub fn rejections(source: &SourceStatus) -> Option<String> {
+fn rejections(source: &SourceStatus) -> Option<String> {
     let (code, rejected) = (source.last_rejection.as_ref()?, source.rejected?);
     let all = rejected.saturating_add(source.accepted?);
     Some(format!(

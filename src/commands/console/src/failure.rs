@@ -87,7 +87,7 @@ impl From<client::Error> for Failure {
                     404,
                     "unknown_app" | "no_events" | "unknown_node" | "no_such_key" | "no_such_source" | "no_such_item",
                 ) => Failure::new(Exit::NotFound, response.detail.clone()),
-                (422, "kafka_failed") => Failure::new(Exit::Failed, response.detail.clone()),
+                (422, "kafka_failed" | "prometheus_failed") => Failure::new(Exit::Failed, response.detail.clone()),
                 (404, "not_found") => {
                     Failure::new(Exit::Failed, format!("{error}\nThe node may run an older version than this command."))
                 }

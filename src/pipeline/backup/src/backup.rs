@@ -118,16 +118,22 @@ async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Resul
 /// Returns a warning for each source whose new definition may not fit the offsets in the exports.
 fn corrected_sources(before: &Metadata, after: &Metadata) -> Vec<String> {
     let [before, after] =
-        [before, after].map(|metadata| SourceDefinitions::decode(&metadata.sources).unwrap_or_default().0);
-    let changed = after.iter().filter(|(name, new)| {
-        before.get(*name).is_some_and(|old| (old.id, &old.fields, &old.exclude) != (new.id, &new.fields, &new.exclude))
+        [before, after].map(|metadata| SourceDefinitions::decode(&metadata.sources).unwrap_or_default());
+    let of_kafka = after.kafka.iter().filter(|(name, new)| {
+        before
+            .kafka
+            .get(*name)
+            .is_some_and(|old| (old.id, &old.fields, &old.exclude) != (new.id, &new.fields, &new.exclude))
+    });
+    let of_prometheus = after.prometheus.iter().filter(|(name, new)| {
+        before.prometheus.get(*name).is_some_and(|old| (old.id, &old.selection) != (new.id, &new.selection))
     });
     let warning = |name| {
         format!(
             "source {name} was changed during the backup, so a restore may skip or repeat some of its records; take another backup"
         )
     };
-    changed.map(|(name, _)| warning(name)).collect()
+    of_kafka.map(|(name, _)| name).chain(of_prometheus.map(|(name, _)| name)).map(warning).collect()
 }
 
 async fn is_pruned(lock: &Lock<'_>) -> Result<bool, Error> {

@@ -6,12 +6,29 @@ use crate::execute::Query;
 use crate::read::reader::HoursPage;
 use crate::scan::Scan;
 use crate::scan::accumulator::Accumulator;
-use hourmark_model::domain::{AppId, HistogramPeriod, Minute, OtlpSettings, Rollup, is_companion};
+use hourmark_model::domain::{AppId, EventTime, HistogramPeriod, Minute, OtlpSettings, Rollup, is_companion};
+use hourmark_model::format::SourceId;
 use hourmark_scan::{AppFilter, AppKind, SeriesSelection};
 use std::ops::Range;
 use std::sync::Arc;
 
+/// Returns the time before which a source is known to have committed all its requests; `None` if the source does not exist.
+pub type ReadUntil = Arc<dyn Fn(SourceId) -> Option<EventTime> + Send + Sync>;
+
 impl Query {
+    /// Returns a handle that does not take a lagging source for silent apps.
+    #[must_use]
+    pub fn with_sources(mut self, read_until: ReadUntil) -> Query {
+        self.read_until = Some(read_until);
+        self
+    }
+
+    /// Returns the time before which all requests of an app have arrived, if a source reads them.
+    pub(crate) fn app_read_until(&self, app: &AppId) -> Option<EventTime> {
+        let source = self.histogram_settings()?.source_of(app.as_str(), Minute::at(self.conditions().now()))?;
+        self.read_until.as_ref()?(source)
+    }
+
     /// Returns whether the result of a scan may include events from histograms.
     pub fn may_have_buckets(&self, scan: &Scan) -> bool {
         let Some(settings) = self.histogram_settings() else { return false };

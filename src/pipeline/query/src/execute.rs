@@ -5,6 +5,7 @@ use super::limits::{Limits, Ticket};
 use super::request::Consistency;
 use super::settings::Settings;
 use super::state::HourRow;
+use crate::buckets::ReadUntil;
 use crate::cache::responses::ResponseCache;
 use crate::cache::rollups::RollupCache;
 use crate::cache::single_flight::SharedReads;
@@ -47,6 +48,7 @@ pub struct Query {
     pub(crate) evaluator: Option<AskEvaluator>,
     /// Returns why no app may be checked for problems at the moment.
     detection_pause: Option<Arc<dyn Fn() -> Option<String> + Send + Sync>>,
+    pub(crate) read_until: Option<ReadUntil>,
 }
 
 pub(crate) struct Inner {
@@ -109,6 +111,7 @@ impl Query {
             known: Arc::new(Arc::default),
             evaluator: None,
             detection_pause: None,
+            read_until: None,
         }
     }
 

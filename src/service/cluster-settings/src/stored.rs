@@ -5,7 +5,7 @@
 
 use crate::changeable::Settings;
 use bytes::Bytes;
-use hourmark_model::domain::{BucketBounds, Retention};
+use hourmark_model::domain::{BucketBounds, PeriodSource, Retention};
 use hourmark_model::features::{FEATURE_LEVEL, Feature};
 use hourmark_model::format::{self, codec};
 use std::sync::Arc;
@@ -42,7 +42,8 @@ pub fn encode(settings: &Settings, level: u16) -> Bytes {
     }
     let bounds = otlp.histograms.iter().map(|period| &period.bounds);
     let details = Vec::from_iter(bounds.map(|bounds| (bounds.edges_ns(), bounds.lacks_min(), bounds.lacks_sum())));
-    codec::seal_value(VERSION, &(first, later, details))
+    let sources = Vec::from_iter(otlp.histograms.iter().map(|period| &period.source));
+    codec::seal_value(VERSION, &(first, later, details, sources))
 }
 
 /// Reads the settings of any version.
@@ -75,9 +76,12 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
             }
             _ => {
                 let details: Vec<(Option<Vec<u64>>, bool, bool)> = reader.value()?;
-                for (period, (edges, min, sum)) in Arc::make_mut(&mut read.otlp).histograms.iter_mut().zip(details) {
+                let sources: Vec<Option<PeriodSource>> = reader.value()?;
+                let periods = Arc::make_mut(&mut read.otlp).histograms.iter_mut();
+                for ((period, (edges, min, sum)), source) in periods.zip(details).zip(sources) {
                     period.bounds =
                         period.bounds.clone().with_edges_ns(edges).with_lack_of_min(min).with_lack_of_sum(sum);
+                    period.source = source;
                 }
             }
         }
@@ -159,9 +163,11 @@ mod tests {
                 .without_max()
                 .with_lack_of_min(true)
                 .with_lack_of_sum(true),
+            source: None,
         };
         let bounds = period.bounds.clone().with_edges_ns(Some([5_000_000, 10_000_000])).with_lack_of_min(false);
-        let with_edges = vec![HistogramPeriod { bounds, ..period.clone() }];
+        let source = Some(PeriodSource { id: format::SourceId(7), name: "shop".to_owned() });
+        let with_edges = vec![HistogramPeriod { bounds, source, ..period.clone() }];
         let with_edges = Arc::new(OtlpSettings { histograms: with_edges, ..OtlpSettings::default() });
         let with_histograms = Arc::new(OtlpSettings { histograms: vec![period], ..(*with_targets).clone() });
         for (name, settings) in [

@@ -52,7 +52,14 @@ mod tests {
     fn only_an_ended_period_with_the_name_of_a_completely_erased_app_goes() {
         let goes = |apps: &str, to: Option<u32>, end: u32| {
             let (apps, to) = (apps.to_owned(), to.map(Minute));
-            let period = HistogramPeriod { apps, from: Minute(1), to, metric: None, bounds: BucketBounds::NARROWEST };
+            let period = HistogramPeriod {
+                apps,
+                from: Minute(1),
+                to,
+                metric: None,
+                bounds: BucketBounds::NARROWEST,
+                source: None,
+            };
             is_erased(&period, &Selection::Prefix("shop".to_owned(), Hour(0)..Hour(end)), Minute(10))
         };
         assert!(goes("shop", Some(10), u32::MAX));

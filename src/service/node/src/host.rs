@@ -23,7 +23,7 @@ use hourmark_recovery::Replicas;
 use hourmark_server::access::KeyGate;
 use hourmark_server::admin::Starting;
 use hourmark_server::ingest::otlp::Rules;
-use hourmark_sources::Supervisor;
+use hourmark_sources::{Lags, Supervisor};
 use hourmark_store::{Engine, Policy, Store};
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -142,6 +142,7 @@ impl ProductHost {
         rules: Rules,
         apps: &KnownApps,
         query: &Query,
+        lags: Lags,
     ) -> Otlp {
         Otlp {
             cluster: cluster.clone(),
@@ -158,6 +159,7 @@ impl ProductHost {
             widening: Default::default(),
             apps: apps.clone(),
             query: query.clone(),
+            lags,
         }
     }
 

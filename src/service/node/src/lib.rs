@@ -78,6 +78,7 @@ use hourmark_server::access::{KeyGate, Policy};
 use hourmark_server::admin::{CommandSender, Starting};
 use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
+use hourmark_sources::Lags;
 use hourmark_store::{Engine, Store};
 use kafka::{Kafka, OpenError};
 use partition::HeldPartition;
@@ -245,14 +246,16 @@ impl Node {
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
         let notices = Arc::new(notice::Notices::read(&config.data_dir, &read_file));
         let query = notices.pause(start_reads(config, environment, &host, open, settings, &current, &metrics));
+        let lags = Lags::start(environment, &cluster);
+        let query = query.with_sources(lags.reader());
         let (incidents, query) = incidents::start(config, environment, &cluster, &http_address, query, &metrics);
         host.serve_attention(query.clone(), incidents.clone());
         let commands = start_erasing(config, environment, &cluster, &store, incidents.clone(), &metrics, &kafka);
 
-        // Requests and Kafka sources write through one intake, so that they share its limits.
+        // Requests and sources write through one intake, so that they share its limits.
         let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
         let rules = otlp::rules(&config.otlp).map_err(Error::Configuration)?;
-        let otlp = Arc::new(host.otlp(&cluster, &current, rules, &apps, &query));
+        let otlp = Arc::new(host.otlp(&cluster, &current, rules, &apps, &query, lags));
         let log =
             append(ClusterAppend::new(environment, &cluster, &current, settings_check.clone(), apps), environment);
         let intake = intake::start(
@@ -264,7 +267,7 @@ impl Node {
         );
         let writer = kafka.writer(Arc::new(RangeWriter::new(environment, intake.clone(), log)), otlp.span_rules());
         let (supervisor, [sources, corrections]) =
-            hourmark_sources::start(environment, &cluster, &store, writer, &metrics.board);
+            hourmark_sources::start(&cluster, &store, writer, otlp.clone(), &metrics.board);
         host.serve_sources(supervisor);
         let exports = hourmark_server::ingest::otlp::endpoints(intake.clone(), otlp.clone(), metrics.otlp.clone());
 

@@ -2,6 +2,7 @@
 
 mod histograms;
 mod losses;
+mod scraped;
 mod uncounted;
 
 use super::senders::{ContentNote, HistogramNote, Instances, RejectionNote, Senders};
@@ -14,13 +15,14 @@ use hourmark_admin_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse, Rejected
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_cluster_settings::{CurrentSettings, Settings};
 use hourmark_kafka::values::SpanRules;
-use hourmark_model::domain::HistogramPeriod;
+use hourmark_model::domain::{HistogramPeriod, Minute};
 use hourmark_model::features::Feature;
 use hourmark_node_config::OtlpConfig;
 use hourmark_query::{Conditions as _, Query};
 use hourmark_server::admin::OtlpAdmin;
 use hourmark_server::http::Problem;
 use hourmark_server::ingest::otlp::{Flaw, Host, RejectedSender, Reporter, Rules, Shown, Unreported};
+use hourmark_sources::Lags;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -57,6 +59,7 @@ pub struct Otlp {
     pub widening: tokio::sync::Mutex<()>,
     pub apps: KnownApps,
     pub query: Query,
+    pub lags: Lags,
 }
 
 /// Returns [`Otlp::rules`].
@@ -117,7 +120,10 @@ impl Host for Otlp {
         self.instances.note_reporters(&reporters);
     }
 
-    fn note_unreported(&self, instances: Vec<Unreported>) {
+    fn note_unreported(&self, mut instances: Vec<Unreported>) {
+        // The histograms of a source reach no node over OTLP.
+        let (settings, now) = (self.rules().cluster, Minute::at(self.settings.now()));
+        instances.retain(|one| settings.source_of(&one.instance.app, now).is_none());
         // An older node could not say which histograms it has received.
         if Feature::RejectedSenders.is_supported_at(self.cluster.feature_level()) {
             self.instances.note_unreported(instances);

@@ -140,15 +140,14 @@ fn merge_sources(
     current: SourceDefinitions,
     mut restored: SourceDefinitions,
 ) -> Result<SourceDefinitions, ClusterError> {
-    for (name, source) in current.0 {
-        // Any other source could read events that the backup has already.
-        if restored.0.get(&name).is_none_or(|known| known.id != source.id) {
-            return Err(ClusterError::Rejected(format!(
-                "the cluster has source {name}, which is not from this backup; remove it, and add it after the restore"
-            )));
-        }
-        restored.0.insert(name, source);
+    // Any other source could read events that the backup has already.
+    if let Some((name, _)) = current.ids().find(|own| restored.ids().all(|known| known != *own)) {
+        return Err(ClusterError::Rejected(format!(
+            "the cluster has source {name}, which is not from this backup; remove it, and add it after the restore"
+        )));
     }
+    restored.kafka.extend(current.kafka);
+    restored.prometheus.extend(current.prometheus);
     Ok(restored)
 }
 

@@ -1,22 +1,26 @@
 //! Implements the routes for sources.
 
 mod corrections;
+mod prometheus;
+#[cfg(test)]
+mod tests;
 
 use super::definitions::Definitions;
 use super::{messages, registry};
 use async_trait::async_trait;
 use cluster::Secret;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use hourmark_admin_api::{
-    SaslRequest, SourceChange, SourcePartition, SourcePreview, SourceRecords, SourceRequest, SourceResponse,
-    SourceStart, SourceState, SourceStatus,
+    PrometheusChange, PrometheusRequest, SaslRequest, SourceChange, SourcePartition, SourcePreview, SourceRecords,
+    SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
 };
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
 use hourmark_model::format::source_fields::{self, DETECTED, REGISTRY};
 use hourmark_model::format::{
-    Brokers, Sasl, SourceDefinition, SourceDefinitions, SourceFields, SourceId, SourceMode, TopicOffsets,
+    Brokers, Sasl, SourceDefinition, SourceDefinitions, SourceFields, SourceId, SourceMode, TopicOffsets, next_offsets,
     topic_positions,
 };
+use hourmark_prometheus::Host;
 use hourmark_server::admin::{SourceAction, SourceError, SourceManager, TopicSharing};
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,13 +34,21 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 pub struct Manager {
     pub definitions: Definitions,
     pub writer: Arc<Writer>,
+    pub host: Arc<dyn Host>,
 }
 
 #[async_trait]
 impl SourceManager for Manager {
     async fn list(&self) -> Vec<SourceResponse> {
-        let (_, SourceDefinitions(sources)) = self.definitions.get();
-        join_all(sources.into_iter().map(|(name, source)| self.describe(name, source))).await
+        let (_, SourceDefinitions { kafka, prometheus }) = self.definitions.get();
+        let (mut all, others) = join(
+            join_all(kafka.into_iter().map(|(name, source)| self.describe(name, source))),
+            join_all(prometheus.into_iter().map(|(name, source)| self.describe_prometheus(name, source))),
+        )
+        .await;
+        all.extend(others);
+        all.sort_by(|one, other| one.status.name.cmp(&other.status.name));
+        all
     }
 
     async fn add(
@@ -53,7 +65,14 @@ impl SourceManager for Manager {
         added.await
     }
 
+    async fn add_prometheus(&self, name: &str, request: PrometheusRequest) -> Result<PrometheusChange, SourceError> {
+        self.preview_and_add(name, request).await
+    }
+
     async fn change(&self, name: &str, action: SourceAction) -> Result<(), SourceError> {
+        if let Some(source) = self.including(name).await?.prometheus.remove(name) {
+            return self.change_prometheus(name, source, action).await;
+        }
         let known = self.known(name).await?;
         if !matches!(action, SourceAction::Pause | SourceAction::Remove) {
             check_not_diverged(name, &known)?;
@@ -67,8 +86,10 @@ impl SourceManager for Manager {
                 return self.adopt_naming(name, &known).await;
             }
             SourceAction::Resume => TopicOffsets::new(),
-            SourceAction::Pause => return self.pause(name, known.id).await.map(drop),
-            SourceAction::Remove => return self.remove(name, known.id).await,
+            SourceAction::Pause => return self.pause_any(name, known.id).await.map(drop),
+            SourceAction::Remove => {
+                return self.remove(name, known.id, &self.pause(name, known.id).await?.1.mode).await;
+            }
         };
         let resumed = self.definitions.change(|sources| {
             let source = find(sources, name, known.id)?;
@@ -102,37 +123,48 @@ impl SourceManager for Manager {
 }
 
 impl Manager {
-    async fn known(&self, name: &str) -> Result<SourceDefinition, SourceError> {
-        if !self.definitions.get().1.0.contains_key(name) {
+    /// Returns the definitions, which have the source with this name if it exists.
+    async fn including(&self, name: &str) -> Result<SourceDefinitions, SourceError> {
+        if !self.definitions.get().1.ids().any(|(other, _)| other == name) {
             // Another node may just have added it. Even an empty change succeeds only once this node has the newest definitions.
             self.definitions.change(|_| Ok(())).await?;
         }
-        let (_, SourceDefinitions(mut known)) = self.definitions.get();
-        known.remove(name).ok_or_else(|| SourceError::NotFound(name.to_owned()))
+        Ok(self.definitions.get().1)
     }
 
-    /// Pauses a source, and waits until no partition accepts its ranges any more. Returns the revision and the definition.
-    async fn pause(&self, name: &str, id: SourceId) -> Result<(u64, SourceDefinition), SourceError> {
+    async fn known(&self, name: &str) -> Result<SourceDefinition, SourceError> {
+        let mut sources = self.including(name).await?;
+        check_kind(&sources, name)?;
+        sources.kafka.remove(name).ok_or_else(|| SourceError::NotFound(name.to_owned()))
+    }
+
+    /// Pauses a source, and waits until no partition accepts its ranges any more. Returns the revision and the definitions.
+    async fn pause_any(&self, name: &str, id: SourceId) -> Result<(u64, SourceDefinitions), SourceError> {
         let paused = self.definitions.revise(|sources| {
-            let source = find(sources, name, id)?;
-            source.mode.pause();
-            Ok(source.clone())
+            mode_of(sources, name, id)?.pause();
+            Ok(sources.clone())
         });
-        let (revision, source) = paused.await?;
+        let (revision, sources) = paused.await?;
         self.writer.ranges.fence(id, revision).await.map_err(|pending| {
             SourceError::Unavailable(format!("source {name} may still write until you repeat the command: {pending}"))
         })?;
-        Ok((revision, source))
+        Ok((revision, sources))
     }
 
-    /// The definition goes last, so that a command that fails can be repeated.
-    async fn remove(&self, name: &str, id: SourceId) -> Result<(), SourceError> {
-        let (_, paused) = self.pause(name, id).await?;
+    /// Like [`Manager::pause_any`], and returns only the definition of a source that reads Kafka.
+    async fn pause(&self, name: &str, id: SourceId) -> Result<(u64, SourceDefinition), SourceError> {
+        let (revision, mut sources) = self.pause_any(name, id).await?;
+        Ok((revision, find(&mut sources, name, id)?.clone()))
+    }
+
+    /// Removes a source that still has the mode in which it was `paused`. That comes last, so that a command that fails can be repeated.
+    async fn remove(&self, name: &str, id: SourceId, paused: &SourceMode) -> Result<(), SourceError> {
         let removed = self.definitions.change(|sources| {
-            if find(sources, name, id)?.mode != paused.mode {
+            if mode_of(sources, name, id)? != paused {
                 return Err(SourceError::Unavailable(format!("source {name} was resumed during its removal")));
             }
-            sources.0.remove(name);
+            sources.kafka.remove(name);
+            sources.prometheus.remove(name);
             Ok(())
         });
         removed.await
@@ -224,27 +256,21 @@ impl Manager {
 
     async fn describe(&self, name: String, source: SourceDefinition) -> SourceResponse {
         let mut reader = None;
-        let mut next_offsets = TopicOffsets::new();
+        let mut idle_offsets = TopicOffsets::new();
         if source.mode == SourceMode::Active {
             reader = messages::progress(&self.definitions.cluster, self.definitions.home(source.id), source.id).await;
         } else if let Some(stored) = messages::stored_offsets(&self.definitions.cluster, source.id).await {
-            next_offsets = source.next_offsets(&stored);
+            idle_offsets = next_offsets(&source.start, &stored);
         }
         let node = reader.as_ref().map(|(node, _)| node.0);
         let progress = reader.map(|(_, progress)| progress).unwrap_or_default();
-        let (state, error) = match source.mode {
-            SourceMode::Paused => (SourceState::Paused, None),
-            SourceMode::Stopped(reason) => (SourceState::Stopped, Some(reason)),
-            SourceMode::Active if progress.is_running => (SourceState::Running, None),
-            SourceMode::Active if progress.error.is_some() => (SourceState::Retrying, progress.error.clone()),
-            SourceMode::Active => (SourceState::Starting, None),
-        };
+        let (state, error) = state_of(source.mode, progress.is_running, progress.error.clone());
         let partitions = progress.partitions.iter().map(|(partition, read)| SourcePartition {
             partition: *partition,
             offset: read.offset,
             end_offset: read.end,
         });
-        let idle = topic_positions::unpack(&next_offsets).into_iter().map(|(partition, position)| SourcePartition {
+        let idle = topic_positions::unpack(&idle_offsets).into_iter().map(|(partition, position)| SourcePartition {
             partition,
             offset: position.offset,
             end_offset: None,
@@ -260,6 +286,7 @@ impl Manager {
                 rejected: node.and(Some(progress.rejected)),
                 last_rejection: progress.last_rejection.clone(),
                 error,
+                prometheus: None,
             },
             brokers: source.brokers.addresses,
             tls: source.brokers.tls,
@@ -271,13 +298,44 @@ impl Manager {
     }
 }
 
+/// Returns the state of a source and its error, given how the last round of its reader has ended.
+fn state_of(mode: SourceMode, is_running: bool, error: Option<String>) -> (SourceState, Option<String>) {
+    match mode {
+        SourceMode::Paused => (SourceState::Paused, None),
+        SourceMode::Stopped(reason) => (SourceState::Stopped, Some(reason)),
+        SourceMode::Active if is_running => (SourceState::Running, None),
+        SourceMode::Active if error.is_some() => (SourceState::Retrying, error),
+        SourceMode::Active => (SourceState::Starting, None),
+    }
+}
+
+fn check_kind(sources: &SourceDefinitions, name: &str) -> Result<(), SourceError> {
+    match sources.prometheus.contains_key(name) {
+        true => Err(SourceError::Exists(format!("source {name} reads Prometheus, and this command is for Kafka"))),
+        false => Ok(()),
+    }
+}
+
+fn check_room(sources: &SourceDefinitions) -> Result<(), SourceError> {
+    if sources.ids().count() < SOURCES_MAX { Ok(()) } else { Err(SourceError::TooMany(SOURCES_MAX)) }
+}
+
+/// Like [`find`], for the mode of any kind of source.
+fn mode_of<'a>(
+    sources: &'a mut SourceDefinitions,
+    name: &str,
+    id: SourceId,
+) -> Result<&'a mut SourceMode, SourceError> {
+    sources.mode_mut(name, id).ok_or_else(|| SourceError::NotFound(name.to_owned()))
+}
+
 /// Fails if the name now belongs to another source.
 fn find<'a>(
     sources: &'a mut SourceDefinitions,
     name: &str,
     id: SourceId,
 ) -> Result<&'a mut SourceDefinition, SourceError> {
-    sources.0.get_mut(name).filter(|source| source.id == id).ok_or_else(|| SourceError::NotFound(name.to_owned()))
+    sources.kafka.get_mut(name).filter(|source| source.id == id).ok_or_else(|| SourceError::NotFound(name.to_owned()))
 }
 
 /// Limits the time of requests to the brokers.
@@ -329,7 +387,7 @@ fn add_unless(
     name: &str,
     new: &SourceDefinition,
 ) -> Result<SourceChange, SourceError> {
-    if let Some(existing) = sources.0.get_mut(name) {
+    if let Some(existing) = sources.kafka.get_mut(name) {
         if existing.topic != new.topic {
             return Err(SourceError::Exists(format!(
                 "source {name} already reads topic {}, and each topic needs its own source; to replace it, {HOW_TO_REPLACE}",
@@ -345,17 +403,16 @@ fn add_unless(
         connect_like(existing, new);
         return Ok(SourceChange { created: existing.id == new.id });
     }
-    if let Some((other, _)) = sources.0.iter().find(|(_, other)| conflicts(other, new)) {
+    if let Some((other, _)) = sources.kafka.iter().find(|(_, other)| conflicts(other, new)) {
         let why = format!(
             "source {other} already reads this topic, so its records would count twice; to change the field \
              mapping, run `hourmark source add {other}` with --change-fields"
         );
         return Err(SourceError::Exists(why));
     }
-    if sources.0.len() >= SOURCES_MAX {
-        return Err(SourceError::TooMany(SOURCES_MAX));
-    }
-    sources.0.insert(name.to_owned(), new.clone());
+    check_kind(sources, name)?;
+    check_room(sources)?;
+    sources.kafka.insert(name.to_owned(), new.clone());
     Ok(SourceChange { created: true })
 }
 
@@ -412,128 +469,4 @@ fn resume(source: &mut SourceDefinition, earliest: &TopicOffsets) {
             }
         }
     });
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::collections::BTreeMap;
-
-    fn source(id: u64, broker: &str, topic: &str) -> SourceDefinition {
-        SourceDefinition {
-            id: SourceId(id),
-            brokers: Brokers { addresses: vec![broker.to_owned()], tls: false, ca: None, sasl: None },
-            kafka_cluster: Some("cluster".to_owned()),
-            topic: topic.to_owned(),
-            fields: Default::default(),
-            exclude: Vec::new(),
-            start: [(0, id)].into(),
-            mode: SourceMode::Active,
-            counted: Vec::new(),
-        }
-    }
-
-    #[test]
-    fn adding_a_source_again_replaces_only_its_brokers() {
-        let mut sources = SourceDefinitions::default();
-        assert_eq!(add(&mut sources, "shop", &source(1, "old:9092", "t")), Ok(SourceChange { created: true }));
-        assert_eq!(add(&mut sources, "shop", &source(2, "new:9092", "t")), Ok(SourceChange { created: false }));
-        assert_eq!(sources.0["shop"], source(1, "new:9092", "t"));
-    }
-
-    #[test]
-    fn adding_a_source_again_keeps_its_layout_and_replaces_its_credentials() {
-        let with = |layout: &str, connection: &str| {
-            let keys = [
-                REGISTRY,
-                "schema_registry_ca",
-                "schema_registry_user",
-                "schema_registry_password",
-                "kafka_cert",
-                "kafka_cert_key",
-            ];
-            let fields = DETECTED.map(|key| (key, layout)).into_iter().chain(keys.map(|key| (key, connection)));
-            SourceDefinition {
-                fields: fields.map(|(key, value)| (key.into(), value.into())).collect::<BTreeMap<_, _>>().into(),
-                ..source(1, "k:9092", "t")
-            }
-        };
-        let mut sources = SourceDefinitions::default();
-        add(&mut sources, "shop", &with("old", "old")).unwrap();
-        add(&mut sources, "shop", &with("new", "new")).unwrap();
-        assert_eq!(sources.0["shop"], with("old", "new"));
-        assert!(
-            add(&mut sources, "shop", &source(1, "k:9092", "t")).is_err(),
-            "without its registry, it would skip all records"
-        );
-    }
-
-    #[test]
-    fn adding_a_source_again_keeps_its_naming() {
-        let mut sources = SourceDefinitions::default();
-        add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
-        let mut split = source(2, "k:9092", "t");
-        split.fields.mapping.insert(source_fields::SPLIT_ENVIRONMENTS.to_owned(), "true".to_owned());
-        add(&mut sources, "shop", &split).unwrap();
-        assert!(sources.0["shop"].fields.mapping.is_empty());
-        assert!(add_unless(has_same_events, &mut sources, "copy", &split).is_err());
-    }
-
-    #[test]
-    fn a_source_skips_only_forwards_and_within_its_topic() {
-        let ends = TopicOffsets::from([(0, 20)]);
-        assert!(checked_start(&ends, 0, 21).is_err() && checked_start(&ends, 1, 0).is_err());
-        let mut skipping = source(5, "k:9092", "t");
-        for (offset, start) in [(3, 5), (20, 20)] {
-            resume(&mut skipping, &checked_start(&ends, 0, offset).unwrap());
-            assert_eq!(skipping.start[&0], start);
-        }
-    }
-
-    #[test]
-    fn replacing_a_source_comes_with_a_warning_about_counting_twice() {
-        let mut sources = SourceDefinitions::default();
-        add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
-        let error = add(&mut sources, "shop", &source(2, "k:9092", "u")).unwrap_err().to_string();
-        assert!(error.contains("--from latest"), "{error}");
-    }
-
-    #[test]
-    fn a_source_that_would_count_twice_or_reuse_offsets_is_rejected() {
-        let mut sources = SourceDefinitions::default();
-        add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
-        let same = source(2, "k:9092", "t");
-        let remapped =
-            SourceDefinition { fields: BTreeMap::from([("app".to_owned(), "a".to_owned())]).into(), ..same.clone() };
-        let moved = SourceDefinition { kafka_cluster: Some("other".to_owned()), ..same.clone() };
-        for (name, new) in [("copy", same), ("shop", remapped), ("shop", moved), ("shop", source(2, "k:9092", "u"))] {
-            assert!(matches!(add(&mut sources, name, &new), Err(SourceError::Exists(_))), "{new:?}");
-        }
-        for number in 1..=SOURCES_MAX {
-            let name = number.to_string();
-            assert_eq!(add(&mut sources, &name, &source(3, "k:9092", &name)).is_ok(), number < SOURCES_MAX);
-        }
-    }
-
-    #[test]
-    fn a_second_source_for_a_topic_needs_the_flag_and_no_error_suggests_one() {
-        let same = source(2, "other-broker:9092", "t");
-        let remapped =
-            SourceDefinition { fields: BTreeMap::from([("unit".to_owned(), "ms".to_owned())]).into(), ..same.clone() };
-        let filtered = SourceDefinition { exclude: vec!["/health*".to_owned()], ..same.clone() };
-        for second in [remapped, filtered] {
-            let mut sources = SourceDefinitions::default();
-            add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
-            for name in ["shop", "second"] {
-                let error = add(&mut sources, name, &second).unwrap_err().to_string();
-                assert!(!error.contains("name") && !error.contains("allow"), "{error}");
-            }
-            assert!(add_unless(has_same_events, &mut sources, "second", &same).is_err());
-            assert_eq!(
-                add_unless(has_same_events, &mut sources, "second", &second),
-                Ok(SourceChange { created: true })
-            );
-            assert!(add(&mut sources, "second", &second).is_ok(), "new credentials need no flag");
-        }
-    }
 }

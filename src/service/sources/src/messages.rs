@@ -33,6 +33,8 @@ pub enum Request {
     Progress(SourceId),
     /// For the [`RecordCounts`] of its reader.
     Counts(SourceId),
+    /// Like [`Request::Progress`], for a source that reads Prometheus.
+    PrometheusProgress(SourceId),
 }
 
 pub fn encode(message: &impl Serialize) -> Bytes {
@@ -46,6 +48,15 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 /// Returns where the reader of a source runs and how far it is; `None` if the leader of `home` does not report one soon.
 pub async fn progress(cluster: &Cluster, home: PartitionId, source: SourceId) -> Option<(NodeId, Progress)> {
     call_reader(cluster, home, Request::Progress(source)).await
+}
+
+/// Like [`progress`] for a source that reads Prometheus.
+pub async fn prometheus_progress(
+    cluster: &Cluster,
+    home: PartitionId,
+    source: SourceId,
+) -> Option<(NodeId, hourmark_prometheus::Progress)> {
+    call_reader(cluster, home, Request::PrometheusProgress(source)).await
 }
 
 /// Like [`progress`] for the reader's counts.

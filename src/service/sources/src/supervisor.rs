@@ -3,13 +3,13 @@
 //! Correctness does not depend on there being one reader, so the supervisor only polls.
 
 use super::definitions::Definitions;
-use super::messages::{self, LeaderOffsets, Request};
+use super::messages::{self, Request};
+use super::readers::{Reader, Readers};
 use bytes::Bytes;
 use cluster::PartitionId;
 use cluster::environment::lock;
-use hourmark_kafka::consumer::{Reader, Writer};
 use hourmark_metrics::{GaugeCollector, SourceGauges};
-use hourmark_model::format::{SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets};
+use hourmark_model::format::{SourceDefinitions, SourceId, SourceMode, TopicOffsets};
 use hourmark_store::Store;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -26,13 +26,14 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Supervisor {
     definitions: Definitions,
     store: Store,
-    writer: Arc<Writer>,
+    readers: Readers,
     running: Mutex<BTreeMap<SourceId, Running>>,
 }
 
 /// A reader, which ends when this is dropped.
 struct Running {
-    reader: Arc<Reader>,
+    name: String,
+    reader: Reader,
     task: JoinHandle<()>,
 }
 
@@ -40,11 +41,11 @@ impl Supervisor {
     pub(super) fn start(
         definitions: Definitions,
         store: Store,
-        writer: Arc<Writer>,
+        readers: Readers,
         gauges: GaugeCollector,
     ) -> Arc<Supervisor> {
         let tasks = definitions.environment.tasks.clone();
-        let supervisor = Arc::new(Supervisor { definitions, store, writer, running: Mutex::default() });
+        let supervisor = Arc::new(Supervisor { definitions, store, readers, running: Mutex::default() });
         let polling = supervisor.clone();
         tasks.spawn("source supervisor", async move {
             loop {
@@ -57,15 +58,20 @@ impl Supervisor {
 
     /// Responds to another node's request about sources.
     pub async fn serve(&self, partition: PartitionId, request: &[u8]) -> Bytes {
+        let node = self.definitions.cluster.node_id();
+        let reader = |source: SourceId| lock(&self.running).get(&source).map(|running| running.reader.clone());
         match messages::decode::<Request>(request) {
             Some(Request::Offsets(source)) => messages::encode(&self.offsets(partition, source).await),
-            Some(Request::Progress(source)) => {
-                let progress = lock(&self.running).get(&source).map(|running| running.reader.progress());
-                messages::encode(&progress.map(|progress| (self.definitions.cluster.node_id(), progress)))
+            Some(Request::Progress(source)) if let Some(Reader::Kafka(reader)) = reader(source) => {
+                messages::encode(&Some((node, reader.progress())))
             }
-            Some(Request::Counts(source)) => {
-                messages::encode(&lock(&self.running).get(&source).map(|running| running.reader.counts()))
+            Some(Request::Counts(source)) if let Some(Reader::Kafka(reader)) = reader(source) => {
+                messages::encode(&Some(reader.counts()))
             }
+            Some(Request::PrometheusProgress(source)) if let Some(Reader::Prometheus(reader)) = reader(source) => {
+                messages::encode(&Some((node, reader.progress())))
+            }
+            Some(_) => messages::encode(&None::<()>),
             None => Bytes::new(),
         }
     }
@@ -80,37 +86,35 @@ impl Supervisor {
 
     /// Starts and ends readers, and returns the metrics of the sources whose home this node leads.
     fn reconcile(&self) -> BTreeMap<String, SourceGauges> {
-        let (revision, SourceDefinitions(mut sources)) = self.definitions.get();
+        let (revision, mut sources) = self.definitions.get();
         let led = self.definitions.cluster.leaderships().borrow().clone();
-        sources.retain(|_, source| led.contains_key(&self.definitions.home(source.id)));
+        let is_own = |id: SourceId| led.contains_key(&self.definitions.home(id));
 
         let mut running = lock(&self.running);
-        running.retain(|_, running| {
-            !running.task.is_finished() && sources.values().any(|source| source == running.reader.definition())
-        });
+        running.retain(|id, one| !one.task.is_finished() && is_own(*id) && one.reader.is_current(&one.name, &sources));
         let mut gauges = BTreeMap::new();
-        for (name, source) in sources {
-            let is_active = source.mode == SourceMode::Active;
-            let mut gauge = SourceGauges { is_paused: source.mode == SourceMode::Paused, ..SourceGauges::default() };
-            if is_active {
-                let reader = &running.entry(source.id).or_insert_with(|| self.spawn(&name, source)).reader;
-                // The source may have been paused and resumed since the last poll.
-                reader.cursor().confirm(revision);
-                let progress = reader.progress();
-                gauge.is_running = progress.is_running;
-                gauge.lag_records = progress.lag();
-            }
+        for (name, id) in
+            Vec::from_iter(sources.ids().filter(|(_, id)| is_own(*id)).map(|(name, id)| (name.clone(), id)))
+        {
+            let gauge = match sources.mode_mut(&name, id).cloned() {
+                Some(SourceMode::Active) => {
+                    let reader = &running.entry(id).or_insert_with(|| self.spawn(&name, id, &sources)).reader;
+                    // The source may have been paused and resumed since the last poll.
+                    reader.cursor().confirm(revision);
+                    reader.gauges(self.definitions.environment.clock.now_ms())
+                }
+                mode => SourceGauges { is_paused: mode == Some(SourceMode::Paused), ..SourceGauges::default() },
+            };
             gauges.insert(name, gauge);
         }
         gauges
     }
 
-    fn spawn(&self, name: &str, source: SourceDefinition) -> Running {
-        tracing::info!(source = name, topic = source.topic, "starting the reader of a source");
-        let stored = Arc::new(LeaderOffsets(self.definitions.cluster.clone()));
-        let reader = Arc::new(Reader::new(name, source, self.writer.clone(), stored));
-        let work = read_until_stopped(reader.clone(), name.to_owned(), self.definitions.clone());
-        Running { reader, task: self.definitions.environment.tasks.spawn("source reader", work) }
+    fn spawn(&self, name: &str, id: SourceId, sources: &SourceDefinitions) -> Running {
+        tracing::info!(source = name, "starting the reader of a source");
+        let reader = self.readers.create(name, sources);
+        let work = read_until_stopped(reader.clone(), name.to_owned(), id, self.definitions.clone());
+        Running { name: name.to_owned(), reader, task: self.definitions.environment.tasks.spawn("source reader", work) }
     }
 }
 
@@ -121,17 +125,19 @@ impl Drop for Running {
 }
 
 /// Stores the reason in the definition, so that the source stays stopped on any node, even if the topic grows past its offsets.
-async fn read_until_stopped(reader: Arc<Reader>, name: String, definitions: Definitions) {
+async fn read_until_stopped(reader: Reader, name: String, id: SourceId, definitions: Definitions) {
     let reason = reader.run().await;
     tracing::error!(source = name, reason, "the source has stopped");
     let stopped = definitions.change(|sources| {
         // An admin may have fixed the cause in the meantime.
-        if let Some(source) = sources.0.get_mut(&name).filter(|source| **source == *reader.definition()) {
-            source.mode = SourceMode::Stopped(reason.clone());
+        if reader.is_current(&name, sources)
+            && let Some(mode) = sources.mode_mut(&name, id)
+        {
+            *mode = SourceMode::Stopped(reason.clone());
         }
         Ok(())
     });
     if let Err(error) = stopped.await {
-        tracing::warn!(source = name, %error, "cannot store that the source has stopped; checking its topic again");
+        tracing::warn!(source = name, %error, "cannot store that the source has stopped; starting it again");
     }
 }

@@ -21,6 +21,8 @@ pub struct Memory {
     sketch: SketchConfig,
     /// Whether all apps are counted from histograms.
     pub has_histograms: bool,
+    /// How far a source has read all apps.
+    pub read_until: Option<hourmark_model::domain::EventTime>,
     /// The weight of the events that are recorded from now on.
     pub weight: Weight,
 }
@@ -127,6 +129,10 @@ impl RollupSource for Memory {
 
     fn has_histograms(&self, _: &AppId, _: Range<Minute>) -> bool {
         self.has_histograms
+    }
+
+    fn read_until(&self, _: &AppId) -> Option<hourmark_model::domain::EventTime> {
+        self.read_until
     }
 
     fn has_calls(&self) -> bool {

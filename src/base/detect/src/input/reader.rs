@@ -8,7 +8,8 @@ use crate::records::notice::Unchecked;
 use crate::tuning::{EXPORT_DELAY_MINUTES, HISTORY_MINUTES};
 use futures::channel::oneshot;
 use futures::{StreamExt as _, TryStreamExt as _};
-use hourmark_model::domain::{AppId, LabelName, Minute, Rollup, SketchConfig, is_companion};
+use hourmark_model::domain::{AppId, LabelName, MS_PER_MINUTE, Minute, Rollup, SketchConfig, is_companion};
+use hourmark_model::format::PrometheusSource;
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -118,10 +119,15 @@ impl<'a> Reader<'a> {
         self.source.has_calls()
     }
 
-    /// Returns whether the traffic that a finding misses may only be waiting for the next export of its app's histograms.
+    /// Returns whether the traffic that a finding misses may only be waiting for the next export of its app's histograms, or for its source.
     pub fn awaits_export(&self, finding: &Finding) -> bool {
-        matches!(finding.criterion, Criterion::Traffic { .. })
-            && self.now.since(finding.start.0) < EXPORT_DELAY_MINUTES
+        if !matches!(finding.criterion, Criterion::Traffic { .. }) {
+            return false;
+        }
+        let lag_ms = self.source.read_until(&finding.app).map_or(0, |until| self.now.0.0.saturating_sub(until.0));
+        let delay_minutes = EXPORT_DELAY_MINUTES + lag_ms as f64 / MS_PER_MINUTE as f64;
+        // The last event of a rare app can be long before the time at which its source got stuck.
+        (lag_ms > PrometheusSource::LAG_MS_MAX || self.now.since(finding.start.0) < delay_minutes)
             && self.source.has_histograms(&finding.app, finding.start..Minute(self.now.end()))
     }
 

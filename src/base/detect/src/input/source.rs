@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use hourmark_model::domain::{AppId, Hour, Minute, Route, SketchConfig};
+use hourmark_model::domain::{AppId, EventTime, Hour, Minute, Route, SketchConfig};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -26,6 +26,11 @@ pub trait RollupSource: Send + Sync {
     /// Returns whether an app is counted from histograms in any of these minutes.
     fn has_histograms(&self, _app: &AppId, _minutes: Range<Minute>) -> bool {
         false
+    }
+
+    /// Returns the time before which all requests of an app have arrived, if a source reads them from Prometheus.
+    fn read_until(&self, _app: &AppId) -> Option<EventTime> {
+        None
     }
 
     /// Returns the targets that any app has called in these hours, the busiest first.

@@ -225,3 +225,18 @@ fn late_exports_of_histograms_open_nothing_and_missing_ones_do() {
     }
     assert!(false_alarms_without_waiting > 0);
 }
+
+#[test]
+fn a_source_that_is_stuck_opens_nothing_and_one_that_reads_on_shows_a_silence() {
+    for (is_stuck, pages) in [(true, vec![]), (false, vec!["app-0"])] {
+        let mut fleet = Fleet::new(7);
+        fleet.memory.has_histograms = true;
+        let began = fleet.second;
+        for _ in 0..20 {
+            let read_until = if is_stuck { began } else { fleet.second - 30 };
+            fleet.memory.read_until = Some(hourmark_model::domain::EventTime(read_until * 1000));
+            fleet.run(60, if is_stuck { NONE } else { 1..10 });
+        }
+        assert_eq!(fleet.pages(), pages);
+    }
+}

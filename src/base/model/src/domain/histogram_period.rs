@@ -3,6 +3,7 @@
 //! Stored events do not say where they come from. A period is therefore kept after its end, and queries look it up to mark their results.
 
 use super::{BucketBounds, Minute};
+use crate::format::SourceId;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
@@ -19,9 +20,30 @@ pub struct HistogramPeriod {
     pub metric: Option<String>,
     /// Holds for all its events. A node widens it before it stores coarser ones.
     pub bounds: BucketBounds,
+    /// The only source whose histograms count; `None` for those that arrive over OTLP. A period with a source has the name of one app,
+    /// and wins over any other. The layout of the settings has it in a place of its own.
+    #[serde(skip)]
+    pub source: Option<PeriodSource>,
+}
+
+/// The source that owns a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeriodSource {
+    /// Its ID.
+    pub id: SourceId,
+    /// Its name, for people.
+    pub name: String,
 }
 
 impl HistogramPeriod {
+    /// The most periods of a cluster. Each resource of an export, and each query, is compared with each of them.
+    pub const COUNT_MAX: usize = 5000;
+
+    /// Returns whether it counts the histograms of this source, or with `None` those that arrive over OTLP.
+    pub fn is_of(&self, source: Option<SourceId>) -> bool {
+        self.source.as_ref().map(|source| source.id) == source
+    }
+
     /// Returns whether it applies to an app.
     pub fn has_app(&self, app: &str) -> bool {
         self.apps.strip_suffix('*').map_or(self.apps == app, |prefix| app.starts_with(prefix))

@@ -1,6 +1,7 @@
 //! The cluster's settings for OTLP. None of them moves an event to another partition, so a retry counts once even if they have changed.
 
-use super::HistogramPeriod;
+use super::{HistogramPeriod, Minute};
+use crate::format::SourceId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -33,6 +34,12 @@ impl OtlpSettings {
     /// Returns the periods in which histograms count for an app, the oldest first.
     pub fn histograms_of<'a>(&'a self, app: &str) -> impl Iterator<Item = &'a HistogramPeriod> {
         self.histograms.iter().filter(move |period| period.has_app(app))
+    }
+
+    /// Returns the source that counts an app in a minute.
+    pub fn source_of(&self, app: &str, minute: Minute) -> Option<SourceId> {
+        let current = self.histograms_of(app).filter(|period| period.minutes().contains(&minute));
+        current.filter_map(|period| period.source.as_ref()).map(|source| source.id).next()
     }
 
     /// Returns the rate for an app's name, or else for its longest prefix.

@@ -15,7 +15,7 @@
 
 use super::codec::{Error, Reader, put_varint};
 use super::rollup::{self, StoredRollup};
-use super::source::SourceDefinitions;
+use super::source::{SourceDefinitions, continue_at};
 use super::source_id::SourceId;
 use super::topic_positions::TopicOffsets;
 use crate::domain::{AppId, Coverage, Hour, MINUTES, ProducerId, Route, TimeLimits};
@@ -262,12 +262,13 @@ impl RecordTotals {
 impl SourceDefinitions {
     /// Returns the definitions as a backup has them.
     pub fn without_passwords(mut self) -> SourceDefinitions {
-        for sasl in self.0.values_mut().filter_map(|source| source.brokers.sasl.as_mut()) {
+        for sasl in self.kafka.values_mut().filter_map(|source| source.brokers.sasl.as_mut()) {
             sasl.password = Secret::new("");
         }
-        for source in self.0.values_mut() {
+        for source in self.kafka.values_mut() {
             source.fields.credentials = std::mem::take(&mut source.fields.credentials).without_secrets();
         }
+        self.prometheus.values_mut().for_each(|source| source.server.remove_secrets());
         self
     }
 
@@ -275,11 +276,12 @@ impl SourceDefinitions {
     ///
     /// `heads`: those of all partitions of the backup.
     pub fn restored(mut self, heads: &[PartitionHead]) -> SourceDefinitions {
-        for source in self.0.values_mut() {
-            let id = source.id;
+        let of_kafka = self.kafka.values_mut().map(|one| (one.id, &mut one.start, &mut one.counted, &mut one.mode));
+        let others = self.prometheus.values_mut().map(|one| (one.id, &mut one.start, &mut one.counted, &mut one.mode));
+        for (id, start, counted, mode) in of_kafka.chain(others) {
             let stored = |head: &PartitionHead| (head.partition, head.sources.get(&id).cloned().unwrap_or_default());
-            source.continue_at(heads.iter().map(stored).collect());
-            source.mode.pause();
+            continue_at(start, counted, heads.iter().map(stored).collect());
+            mode.pause();
         }
         self
     }
@@ -368,22 +370,22 @@ mod tests {
         };
         let heads = [head(0, &[(0, 20), (1, 100)]), head(1, &[(0, 10), (1, 100), (2, 8)])];
         let once = definitions().without_passwords().restored(&heads);
-        let source = &once.0["shop"];
+        let source = &once.kafka["shop"];
         assert_eq!(source.start, [(0, 10), (1, 300)].into());
         assert_eq!(source.counted, [counted(0, 2, &[(0, 20)]), counted(1, 2, &[(2, 8)])]);
         assert_eq!(source.mode, SourceMode::Paused);
         assert_eq!(source.brokers.sasl.as_ref().unwrap().password.reveal(), "");
 
         let twice = once.restored(&[head(0, &[(0, 15), (2, 8)])]);
-        assert_eq!(twice.0["shop"].start, [(0, 15), (1, 300), (2, 8)].into());
-        assert_eq!(twice.0["shop"].counted, [counted(0, 2, &[(0, 20)])]);
+        assert_eq!(twice.kafka["shop"].start, [(0, 15), (1, 300), (2, 8)].into());
+        assert_eq!(twice.kafka["shop"].counted, [counted(0, 2, &[(0, 20)])]);
     }
 
     #[test]
     fn a_restored_source_keeps_its_divergence() {
         let mut sources = definitions();
         let diverged = SourceMode::Stopped(format!("{}: it was recreated", SourceMode::DIVERGED));
-        sources.0.get_mut("shop").unwrap().mode = diverged.clone();
-        assert_eq!(sources.restored(&[]).0["shop"].mode, diverged);
+        sources.kafka.get_mut("shop").unwrap().mode = diverged.clone();
+        assert_eq!(sources.restored(&[]).kafka["shop"].mode, diverged);
     }
 }

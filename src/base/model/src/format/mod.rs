@@ -18,6 +18,7 @@ mod events_entry;
 pub mod golden;
 mod node_request;
 mod producer_capacity;
+mod prometheus_source;
 mod record_counts;
 mod replay;
 mod restore;
@@ -51,6 +52,7 @@ pub use entry_kind::EntryKind;
 pub use events_entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part};
 pub use node_request::NodeRequest;
 pub use producer_capacity::ProducerCapacity;
+pub use prometheus_source::{ClientCertificate, Header, PrometheusSelection, PrometheusServer, PrometheusSource};
 pub use record_counts::RecordCounts;
 pub use replay::{ReplayEntry, ReplayResult};
 pub use restore::{
@@ -58,7 +60,10 @@ pub use restore::{
 };
 pub use retained::{RetainedEntry, RetentionMark};
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
-pub use source::{Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceMode};
+pub use source::{
+    Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceMode, continue_at,
+    next_offsets,
+};
 pub use source_fields::SourceFields;
 pub use source_id::SourceId;
 pub use token::{Token, TokenError};

@@ -1,9 +1,10 @@
-//! Sources, which read Kafka topics: their definitions.
+//! The definitions of all sources, and that of a source that reads a Kafka topic.
 //!
-//! The definitions are a sealed layout (version 2, CRC32C) of [`SourceDefinitions`] in postcard. Version 1 lacks the field `counted`, and
-//! is written unless a restore has filled it.
+//! The definitions are a sealed layout (version 3, CRC32C) of [`SourceDefinitions`] in postcard. Version 2 has only the field `kafka`,
+//! whose sources also lack the field `counted` in version 1. The oldest version that can hold the definitions is written.
 
 use super::codec::{self, Error};
+use super::prometheus_source::PrometheusSource;
 use super::source_fields::SourceFields;
 use super::source_id::SourceId;
 use super::topic_positions::{self, TopicOffsets, TopicPositions};
@@ -15,15 +16,21 @@ use std::collections::BTreeMap;
 const LAYOUT: &str = "source definitions";
 const VERSION: u8 = 1;
 const VERSION_WITH_COUNTED: u8 = 2;
+const VERSION_WITH_PROMETHEUS: u8 = 3;
 
 /// The fields of a [`SourceDefinition`] in version 1.
 type DefinitionV1 = (SourceId, Brokers, Option<String>, String, SourceFields, Vec<String>, TopicOffsets, SourceMode);
 
-/// All sources of a cluster, by name.
+/// All sources of a cluster, by name. No name is in both maps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SourceDefinitions(pub BTreeMap<String, SourceDefinition>);
+pub struct SourceDefinitions {
+    /// Those that read Kafka topics.
+    pub kafka: BTreeMap<String, SourceDefinition>,
+    /// Those that read Prometheus.
+    pub prometheus: BTreeMap<String, PrometheusSource>,
+}
 
-/// What a source reads, and whether it should run.
+/// What a source reads from Kafka, and whether it should run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceDefinition {
     /// The ID under which partitions store its offsets.
@@ -136,41 +143,41 @@ impl CountedOffsets {
     }
 }
 
+/// Returns the offsets from which a source with this `start` continues. `stored`: the offsets that each Hourmark partition has stored.
+pub fn next_offsets(start: &TopicOffsets, stored: &[TopicOffsets]) -> TopicOffsets {
+    let stored = Vec::from_iter(stored.iter().map(topic_positions::unpack));
+    let mut next = topic_positions::unpack(start);
+    for partition in stored.iter().take(1).flat_map(TopicPositions::keys) {
+        let start = next.entry(*partition).or_default();
+        // A topic partition that any Hourmark partition lacks keeps its start.
+        let positions = stored.iter().map(|positions| positions.get(partition));
+        let lowest = positions.min_by_key(|position| position.map(|position| position.offset)).flatten();
+        if let Some(lowest) = lowest.filter(|lowest| lowest.offset > start.offset) {
+            *start = *lowest;
+        }
+    }
+    topic_positions::pack(&next)
+}
+
+/// Moves the offsets of all Hourmark partitions into a source's `start` and `counted`, so that it continues there without them.
+pub fn continue_at(
+    start: &mut TopicOffsets,
+    counted: &mut Vec<CountedOffsets>,
+    stored: BTreeMap<PartitionId, TopicOffsets>,
+) {
+    let partitions = u16::try_from(stored.len()).unwrap_or(u16::MAX);
+    *start = next_offsets(start, &Vec::from_iter(stored.values().cloned()));
+    counted.extend(stored.into_iter().map(|(id, offsets)| CountedOffsets { partition: id.0, partitions, offsets }));
+    for counted in counted.iter_mut() {
+        let start_of = |partition: &i32| start.get(partition).copied().unwrap_or(0);
+        topic_positions::change(&mut counted.offsets, |positions| {
+            positions.retain(|partition, position| position.offset > start_of(partition));
+        });
+    }
+    counted.retain(|counted| !counted.offsets.is_empty());
+}
+
 impl SourceDefinition {
-    /// Returns the offsets from which the source continues. `stored`: the offsets that each Hourmark partition has stored.
-    pub fn next_offsets(&self, stored: &[TopicOffsets]) -> TopicOffsets {
-        let stored = Vec::from_iter(stored.iter().map(topic_positions::unpack));
-        let mut next = topic_positions::unpack(&self.start);
-        for partition in stored.iter().take(1).flat_map(TopicPositions::keys) {
-            let start = next.entry(*partition).or_default();
-            // A topic partition that any Hourmark partition lacks keeps its start.
-            let positions = stored.iter().map(|positions| positions.get(partition));
-            let lowest = positions.min_by_key(|position| position.map(|position| position.offset)).flatten();
-            if let Some(lowest) = lowest.filter(|lowest| lowest.offset > start.offset) {
-                *start = *lowest;
-            }
-        }
-        topic_positions::pack(&next)
-    }
-
-    /// Takes over the offsets of all Hourmark partitions, so that it continues there without them.
-    pub fn continue_at(&mut self, stored: BTreeMap<PartitionId, TopicOffsets>) {
-        let partitions = u16::try_from(stored.len()).unwrap_or(u16::MAX);
-        self.start = self.next_offsets(&Vec::from_iter(stored.values().cloned()));
-        self.counted.extend(stored.into_iter().map(|(id, offsets)| CountedOffsets {
-            partition: id.0,
-            partitions,
-            offsets,
-        }));
-        for counted in &mut self.counted {
-            let start_of = |partition: &i32| self.start.get(partition).copied().unwrap_or(0);
-            topic_positions::change(&mut counted.offsets, |positions| {
-                positions.retain(|partition, position| position.offset > start_of(partition));
-            });
-        }
-        self.counted.retain(|counted| !counted.offsets.is_empty());
-    }
-
     fn into_v1(self) -> DefinitionV1 {
         (self.id, self.brokers, self.kafka_cluster, self.topic, self.fields, self.exclude, self.start, self.mode)
     }
@@ -181,27 +188,44 @@ impl SourceDefinition {
 }
 
 impl SourceDefinitions {
+    /// Returns the name and the ID of each source.
+    pub fn ids(&self) -> impl Iterator<Item = (&String, SourceId)> {
+        let of_kafka = self.kafka.iter().map(|(name, source)| (name, source.id));
+        of_kafka.chain(self.prometheus.iter().map(|(name, source)| (name, source.id)))
+    }
+
+    /// Returns the mode of a source; `None` unless the name still belongs to this ID.
+    pub fn mode_mut(&mut self, name: &str, id: SourceId) -> Option<&mut SourceMode> {
+        let of_kafka = self.kafka.get_mut(name).map(|source| (source.id, &mut source.mode));
+        let found = of_kafka.or(self.prometheus.get_mut(name).map(|source| (source.id, &mut source.mode)));
+        found.filter(|(own, _)| *own == id).map(|(_, mode)| mode)
+    }
+
     /// Writes them, including their credentials.
     pub fn encode(&self) -> Bytes {
-        if self.0.values().any(|source| !source.counted.is_empty()) {
-            return codec::seal_value(VERSION_WITH_COUNTED, self);
+        if !self.prometheus.is_empty() {
+            return codec::seal_value(VERSION_WITH_PROMETHEUS, self);
+        }
+        if self.kafka.values().any(|source| !source.counted.is_empty()) {
+            return codec::seal_value(VERSION_WITH_COUNTED, &self.kafka);
         }
         let sources: BTreeMap<&String, DefinitionV1> =
-            self.0.iter().map(|(name, source)| (name, source.clone().into_v1())).collect();
+            self.kafka.iter().map(|(name, source)| (name, source.clone().into_v1())).collect();
         codec::seal_value(VERSION, &sources)
     }
 
     /// Reads them. A cluster that never had a source has no bytes.
     pub fn decode(bytes: &[u8]) -> Result<SourceDefinitions, Error> {
-        if bytes.is_empty() {
-            return Ok(SourceDefinitions::default());
-        }
-        if bytes.first() == Some(&VERSION_WITH_COUNTED) {
-            return codec::open(LAYOUT, VERSION_WITH_COUNTED, bytes)?.last_value();
-        }
-        let sources: BTreeMap<String, DefinitionV1> = codec::open(LAYOUT, VERSION, bytes)?.last_value()?;
-        let sources = sources.into_iter().map(|(name, fields)| (name, SourceDefinition::from_v1(fields)));
-        Ok(SourceDefinitions(sources.collect()))
+        let kafka = match bytes.first() {
+            None => BTreeMap::new(),
+            Some(&VERSION_WITH_PROMETHEUS) => return codec::open(LAYOUT, VERSION_WITH_PROMETHEUS, bytes)?.last_value(),
+            Some(&VERSION_WITH_COUNTED) => codec::open(LAYOUT, VERSION_WITH_COUNTED, bytes)?.last_value()?,
+            Some(_) => {
+                let sources: BTreeMap<String, DefinitionV1> = codec::open(LAYOUT, VERSION, bytes)?.last_value()?;
+                sources.into_iter().map(|(name, fields)| (name, SourceDefinition::from_v1(fields))).collect()
+            }
+        };
+        Ok(SourceDefinitions { kafka, prometheus: BTreeMap::new() })
     }
 }
 
@@ -217,7 +241,7 @@ impl SaslMechanism {
 }
 
 /// [`Secret`] has no serialization of its own, so that no response can contain one by accident.
-mod revealed {
+pub(super) mod revealed {
     use cluster_base::Secret;
     use serde::{Deserialize as _, Deserializer, Serializer};
 
@@ -233,7 +257,11 @@ mod revealed {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::format::{Entry, EventsEntry, Part, RecordOrigin, WriteId, golden};
+    use crate::domain::Minute;
+    use crate::format::{
+        ClientCertificate, Entry, EventsEntry, Header, Part, PrometheusSelection, PrometheusServer, RecordOrigin,
+        WriteId, golden,
+    };
 
     pub fn definitions() -> SourceDefinitions {
         let (username, password) = (Secret::new("alice"), Secret::new("hunter2"));
@@ -249,7 +277,7 @@ pub(super) mod tests {
             mode: SourceMode::Stopped("why".to_owned()),
             counted: Vec::new(),
         };
-        SourceDefinitions([("shop".to_owned(), definition)].into())
+        SourceDefinitions { kafka: [("shop".to_owned(), definition)].into(), prometheus: BTreeMap::new() }
     }
 
     #[test]
@@ -269,24 +297,57 @@ pub(super) mod tests {
     fn layout_with_counted_offsets_never_changes() {
         let mut definitions = definitions();
         let counted = CountedOffsets { partition: 1, partitions: 3, offsets: [(1, 320)].into() };
-        definitions.0.get_mut("shop").unwrap().counted.push(counted);
+        definitions.kafka.get_mut("shop").unwrap().counted.push(counted);
         golden::check("source-definitions-v2", &definitions.encode());
         assert_eq!(SourceDefinitions::decode(&golden::read("source-definitions-v2")), Ok(definitions));
     }
 
+    fn with_prometheus() -> SourceDefinitions {
+        let server = PrometheusServer {
+            url: "https://prometheus:9090".to_owned(),
+            headers: vec![Header { name: "authorization".to_owned(), value: Secret::new("hunter2") }],
+            ca: Some("pem".to_owned()),
+            client: Some(ClientCertificate { chain: "chain".to_owned(), key: Secret::new("hunter2") }),
+        };
+        let selection = PrometheusSelection {
+            metric: Some("request_seconds".to_owned()),
+            app_label: Some("team".to_owned()),
+            matchers: Some(r#"cluster="eu""#.to_owned()),
+            ignored_jobs: ["pods".to_owned()].into(),
+            splits_environments: true,
+        };
+        let source = PrometheusSource {
+            id: SourceId(8),
+            server,
+            selection,
+            since: Minute(29_984_880),
+            live_from: Minute(29_984_940),
+            start: [(0, 300), (1, 5)].into(),
+            mode: SourceMode::Paused,
+            counted: vec![CountedOffsets { partition: 1, partitions: 3, offsets: [(1, 20)].into() }],
+        };
+        SourceDefinitions { prometheus: [("metrics".to_owned(), source)].into(), ..definitions() }
+    }
+
+    #[test]
+    fn layout_with_prometheus_never_changes() {
+        golden::check("source-definitions-v3", &with_prometheus().encode());
+        assert_eq!(SourceDefinitions::decode(&golden::read("source-definitions-v3")), Ok(with_prometheus()));
+    }
+
     #[test]
     fn a_source_continues_at_its_lowest_stored_offset_but_not_before_its_start() {
-        let source = &definitions().0["shop"];
-        assert_eq!(source.next_offsets(&[TopicOffsets::new()]), source.start);
+        let source = &definitions().kafka["shop"];
+        assert_eq!(next_offsets(&source.start, &[TopicOffsets::new()]), source.start);
         let stored: [TopicOffsets; 2] = [[(0, 20), (1, 100), (2, 9)].into(), [(0, 10), (1, 100)].into()];
-        assert_eq!(source.next_offsets(&stored), TopicOffsets::from([(0, 10), (1, 300), (2, 0)]));
+        assert_eq!(next_offsets(&source.start, &stored), TopicOffsets::from([(0, 10), (1, 300), (2, 0)]));
     }
 
     #[test]
     fn neither_debug_output_nor_a_backup_has_secrets() {
-        let mut definitions = definitions();
+        let mut definitions = with_prometheus();
         let secrets = ["schema_registry_password", "kafka_cert_key"].map(|key| (key.to_owned(), "hunter2".to_owned()));
-        definitions.0.get_mut("shop").unwrap().fields = BTreeMap::from(secrets).into();
+        definitions.kafka.get_mut("shop").unwrap().fields = BTreeMap::from(secrets).into();
         assert!(!String::from_utf8_lossy(&definitions.clone().without_passwords().encode()).contains("hunter2"));
         let text = format!("{definitions:?}");
         assert!(!text.contains("alice") && !text.contains("hunter2"), "{text}");

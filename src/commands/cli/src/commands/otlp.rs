@@ -74,8 +74,11 @@ struct Histograms {
     /// Switch even if the recent points of an app would be rejected
     #[arg(long)]
     force: bool,
+    /// Count the apps from this Prometheus source, instead of from the histograms that arrive over OTLP
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["metric", "force"])]
+    source: Option<String>,
     /// Switch the apps back to their spans
-    #[arg(long, conflicts_with_all = ["metric", "force"])]
+    #[arg(long, conflicts_with_all = ["metric", "force", "source"])]
     off: bool,
     #[command(flatten)]
     common: Common,
@@ -117,8 +120,14 @@ pub fn run(arguments: &Arguments) -> Outcome {
         Action::Sampling { rate, app, common } => {
             (common, Some(OtlpChange { sampling_rates: app.iter().map(|app| (app.clone(), rate.0)).collect(), ..none }))
         }
-        Action::Histograms(Histograms { app, from, metric, force, off, common }) => {
-            let switch = HistogramSwitch { enabled: !off, from: from.clone(), metric: metric.clone(), force: *force };
+        Action::Histograms(Histograms { app, from, metric, force, source, off, common }) => {
+            let switch = HistogramSwitch {
+                enabled: !off,
+                from: from.clone(),
+                metric: metric.clone(),
+                force: *force,
+                source: source.clone(),
+            };
             let histograms = app.iter().map(|app| (app.clone(), switch.clone())).collect();
             (common, Some(OtlpChange { histograms, ..none }))
         }
@@ -197,7 +206,8 @@ fn show(settings: &OtlpResponse, format: Format) -> Outcome {
         table.rows.push(vec!["app".to_owned(), apps.clone(), format!("sampled at {rate}")]);
     }
     for period in &settings.histograms {
-        let metric = period.metric.as_deref().unwrap_or("histograms");
+        let source = period.source.as_ref().map(|name| format!("histograms of source {name}"));
+        let metric = source.as_deref().or(period.metric.as_deref()).unwrap_or("histograms");
         let to = period.to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
         table.rows.push(vec!["app".to_owned(), period.apps.clone(), format!("{metric} from {}{to}", period.from)]);
     }

@@ -108,8 +108,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
         "restored {}backup {name}",
         if inspection.damage.is_empty() { "" } else { "the intact part of " }
     ));
-    let sources: Vec<String> =
-        SourceDefinitions::decode(&manifest.metadata.sources).unwrap_or_default().0.into_keys().collect();
+    let sources: Vec<String> = SourceDefinitions::decode(&manifest.metadata.sources)
+        .unwrap_or_default()
+        .ids()
+        .map(|(name, _)| name.clone())
+        .collect();
     tell(next_steps(&sources));
     tell(MUTED_ADVICE);
     Ok(())
@@ -198,7 +201,7 @@ fn next_steps(sources: &[String]) -> String {
     format!(
         "these sources are stopped: {}\n\
          1. A backup has no passwords. For a source with credentials, repeat its `hourmark source add`, which keeps the offsets.\n\
-         2. Run `hourmark source resume NAME`, and wait until `hourmark source list` shows a lag of 0.\n\
+         2. Run `hourmark source resume NAME`, and wait until `hourmark source list` shows no lag.\n\
          3. Only then repeat any erasure that was made after the backup, because the sources read erased records again.",
         sources.join(", ")
     )

@@ -1,4 +1,6 @@
-//! `hourmark source`: manages the Kafka topics that the cluster reads.
+//! `hourmark source`: manages the Kafka topics and Prometheus servers that the cluster reads.
+
+mod prometheus;
 
 use crate::cluster_view::NodeNames;
 use crate::confirm::new_key;
@@ -20,14 +22,31 @@ use hourmark_model::format::source_fields::{self, Credentials, Secret, SourceFie
 use hourmark_send::Fields;
 use std::path::{Path, PathBuf};
 
-/// Read Kafka topics, counting each record once
+/// The flags of `source add` that need `--kafka`. Each of the others requires one of these.
+const KAFKA_FLAGS: [&str; 10] = [
+    "kafka",
+    "topic",
+    "since",
+    "change_fields",
+    "allow_same_topic",
+    "kafka_tls",
+    "kafka_ca",
+    "kafka_cert",
+    "sasl",
+    "schema_registry",
+];
+
+/// Read Prometheus or Kafka, counting each request once
 ///
-/// A source runs inside the cluster, and moves to another node if its node fails. It reads only committed records, joins
-/// no consumer group, and changes nothing in Kafka. Values can be JSON, lines of a log, OTLP spans or Avro.
-/// These commands need an admin key.
+/// A source runs inside the cluster, and moves to another node if its node fails. It changes nothing in the system that it
+/// reads. From Prometheus, it reads request histograms. From Kafka, it reads committed records, and joins no consumer
+/// group. Their values can be JSON, lines of a log, OTLP spans or Avro. These commands need an admin key.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  # Import the last 24 hours of a Prometheus, and follow it
+  hourmark source add shop --prometheus http://prometheus:9090
+
   # Read a topic from its oldest record
   hourmark source add shop --kafka kafka-1:9092,kafka-2:9092 --topic requests
 
@@ -62,8 +81,8 @@ enum Action {
     Resume(Resume),
     /// Remove a source, and keep its events
     ///
-    /// A source that you add again counts the same records again. To avoid that, erase its events first, or add it with
-    /// --from latest. To stop reading for a while, pause the source instead.
+    /// A Kafka source that you add again counts the same records again. To avoid that, erase its events first, or add it
+    /// with --from latest. To stop reading for a while, pause the source instead.
     Remove(Target),
 }
 
@@ -76,16 +95,19 @@ struct ConnectionFlags {
     timeout: Timeout,
 }
 
-/// Start reading a topic
+/// Start reading Prometheus or a Kafka topic
 ///
-/// A node connects to the brokers first, so all nodes must be able to reach them. To replace the brokers or the
-/// credentials of a source, add it again with the same topic and fields. It then keeps its offsets.
+/// A node connects to the server first, so all nodes must be able to reach it. To replace the address or the credentials
+/// of a source, add it again. It then keeps its offsets.
 ///
-/// The layout is detected from a sample of the topic, as `hourmark report` does for a file, and is then stored.
+/// From Prometheus, the source imports the last 24 hours and then follows new scrapes. It leaves out the apps that are
+/// counted in another way.
+///
+/// The layout of a topic is detected from a sample, as `hourmark report` does for a file, and is then stored.
 /// Records that do not fit are skipped, so check the preview, and the warnings of `hourmark source list`.
 #[derive(Debug, clap::Args)]
 #[command(
-    mut_arg("app_field", |flag| flag.help("Field with the app name. Use a.b for a nested field")),
+    mut_arg("app_field", |flag| flag.help("Field or Prometheus label with the app name. Use a.b for a nested field")),
     mut_arg("date_order", |flag| flag.help("Order of day and month in dates such as 01/02/2026: dmy or mdy")),
     mut_arg("decimal", |flag| flag.help("Decimal separator in numbers such as 1,234: point or comma")),
     mut_arg("route_template", |flag| flag.hide(true)),
@@ -98,22 +120,31 @@ struct ConnectionFlags {
 struct Add {
     /// Name of the source, as shown in lists, metrics and the audit log
     name: String,
+    /// Address of Prometheus, Thanos, Mimir or VictoriaMetrics, such as http://prometheus:9090
+    #[arg(long, value_name = "URL", value_hint = ValueHint::Url, conflicts_with_all = KAFKA_FLAGS)]
+    prometheus: Option<String>,
     /// Comma-separated bootstrap brokers, such as kafka-1:9092,kafka-2:9092
-    #[arg(long, value_name = "BROKERS", required = true, value_delimiter = ',')]
+    #[arg(
+        long,
+        value_name = "BROKERS",
+        required_unless_present = "prometheus",
+        requires = "topic",
+        value_delimiter = ','
+    )]
     kafka: Vec<String>,
     /// Topic to read
     #[arg(long, value_name = "TOPIC")]
-    topic: String,
-    /// Where to start: earliest (the oldest record) or latest (only new records)
-    #[arg(long, value_name = "POSITION", default_value = "earliest", value_parser = position)]
-    from: SourceStart,
+    topic: Option<String>,
+    /// Where to start. For Kafka: earliest (the default) or latest. For Prometheus: a duration such as 7d (by default 24h), a time, or latest
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
+    from: Option<String>,
     /// Count only events from this UTC hour on, such as 2026-11-22T20. Use it to replay the hours that you have erased
     #[arg(long, value_name = "HOUR")]
     since: Option<String>,
     /// Replace the field mapping of an existing source, and continue reading at its offsets
     #[arg(long, conflicts_with_all = ["from", "allow_same_topic"])]
     change_fields: bool,
-    /// Only show how a few records would be read
+    /// Only show the apps of Prometheus, or how a few records would be read
     #[arg(long)]
     dry_run: bool,
     /// Read a topic that another source reads with other fields. Each record then counts once for each source
@@ -159,6 +190,8 @@ struct Add {
     #[arg(long, value_name = "FILE", help_heading = "Avro", requires = "schema_registry", value_hint = ValueHint::FilePath)]
     schema_registry_ca: Option<PathBuf>,
     #[command(flatten)]
+    prometheus_flags: prometheus::Flags,
+    #[command(flatten)]
     cluster: ConnectionFlags,
     #[command(flatten)]
     fields: Fields,
@@ -166,7 +199,8 @@ struct Add {
 
 /// List sources with their state and lag
 ///
-/// The lag is the number of offsets that were not read yet at the last fetch. The counts of accepted and rejected
+/// For Kafka, the lag is the number of offsets that were not read yet at the last fetch. For Prometheus, it is in seconds,
+/// and the skipped requests count as rejected. The counts of accepted and rejected
 /// records restart when a source is resumed or moves to another node. JSON output adds the settings of each source and the
 /// offsets of each partition, but no credentials.
 #[derive(Debug, clap::Args)]
@@ -210,6 +244,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
 
 async fn execute(arguments: &Arguments) -> Outcome {
     match &arguments.action {
+        Action::Add(add) if let Some(url) = &add.prometheus => prometheus::add(add, url).await,
         Action::Add(add) => add.run().await,
         Action::List(list) => list.run().await,
         Action::Pause(target) => target.change(Method::Post, "/pause", "paused").await,
@@ -225,7 +260,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Action::Remove(target) => {
             target.change(Method::Delete, "", "removed").await?;
             tell(
-                "its events stay; to read the topic again without counting them twice, erase them or use --from latest",
+                "its events stay; to read a Kafka topic again without counting them twice, erase them or use --from latest",
             );
             Ok(())
         }
@@ -312,9 +347,9 @@ impl Add {
         let since = self.since.clone().map(|hour| ("since".to_owned(), hour));
         Ok(SourceRequest {
             brokers: self.kafka.iter().map(|broker| broker.trim().to_owned()).collect(),
-            topic: self.topic.clone(),
+            topic: self.topic.clone().unwrap_or_default(),
             // A changed mapping applies to new records, so the preview shows those.
-            from: if self.change_fields { SourceStart::Latest } else { self.from },
+            from: if self.change_fields { SourceStart::Latest } else { position(self.from.as_deref())? },
             tls: self.kafka_tls,
             ca: self.kafka_ca.as_deref().map(|file| read("--kafka-ca", file)).transpose()?,
             sasl,
@@ -348,12 +383,11 @@ impl List {
             Format::Csv => source_view::table(&statuses, |node| node.to_string()).to_csv(),
             Format::Json => json(&Listed { all: &all, records: &records }),
         })?;
-        let warnings =
-            statuses.iter().flat_map(|source| [source_view::problem(source), source_view::rejections(source)]);
+        let problems = |source| source_view::problem(source).into_iter().chain(source_view::lag(source));
+        let warnings = statuses.iter().flat_map(|source| problems(source).chain(source_view::losses(source)));
         warnings
-            .flatten()
             .chain(record_view::source_warnings(&records))
-            .for_each(|warning| tell(format_args!("warning: {warning}")));
+            .for_each(|warning| tell(format_args!("warning: {}", escaped(&warning))));
         Ok(())
     }
 }
@@ -391,11 +425,11 @@ fn read(flag: &str, file: &Path) -> Result<String, Failure> {
         .map_err(|error| Failure::new(Exit::Usage, format!("cannot read the file of {flag}: {error}")))
 }
 
-fn position(text: &str) -> Result<SourceStart, &'static str> {
+fn position(text: Option<&str>) -> Result<SourceStart, Failure> {
     match text {
-        "earliest" => Ok(SourceStart::Earliest),
-        "latest" => Ok(SourceStart::Latest),
-        _ => Err("expected earliest or latest"),
+        None | Some("earliest") => Ok(SourceStart::Earliest),
+        Some("latest") => Ok(SourceStart::Latest),
+        Some(_) => Err(Failure::new(Exit::Usage, "invalid value for --from: expected earliest or latest")),
     }
 }
 

@@ -366,7 +366,7 @@ impl Status {
 
     /// These are not problems of the cluster: one bad record, or the outage of a receiver, must not fail `--check`.
     fn unchecked_warnings(&self) -> impl Iterator<Item = String> {
-        let rejections = self.sources.iter().filter_map(source_view::rejections);
+        let rejections = self.sources.iter().flat_map(source_view::losses);
         rejections
             .chain(record_view::source_warnings(&self.source_records))
             .chain(record_view::producer_warnings(&self.producer_records))

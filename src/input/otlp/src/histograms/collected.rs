@@ -2,11 +2,11 @@
 
 use super::attributes::Meaning;
 use super::point::Point;
-use super::resources::{Sender, for_each_sender};
+use super::resources::for_each_sender;
 use super::values::{Bucket, Distribution};
 use crate::protocol::{Encoding, Malformed};
 use crate::rejected::Instance;
-use crate::resource::SelectedLabels;
+use crate::resource::{Resource, SelectedLabels};
 use crate::rules::Rules;
 use crate::traces::write_hex;
 use hourmark_model::domain::{AppId, Minute, Outcome, RouteKind};
@@ -61,8 +61,7 @@ pub fn collect(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Collect
         for histogram in &sender.histograms {
             histogram.for_each_point(&mut |point| {
                 let Some(point) = point else { return };
-                let periods = sender.periods.iter().filter(|period| period.overlaps(&point.minutes()));
-                let switched: Vec<_> = periods.map(|period| period.minutes()).collect();
+                let switched = sender.switched(&point.minutes());
                 if !switched.is_empty()
                     && let Ok((mut distribution, _)) = histogram.distribution(point)
                 {
@@ -76,7 +75,7 @@ pub fn collect(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Collect
                         app: app.clone(),
                         instance: instance.clone(),
                         switched,
-                        shared: shared(sender, point, rules, &mut collected.labels),
+                        shared: shared(sender.resource, point, rules, &mut collected.labels),
                         interval_ns: point.start_ns..point.end_ns,
                         distribution,
                         exemplars: exemplars.collect(),
@@ -99,15 +98,15 @@ pub fn memory_bytes(app: &str, point: &Point<'_>, distribution: &Distribution) -
     POINT_BYTES + app.len() + text_bytes(point) + lists
 }
 
-fn shared(sender: &Sender<'_, '_>, point: &Point<'_>, rules: &Rules, sets: &mut LabelSets) -> Option<Shared> {
+pub fn shared(resource: &Resource<'_>, point: &Point<'_>, rules: &Rules, sets: &mut LabelSets) -> Option<Shared> {
     let Meaning { method, route, route_kind, outcome } = point.meaning(rules)?;
     let mut selected = SelectedLabels::default();
     point.attributes.iter().for_each(|(key, value)| selected.set(&rules.labels, key.as_bytes(), value.clone()));
-    let labels = sender.resource.point_labels(&rules.labels, &selected, sets);
+    let labels = resource.point_labels(&rules.labels, &selected, sets);
     Some(Shared { method: method.to_owned(), route: route.into_owned(), route_kind, outcome, labels })
 }
 
-fn text_bytes(point: &Point<'_>) -> usize {
+pub fn text_bytes(point: &Point<'_>) -> usize {
     let trace_ids = point.exemplars.iter().map(|exemplar| 2 * exemplar.trace_id.len());
     point.attributes.iter().map(|(_, value)| value.len()).chain(trace_ids).sum()
 }

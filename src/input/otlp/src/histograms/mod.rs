@@ -6,7 +6,7 @@
 //! ```
 //!
 //! `survey` and `collected` walk the body with `resources`. `protobuf` and `json` decode its points, `point` checks them, and `values`
-//! chooses the response times.
+//! chooses the response times. `scraped` lets the points that a source has read take the same way.
 
 mod attributes;
 #[cfg(test)]
@@ -23,6 +23,7 @@ mod point;
 mod protobuf;
 mod resources;
 mod scopes;
+mod scraped;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -31,4 +32,6 @@ mod values;
 pub use attributes::Shown;
 pub use export::export;
 pub use point::Flaw;
+pub use resources::unit_ns;
+pub use scraped::{Conversion, ScrapedEvents, ScrapedPoint, repeated_scopes, scraped_instance};
 pub use survey::{Survey, survey};

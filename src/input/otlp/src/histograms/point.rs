@@ -107,6 +107,9 @@ pub enum Flaw {
     /// An instance sends what looks like a request histogram, and none that is read.
     #[error("its request histogram has an unknown name: name it with `hourmark otlp histograms --metric`")]
     OtherMetric,
+    /// A source has skipped them, because they may have counted before.
+    #[error("its Prometheus source could not tell whether they were new: run `hourmark source list`")]
+    Unproven,
 }
 
 /// A part of a body that has not been decoded.
@@ -147,6 +150,8 @@ pub struct Point<'a> {
     /// The explicit bounds.
     pub bounds: Vec<f64>,
     pub exponential: Option<Exponential>,
+    /// Where each bucket begins and ends, if it has only some buckets, as a native histogram of Prometheus does.
+    pub sparse: &'a [(f64, f64)],
     /// Whether a negative bucket of an exponential point has requests.
     pub has_negatives: bool,
     pub exemplars: Vec<Exemplar<'a>>,
@@ -202,7 +207,8 @@ impl Point<'_> {
         }
         let (mut buckets, bounds) = match self.exponential {
             Some(exponential) => self.exponential_buckets(exponential, unit_ns)?,
-            None => self.explicit_buckets(unit_ns)?,
+            None if self.sparse.is_empty() => self.explicit_buckets(unit_ns)?,
+            None => self.sparse_buckets(unit_ns)?,
         };
         let count = buckets.iter().fold(0u64, |count, bucket| count.saturating_add(bucket.count));
         let sum_ns = self.sum.map(|sum| sum * unit_ns);
@@ -254,6 +260,24 @@ impl Point<'_> {
         let buckets =
             filled.map(|(place, count)| bucket(start_of(place), ends.get(place).copied().unwrap_or(NS_MAX), *count));
         Ok((buckets.collect::<Result<_, _>>()?, bounds))
+    }
+
+    /// The buckets that it lacks have no requests, so the bounds need to hold only for the others.
+    fn sparse_buckets(&self, unit_ns: f64) -> Result<(Vec<Bucket>, BucketBounds), Flaw> {
+        let (mut width, mut floor_ns, mut ceiling_ns) = (1.0f64, 0.0f64, f64::INFINITY);
+        let mut buckets = Vec::new();
+        for (&(low, high), &count) in self.sparse.iter().zip(&self.counts).filter(|(_, count)| **count > 0) {
+            let [start_ns, end_ns] = [low * unit_ns, high * unit_ns];
+            match (start_ns > 0.0, end_ns.is_finite()) {
+                _ if end_ns < 0.0 => return Err(Flaw::Negative),
+                (true, true) => width = width.max(end_ns / start_ns),
+                (true, false) => ceiling_ns = start_ns,
+                (false, true) => floor_ns = end_ns,
+                (false, false) => return Err(Flaw::NoBuckets),
+            }
+            buckets.push(bucket(start_ns, end_ns, count)?);
+        }
+        Ok((buckets, BucketBounds::new(width, as_ms(floor_ns), as_ms(ceiling_ns)).ok_or(Flaw::TooWide)?))
     }
 
     fn exponential_buckets(&self, layout: Exponential, unit_ns: f64) -> Result<(Vec<Bucket>, BucketBounds), Flaw> {

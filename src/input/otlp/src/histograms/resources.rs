@@ -7,7 +7,8 @@ use super::{json, protobuf};
 use crate::protocol::{Encoding, Malformed};
 use crate::resource::Resource;
 use crate::rules::Rules;
-use hourmark_model::domain::{BucketBounds, HistogramPeriod};
+use hourmark_model::domain::{BucketBounds, HistogramPeriod, Minute};
+use std::ops::Range;
 
 /// The metrics of requests, the preferred one first. Some SDKs export the first two for the same requests.
 const NAMES: [&str; 6] = [
@@ -34,7 +35,10 @@ pub struct Sender<'r, 'a> {
     pub resource: &'r Resource<'a>,
     /// The name under which its events are stored.
     pub app: String,
+    /// When its exports count, unless a source does.
     pub periods: Vec<&'r HistogramPeriod>,
+    /// When a source counts its app.
+    taken: Vec<&'r HistogramPeriod>,
     /// Its histograms of requests. They have different requests.
     pub histograms: Vec<Histogram<'a>>,
     /// Some histograms that are not read, but are named like those of requests.
@@ -42,6 +46,18 @@ pub struct Sender<'r, 'a> {
 }
 
 impl Sender<'_, '_> {
+    /// Returns the times in which its exports count, of those that overlap some minutes.
+    pub fn switched(&self, minutes: &Range<Minute>) -> Vec<Range<Minute>> {
+        let own = self.periods.iter().filter(|period| period.overlaps(minutes)).map(|period| period.minutes());
+        self.taken.iter().map(|period| period.minutes()).fold(own.collect(), |left: Vec<_>, taken| {
+            let around = |own: Range<Minute>| [own.start..own.end.min(taken.start), own.start.max(taken.end)..own.end];
+            left.into_iter()
+                .flat_map(around)
+                .filter(|own| own.start.max(minutes.start) < own.end.min(minutes.end))
+                .collect()
+        })
+    }
+
     /// Returns whether it has none of the known histograms, but requests with a route in another one.
     pub fn has_only_other_metric(&self) -> bool {
         let mut has_route = false;
@@ -64,9 +80,9 @@ pub fn for_each_sender<'a>(
 ) -> Result<(), Malformed> {
     let mut visit_resource = |resource: &Resource<'a>, metrics: Encoded<'a>| {
         let app = resource.stored_app(rules);
-        let periods: Vec<_> = rules.cluster.histograms_of(&app).collect();
+        let (periods, taken): (Vec<_>, _) = rules.cluster.histograms_of(&app).partition(|period| period.is_of(None));
         let [histograms, lookalikes] = choose(metrics, periods.last().and_then(|period| period.metric.as_deref()))?;
-        visit(&Sender { resource, app, periods, histograms, lookalikes })
+        visit(&Sender { resource, app, periods, taken, histograms, lookalikes })
     };
     match encoding {
         Encoding::Protobuf => protobuf::for_each_resource(body, rules, &mut visit_resource),
@@ -139,7 +155,7 @@ impl<'a> Histogram<'a> {
         if self.is_ambiguous {
             return Err(Flaw::SecondMetric);
         }
-        point.distribution(self.unit_ns().ok_or(Flaw::UnknownUnit)?)
+        point.distribution(unit_ns(&self.name, &self.unit).ok_or(Flaw::UnknownUnit)?)
     }
 
     fn has_points(&self) -> bool {
@@ -148,10 +164,15 @@ impl<'a> Histogram<'a> {
             Encoded::Json(list) => list.contains('{'),
         }
     }
+}
 
-    /// Prometheus clients put the unit at the end of the name.
-    fn unit_ns(&self) -> Option<f64> {
-        let unit = if self.unit.is_empty() { self.name.rsplit(['_', '.']).next()? } else { &*self.unit };
-        UNITS.iter().find(|(symbol, word, _)| unit == *symbol || unit == *word).map(|(.., ns)| *ns)
+/// Returns the nanoseconds of a metric's unit. Prometheus clients state no unit, but have it in the name, usually at the end.
+pub fn unit_ns(name: &str, unit: &str) -> Option<f64> {
+    let ns_of =
+        |unit: &str| UNITS.iter().find(|(symbol, word, _)| unit == *symbol || unit == *word).map(|(.., ns)| *ns);
+    if !unit.is_empty() {
+        return ns_of(unit);
     }
+    let mut parts = name.rsplit(['_', '.']);
+    ns_of(parts.next()?).or_else(|| parts.filter(|part| part.ends_with("seconds")).find_map(ns_of))
 }

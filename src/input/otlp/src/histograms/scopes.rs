@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// Each pair of scopes is compared, so a resource with more scopes keeps them all.
-const SCOPES_MAX: usize = 8;
+pub const SCOPES_MAX: usize = 8;
 
 /// An SDK collects its scopes one after the other, so one request in this many may be in the next export of one of them.
 const RACING_ONE_IN: u64 = 50;
@@ -24,7 +24,7 @@ const RACING_MIN: u64 = 2;
 
 /// The requests of one scope, or of one metric.
 #[derive(Default)]
-struct Tally {
+pub struct Tally {
     /// By method and status.
     counts: BTreeMap<(String, Option<u16>), u64>,
     count: u64,
@@ -42,18 +42,23 @@ pub fn without_repeats(histograms: Vec<Histogram<'_>>) -> Result<Vec<Histogram<'
         return Ok(histograms);
     }
     let tallies = histograms.iter().map(|histogram| Tally::of([histogram])).collect::<Result<Vec<_>, _>>()?;
-    let mut places = Vec::from_iter(0..histograms.len());
+    let kept = unrepeated(&tallies, |place| histograms[place].scope);
+    Ok(histograms.into_iter().zip(0..).filter(|(_, place)| kept.contains(place)).map(|(one, _)| one).collect())
+}
+
+/// Returns the places of the tallies whose requests no other scope has.
+pub fn unrepeated<Scope: PartialEq>(tallies: &[Tally], scope_of: impl Fn(usize) -> Scope) -> Vec<usize> {
+    let mut places = Vec::from_iter(0..tallies.len());
     places.sort_by_key(|place| Reverse((tallies[*place].count_with_route, tallies[*place].routes.len())));
     let mut kept: Vec<usize> = Vec::new();
     for place in places {
-        let is_repeat_of = |other: &usize| {
-            histograms[place].scope != histograms[*other].scope && tallies[place].matches(&tallies[*other])
-        };
+        let is_repeat_of =
+            |other: &usize| scope_of(place) != scope_of(*other) && tallies[place].matches(&tallies[*other]);
         if !kept.iter().any(is_repeat_of) {
             kept.push(place);
         }
     }
-    Ok(histograms.into_iter().zip(0..).filter(|(_, place)| kept.contains(place)).map(|(one, _)| one).collect())
+    kept
 }
 
 /// Returns the histograms of the first metric, and those of later metrics that have other requests. `metrics` has the preferred one first.
@@ -93,15 +98,15 @@ impl Tally {
                 if let Some(point) = point
                     && let Ok((distribution, _)) = histogram.distribution(point)
                 {
-                    tally.add(point);
-                    tally.sum_ns += distribution.sum_ns.unwrap_or(0.0);
+                    tally.add(point, distribution.sum_ns.unwrap_or(0.0));
                 }
             })?;
         }
         Ok(tally)
     }
 
-    fn add(&mut self, point: &Point<'_>) {
+    pub fn add(&mut self, point: &Point<'_>, sum_ns: f64) {
+        self.sum_ns += sum_ns;
         let series = point.series();
         let (route, status) = (series.route(), series.outcome.status());
         *self.counts.entry((series.method().to_ascii_uppercase(), status)).or_default() += point.count;

@@ -10,7 +10,7 @@ use crate::rejected::{Instance, RejectedSender, Reporter, Unreported};
 use crate::response::explain;
 use crate::rules::Rules;
 use hourmark_ingest::Error;
-use hourmark_model::domain::{AppId, HistogramPeriod, Minute};
+use hourmark_model::domain::{AppId, BucketBounds, HistogramPeriod, Minute};
 use hourmark_readers::Reason;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -101,8 +101,8 @@ impl Survey {
                         self.memory_bytes += memory_bytes(&sender.app, point, &distribution);
                         self.count(&sender.app, distribution.buckets.len());
                     }
-                    for period in periods.filter(|period| period.bounds.union(&bounds) != period.bounds) {
-                        self.widen(HistogramPeriod { bounds: period.bounds.union(&bounds), ..(*period).clone() });
+                    for period in periods {
+                        widen(&mut self.widened, period, &bounds);
                     }
                 }
                 Err(flaw) => {
@@ -151,17 +151,22 @@ impl Survey {
         }
     }
 
-    fn widen(&mut self, period: HistogramPeriod) {
-        match self.widened.iter_mut().find(|known| (&known.apps, known.from) == (&period.apps, period.from)) {
-            Some(known) => known.bounds = known.bounds.union(&period.bounds),
-            None => self.widened.push(period),
-        }
-    }
-
     fn reject(&mut self, explain: impl FnOnce() -> String) {
         if self.rejected == 0 {
             self.rejection = explain();
         }
         self.rejected += 1;
+    }
+}
+
+/// Notes the bounds that a period needs for some events, unless it has them.
+pub(super) fn widen(widened: &mut Vec<HistogramPeriod>, period: &HistogramPeriod, bounds: &BucketBounds) {
+    let bounds = period.bounds.union(bounds);
+    if bounds == period.bounds {
+        return;
+    }
+    match widened.iter_mut().find(|known| (&known.apps, known.from) == (&period.apps, period.from)) {
+        Some(known) => known.bounds = known.bounds.union(&bounds),
+        None => widened.push(HistogramPeriod { bounds, ..period.clone() }),
     }
 }

@@ -228,8 +228,14 @@ fn one_very_slow_request_does_not_make_the_others_slow() {
 
 /// Returns rules under which `shop` is switched from `from` on.
 pub(super) fn switched(from: Minute) -> Rules {
-    let period =
-        HistogramPeriod { apps: "shop".to_owned(), from, to: None, metric: None, bounds: BucketBounds::NARROWEST };
+    let period = HistogramPeriod {
+        apps: "shop".to_owned(),
+        from,
+        to: None,
+        metric: None,
+        bounds: BucketBounds::NARROWEST,
+        source: None,
+    };
     Rules {
         cluster: Arc::new(OtlpSettings { histograms: vec![period], ..OtlpSettings::default() }),
         ..Rules::default()

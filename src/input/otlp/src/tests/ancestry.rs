@@ -65,8 +65,14 @@ fn the_calls_of_an_excluded_request_belong_to_no_route() {
 #[test]
 fn the_http_spans_of_an_app_with_histograms_do_not_count_and_keep_their_calls() {
     let bounds = BucketBounds::NARROWEST;
-    let histograms =
-        vec![HistogramPeriod { apps: "call*".to_owned(), from: Minute(0), to: None, metric: None, bounds }];
+    let histograms = vec![HistogramPeriod {
+        apps: "call*".to_owned(),
+        from: Minute(0),
+        to: None,
+        metric: None,
+        bounds,
+        source: None,
+    }];
     let rules = Rules { cluster: OtlpSettings { histograms, ..OtlpSettings::default() }.into(), ..Rules::default() };
     let rpc = child(3, (2, 0, 0, &[]), &json!({"rpc.method": "Cart/Add"}));
     let spans = [query(2, 1), request(1, 0, "/orders"), rpc];

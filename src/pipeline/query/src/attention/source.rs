@@ -13,7 +13,7 @@ use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_detect::{Edge, Forgotten, RollupPage, RollupPages, RollupSource, Selection};
-use hourmark_model::domain::{AppId, Hour, Minute, SketchConfig, slot_of};
+use hourmark_model::domain::{AppId, EventTime, Hour, Minute, SketchConfig, slot_of};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
@@ -55,6 +55,10 @@ impl RollupSource for Scans {
 
     fn has_histograms(&self, app: &AppId, minutes: Range<Minute>) -> bool {
         self.query.has_histograms(app, &minutes)
+    }
+
+    fn read_until(&self, app: &AppId) -> Option<EventTime> {
+        self.query.app_read_until(app)
     }
 
     async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, hourmark_detect::Error> {

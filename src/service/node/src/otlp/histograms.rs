@@ -7,7 +7,8 @@ use crate::setting_changes;
 use futures::future::join;
 use hourmark_admin_api::{HistogramSender, HistogramSwitch};
 use hourmark_cluster_settings::Settings;
-use hourmark_model::domain::{EventTime, HistogramPeriod, Minute};
+use hourmark_model::domain::{EventTime, HistogramPeriod, Minute, PeriodSource};
+use hourmark_model::format::SourceDefinitions;
 use hourmark_query::Conditions as _;
 use hourmark_query::error::Error;
 use hourmark_query::request::Consistency;
@@ -32,13 +33,14 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 pub struct Switch<'a> {
     apps: &'a str,
     requested: &'a HistogramSwitch,
+    source: Option<PeriodSource>,
     at: Minute,
 }
 
 impl Switch<'_> {
     /// See [`HistogramSwitch::apply`].
     pub fn apply(&self, periods: &mut Vec<HistogramPeriod>) -> Result<Range<Minute>, Problem> {
-        self.requested.apply(self.apps, self.at, periods).map_err(rejection)
+        self.requested.apply(self.apps, self.at, self.source.as_ref(), periods).map_err(rejection)
     }
 
     fn filter(&self) -> AppFilter {
@@ -70,15 +72,16 @@ impl Otlp {
                     "apps can be switched back from {soonest} on, so that no request counts twice"
                 )));
             }
-            let switch = Switch { apps, requested, at };
+            let source = requested.source.as_deref().map(|name| self.period_source(name)).transpose()?;
+            let switch = Switch { apps, requested, source, at };
             let added = switch.apply(&mut periods)?;
-            if self.has_events(switch.filter(), added.start..added.end.min(soonest)).await? {
+            if self.has_events_in(switch.filter(), added.start..added.end.min(soonest)).await? {
                 return Err(rejection(format!(
                     "{apps:?} has events after {}, whose requests would count twice: leave out the time",
                     added.start
                 )));
             }
-            if requested.enabled {
+            if requested.enabled && switch.source.is_none() {
                 let silence = check_senders(&switch, &senders)?;
                 // The notes are about the usual metrics, so they say nothing about another one.
                 match silence.is_some() || requested.metric.is_some() {
@@ -91,6 +94,14 @@ impl Otlp {
             switches.push(switch);
         }
         Ok((switches, warnings))
+    }
+
+    fn period_source(&self, name: &str) -> Result<PeriodSource, Problem> {
+        let sources = SourceDefinitions::decode(&self.cluster.sources().1).unwrap_or_default();
+        let source = sources.prometheus.get(name).map(|source| PeriodSource { id: source.id, name: name.to_owned() });
+        source.ok_or_else(|| {
+            rejection(format!("no source that reads Prometheus is named {name:?}: run `hourmark source list`"))
+        })
     }
 
     /// Returns the apps that have sent request histograms to any node.
@@ -110,7 +121,7 @@ impl Otlp {
     pub(super) fn described(&self, senders: BTreeMap<String, HistogramNote>) -> BTreeMap<String, HistogramSender> {
         let settings = self.rules().cluster;
         let described = senders.into_iter().map(|(app, (_, flaw))| {
-            let switched = settings.histograms_of(&app).any(|period| period.to.is_none());
+            let switched = settings.histograms_of(&app).any(|period| period.to.is_none() && period.is_of(None));
             let advice = flaw.map(|flaw| format!("Its request histogram cannot be counted, because {flaw}"));
             (app, HistogramSender { switched, advice, outcome_advice: None })
         });
@@ -134,7 +145,7 @@ impl Otlp {
         changed.map(drop).map_err(|problem| Problem::unavailable(problem.detail, RETRY_AFTER))
     }
 
-    async fn has_events(&self, apps: AppFilter, minutes: Range<Minute>) -> Result<bool, Problem> {
+    pub(super) async fn has_events_in(&self, apps: AppFilter, minutes: Range<Minute>) -> Result<bool, Problem> {
         if minutes.is_empty() {
             return Ok(false);
         }

@@ -9,6 +9,7 @@ use hourmark_admin_api::RejectedPoints;
 use hourmark_model::domain::EventTime;
 use hourmark_model::features::Feature;
 use hourmark_model::format::NodeRequest;
+use hourmark_query::Conditions as _;
 use hourmark_server::ingest::otlp::{Host as _, Unreported};
 use hourmark_server::query::DiscardSource;
 use std::sync::Arc;
@@ -28,7 +29,11 @@ impl Otlp {
     pub fn warnings(&self) -> Vec<(&'static str, String)> {
         let rejected = self.rejected_senders.recent().into_iter().map(|(app, note)| points(note).warning(&app));
         let rejected = first_few(rejected).into_iter().map(|text| ("senders_rejected", text));
-        rejected.chain(lock(&self.uncounted).iter().map(|text| ("histograms_not_counted", text.clone()))).collect()
+        let lagging = self.lags.warnings().into_iter().map(|text| ("source_lagging", text));
+        rejected
+            .chain(lagging)
+            .chain(lock(&self.uncounted).iter().map(|text| ("histograms_not_counted", text.clone())))
+            .collect()
     }
 
     /// Keeps [`Otlp::uncounted`] current. Histograms beside spans are normal, so only an app without events gets a warning.
@@ -46,13 +51,19 @@ impl Otlp {
         }
     }
 
-    /// Returns the latest rejection on any node, for each app.
+    /// Returns the latest rejection on any node for each app, or else the delay of its source.
     pub(super) async fn rejected_points(&self) -> Discarded {
         let notes = match Feature::RejectedSenders.is_supported_at(self.cluster.feature_level()) {
             true => self.rejected_senders.of_cluster(&self.cluster, Instant::now() + STEP_TIMEOUT).await,
             false => self.rejected_senders.recent().into_iter().collect(),
         };
-        notes.into_iter().map(|(app, note)| (app, points(note))).collect()
+        let delays = self.lags.delays().await;
+        let (settings, time) = (self.rules().cluster, self.settings.now().to_string());
+        let delayed = settings.histograms.iter().filter(|period| period.to.is_none()).filter_map(|period| {
+            let advice = delays.get(&period.source.as_ref()?.id)?.clone();
+            Some((period.apps.clone(), RejectedPoints { time: time.clone(), instance: None, advice, delayed: true }))
+        });
+        delayed.chain(notes.into_iter().map(|(app, note)| (app, points(note)))).collect()
     }
 
     /// Notes a rejection for each instance whose request histogram has reached no node in time.
@@ -84,7 +95,12 @@ impl DiscardSource for Otlp {
 }
 
 fn points((time_ms, sender): RejectionNote) -> RejectedPoints {
-    RejectedPoints { time: EventTime(time_ms).to_string(), instance: sender.instance, advice: sender.flaw.to_string() }
+    RejectedPoints {
+        time: EventTime(time_ms).to_string(),
+        instance: sender.instance,
+        advice: sender.flaw.to_string(),
+        delayed: false,
+    }
 }
 
 fn first_few(mut warnings: impl Iterator<Item = String>) -> Vec<String> {

@@ -4,7 +4,7 @@
 //! `/v1/cluster` shows the cluster as this node knows it, `/v1/digest` the digests of its replicas (equal at equal offsets,
 //! if nothing is wrong), `/v1/quarantine` the entries that could not be aggregated, and `/metrics` all metrics.
 //! `/v1/nodes` drains and removes nodes. `/v1/erase` and `DELETE /v1/apps` erase hours, and
-//! `/v1/settings` says how long they are kept. `/v1/sources` manages the Kafka topics that the cluster reads, and
+//! `/v1/settings` says how long they are kept. `/v1/sources` manages the Kafka topics and Prometheus servers that the cluster reads, and
 //! `/v1/templates` the templates that name routes. `/v1/otlp` has the settings for spans.
 
 mod commands;

@@ -1,9 +1,11 @@
 //! What the routes for sources need from the rest of the node.
 
 use async_trait::async_trait;
-use hourmark_admin_api::{SourceChange, SourcePreview, SourceRecords, SourceRequest, SourceResponse};
+use hourmark_admin_api::{
+    PrometheusChange, PrometheusRequest, SourceChange, SourcePreview, SourceRecords, SourceRequest, SourceResponse,
+};
 
-/// Manages the sources, which read Kafka topics. `src/service/sources` implements it.
+/// Manages the sources, which read Kafka topics or Prometheus. `src/service/sources` implements it.
 #[async_trait]
 pub trait SourceManager: Send + Sync + 'static {
     /// Returns all sources, sorted by name.
@@ -12,6 +14,9 @@ pub trait SourceManager: Send + Sync + 'static {
     /// Adds a source after connecting to its topic. If it exists with this topic and mapping, replaces its brokers and credentials.
     async fn add(&self, name: &str, request: SourceRequest, sharing: TopicSharing)
     -> Result<SourceChange, SourceError>;
+
+    /// Previews a source that reads Prometheus, and adds it. If it exists, it continues at its offsets with these settings.
+    async fn add_prometheus(&self, name: &str, request: PrometheusRequest) -> Result<PrometheusChange, SourceError>;
 
     /// Changes a source that exists.
     async fn change(&self, name: &str, action: SourceAction) -> Result<(), SourceError>;
@@ -67,6 +72,15 @@ pub enum SourceError {
     /// The field mapping is invalid.
     #[error("{0}")]
     InvalidFields(String),
+    /// This member of the request is invalid.
+    #[error("{1}")]
+    Invalid(&'static str, String),
+    /// Not all nodes can run such a source.
+    #[error(transparent)]
+    Unsupported(super::CommandError),
+    /// Prometheus cannot be reached, rejects the login, or has no histogram that can be read.
+    #[error("{0}")]
+    Prometheus(String),
     /// No source has this name.
     #[error("source {0} does not exist")]
     NotFound(String),

@@ -6,8 +6,16 @@ use axum::http::StatusCode;
 /// A longer path is no typing error, and would be costly to compare.
 const PATH_BYTES_MAX: usize = 300;
 
+/// Where Prometheus, Mimir and Thanos receive samples.
+const REMOTE_WRITE_PATHS: [&str; 3] = ["/api/v1/write", "/api/v1/push", "/api/v1/receive"];
+
 /// Returns the error for `path`. `routes` are templates such as `/v1/hours/{hour}`.
 pub fn problem(path: &str, routes: &[String]) -> Problem {
+    if REMOTE_WRITE_PATHS.contains(&path) {
+        let detail = "Hourmark does not accept remote write, but reads Prometheus itself: remove this remote_write, and run \
+                      `hourmark source add NAME --prometheus URL`";
+        return Problem::new(StatusCode::NOT_FOUND, "not_found", detail);
+    }
     let suggestion = nearest(path, routes).map(|route| format!("; the nearest one is {route}")).unwrap_or_default();
     let slash = if path.starts_with("/v1/apps/") { " Encode a slash in an app name as %2F." } else { "" };
     let detail = format!(

@@ -8,7 +8,7 @@ use crate::messages::{self, LeaderOffsets};
 use futures::future::join_all;
 use hourmark_admin_api::{SourcePreview, SourceRecords, SourceRequest, SourceStart};
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Preview, Reader};
-use hourmark_model::format::{SourceDefinition, SourceId, SourceMode, source_fields};
+use hourmark_model::format::{SourceDefinition, SourceId, SourceMode, continue_at, source_fields};
 use hourmark_server::admin::SourceError;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ impl Manager {
 
     pub(super) async fn count_records(&self) -> SourceRecords {
         let definitions = &self.definitions;
-        let counts = definitions.get().1.0.into_iter().map(|(name, source)| async move {
+        let counts = definitions.get().1.kafka.into_iter().map(|(name, source)| async move {
             Some((name, messages::counts(&definitions.cluster, definitions.home(source.id), source.id).await?))
         });
         SourceRecords { source_records: join_all(counts).await.into_iter().flatten().collect() }
@@ -48,7 +48,7 @@ impl Manager {
                 "source {name} reads another topic or Kafka cluster; to replace it, {HOW_TO_REPLACE}"
             )));
         }
-        if self.definitions.get().1.0.values().any(|other| other.id != known.id && has_same_events(other, &new)) {
+        if self.definitions.get().1.kafka.values().any(|other| other.id != known.id && has_same_events(other, &new)) {
             return Err(SourceError::Exists("another source already reads this topic with these fields".to_owned()));
         }
         self.check_replay_ended(name, &known, &new).await?;
@@ -78,7 +78,7 @@ impl Manager {
         let cluster = &self.definitions.cluster;
         let stored = messages::stored_offsets(cluster, source.id).await;
         let stored = stored.ok_or_else(|| unfinished(name, "a partition did not report its offsets"))?;
-        source.continue_at(cluster.partitions().into_iter().zip(stored).collect());
+        continue_at(&mut source.start, &mut source.counted, cluster.partitions().into_iter().zip(stored).collect());
         // Stored offsets only grow and keep their origin, so any others need a new ID.
         let id = SourceId(self.definitions.environment.entropy.next_u64());
         Ok((topic, revision, SourceDefinition { id, ..source }))
@@ -134,7 +134,7 @@ impl Manager {
             if self.definitions.get().0 > paused {
                 return Err(unfinished(name, "another command has changed the sources"));
             }
-            sources.0.insert(name.to_owned(), SourceDefinition { mode: SourceMode::Active, ..source.clone() });
+            sources.kafka.insert(name.to_owned(), SourceDefinition { mode: SourceMode::Active, ..source.clone() });
             Ok(())
         });
         resumed.await

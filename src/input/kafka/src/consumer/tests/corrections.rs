@@ -13,7 +13,11 @@ impl World {
 
     /// Moves the stored offsets into the definition, as a restore does.
     fn restore(&mut self) {
-        self.definition.continue_at(std::mem::take(&mut lock(&self.log.0).offsets));
+        hourmark_model::format::continue_at(
+            &mut self.definition.start,
+            &mut self.definition.counted,
+            std::mem::take(&mut lock(&self.log.0).offsets),
+        );
     }
 
     async fn accept_loss(&mut self) {

@@ -1,5 +1,7 @@
 //! The routes that manage sources. No error and no audit record repeats a value that may be a credential.
 
+mod prometheus;
+
 use super::state::RETRY_AFTER;
 use crate::access::Audit;
 use crate::admin::sources::{SourceAction, SourceError, SourceManager, TopicSharing};
@@ -32,6 +34,7 @@ pub fn source_endpoints(manager: Arc<dyn SourceManager>) -> Endpoints {
         .route("/v1/cluster/sources", get(source_statuses))
         .route("/v1/sources", get(list_sources))
         .route("/v1/sources/{name}", put(add_source).delete(remove_source))
+        .route("/v1/sources/{name}/prometheus", put(prometheus::add_prometheus_source))
         .route("/v1/sources/{name}/pause", post(pause_source))
         .route("/v1/sources/{name}/resume", post(resume_source))
         .with_state(manager);
@@ -40,8 +43,8 @@ pub fn source_endpoints(manager: Arc<dyn SourceManager>) -> Endpoints {
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(source_statuses, list_sources, add_source, pause_source, resume_source, remove_source),
-    tags((name = "sources", description = "Kafka topics that the cluster reads"))
+    paths(source_statuses, list_sources, add_source, prometheus::add_prometheus_source, pause_source, resume_source, remove_source),
+    tags((name = "sources", description = "Kafka topics and Prometheus servers that the cluster reads"))
 )]
 struct Api;
 
@@ -68,7 +71,7 @@ struct Addition {
     allow_same_topic: Option<String>,
 }
 
-/// Adds a source.
+/// Adds a source that reads a Kafka topic.
 ///
 /// The node first connects to the brokers and looks the topic up. If the source exists with the same topic and field mapping, its
 /// brokers and credentials are replaced, and it keeps its offsets.
@@ -252,6 +255,9 @@ impl From<SourceError> for Problem {
         let detail = error.to_string();
         match error {
             SourceError::InvalidFields(_) => Problem::bad_parameter("fields", detail),
+            SourceError::Invalid(name, _) => Problem::bad_parameter(name, detail),
+            SourceError::Unsupported(error) => error.into(),
+            SourceError::Prometheus(_) => Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "prometheus_failed", detail),
             SourceError::Unavailable(_) => Problem::unavailable(detail, RETRY_AFTER),
             SourceError::NotFound(_) => Problem::new(StatusCode::NOT_FOUND, "no_such_source", detail),
             SourceError::Exists(_) => Problem::new(StatusCode::CONFLICT, "source_exists", detail),

@@ -89,5 +89,6 @@ function doubtAbout({ at }) {
   const { localSince } = session;
   if (health.error || health.viewError) return `Problems have not been checked since ${recentTime(Date.parse(at))}.`;
   if (localSince) return `Problems cannot be checked without the latest events, unavailable since ${recentTime(localSince)} or earlier.`;
+  if (health.warnings?.some(({ code }) => code === "source_lagging")) return "A source is behind, so its apps are not checked. See the Cluster view.";
   return rejectionsText() && "The accepted events show no problem, but some writes are rejected.";
 }

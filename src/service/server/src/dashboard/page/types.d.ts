@@ -345,6 +345,13 @@ interface SourceStatus {
   rejected: number | null;
   last_rejection: string | null;
   error: string | null;
+  prometheus?: {
+    lag_seconds: number | null;
+    history_percent: number | null;
+    skipped: { app_id: string; reason: string; requests: number }[];
+    left_out: string[];
+    advice: string[];
+  };
 }
 interface SourceStatuses {
   sources: SourceStatus[];

@@ -150,13 +150,25 @@ function partitionsCard({ nodes, partitions }, groups, all) {
 const SOURCE_TONES = { starting: "plain", running: "good", retrying: "warn", paused: "plain", stopped: "bad" };
 
 /** @param {SourceStatus} source */
-function sourceWarnings({ name, error, accepted, rejected, last_rejection: code }) {
+function sourceWarnings({ name, error, accepted, rejected, last_rejection: code, prometheus }) {
   const warnings = error ? [`${name}: ${error}`] : [];
-  if (rejected) {
+  if (prometheus) {
+    const { history_percent: percent, skipped, left_out: leftOut, advice } = prometheus;
+    if (percent !== null && percent < 100) warnings.push(`${name} has imported ${percent}% of its history.`);
+    if (skipped.length) warnings.push(`${name} has skipped up to ${whole(rejected ?? 0)} requests. “hourmark source list” says why.`);
+    if (leftOut.length) warnings.push(`${name} leaves out ${whole(leftOut.length)} of its apps, which are counted in another way.`);
+    warnings.push(...advice.map(text => `${name}: ${text}.`));
+  } else if (rejected) {
     const share = `${whole(rejected)} of ${whole(rejected + (accepted ?? 0))} records`;
     warnings.push(`${name} has rejected ${share}, most recently with ${code}. Run “hourmark bad-records” to see examples.`);
   }
   return warnings;
+}
+
+/** @param {SourceStatus} source */
+function lagText({ lag_records: records, prometheus }) {
+  if (prometheus) return prometheus.lag_seconds === null ? "–" : `${whole(prometheus.lag_seconds)} s`;
+  return records === null ? "–" : whole(records);
 }
 
 /** @param {SourceStatus[]} sources @param {ClusterResponse} cluster */
@@ -169,15 +181,15 @@ function sourcesCard(sources, { nodes }) {
       "tr",
       {},
       h("th.name", { scope: "row" }, source.name),
-      h("td.wide", {}, source.topic),
+      h("td.wide", {}, source.prometheus ? "(Prometheus)" : source.topic),
       h("td", {}, statusText(SOURCE_TONES[source.state], source.state)),
       h("td.wide", {}, h("bdi", {}, nodes.find(node => node.id === source.node)?.name ?? "–")),
-      h("td.number", {}, source.lag_records === null ? "–" : whole(source.lag_records)),
+      h("td.number", {}, lagText(source)),
       [source.accepted, source.rejected].map(count => h("td.number.wide", {}, count === null ? "–" : whole(count))),
     ),
   );
   const errors = sources.flatMap(sourceWarnings).map(text => h("p.remark.warn", {}, text));
-  return card("Kafka sources", null, table("Kafka sources", heads, rows), errors);
+  return card("Sources", null, table("Sources", heads, rows), errors);
 }
 
 /** @param {UncoveredApps} uncovered */

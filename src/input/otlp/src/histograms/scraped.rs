@@ -1,0 +1,171 @@
+//! Turns the points that a source has read from Prometheus into events, by the rules for those of an export. Pure.
+
+use super::collected::{Collected, Requests, shared, text_bytes};
+use super::export::Piece;
+use super::point::{Flaw, Point};
+use super::resources::unit_ns;
+use super::scopes::{SCOPES_MAX, Tally, unrepeated};
+use super::survey::widen;
+use super::values::Distribution;
+use crate::rejected::Instance;
+use crate::resource::{Resource, ResourceBuilder};
+use crate::rules::Rules;
+use hourmark_model::domain::{AppId, BucketBounds, EventTime, HistogramPeriod, Minute, NS_PER_MS, Outcome};
+use hourmark_model::format::SourceId;
+use hourmark_readers::Sink;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// Some requests of one series.
+pub struct ScrapedPoint<'a> {
+    /// Its name, which ends with the unit of the numbers.
+    pub metric: &'a str,
+    /// Those that are not its target's.
+    pub labels: Vec<(&'a str, &'a str)>,
+    /// Where each bucket begins and ends, ascending.
+    pub edges: &'a [(f64, f64)],
+    /// The requests in each bucket.
+    pub counts: &'a [u64],
+    /// Their total time.
+    pub sum: f64,
+}
+
+/// Collects the points of one batch.
+pub struct Conversion<'r> {
+    rules: &'r Rules,
+    source: SourceId,
+    /// The source's periods of each app so far.
+    periods: BTreeMap<String, Vec<&'r HistogramPeriod>>,
+    collected: Collected,
+    widened: Vec<HistogramPeriod>,
+}
+
+/// Events that fit into a batch.
+pub struct ScrapedEvents {
+    collected: Arc<Collected>,
+    piece: Option<Arc<Piece>>,
+}
+
+/// Returns the process with these resource attributes; `None` if the name of its app is invalid.
+pub fn scraped_instance(attributes: &[(&str, &str)], rules: &Rules) -> Option<Instance> {
+    let resource = resource(attributes, rules);
+    AppId::check(&resource.app).is_ok().then(|| Instance::of(&resource, rules))
+}
+
+/// Returns the instrumentations of one process whose requests another one has too. Each point comes with the name of its own.
+pub fn repeated_scopes<'a, 'p>(points: impl Iterator<Item = (&'a str, ScrapedPoint<'p>)>) -> BTreeSet<&'a str> {
+    let mut tallies: BTreeMap<&str, Tally> = BTreeMap::new();
+    for (scope, point) in points {
+        tallies.entry(scope).or_default().add(&point.decoded(), point.sum * unit_ns(point.metric, "").unwrap_or(0.0));
+    }
+    let (scopes, tallies): (Vec<_>, Vec<_>) = tallies.into_iter().take(SCOPES_MAX).unzip();
+    let kept = unrepeated(&tallies, |place| place);
+    scopes.into_iter().zip(0..).filter(|(_, place)| !kept.contains(place)).map(|(scope, _)| scope).collect()
+}
+
+impl<'a> ScrapedPoint<'a> {
+    /// Returns its method and its route, if it has a route.
+    pub fn route(&self) -> Option<String> {
+        let point = self.decoded();
+        let series = point.series();
+        Some(series.route()).filter(|route| !route.is_empty()).map(|route| format!("{} {route}", series.method()))
+    }
+
+    /// Returns whether it shows a success or a failure.
+    pub fn has_outcome(&self) -> bool {
+        self.decoded().series().outcome != Outcome::UNKNOWN
+    }
+
+    /// Returns why no requests of its series could count.
+    pub fn flaw(&self) -> Option<Flaw> {
+        let is_lasting = |flaw: &Flaw| matches!(flaw, Flaw::UnknownUnit | Flaw::NoBuckets | Flaw::TooWide);
+        self.distribution(&self.decoded()).err().filter(is_lasting)
+    }
+
+    fn distribution(&self, decoded: &Point<'_>) -> Result<(Distribution, BucketBounds), Flaw> {
+        decoded.distribution(unit_ns(self.metric, "").ok_or(Flaw::UnknownUnit)?)
+    }
+
+    /// The result has some short interval. A long one is suspicious only in an export, because a source has proven its requests new.
+    fn decoded(&self) -> Point<'a> {
+        let ends = self.edges.first().zip(self.edges.last());
+        let has_all_buckets = ends.is_some_and(|(first, last)| first.0.is_infinite() && last.1.is_infinite())
+            && self.edges.is_sorted_by(|one, next| one.1 == next.0);
+        let point = Point {
+            attributes: self.labels.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect(),
+            start_ns: 1,
+            end_ns: 2,
+            count: self.counts.iter().fold(0, |total, count| total.saturating_add(*count)),
+            sum: Some(self.sum),
+            counts: self.counts.to_vec(),
+            ..Point::default()
+        };
+        match has_all_buckets {
+            true => Point { bounds: self.edges[1..].iter().map(|(low, _)| *low).collect(), ..point },
+            false => Point { sparse: self.edges, ..point },
+        }
+    }
+}
+
+impl<'r> Conversion<'r> {
+    /// Begins a batch of a source.
+    pub fn new(rules: &'r Rules, source: SourceId) -> Conversion<'r> {
+        Conversion { rules, source, periods: BTreeMap::new(), collected: Collected::default(), widened: Vec::new() }
+    }
+
+    /// Adds the requests of a point within the times in which the source counts their app.
+    pub fn add(
+        &mut self,
+        attributes: &[(&str, &str)],
+        times_ms: Range<u64>,
+        point: &ScrapedPoint<'_>,
+    ) -> Result<(), Flaw> {
+        let Conversion { rules, source, .. } = *self;
+        let resource = resource(attributes, rules);
+        AppId::check(&resource.app).map_err(|_| Flaw::Invalid)?;
+        let instance = Instance::of(&resource, rules);
+        let own = || rules.cluster.histograms_of(&instance.app).filter(|period| period.is_of(Some(source))).collect();
+        let periods = self.periods.entry(instance.app.clone()).or_insert_with(own);
+        let minutes = Minute::at(EventTime(times_ms.start))..Minute(Minute::at(EventTime(times_ms.end)).0 + 1);
+        let periods = Vec::from_iter(periods.iter().filter(|period| period.overlaps(&minutes)));
+        let decoded = point.decoded();
+        if periods.is_empty() || !decoded.series().is_request() {
+            return Ok(());
+        }
+        let (distribution, bounds) = point.distribution(&decoded)?;
+        periods.iter().for_each(|period| widen(&mut self.widened, period, &bounds));
+        self.collected.points.push(Requests {
+            app: resource.app.as_str().into(),
+            instance: Arc::new(instance),
+            switched: periods.iter().map(|period| period.minutes()).collect(),
+            shared: shared(&resource, &decoded, rules, &mut self.collected.labels),
+            interval_ns: times_ms.start * NS_PER_MS..times_ms.end * NS_PER_MS,
+            distribution,
+            exemplars: Vec::new(),
+            text_bytes: text_bytes(&decoded),
+        });
+        Ok(())
+    }
+
+    /// Returns the events, and the periods whose bounds must be stored before them; `None` if they do not fit into a batch.
+    pub fn finish(self) -> Option<(ScrapedEvents, Vec<HistogramPeriod>)> {
+        let collected = Arc::new(self.collected);
+        let mut pieces = Piece::all_of(&collected);
+        (pieces.len() <= 1).then(|| (ScrapedEvents { collected, piece: pieces.pop() }, self.widened))
+    }
+}
+
+impl ScrapedEvents {
+    /// Gives `sink` the events. Returns the process and the requests of each point of which it has rejected any event.
+    pub fn write(&self, sink: &mut Sink<'_>) -> Vec<(Instance, u64)> {
+        let rejected = self.piece.iter().flat_map(|piece| piece.write(sink)).map(|place| &self.collected.points[place]);
+        rejected.map(|point| (Instance::clone(&point.instance), point.distribution.count)).collect()
+    }
+}
+
+fn resource<'a>(attributes: &[(&str, &'a str)], rules: &Rules) -> Resource<'a> {
+    let mut builder = ResourceBuilder::new(rules);
+    attributes.iter().for_each(|(key, value)| builder.set(key.as_bytes(), (*value).into()));
+    builder.finish()
+}

@@ -1,0 +1,225 @@
+//! Parses the responses of Prometheus's HTTP API. Pure.
+
+use crate::api::{Error, RESPONSE_BYTES_MAX, Response};
+use crate::histogram::{Edges, Histogram};
+use crate::labels::Labels;
+use bytes::Bytes;
+use flate2::read::GzDecoder;
+use serde::Deserialize;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::ops::Range;
+
+/// The most characters of a server's own text in an error.
+const QUOTED_CHARS_MAX: usize = 300;
+
+const WRONG_URL: &str = "give the address that /api/v1/query follows, such as http://prometheus:9090. For Mimir, it ends with \
+                         /prometheus, and for a cluster of VictoriaMetrics with /select/0/prometheus";
+
+/// The samples of one series, ascending by time.
+pub struct Series {
+    pub name: String,
+    /// Without its name, and without the label that gives `bucket`.
+    pub labels: Labels,
+    pub bucket: Option<Bucket>,
+    /// Times in ms, and finite values.
+    pub values: Vec<(u64, f64)>,
+    pub native: Vec<(u64, Histogram)>,
+}
+
+/// The requests that a series counts.
+#[derive(Clone, Copy)]
+pub enum Bucket {
+    /// The label `le`. Prometheus 3 rewrites `1` as `1.0`, so only its number matters.
+    UpTo(f64),
+    /// The label `vmrange`.
+    Between(Edges),
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Envelope<T> {
+    /// Any other JSON must not pass for an empty result.
+    status: String,
+    data: Option<T>,
+    error: Option<String>,
+    warnings: Option<Vec<String>>,
+    #[serde(default)]
+    is_partial: bool,
+}
+
+#[derive(Deserialize)]
+struct Results<T> {
+    result: Option<Vec<T>>,
+}
+
+#[derive(Deserialize)]
+struct Instant {
+    value: (f64, String),
+}
+
+#[derive(Deserialize)]
+struct Raw<'a> {
+    #[serde(borrow)]
+    metric: BTreeMap<Text<'a>, Text<'a>>,
+    #[serde(borrow, default)]
+    values: Vec<(f64, &'a str)>,
+    #[serde(borrow, default)]
+    histograms: Vec<(f64, Native<'a>)>,
+}
+
+#[derive(Deserialize)]
+struct Native<'a> {
+    sum: &'a str,
+    /// Which edges belong to it, the edges, and its count.
+    #[serde(borrow, default)]
+    buckets: Vec<(u8, &'a str, &'a str, &'a str)>,
+}
+
+#[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+
+/// Returns the JSON of a successful response.
+pub fn body(response: Response) -> Result<Bytes, Error> {
+    let Response { status, is_gzip, body } = response;
+    let mut body = body.ok_or_else(too_large)?;
+    if is_gzip {
+        let mut plain = Vec::new();
+        let read = GzDecoder::new(&body[..]).take(RESPONSE_BYTES_MAX as u64 + 1).read_to_end(&mut plain);
+        let bytes = read.map_err(|error| Error::Failed(format!("the response of Prometheus is damaged: {error}")))?;
+        body = (bytes <= RESPONSE_BYTES_MAX).then(|| plain.into()).ok_or_else(too_large)?;
+    }
+    if status == 200 {
+        return Ok(body);
+    }
+    // Only the errors of the API are quoted. Any other server's text could be private.
+    let error =
+        serde_json::from_slice::<Envelope<serde::de::IgnoredAny>>(&body).ok().and_then(|envelope| envelope.error);
+    let error = error.map(|text| format!(": {}", quoted(&text))).unwrap_or_default();
+    let failed = format!("Prometheus responded with status {status}{error}");
+    Err(match status {
+        401 | 403 => Error::Failed(format!(
+            "{failed}; run `hourmark source add` with --prometheus-user and --prometheus-password-file, or with \
+             --prometheus-token-file. Mimir also needs --prometheus-header 'X-Scope-OrgID: TENANT'"
+        )),
+        300..400 | 404 | 405 => Error::Failed(format!("{failed}; {WRONG_URL}")),
+        413 | 414 | 422 => Error::TooLarge(failed),
+        // Other servers than Prometheus report some of their limits with other statuses.
+        400 | 500 if error.contains("limit") || error.contains("too long") => Error::TooLarge(failed),
+        _ => Error::Failed(failed),
+    })
+}
+
+/// Returns the values of a label.
+pub fn names(json: &[u8]) -> Result<Vec<String>, Error> {
+    Ok(data(json)?.unwrap_or_default())
+}
+
+/// Returns the values of an instant query, which are times in seconds, in ms.
+pub fn times(json: &[u8]) -> Result<Vec<u64>, Error> {
+    let instants = results::<Instant>(json)?;
+    Ok(instants.iter().filter_map(|instant| instant.value.1.parse().ok()).map(as_ms).collect())
+}
+
+/// Returns the samples within `times_ms`. Servers differ in whether a range includes its start, so a query asks for more.
+pub fn series(json: &[u8], times_ms: &Range<u64>) -> Result<Vec<Series>, Error> {
+    // The buckets of a histogram share their labels.
+    let mut known: BTreeMap<Vec<(Text<'_>, Text<'_>)>, Labels> = BTreeMap::new();
+    let mut all = Vec::new();
+    for Raw { mut metric, values, histograms } in results(json)? {
+        let mut take = |name: &'static str| metric.remove(&Text(name.into())).map(|text| text.0);
+        let name = take("__name__").unwrap_or_default().into_owned();
+        // Prometheus 3 can add these to all series but `up`.
+        _ = (take("__type__"), take("__unit__"));
+        let up_to = take("le").and_then(|text| text.parse().ok()).map(Bucket::UpTo);
+        let between = take("vmrange").and_then(|text| text.split_once("...").and_then(edges)).map(Bucket::Between);
+        let labels = known.entry(metric.into_iter().collect());
+        let labels =
+            labels.or_insert_with_key(|pairs| Labels::new(pairs.iter().map(|(name, value)| (&*name.0, &*value.0))));
+
+        let time_of = |seconds: f64| Some(as_ms(seconds)).filter(|time_ms| times_ms.contains(time_ms));
+        let values = values.iter().filter_map(|(seconds, value)| Some((time_of(*seconds)?, finite(value)?)));
+        let native = histograms.iter().filter_map(|(seconds, native)| Some((time_of(*seconds)?, native.read()?)));
+        let (values, native) = (values.collect(), native.collect());
+        all.push(Series { name, labels: labels.clone(), bucket: up_to.or(between), values, native });
+    }
+    Ok(all)
+}
+
+/// Converts a time in seconds.
+pub fn as_ms(seconds: f64) -> u64 {
+    // Sums of two times must not overflow, whatever a service reports.
+    ((seconds * 1000.0).round() as u64).min(u64::MAX / 4)
+}
+
+impl Native<'_> {
+    fn read(&self) -> Option<Histogram> {
+        let buckets = self.buckets.iter().map(|(_, low, high, count)| Some((edges((low, high))?, finite(count)?)));
+        Histogram::new(&buckets.collect::<Option<Vec<_>>>()?, finite(self.sum)?, None)
+    }
+}
+
+fn results<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<Vec<T>, Error> {
+    Ok(data::<Results<T>>(json)?.and_then(|results| results.result).unwrap_or_default())
+}
+
+/// Fails unless the response is complete. A missing sample would look like a missed scrape, and would be subtracted once it is there.
+fn data<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<Option<T>, Error> {
+    let other_server = |_| Error::Failed(format!("the response is not that of Prometheus; {WRONG_URL}"));
+    let Envelope { status, data, error, warnings, is_partial } = serde_json::from_slice(json).map_err(other_server)?;
+    let partial = is_partial.then(|| "some storage nodes are unavailable".to_owned());
+    // Thanos has no other place for remarks about a query.
+    let warning = warnings.into_iter().flatten().find(|text| !text.starts_with("PromQL info"));
+    let error = (status != "success").then(|| error.unwrap_or(status));
+    match error.or(warning).or(partial) {
+        Some(why) => Err(Error::Failed(format!("the response of Prometheus may be incomplete: {}", quoted(&why)))),
+        None => Ok(data),
+    }
+}
+
+fn edges((low, high): (&str, &str)) -> Option<Edges> {
+    low.parse().ok().zip(high.parse().ok())
+}
+
+fn finite(text: &str) -> Option<f64> {
+    text.parse().ok().filter(|value: &f64| value.is_finite())
+}
+
+fn quoted(text: &str) -> String {
+    text.chars().take(QUOTED_CHARS_MAX).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
+}
+
+fn too_large() -> Error {
+    Error::TooLarge(format!("a response of Prometheus exceeds {} MiB", RESPONSE_BYTES_MAX >> 20))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn native_histograms_and_the_markers_of_stale_series_are_read() {
+        let json = br#"{"status":"success","data":{"result":[{"metric":{"__name__":"m","__unit__":"s","route":"/a\"b"},"values":[[1,"NaN"],[2.5,"7"],[9,"8"]],
+            "histograms":[[3,{"count":"3","sum":"1.5","buckets":[[3,"-1e-39","1e-39","1"],[0,"0.5","+Inf","2"]]}],[4,{"count":"0","sum":"0"}]]}]}}"#;
+        let [one] = &series(json, &(0..9000)).unwrap()[..] else { panic!("there is one series") };
+        assert_eq!((&one.labels, &one.values), (&Labels::new([("route", "/a\"b")]), &vec![(2500, 7.0)]));
+        assert_eq!(
+            Vec::from_iter(one.native.iter().map(|(time_ms, all)| (*time_ms, all.count()))),
+            [(3000, 3), (4000, 0)]
+        );
+    }
+
+    #[test]
+    fn a_response_that_may_lack_samples_is_an_error() {
+        for json in [
+            r#"{"status":"success","data":[],"warnings":["store is down"]}"#,
+            r#"{"status":"success","data":[],"isPartial":true}"#,
+            "<html>",
+            "{}",
+        ] {
+            assert!(names(json.as_bytes()).is_err(), "{json}");
+        }
+        assert!(names(br#"{"status":"success","data":null,"infos":["x"]}"#).unwrap().is_empty());
+    }
+}
