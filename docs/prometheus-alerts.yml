@@ -131,8 +131,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The source {{ $labels.source }} of {{ $labels.job }} is not reading its Kafka topic"
-          description: "A Kafka source is neither running nor paused. Each source has its own alert."
+          summary: "The source {{ $labels.source }} of {{ $labels.job }} is not reading"
+          description: "A source is neither running nor paused. Each source has its own alert."
           runbook: docs/operations/runbook.md#a-source-is-not-running
 
       - alert: HourmarkNotificationsFailing
