@@ -84,6 +84,11 @@ pub const SITUATIONS: &[Situation] = &[
     required("source_retried", "a source reports a failure and retries"),
     required("source_resumed", "a paused source is resumed"),
     required("source_moved", "a source's reader moves to another node"),
+    // Only plans with a Prometheus source reach these four.
+    optional("prometheus_down", "a query arrives during an outage of Prometheus"),
+    optional("query_too_large", "Prometheus rejects a query that has too many samples"),
+    optional("result_incomplete", "Prometheus returns a part of a result, with a warning"),
+    optional("import_paused", "a source is paused while it imports its history"),
     required("retry_after_leader_change", "a retry succeeds after a partition's leader has changed"),
     required("request_refused", "a request is temporarily rejected and retried"),
     required("outcome_unknown", "a client never learns whether its request was counted"),

@@ -60,6 +60,7 @@ pub(crate) enum Subject {
     AllFeatures,
     ImpatientOperator,
     Kafka,
+    Prometheus,
     /// The clients that send spans or histograms, whose retries are recognised by their body.
     Exporters,
     /// Replacements, empty directories, sleeps, abandoned members and clocks that are behind together.
@@ -227,7 +228,7 @@ pub const EXCEPTIONS: &[Exception] = &[
         "poison_with_exact_clients",
         "with a poisoned entry, there is no backup, paging, erasure, audit or other client that expects exact results",
         NotBuilt,
-        &[Backup, OnCall, AllFeatures, ImpatientOperator],
+        &[Backup, OnCall, AllFeatures, ImpatientOperator, Prometheus],
         is_poisoned,
     ),
     planned("paging_with_wrong_clock", "nothing is paged with a wrong clock or a sleep", NotBuilt, &[OnCall], |plan| {
@@ -320,6 +321,20 @@ pub const EXCEPTIONS: &[Exception] = &[
     planned("swarm_without_security", "random plans use neither API keys nor TLS", NotBuilt, &[], |plan| {
         plan.scenario == "swarm"
     }),
+    planned("swarm_without_prometheus", "random plans have no Prometheus source", NotBuilt, &[], |plan| {
+        plan.scenario == "swarm"
+    }),
+    planned(
+        "prometheus_beside_other_features",
+        "Prometheus is not read beside a backup, other changes of the settings, a wrong clock, a sleep or a long load",
+        NotBuilt,
+        &[Prometheus],
+        |plan| {
+            let has_wrong_time = plan.clock_error_ms() > 0 || plan.slept_ms() > 0 || plan.world.skew_ms > 5000;
+            let has_other_features = plan.backup.is_some() || plan.load.erases || plan.load.meters;
+            plan.load.prometheus && (has_wrong_time || has_other_features || plan.load_ms > BUSY_LOAD_MS_MAX)
+        },
+    ),
     planned("swarm_without_impatience", "random plans have no impatient operator", NotBuilt, &[], |plan| {
         plan.scenario == "swarm"
     }),

@@ -69,6 +69,8 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("counts-kafka-retries", "kafka-retries", "counted-once"),
     ("shortens-without-floor", "full-producer-table", "receipts-stable"),
     ("overlapping-ranges", "source-restarts", "counted-once"),
+    ("rereads-range-start", "prometheus-restarts", "histograms-exact"),
+    ("reads-to-the-present", "prometheus-restarts", "histograms-exact"),
     ("ignores-fences", "impatient-operator", "took-effect"),
     ("ignores-zones", "zone-lost", "majority-serves"),
     ("removes-needed-node", "impatient-operator", "serves-again"),

@@ -109,6 +109,13 @@ fn a_source_counts_each_committed_record_once() {
 }
 
 #[test]
+fn a_prometheus_source_counts_each_scraped_request_once() {
+    let situations =
+        ["prometheus_down", "query_too_large", "result_incomplete", "import_paused", "source_retried", "source_moved"];
+    assert_reaches("prometheus-restarts", &situations);
+}
+
+#[test]
 fn no_notification_is_lost_with_the_evaluator() {
     assert_reaches("evaluator-lost", &["delivery_failed", "delivery_repeated", "delivery_interrupted"]);
 }

@@ -9,7 +9,7 @@ use super::violation::Violation;
 use crate::client::Client;
 use crate::oracle::{
     ANNOTATED_PREFIX, COPY_PREFIX, ERASED_PREFIX, FORGOTTEN_PREFIX, JANITOR_PREFIX, Key, Ledger, METERED_PREFIX,
-    Markers, OUTAGE_PREFIX, REPLAYED_PREFIX, SHARED_PREFIX, TEAM_PREFIX, TRACED_PREFIX,
+    Markers, OUTAGE_PREFIX, REPLAYED_PREFIX, SCRAPED_PREFIX, SHARED_PREFIX, TEAM_PREFIX, TRACED_PREFIX,
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +24,7 @@ pub async fn counted_once(client: &Client, host: &str, ledger: &Ledger, may_miss
         REPLAYED_PREFIX,
         TRACED_PREFIX,
         METERED_PREFIX,
+        SCRAPED_PREFIX,
         ERASED_PREFIX,
         COPY_PREFIX,
         OUTAGE_PREFIX,

@@ -32,6 +32,9 @@ pub const TRACED_PREFIX: &str = "traced-";
 /// The apps that are counted from histograms begin with this. They are not in the ledger.
 pub const METERED_PREFIX: &str = "metered-";
 
+/// The apps that are read from Prometheus begin with this. They are not in the ledger.
+pub const SCRAPED_PREFIX: &str = "scraped-";
+
 /// The apps of the replayer begin with this. They are not in the ledger.
 pub const REPLAYED_PREFIX: &str = "replayed-";
 

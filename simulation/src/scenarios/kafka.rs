@@ -1,4 +1,4 @@
-//! Kafka producers and sources.
+//! Kafka producers, and sources of both kinds.
 //!
 //! These plans have no readers, so that an event that counts twice is always found by the same invariant. `swarm` has readers.
 
@@ -19,9 +19,18 @@ pub(super) fn kafka_retries(seed: u64) -> Plan {
 }
 
 pub(super) fn source_restarts(seed: u64) -> Plan {
+    let load = Load { producers: 0, source: true, careless: 0, readers: 0, apps: 6, ..Load::default() };
+    restarts("source-restarts", seed, load)
+}
+
+pub(super) fn prometheus_restarts(seed: u64) -> Plan {
+    let load = Load { producers: 0, prometheus: true, careless: 0, readers: 0, ..Load::default() };
+    restarts("prometheus-restarts", seed, load)
+}
+
+fn restarts(scenario: &str, seed: u64, load: Load) -> Plan {
     let mut random = random(seed);
-    let mut plan = Plan::new("source-restarts", seed, 29_000);
-    plan.load = Load { producers: 0, source: true, careless: 0, readers: 0, apps: 6, ..Load::default() };
+    let mut plan = Plan { load, ..Plan::new(scenario, seed, 29_000) };
     // After the leaders are balanced, commits become so slow that a new reader loads offsets before its predecessor's range is committed.
     for node in 1..=plan.nodes {
         plan = plan.at(7000, Fault::SlowDisk { who: Who::Node(node), extra_ms: 200, ms: 13_000 });

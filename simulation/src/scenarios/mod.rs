@@ -121,6 +121,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: kafka::source_restarts,
     },
     Scenario {
+        name: "prometheus-restarts",
+        about: "like source-restarts, with a Prometheus that has late scrapes, a sample limit, warnings and an outage",
+        plan: kafka::prometheus_restarts,
+    },
+    Scenario {
         name: "evaluator-lost",
         about: "the node that records incidents is killed, paused or isolated, also while it notifies a webhook",
         plan: incidents::evaluator_lost,

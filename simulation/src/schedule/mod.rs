@@ -115,6 +115,9 @@ pub struct Load {
     /// Whether the cluster reads a Kafka topic. One more client writes to the topic, and another manages the source.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub source: bool,
+    /// Whether the cluster reads a Prometheus. One more client manages the source, and checks the counts of its apps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub prometheus: bool,
     /// Whether one more client drains and removes nodes, changes the replication factor and manages a source of its own, without pauses. Requires `source`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub impatient: bool,
@@ -266,6 +269,7 @@ impl Default for Load {
             exporters: 0,
             kafka_producers: 0,
             source: false,
+            prometheus: false,
             impatient: false,
             on_call: false,
             live_apps: false,

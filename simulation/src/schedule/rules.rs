@@ -55,6 +55,10 @@ impl Plan {
                 !self.load.on_call || self.allows(Subject::OnCall),
                 "on_call cannot be combined with minute_disk_kib, clock_jump, sleep, poison_entry or a skew_ms above 5000",
             ),
+            (
+                !self.load.prometheus || self.allows(Subject::Prometheus),
+                "prometheus cannot be combined with backup, erases, meters, poison_entry, wrong clocks, sleep or a load_ms above 240000",
+            ),
             (!self.load.live_apps || self.load.on_call, "live_apps requires on_call"),
             (
                 !self.has_janitor() || self.allows(Subject::LastingFaults),
@@ -247,7 +251,7 @@ impl Plan {
 impl Load {
     /// How many clients there are.
     fn clients(&self) -> u64 {
-        [self.producers, self.careless, self.readers, self.rude, u64::from(self.source)]
+        [self.producers, self.careless, self.readers, self.rude, u64::from(self.source), u64::from(self.prometheus)]
             .into_iter()
             .fold(0, u64::saturating_add)
     }

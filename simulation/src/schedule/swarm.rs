@@ -330,6 +330,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         exporters: 0,
         kafka_producers: 0,
         source: false,
+        prometheus: false,
         careless: random.random_range(0..=1),
         readers: random.random_range(1..=2),
         rude: u64::from(random.random_bool(0.2)),

@@ -16,6 +16,7 @@ mod judge;
 mod kafka_producer;
 mod keyholder;
 mod live_apps;
+mod managed_source;
 mod meter;
 mod on_call;
 mod operator;
@@ -23,6 +24,7 @@ mod otlp;
 mod overfill;
 mod prober;
 mod producer;
+mod prometheus_admin;
 mod reader;
 mod replayer;
 mod restore;
@@ -36,6 +38,7 @@ mod values;
 mod webhook;
 
 use crate::kafka::brokers;
+use crate::prometheus::{self, Scrapes};
 use actor::Actor;
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, join, join_all, pending};
@@ -131,8 +134,15 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     if load.meters {
         running.push(Box::pin(meter::run(actor("meter"))));
     }
+    let prometheus = if load.prometheus {
+        let scrapes = Rc::new(Scrapes::new(&shared.plan));
+        running.push(Box::pin(prometheus_admin::run(actor("prometheus-admin"), scrapes.clone())));
+        prometheus::serve(scrapes, shared.plan.clone()).boxed_local()
+    } else {
+        pending().boxed_local()
+    };
 
-    // Run all of them in one task. The operator and the brokers never finish, and `biased` fixes the order of polling.
+    // Run all of them in one task. The operator and the servers never finish, and `biased` fixes the order of polling.
     shared.running.set(running.len() as u64);
     let shared = shared.clone();
     Box::pin(async move {
@@ -144,6 +154,7 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
             biased;
             never = operator => match never {},
             never = brokers => match never {},
+            never = prometheus => match never {},
             _ = join(join_all(all), judge) => Ok(()),
         }
     })
