@@ -25,7 +25,16 @@ pub(super) fn source_restarts(seed: u64) -> Plan {
 
 pub(super) fn prometheus_restarts(seed: u64) -> Plan {
     let load = Load { producers: 0, prometheus: true, careless: 0, readers: 0, ..Load::default() };
-    restarts("prometheus-restarts", seed, load)
+    let mut plan = restarts("prometheus-restarts", seed, load);
+    // Splits make polls rare, so odd seeds go without them, and more often poll while a scrape is late.
+    if !seed.is_multiple_of(2) {
+        return plan;
+    }
+    // This reader commits too rarely for an update to meet a range in flight. After a split, two readers commit the same range.
+    for (turn, node) in (0..).zip([1, 2, 3, 1, 2]) {
+        plan = plan.at(2000 + 3500 * turn, Fault::Split { who: Who::Node(node), ms: 2500 });
+    }
+    plan.sorted()
 }
 
 fn restarts(scenario: &str, seed: u64, load: Load) -> Plan {

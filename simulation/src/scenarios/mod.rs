@@ -122,7 +122,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "prometheus-restarts",
-        about: "like source-restarts, with a Prometheus that has late scrapes, a sample limit, warnings and an outage",
+        about: "like source-restarts, with a Prometheus that has late scrapes and failures; even seeds add splits",
         plan: kafka::prometheus_restarts,
     },
     Scenario {
