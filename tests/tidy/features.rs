@@ -15,6 +15,7 @@ const PINNED: &[(u16, &[Feature])] = &[(
         Repetitions,
         CompressedEntries,
         NarrowReads,
+        Schedules,
         PrometheusSources,
     ],
 )];

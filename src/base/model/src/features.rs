@@ -63,6 +63,10 @@ features! {
     ///
     /// Until then, these queries have the same results, but read and send more.
     NarrowReads = 24,
+    /// Requests to leaders for only some hours of the day or days of the week.
+    ///
+    /// Until then, such queries are rejected.
+    Schedules = 24,
     /// Sources that read Prometheus, and the periods of histograms that belong to them.
     ///
     /// Until then, no such source can be added.

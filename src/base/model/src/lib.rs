@@ -3,6 +3,7 @@
 //! - [`features`]: the features that older nodes lack.
 //! - [`domain`]: apps, event time, hours, rollups, sketches and producers.
 //! - [`format`](mod@format): the byte layouts of log entries, batches, checkpoints and stored rollups, and the types that reads return.
+//! - [`schedule`]: hours of the day and days of the week.
 //! - [`segment`]: the encoding of rollups by route and minute.
 //! - [`zone`]: time zones.
 //!
@@ -11,5 +12,6 @@
 pub mod domain;
 pub mod features;
 pub mod format;
+pub mod schedule;
 pub mod segment;
 pub mod zone;

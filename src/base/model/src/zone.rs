@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 /// A time zone: `UTC`, an offset, or a name of the time zone database.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Zone {
     name: String,
     /// Its offsets.

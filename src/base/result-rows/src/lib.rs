@@ -28,4 +28,4 @@ pub use milliseconds::Milliseconds;
 pub use notices::notices;
 pub use numbers::{Numbers, QuantileResponse};
 pub use table::{Error, Format, Table, to_csv, write_json};
-pub use times::{Cut, Incomplete, IncompleteReason, Times};
+pub use times::{Cut, Incomplete, IncompleteReason, SelectedTime, Times};

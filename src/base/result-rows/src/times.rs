@@ -29,6 +29,19 @@ pub struct Times {
     pub to: String,
 }
 
+/// The part of a time range that `hours` and `days` have selected.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SelectedTime {
+    /// Its length up to now. Divide a count by it to get a rate.
+    #[schema(example = 633_600)]
+    pub seconds: u64,
+    /// Present if some selected hours were rounded, because they begin within an hour of UTC that has no finer windows. It is English
+    /// text, whose wording may change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub rounding: Option<String>,
+}
+
 /// Reports that the earlier range of a comparison begins before the data does, so that its statistics cover less time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Incomplete {

@@ -27,7 +27,7 @@ pub use reads::{
     StoredSummary,
 };
 pub use series::{
-    Collector, Cursor, OpenSeries, SeriesPage, SeriesRollups, SeriesSelection, Spans, StoredSeries, add_to,
+    Collector, Cursor, OpenSeries, SeriesPage, SeriesRollups, SeriesSelection, Spans, StoredSeries, TimeFilter, add_to,
 };
 pub use shortlist::{Criterion, LeftOut, Shortlist};
 pub use stored_at::StoredAt;

@@ -11,7 +11,9 @@ use super::StoredAt;
 use super::apps::AppFilter;
 use super::labels::{LabelFilter, RouteFilter};
 use cluster_base::Offset;
-use hourmark_model::domain::{AppId, Hour, Label, LabelValue, Minute, OutcomeKind, Rollup, Route, SketchConfig};
+use hourmark_model::domain::{
+    AppId, Hour, Label, LabelValue, MINUTES, Minute, OutcomeKind, Rollup, Route, SketchConfig,
+};
 use hourmark_model::segment::SeriesParts;
 use serde::{Deserialize, Serialize};
 use std::ops::{Bound, Range};
@@ -19,6 +21,14 @@ use std::ops::{Bound, Range};
 /// Periods of time, none of them empty, each beginning and ending later than the one before. They may overlap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spans(pub Vec<Range<Minute>>);
+
+/// The minutes whose events count in the periods of a scan, such as business hours. By default, all minutes.
+///
+/// Its spans are in ascending order, and no two of them touch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeFilter(Spans);
+
+const ALL_TIME: Range<Minute> = Minute(0)..Minute(u32::MAX / MINUTES * MINUTES);
 
 /// A position between two series of a scan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +59,9 @@ pub struct SeriesSelection {
     /// The only groups that are needed, ascending. If it is empty, all are. A message has them separately.
     #[serde(skip)]
     pub groups: Vec<LabelValue>,
+    /// The minutes of the periods that count. A message has them separately.
+    #[serde(skip)]
+    pub times: TimeFilter,
 }
 
 /// The rollups of a series.
@@ -101,22 +114,17 @@ impl Spans {
     }
 
     /// Returns the first hour from `hour` on that overlaps a period.
-    pub fn next_hour(&self, hour: Hour) -> Option<Hour> {
+    fn next_hour(&self, hour: Hour) -> Option<Hour> {
         self.0.get(self.first_after(Minute::of(hour))).map(|period| period.start.hour().max(hour))
     }
 
-    /// Returns whether a period overlaps this hour.
-    pub fn has_hour(&self, hour: Hour) -> bool {
-        self.next_hour(hour) == Some(hour)
-    }
-
     /// Returns whether any period begins or ends within an hour.
-    pub fn cut_hours(&self) -> bool {
+    fn cut_hours(&self) -> bool {
         self.0.iter().any(|period| period.start.place() != 0 || period.end.place() != 0)
     }
 
     /// Returns whether a period has some, but not all, of this hour.
-    pub fn cut(&self, hour: Hour) -> bool {
+    fn cut(&self, hour: Hour) -> bool {
         let minutes = Minute::all_of(hour);
         self.overlapping(&minutes).any(|(_, period)| !contains(period, &minutes))
     }
@@ -131,6 +139,61 @@ impl Spans {
     fn first_after(&self, minute: Minute) -> usize {
         self.0.partition_point(|period| period.end <= minute)
     }
+}
+
+impl TimeFilter {
+    /// Selects these spans, which must be in ascending order and not overlap. They may be empty.
+    pub fn new(spans: impl IntoIterator<Item = Range<Minute>>) -> TimeFilter {
+        let mut joined: Vec<Range<Minute>> = Vec::new();
+        for span in spans.into_iter().filter(|span| !span.is_empty()) {
+            match joined.last_mut() {
+                Some(last) if last.end == span.start => last.end = span.end,
+                _ => joined.push(span),
+            }
+        }
+        TimeFilter(Spans(joined))
+    }
+
+    /// Returns whether it is the default, which filters nothing.
+    pub fn is_all(&self) -> bool {
+        self.0.0 == [ALL_TIME]
+    }
+
+    /// Returns the selected parts of `minutes`, in ascending order.
+    pub fn parts_of(&self, minutes: Range<Minute>) -> impl Iterator<Item = Range<Minute>> + Clone + use<'_> {
+        let spans = self.0.overlapping(&minutes);
+        spans.map(move |(_, span)| common(span, &minutes)).filter(|part| !part.is_empty())
+    }
+
+    /// Returns whether all of these minutes are selected.
+    pub fn covers(&self, minutes: &Range<Minute>) -> bool {
+        self.0.overlapping(minutes).any(|(_, span)| contains(span, minutes))
+    }
+
+    /// Returns the starts and ends of its spans that lie within an hour.
+    pub fn inner_borders(&self) -> impl Iterator<Item = Minute> {
+        self.0.0.iter().flat_map(|span| [span.start, span.end]).filter(|border| border.place() != 0)
+    }
+
+    /// Returns whether some, but not all, minutes of an hour are selected.
+    pub fn cuts(&self, hour: Hour) -> bool {
+        self.0.cut(hour)
+    }
+
+    /// Returns the first hour from `hour` on that has selected minutes.
+    pub fn next_hour(&self, hour: Hour) -> Option<Hour> {
+        self.0.next_hour(hour)
+    }
+}
+
+impl Default for TimeFilter {
+    fn default() -> TimeFilter {
+        TimeFilter(Spans(vec![ALL_TIME]))
+    }
+}
+
+fn common(one: &Range<Minute>, other: &Range<Minute>) -> Range<Minute> {
+    one.start.max(other.start)..one.end.min(other.end)
 }
 
 fn contains(outer: &Range<Minute>, inner: &Range<Minute>) -> bool {
@@ -165,7 +228,34 @@ impl SeriesSelection {
             reads_max,
             labels: LabelFilter::Merged,
             groups: Vec::new(),
+            times: TimeFilter::default(),
         }
+    }
+
+    /// Returns the first hour from `hour` on that overlaps both a period and the selected times.
+    pub fn next_hour(&self, mut hour: Hour) -> Option<Hour> {
+        loop {
+            let in_period = self.periods.next_hour(hour)?;
+            hour = self.times.next_hour(in_period)?;
+            if hour == in_period {
+                return Some(hour);
+            }
+        }
+    }
+
+    /// Returns whether an hour overlaps both a period and the selected times.
+    pub fn has_hour(&self, hour: Hour) -> bool {
+        self.times.next_hour(hour) == Some(hour) && self.periods.next_hour(hour) == Some(hour)
+    }
+
+    /// Returns whether a period or a span of the selected times begins or ends within any hour.
+    pub fn cuts_hours(&self) -> bool {
+        self.periods.cut_hours() || self.times.0.cut_hours()
+    }
+
+    /// Returns whether a period or the selected times have some, but not all, of this hour.
+    pub fn cuts(&self, hour: Hour) -> bool {
+        self.periods.cut(hour) || self.times.cuts(hour)
     }
 
     /// Returns where the names of the page's apps begin.

@@ -104,6 +104,7 @@ mod tests {
                 app_id: "shop".into(),
                 times: Times::from(&(Minute(0)..Minute(1))),
                 cut: None,
+                selected: None,
                 relative_accuracy: sketch.relative_accuracy(),
                 current: version(&now),
                 baseline: version(&before),

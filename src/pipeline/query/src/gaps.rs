@@ -79,7 +79,7 @@ impl Query {
         let query = self.unmarked();
         loop {
             let scan = Scan::new(apps.to_vec(), Spans(vec![window.clone()]), Reduction::Totals).filtered(filter);
-            match Box::pin(query.run_scan(scan, consistency)).await {
+            match Box::pin(query.run_scan(range.restrict(scan, grid), consistency)).await {
                 // A range that was rounded up to a whole hour has not found out that the hour before it has no finer windows.
                 Err(Error::Undivided(hour)) if window != Minute::all_of(hour) => window = Minute::all_of(hour),
                 result => {

@@ -8,25 +8,34 @@ use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::read::quarantine::Extent;
 use crate::read::reader::Summary;
 use crate::request::Consistency;
+use crate::request::grid::Grid;
+use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{EventFilter, Scan};
-use hourmark_model::domain::{AppId, Hour, Marking, Minute, OutcomeKind};
+use hourmark_model::domain::{AppId, Hour, MINUTES, Marking, Minute, OutcomeKind};
 use hourmark_model::format::StoredRollup;
-use hourmark_scan::{AppFilter, Spans};
+use hourmark_scan::{AppFilter, Spans, TimeFilter};
 use std::ops::Range;
 
 impl Query {
-    /// Merges an app's events in a period that may begin and end within an hour.
+    /// Merges an app's events in a range that may begin and end within an hour.
     ///
     /// The summary counts the hours in which the app has events, whether they pass the filter or not. It has no hours if none do.
+    /// If the range selects hours or days, it counts the selected hours instead.
     pub async fn summary(
         &self,
         app: &AppId,
-        period: Range<Minute>,
+        range: &TimeRange,
+        grid: Grid,
         filter: &EventFilter,
         consistency: &Consistency,
     ) -> Result<(Summary, Option<AsOf>), Error> {
+        let period = range.period(grid);
+        let times = range.times_in(&period, grid);
+        if !times.is_all() {
+            return Box::pin(self.summary_of_times(app, period, times, filter, consistency)).await;
+        }
         let (mut summary, as_of) = self.summary_of_app(app, period.clone(), consistency).await?;
         if filter.has_series() && summary.hours > 0 {
             let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals).filtered(filter);
@@ -40,6 +49,29 @@ impl Query {
             summary.hours = 0;
         }
         Ok((summary, as_of))
+    }
+
+    /// Uses only a scan, because a lookup would read all the other hours too.
+    async fn summary_of_times(
+        &self,
+        app: &AppId,
+        period: Range<Minute>,
+        times: TimeFilter,
+        filter: &EventFilter,
+        consistency: &Consistency,
+    ) -> Result<(Summary, Option<AsOf>), Error> {
+        let minutes: u32 = times.parts_of(period.clone()).map(|part| part.end.0 - part.start.0).sum();
+        let periods = Spans(Vec::from_iter(Some(period).filter(|period| !period.is_empty())));
+        let scan = Scan { times, ..Scan::new(vec![AppFilter::named(app)], periods, Reduction::Totals) };
+        let (mut found, mut as_of) = self.run_scan(scan.filtered(filter), consistency).await?;
+        let summary = match found.totals.pop() {
+            Some((_, rollup)) => {
+                Summary { hours: minutes.div_ceil(MINUTES).into(), rollup, has_overflow: false, is_known: true }
+            }
+            // This lookup of no hours finds out whether the app exists.
+            None => self.read_summary(app, Range::default(), consistency).await?.0,
+        };
+        Ok((Summary { has_overflow: found.has_overflow, ..summary }, as_of.pop()))
     }
 
     /// Whole hours do not use a scan. A scan reports neither how many hours have events nor whether the app exists.

@@ -262,10 +262,7 @@ impl Fake {
     ) -> SeriesPage {
         let is_selected = |(app, hour): &(AppId, Hour)| {
             let is_done = selection.after.as_ref().is_some_and(|after| after.route.is_none() && *app <= after.app);
-            self.is_of(partition, app)
-                && selection.apps.has(app.as_str())
-                && selection.periods.has_hour(*hour)
-                && !is_done
+            self.is_of(partition, app) && selection.apps.has(app.as_str()) && selection.has_hour(*hour) && !is_done
         };
         let rows: Vec<_> = rows.filter(|(key, _)| is_selected(key)).collect();
         let apps: Vec<_> = rows.chunk_by(|one, next| one.0.0 == next.0.0).collect();

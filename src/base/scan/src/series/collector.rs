@@ -1,8 +1,9 @@
 //! Builds a page of a scan: puts the rollups of hours, quarters and minutes into the periods that they belong to.
 //!
-//! A period uses the coarsest windows that fit: whole hours, and the quarters or minutes of the hours at its ends.
+//! A period uses the coarsest windows that fit: whole hours, and the quarters or minutes of the hours at its ends. The same
+//! holds for each span of the selected times.
 
-use super::{Cursor, SeriesPage, SeriesRollups, SeriesSelection, add_to, contains};
+use super::{Cursor, SeriesPage, SeriesRollups, SeriesSelection, add_to, common, contains};
 use hourmark_model::domain::{AppId, Hour, Minute, QuarterHour, Rollup, Route, SketchConfig};
 use std::borrow::Cow;
 use std::ops::Range;
@@ -44,15 +45,19 @@ impl<'a> Collector<'a> {
         minutes_from: Hour,
     ) -> Option<Range<Minute>> {
         let all = Minute::all_of(hour);
+        let times = &self.selection.times;
+        let is_covered = times.covers(&all);
+        let has_all = |period: &Range<Minute>| is_covered && contains(period, &all);
         let periods = self.selection.periods.overlapping(&all);
-        let whole = periods.clone().filter(|(_, period)| contains(period, &all)).map(|(place, _)| place);
-        let cutting = periods.filter(|(_, period)| !contains(period, &all));
-        if cutting.clone().next().is_none() {
+        let whole = periods.clone().filter(|(_, period)| has_all(period)).map(|(place, _)| place);
+        let cutting = periods.filter(|(_, period)| !has_all(period));
+        let parts =
+            cutting.flat_map(|(place, period)| times.parts_of(common(period, &all)).map(move |part| (place, part)));
+        if parts.clone().next().is_none() {
             self.add_to_all(app, route, whole, rollup);
             return None;
         }
         self.add_to_all(app, route, whole, Cow::Borrowed(&rollup));
-        let parts = cutting.map(|(place, period)| (place, period.start.max(all.start)..period.end.min(all.end)));
         let needed = parts.clone().next()?.1.start..parts.clone().last()?.1.end;
         let is_border = |minute: Minute| Minute::from(minute.quarter()) == minute;
         if let Some(quarters) = rollup.quarters()
@@ -80,17 +85,24 @@ impl<'a> Collector<'a> {
     /// Like [`Collector::add_minute`], but seldom copies a rollup that it owns.
     pub fn take_minute(&mut self, app: &AppId, route: Option<&Route>, minute: Minute, rollup: Cow<'_, Rollup>) {
         let hour = Minute::all_of(minute.hour());
-        let periods = self.selection.periods.overlapping(&(minute..Minute(minute.0 + 1)));
-        let places = periods.filter(|(_, period)| !contains(period, &hour)).map(|(place, _)| place);
+        let own = minute..Minute(minute.0 + 1);
+        if !self.selection.times.covers(&own) {
+            return;
+        }
+        let is_covered = self.selection.times.covers(&hour);
+        let periods = self.selection.periods.overlapping(&own);
+        let places = periods.filter(|(_, period)| !(is_covered && contains(period, &hour))).map(|(place, _)| place);
         self.add_to_all(app, route, places, rollup);
     }
 
     /// Adds events that lie somewhere in `window`, and that nothing else adds.
     pub fn add_window(&mut self, app: &AppId, route: Option<&Route>, window: &Range<Minute>, rollup: &Rollup) {
-        for (place, period) in self.selection.periods.overlapping(window) {
-            match contains(period, window) {
-                true => self.add(app, route, place, Cow::Borrowed(rollup)),
-                false => self.page.undivided = self.page.undivided.max(Some(window.start.hour())),
+        let SeriesSelection { periods, times, .. } = self.selection;
+        for (place, period) in periods.overlapping(window) {
+            match times.parts_of(common(period, window)).next() {
+                None => {}
+                Some(part) if part == *window => self.add(app, route, place, Cow::Borrowed(rollup)),
+                Some(_) => self.page.undivided = self.page.undivided.max(Some(window.start.hour())),
             }
         }
     }

@@ -1,9 +1,9 @@
 //! `hourmark compare`: fetches the rollups of two versions, and leaves the output and the conditions to `hourmark-report`.
 
 use crate::queries::client::{LabelList, QueryClient, QueryFlags};
-use crate::queries::flags::Range;
-use crate::queries::hints;
+use crate::queries::flags::{Range, Schedule};
 use crate::queries::uncounted::Uncounted;
+use crate::queries::{hints, notes};
 use clap::builder::NonEmptyStringValueParser;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
@@ -55,6 +55,8 @@ pub struct Arguments {
     #[command(flatten)]
     range: Range,
     #[command(flatten)]
+    schedule: Schedule,
+    #[command(flatten)]
     query_flags: QueryFlags,
 }
 
@@ -67,7 +69,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
 async fn execute(arguments: &Arguments) -> Outcome {
     let Arguments { app, current, baseline, fail_if, range, .. } = arguments;
     let client = QueryClient::new(&arguments.query_flags)?;
-    let mut parameters = range.parameters(None);
+    let mut parameters = [range.parameters(None), arguments.schedule.parameters()].concat();
     parameters.extend([
         ("app_id", Some(app.clone())),
         ("version", Some(current.clone())),
@@ -80,8 +82,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
         return Err(Failure::new(Exit::Failed, "the conditions cannot be checked while events are quarantined"));
     }
     let clock = range.clock();
-    let times = clock.range(&pair.times);
+    let selected = if arguments.schedule.is_empty() { "" } else { "in the selected hours " };
+    let times = format!("{selected}{}", clock.range(&pair.times));
     pair.cut.iter().for_each(|cut| tell(clock.cut(cut)));
+    notes::rounded_hours(pair.selected.as_ref()).into_iter().for_each(tell);
     if pair.current.has_overflow || pair.baseline.has_overflow {
         tell("note: some events of the app count in (other) instead of their route or version");
     }

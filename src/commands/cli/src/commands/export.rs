@@ -90,6 +90,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         client.download("export", [arguments.parameters(Some(format)), range.parameters(None)].concat()).await?;
     let times: Times = download.required_header("hourmark-range")?;
     download.header::<Cut>("hourmark-cut").iter().for_each(|cut| tell(clock.cut(cut)));
+    notes::rounded_hours(download.header("hourmark-selected").as_ref()).into_iter().for_each(tell);
     let group_by = arguments.group_by.as_deref();
     notes::overflow(download.header("hourmark-overflowed"), filter, group_by).into_iter().for_each(tell);
     if download.header("hourmark-from-buckets") == Some(true) {

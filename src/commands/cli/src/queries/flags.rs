@@ -7,6 +7,7 @@ use hourmark_console::output::times::Clock;
 use hourmark_console::percentile::parse_percentile;
 use hourmark_console::process::{quoted, tell};
 use hourmark_model::domain::{EventTime, Label, LabelError, parse_duration};
+use hourmark_model::schedule::{Days, Hours};
 use hourmark_model::zone::Zone;
 use hourmark_query::request::calendar::{Day, HourOfDay, compared_length};
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
@@ -44,6 +45,17 @@ pub struct Range {
     pub tz: Option<Zone>,
 }
 
+/// A part of each week.
+#[derive(Debug, Default, clap::Args)]
+pub struct Schedule {
+    /// Include only these hours of the day in --tz: 9-17, 22-6 or 9-12,13-17. The end is exclusive
+    #[arg(long, value_name = "HOURS")]
+    pub hours: Option<Hours>,
+    /// Include only these days of the week in --tz: mon-fri or sat,sun
+    #[arg(long, value_name = "DAYS")]
+    pub days: Option<Days>,
+}
+
 /// Filters on app names.
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "Apps")]
@@ -70,6 +82,9 @@ pub struct Filter {
     /// Include only successful or only failed requests
     #[arg(long, value_parser = ["ok", "error"])]
     pub outcome: Option<String>,
+    /// The hours and days.
+    #[command(flatten)]
+    pub schedule: Schedule,
 }
 
 /// The statistics to compute.
@@ -195,6 +210,18 @@ impl Range {
     }
 }
 
+impl Schedule {
+    /// Returns its parameters.
+    pub fn parameters(&self) -> Parameters {
+        vec![("hours", self.hours.map(|hours| hours.to_string())), ("days", self.days.map(|days| days.to_string()))]
+    }
+
+    /// Returns whether it includes the whole week.
+    pub fn is_empty(&self) -> bool {
+        self.hours.is_none() && self.days.is_none()
+    }
+}
+
 impl Selection {
     /// Its parameters.
     pub fn parameters(&self) -> Parameters {
@@ -217,6 +244,7 @@ impl Filter {
     pub fn parameters(&self) -> Parameters {
         let mut parameters = vec![("route", self.route.clone()), ("outcome", self.outcome.clone())];
         parameters.extend(self.labels.iter().map(|label| ("label", Some(label.to_string()))));
+        parameters.extend(self.schedule.parameters());
         parameters
     }
 
@@ -227,7 +255,7 @@ impl Filter {
 
     /// Returns whether it includes all events.
     pub fn is_empty(&self) -> bool {
-        !self.has_series() && self.outcome.is_none()
+        !self.has_series() && self.outcome.is_none() && self.schedule.is_empty()
     }
 
     /// Describes it for a title or a message, with a leading blank: ` (route GET /cart, outcome ok)`. Empty without a filter.

@@ -4,7 +4,7 @@ use super::flags::Filter;
 use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Clock;
 use hourmark_model::domain::{LABEL_NAMES_MAX, LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
-use hourmark_result_rows::{Gap, Incomplete, IncompleteReason};
+use hourmark_result_rows::{Gap, Incomplete, IncompleteReason, SelectedTime};
 
 /// Nodes forget discarded requests, so a result without a warning may lack some too.
 pub const FROM_BUCKETS: &str = "note: some numbers come from histogram buckets: their percentiles are estimates, and they \
@@ -27,6 +27,11 @@ pub fn incomplete(Incomplete { reason, data_from }: &Incomplete, clock: &Clock) 
         IncompleteReason::Retention => "the retention removes data before",
     };
     format!("note: the earlier period is incomplete, because {why} {} {}", clock.minute(data_from), clock.zone())
+}
+
+/// Returns the note that the selected hours were rounded, if they were.
+pub fn rounded_hours(selected: Option<&SelectedTime>) -> Option<String> {
+    Some(format!("note: {}", selected?.rounding.as_ref()?))
 }
 
 /// Returns the notes that say what a result cannot show.

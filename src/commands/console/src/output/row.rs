@@ -1,7 +1,7 @@
 //! A row of any query's response, as the command line receives it.
 
 use crate::failure::{Failure, unreadable};
-use hourmark_result_rows::{Cell, Comparison, Cut, Incomplete, Measured, Times, unflatten};
+use hourmark_result_rows::{Cell, Comparison, Cut, Incomplete, Measured, SelectedTime, Times, unflatten};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
@@ -40,6 +40,8 @@ pub struct Context {
     pub curve: Option<Vec<Option<f64>>>,
     /// How the range of a summary was rounded.
     pub cut: Option<Cut>,
+    /// What the hours and days of a summary have selected.
+    pub selected: Option<SelectedTime>,
     /// Whether the app of a summary had too many routes.
     pub overflowed: Option<bool>,
 }

@@ -16,12 +16,12 @@ pub fn page(apps: &OpenApps, selection: &SeriesSelection, config: &SketchConfig)
         false => apps.find(&filter.text).filter(is_on_page).into_iter().collect(),
     };
     let mut collector = Collector::new(selection, config);
-    let needs_minutes = selection.periods.cut_hours();
+    let needs_minutes = selection.cuts_hours();
     let window_of = |key: CellKey| if needs_minutes { key.window() } else { key.window().at_start() };
     for (place, app) in apps.iter().enumerate() {
         // Apps that are not wanted count towards the limit too: aggregation waits for this.
         collector.count_reads(1);
-        let is_in_time = |(first, last)| selection.periods.next_hour(first).is_some_and(|hour| hour <= last);
+        let is_in_time = |(first, last)| selection.next_hour(first).is_some_and(|hour| hour <= last);
         if filter.has(app.id.as_str()) && app.span().is_some_and(is_in_time) {
             add_app(&mut collector, app, selection, window_of, config);
         }
@@ -40,7 +40,7 @@ fn add_app(
     window_of: impl Fn(CellKey) -> WindowKey,
     config: &SketchConfig,
 ) {
-    let is_in_time = |key: CellKey| selection.periods.has_hour(key.window().hour());
+    let is_in_time = |key: CellKey| selection.has_hour(key.window().hour());
     let last_group = selection.last_route(&app.id).map(|group| group.as_str().as_bytes());
     // The group, the window and the index in `rollups` of each cell. A cell can be in two groups.
     let mut grouped = Vec::new();

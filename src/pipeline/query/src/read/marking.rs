@@ -109,6 +109,7 @@ impl PartitionReader {
         // A cursor cannot stand just before an app, so the first app is read by its name.
         let named = AppFilter { text: first.to_string(), is_prefix: false, ..selection.apps.clone() };
         let mut totals = SeriesSelection::new(named, joined(&selection.periods), selection.reads_max);
+        totals.times = selection.times.clone();
         let mut markings = Vec::new();
         loop {
             let (page, ..) = self.scan_as_sent(partition, &totals, &Reduction::Apps, deadline).await?;

@@ -14,11 +14,11 @@ use crate::scan::accumulator::Reduction;
 use crate::state::Version;
 use bytes::Bytes;
 use hourmark_detect::Forgotten;
-use hourmark_model::domain::{AppId, Hour, Quantile};
+use hourmark_model::domain::{AppId, Hour, LabelValue, Quantile};
 use hourmark_model::format::NodeRequest;
 use hourmark_scan::{
     AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage,
-    LinkSelection, SeriesSelection,
+    LinkSelection, SeriesSelection, TimeFilter,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -77,7 +77,7 @@ pub enum LeaderRequest {
     /// Retained events.
     Events(EventSelection),
     /// Like `Page`, with its [`SeriesSelection::groups`].
-    Groups(SeriesSelection, Vec<hourmark_model::domain::LabelValue>, Reduction),
+    Groups(SeriesSelection, Vec<LabelValue>, Reduction),
     /// Like `Page`, for the statistics of its rollups, with these quantiles.
     ///
     /// With groups, [`Reduction::Apps`] means [`Reduction::Groups`].
@@ -85,6 +85,8 @@ pub enum LeaderRequest {
     /// Like `Links` for the first page of an hour, followed by those of some earlier hours, back to this one. It needs the feature
     /// `NarrowReads`.
     LinkHours(LinkSelection, Hour),
+    /// Like `Groups`, or with quantiles like `Numbers`, with its [`SeriesSelection::times`]. It needs the feature `Schedules`.
+    Times(SeriesSelection, Vec<LabelValue>, TimeFilter, Reduction, Option<Vec<Quantile>>),
 }
 
 /// The content of a variant that only keeps its position, because postcard identifies variants by position. It has no values, so a message
@@ -163,6 +165,22 @@ pub struct ResponseRow {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot decode the {0}: it is corrupt or has an unsupported version")]
 pub struct Unreadable(&'static str);
+
+impl LeaderRequest {
+    /// Returns the request for a page of rollups, or with `quantiles` for their statistics, in the oldest variant that can carry it.
+    pub fn scan(selection: SeriesSelection, reduction: Reduction, quantiles: Option<Vec<Quantile>>) -> LeaderRequest {
+        let groups = selection.groups.clone();
+        if !selection.times.is_all() {
+            let times = selection.times.clone();
+            return LeaderRequest::Times(selection, groups, times, reduction, quantiles);
+        }
+        match quantiles {
+            Some(quantiles) => LeaderRequest::Numbers(selection, reduction, quantiles),
+            None if groups.is_empty() => LeaderRequest::Page(selection, reduction),
+            None => LeaderRequest::Groups(selection, groups, reduction),
+        }
+    }
+}
 
 impl Request {
     /// Writes it.

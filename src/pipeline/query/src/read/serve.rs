@@ -119,6 +119,12 @@ impl PartitionReader {
                 .serve_scan(partition, selection, reduction, RowForm::Rollups, deadline)
                 .await
                 .map(LeaderResponse::Series),
+            LeaderRequest::Times(selection, groups, times, reduction, quantiles) => {
+                let selection = SeriesSelection { groups, times, ..selection };
+                let respond = if quantiles.is_some() { LeaderResponse::Numbers } else { LeaderResponse::Series };
+                let form = quantiles.map_or(RowForm::Rollups, RowForm::Numbers);
+                self.serve_scan(partition, selection, reduction, form, deadline).await.map(respond)
+            }
             LeaderRequest::Numbers(selection, reduction, quantiles) => {
                 let form = RowForm::Numbers(quantiles);
                 self.serve_scan(partition, selection, reduction, form, deadline).await.map(LeaderResponse::Numbers)

@@ -4,12 +4,17 @@
 //! that it begins in: just after the full hour it would else have next to nothing. It leaves that window to a range that it is compared
 //! with and follows directly: the same events on both sides would hide a change. A range that contains no whole window is rejected.
 
+mod selected;
+
+pub use selected::{HOURS_ROUNDED, ScheduleParameters};
+
 use super::calendar::Day;
 use super::grid::Grid;
 use super::printed;
 use crate::error::InvalidParameter;
 use crate::scan::PERIODS_MAX;
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR, MS_PER_MINUTE, Minute, Resolution, Window, parse_duration};
+use hourmark_model::schedule::Schedule;
 use hourmark_model::zone::Zone;
 use hourmark_result_rows::{Cut, Times};
 use hourmark_scan::Spans;
@@ -61,6 +66,8 @@ pub struct TimeRange {
     is_previous: bool,
     /// Windows before this one are left out, because they are not fine enough.
     first: Minute,
+    /// The hours and days that count; `None` for all.
+    schedule: Option<Schedule>,
     zone: Zone,
     now: EventTime,
 }
@@ -100,6 +107,7 @@ impl TimeRange {
             follows: EventTime(0),
             is_previous: false,
             first: Minute(0),
+            schedule: None,
             zone,
             now,
         };
@@ -277,14 +285,10 @@ impl TimeRange {
             || times.any(|time| self.clock_shift_ms(time, Resolution::Hour) != 0)
     }
 
-    /// Returns how many times as long as the windows of `before` its own windows have lasted so far. A running window counts only up
-    /// to now. Returns 1 if either range has not begun.
+    /// Returns how many times as long as the windows of `before` its own windows have lasted so far. Only selected windows count, and
+    /// a running one only up to now. Returns 1 if either range has not begun.
     pub fn span_ratio(&self, before: &TimeRange, grid: impl Into<Grid> + Copy) -> f64 {
-        let elapsed_ms = |range: &TimeRange| {
-            let period = range.period(grid);
-            period.end.start().min(self.now).0.saturating_sub(period.start.start().0)
-        };
-        match (elapsed_ms(self), elapsed_ms(before)) {
+        match (self.elapsed_ms(grid.into()), before.elapsed_ms(grid.into())) {
             (0, _) | (_, 0) => 1.0,
             (own_ms, before_ms) => own_ms as f64 / before_ms as f64,
         }

@@ -14,7 +14,9 @@ pub use as_of::AsOf;
 use super::state::{HourState, Version};
 use body::{Csv, Tabular};
 use hourmark_model::domain::{AppId, Hour, Quantile, Rollup, SketchConfig};
-use hourmark_result_rows::{Cell, Comparison, Cut, Gap, Incomplete, Measured, Numbers, Row, Times, Value};
+use hourmark_result_rows::{
+    Cell, Comparison, Cut, Gap, Incomplete, Measured, Numbers, Row, SelectedTime, Times, Value,
+};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -77,7 +79,8 @@ pub struct SummaryResponse {
     /// The end of the last window in the range, in UTC.
     #[schema(format = DateTime, example = "2026-11-23T00:00:00Z")]
     pub to: String,
-    /// The number of hours in the range in which the app has events, regardless of `route`, `label` and `outcome`.
+    /// The number of hours in the range in which the app has events, regardless of `route`, `label` and `outcome`. If the query has
+    /// `hours` or `days`, it is the number of selected hours, with or without events.
     #[schema(example = 24)]
     pub hours: u64,
     /// The statistics of the range.
@@ -100,6 +103,10 @@ pub struct SummaryResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub compared_incomplete: Option<Incomplete>,
+    /// Present if the query has `hours` or `days`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub selected: Option<SelectedTime>,
     /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -2,7 +2,7 @@
 
 use super::AsOf;
 use super::body::{ComparedRow, Csv, FIXED_COLUMNS, Tabular};
-use hourmark_result_rows::{Cell, Comparison, Cut, Gap, Incomplete, Measured, Row, Times, Value};
+use hourmark_result_rows::{Cell, Comparison, Cut, Gap, Incomplete, Measured, Row, SelectedTime, Times, Value};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -83,6 +83,10 @@ pub struct TopResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub curves: Option<Times>,
+    /// Present if the query has `hours` or `days`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub selected: Option<SelectedTime>,
     /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -169,6 +173,10 @@ pub struct SeriesResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub overflowed: Option<bool>,
+    /// Present if the query has `hours` or `days`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub selected: Option<SelectedTime>,
     /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

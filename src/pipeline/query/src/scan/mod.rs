@@ -17,7 +17,7 @@ use crate::error::InvalidParameter;
 use accumulator::Reduction;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{AppId, Label, LabelValue, OutcomeKind, Route};
-use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans, TimeFilter};
 use std::collections::BTreeSet;
 
 /// The maximum number of periods in a scan. A response between nodes has all periods of at least one app.
@@ -43,6 +43,8 @@ pub struct Scan {
     pub outcome: Option<OutcomeKind>,
     /// At most [`PERIODS_MAX`].
     pub periods: Spans,
+    /// The minutes of the periods that count.
+    pub times: TimeFilter,
     /// What is wanted of them.
     pub reduction: Reduction,
 }
@@ -83,6 +85,7 @@ impl Scan {
             may_be_path: false,
             outcome: None,
             periods,
+            times: TimeFilter::default(),
             reduction,
         }
     }

@@ -2,7 +2,7 @@
 
 use super::accumulator::{Accumulator, Reduction};
 use super::{Scan, SeriesKey, not_stored};
-use crate::error::Error;
+use crate::error::{Error, InvalidParameter};
 use crate::execute::Query;
 use crate::leader::mismatch;
 use crate::read::message::{LeaderRequest, LeaderResponse};
@@ -268,8 +268,12 @@ impl Query {
         if !scan.labels.is_stored_with(&scan.routes) {
             return Err(not_stored("label").into());
         }
+        if !scan.times.is_all() && !self.conditions().supports(Feature::Schedules) {
+            let why = "hours and days can be selected once all nodes are upgraded: see `hourmark status`";
+            return Err(InvalidParameter::new("hours", why).into());
+        }
         let routes = self.resolve_routes(&scan, consistency).await?;
-        let Scan { apps, labels, groups, outcome, periods, reduction, .. } = scan;
+        let Scan { apps, labels, groups, outcome, periods, times, reduction, .. } = scan;
         let parts = apps
             .into_iter()
             .flat_map(|apps| self.partitions_with(&apps).into_iter().map(move |partition| (partition, apps.clone())));
@@ -300,6 +304,7 @@ impl Query {
                     reads_max,
                     labels: labels.clone(),
                     groups: groups.iter().cloned().collect(),
+                    times: times.clone(),
                 };
                 divided.push(Part { partition, selection, first_place });
             }
@@ -367,10 +372,7 @@ impl Query {
         }
         let is_unknown = *reduction == Reduction::Groups && !self.conditions().supports(Feature::NarrowReads);
         let reduction = if is_unknown { &Reduction::Apps } else { reduction };
-        let request = match selection.groups.is_empty() {
-            true => LeaderRequest::Page(selection.clone(), reduction.clone()),
-            false => LeaderRequest::Groups(selection.clone(), selection.groups.clone(), reduction.clone()),
-        };
+        let request = LeaderRequest::scan(selection.clone(), reduction.clone(), None);
         let page = match self.call_leader(partition, request, deadline).await? {
             LeaderResponse::Series(page) => page,
             other => return Err(mismatch(&other)),

@@ -160,7 +160,7 @@ impl Query {
         reduction: Reduction,
         quantiles: Vec<Quantile>,
     ) -> Result<SeriesResponse, Error> {
-        let request = LeaderRequest::Numbers(part.selection.clone(), reduction, quantiles);
+        let request = LeaderRequest::scan(part.selection.clone(), reduction, Some(quantiles));
         match self.call_leader(part.partition, request, Instant::now() + self.settings().read_timeout).await? {
             LeaderResponse::Numbers(page) => page.undivided.map_or(Ok(page), |hour| Err(Error::Undivided(hour))),
             other => Err(mismatch(&other)),

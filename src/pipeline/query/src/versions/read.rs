@@ -11,7 +11,7 @@ use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{PERIODS_MAX, Scan};
 use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
 use hourmark_result_rows::Times;
-use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans, TimeFilter};
 use std::ops::Range;
 
 /// Routes change over time, so a long range can have more than an app has at once. To omit some would let them pass unchecked.
@@ -38,6 +38,7 @@ struct Reader<'a> {
     query: &'a Query,
     app: &'a AppId,
     version: &'a Label,
+    times: &'a TimeFilter,
     consistency: &'a Consistency,
 }
 
@@ -51,8 +52,9 @@ impl Query {
         window: Resolution,
         consistency: &Consistency,
     ) -> Result<(VersionPair, Option<AsOf>), Error> {
-        let [old, new] = versions.map(|version| Reader { query: self, app, version, consistency });
         let period = range.period(window);
+        let times = &range.times_in(&period, window.into());
+        let [old, new] = versions.map(|version| Reader { query: self, app, version, times, consistency });
         let (new_windows, as_of) = new.windows(&period, window).await?;
         let (old_windows, _) = old.windows(&period, window).await?;
         let [old_span, mut new_span] =
@@ -74,22 +76,23 @@ impl Query {
             app_id: app.to_string(),
             times: Times::from(&period),
             cut: range.cut(window),
+            selected: range.selected(window.into()),
             relative_accuracy: self.settings().sketch.relative_accuracy(),
-            current: VersionRollups { windows_ms: self.so_far_ms(&new_windows), ..current },
-            baseline: VersionRollups { windows_ms: self.so_far_ms(&old_windows), ..baseline },
+            current: VersionRollups { windows_ms: self.so_far_ms(&new_windows, times), ..current },
+            baseline: VersionRollups { windows_ms: self.so_far_ms(&old_windows, times), ..baseline },
             concurrent: if is_paired { Some(old.rollups(&new_span, PAIRED_PERIODS).await?) } else { None },
         };
         self.mark_sides(app, [old_span, new_span], pair.rollups_mut(), consistency).await?;
         Ok((pair, as_of))
     }
 
-    fn so_far_ms(&self, windows: &Windows) -> Vec<Range<u64>> {
+    fn so_far_ms(&self, windows: &Windows, times: &TimeFilter) -> Vec<Range<u64>> {
         let now_ms = self.conditions().now().0;
-        let so_far = |(window, _): &(Range<Minute>, u64)| {
+        let so_far = |window: Range<Minute>| {
             let start_ms = window.start.start().0;
             start_ms..window.end.start().0.min(now_ms).max(start_ms + 1)
         };
-        windows.iter().map(so_far).collect()
+        windows.iter().flat_map(|(window, _)| times.parts_of(window.clone())).map(so_far).collect()
     }
 }
 
@@ -160,7 +163,7 @@ impl Reader<'_> {
 
     fn scan(&self, periods: Spans, reduction: Reduction) -> Scan {
         let scan = Scan::new(vec![AppFilter::named(self.app)], periods, reduction);
-        Scan { labels: LabelFilter::One(self.version.clone()), ..scan }
+        Scan { labels: LabelFilter::One(self.version.clone()), times: self.times.clone(), ..scan }
     }
 }
 

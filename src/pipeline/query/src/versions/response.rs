@@ -10,7 +10,7 @@ use crate::route_mix::RouteMix;
 use crate::scan::accumulator::Criterion;
 use crate::significance::Threshold;
 use hourmark_model::domain::{Quantile, SketchConfig, Statistic};
-use hourmark_result_rows::{Cell, Comparison, Cut, Measured, Row, Times, Value, Verdict};
+use hourmark_result_rows::{Cell, Comparison, Cut, Measured, Row, SelectedTime, Times, Value, Verdict};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -41,6 +41,10 @@ pub struct CompareResponse {
     pub routes: Vec<ComparedRoute>,
     /// Whether some events of the app count in `(other)` instead of their route or version.
     pub overflowed: bool,
+    /// Present if the query has `hours` or `days`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub selected: Option<SelectedTime>,
     /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -132,7 +136,7 @@ struct Line<'a> {
 impl CompareResponse {
     /// Compares two versions.
     pub fn new(pair: VersionPair, measures: &Measures, sketch: &SketchConfig) -> CompareResponse {
-        let VersionPair { app_id, times, cut, current, baseline, concurrent, .. } = pair;
+        let VersionPair { app_id, times, cut, selected, current, baseline, concurrent, .. } = pair;
         let tested = concurrent.as_ref().unwrap_or(&baseline);
         let compare = |route: &str, threshold: Threshold, mix: Option<&RouteMix<'_>>| {
             let before = baseline.row(route);
@@ -175,6 +179,7 @@ impl CompareResponse {
             total,
             routes,
             overflowed: current.has_overflow || baseline.has_overflow,
+            selected,
             cut,
             as_of: None,
         }
@@ -265,6 +270,7 @@ mod tests {
             app_id: "shop".into(),
             times,
             cut: None,
+            selected: None,
             relative_accuracy: 0.01,
             current,
             baseline,

@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hourmark_model::domain::{BucketBounds, Rollup};
 use hourmark_model::format::StoredRollup;
-use hourmark_result_rows::{Cut, Times};
+use hourmark_result_rows::{Cut, SelectedTime, Times};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
@@ -20,6 +20,9 @@ pub struct VersionPair {
     pub times: Times,
     /// How the time range was rounded.
     pub cut: Option<Cut>,
+    /// Present if the query has `hours` or `days`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selected: Option<SelectedTime>,
     /// That of the cluster's sketches.
     pub relative_accuracy: f64,
     /// The new version.

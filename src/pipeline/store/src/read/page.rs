@@ -101,7 +101,7 @@ impl<'a> PageBuilder<'a> {
     /// nothing and returns false.
     pub fn add_bare_hour(&mut self, hour: Hour) -> bool {
         // Only the rollup tells whether the hour has the minutes that a period needs.
-        if self.has_app_hours || self.selection.periods.cut(hour) {
+        if self.has_app_hours || self.selection.cuts(hour) {
             return false;
         }
         self.note_series_windows(hour, false);
@@ -122,7 +122,7 @@ impl<'a> PageBuilder<'a> {
         // A page of only groups takes the hour too, so that it reports the same hours without minutes as any other page.
         let needed = self.collector.take_hour(name, None, hour, rollup, self.minutes_from);
         if let Some(needed) = needed.filter(|_| self.has_app_hours) {
-            self.app_minutes.push((hour, app.clone(), minute_windows(hour, &needed)));
+            self.app_minutes.push((hour, app.clone(), selected_windows(self.selection, hour, &needed)));
             self.collector.count_reads(1 + (events.min(HOUR_EVENTS_MAX) / READ_EVENTS) as usize);
         }
     }
@@ -188,7 +188,7 @@ impl<'a> PageBuilder<'a> {
         let periods = &periods[periods.partition_point(|period| period.end <= all.start)..];
         let (mut needs_hour, mut minutes) = (false, 0);
         for period in periods.iter().take_while(|period| period.start < all.end) {
-            match minute_windows(hour, period) {
+            match selected_windows(self.selection, hour, period) {
                 whole if whole == Bucket::Minutes(hour).windows() => needs_hour = true,
                 part => minutes |= part,
             }
@@ -304,7 +304,8 @@ impl<'a> PageBuilder<'a> {
         {
             let period = &self.selection.periods.0[shortlist.period()];
             let has_hour = |start: Minute| {
-                period.start <= Minute::of(start.hour()) && Minute::all_of(start.hour()).end <= period.end
+                let all = Minute::all_of(start.hour());
+                period.start <= all.start && all.end <= period.end && !self.selection.times.cuts(start.hour())
             };
             let [minutes, hours] = &mut **slices;
             let outline = minutes.add_to(Outline::EMPTY, |start| period.contains(&start) && !has_hour(start));
@@ -333,7 +334,7 @@ impl<'a> PageBuilder<'a> {
         // Periods may overlap, and one slice then becomes many rollups. Reduce the limit for slices accordingly.
         let periods = &selection.periods;
         let overlap = periods.0.iter().take_while(|period| period.start < periods.0[0].end).count().max(1);
-        let mut groups = ScatteredGroups::new(periods, selection.reads_max / overlap, self.sketch);
+        let mut groups = ScatteredGroups::new(selection, selection.reads_max / overlap, self.sketch);
         let mut bytes = 0;
         for (&bucket, &windows) in &self.series_windows {
             series.visit(&mut self.cursors, (bucket, windows), None, &mut |key, chunk, windows| {
@@ -415,8 +416,10 @@ impl<'a> PageBuilder<'a> {
             self.collector.take_minute(app, group, start, Cow::Owned(rollup));
         }
         for (start, mut rollup) in hours {
-            rollup.set_has_minutes(in_minutes.get(&start.hour()).is_none_or(|count| *count == rollup.count()));
-            self.collector.take_hour(app, group, start.hour(), Cow::Owned(rollup), self.minutes_from);
+            // The first hours of a slice may not be selected.
+            let Some(hour) = self.selection.times.next_hour(start.hour()) else { continue };
+            rollup.set_has_minutes(in_minutes.get(&hour).is_none_or(|count| *count == rollup.count()));
+            self.collector.take_hour(app, group, hour, Cow::Owned(rollup), self.minutes_from);
         }
     }
 }
@@ -473,13 +476,14 @@ fn next_group(
 
 /// Returns the part of the current sum that the cells of a bucket count in.
 fn slices_of<'s>(sum: &'s mut Option<Box<[Slices; 2]>>, selection: &SeriesSelection, bucket: Bucket) -> &'s mut Slices {
-    let both = sum.get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(&selection.periods))));
+    let both = sum.get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(selection))));
     &mut both[usize::from(matches!(bucket, Bucket::Day(_)))]
 }
 
-/// Returns the part of `minutes` that lies in an hour, as a set of the hour's windows.
-fn minute_windows(hour: Hour, minutes: &Range<Minute>) -> WindowSet {
+/// Returns the selected `minutes` that lie in an hour, as a set of the hour's windows.
+fn selected_windows(selection: &SeriesSelection, hour: Hour, minutes: &Range<Minute>) -> WindowSet {
     let all = Minute::all_of(hour);
-    let [start, end] = [minutes.start, minutes.end].map(|minute| minute.clamp(all.start, all.end).0 - all.start.0);
-    ((1 << end) - 1) & !((1 << start) - 1)
+    let before = |minute: Minute| -> WindowSet { (1 << (minute.0 - all.start.0)) - 1 };
+    let parts = selection.times.parts_of(minutes.start.max(all.start)..minutes.end.min(all.end));
+    parts.fold(0, |windows, part| windows | (before(part.end) & !before(part.start)))
 }

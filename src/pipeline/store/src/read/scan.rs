@@ -131,7 +131,7 @@ impl Reader {
         memory: InMemory,
         mut page: PageBuilder<'_>,
     ) -> Result<(SeriesPage, LeftOut), Error> {
-        let SeriesSelection { apps, periods, .. } = selection;
+        let apps = &selection.apps;
         let (blocks, tombstones) = (self.shared.blocks(generation), self.shared.tombstones());
         let end = if apps.is_prefix { prefix_end(&keys::app_from(&apps.text)) } else { keys::app_end(&apps.text) };
         let lookup = |from: Vec<u8>| if from < end { blocks.first_in(&from, &end) } else { Ok(None) };
@@ -144,12 +144,12 @@ impl Reader {
             let rows = recent.next_if(|(other, _)| *other == series).map(|(_, rows)| rows).unwrap_or_default();
 
             // Add the stored hours. Each lookup seeks to the next wanted hour, so blocks between the periods are not unpacked.
-            let mut wanted = periods.next_hour(Hour(0)).filter(|_| apps.has(app.as_str()));
+            let mut wanted = selection.next_hour(Hour(0)).filter(|_| apps.has(app.as_str()));
             while let Some((_, block)) = next.take_if(|(other, _)| *other == series) {
-                wanted = wanted.and_then(|hour| periods.next_hour(hour.max(block.first())));
+                wanted = wanted.and_then(|hour| selection.next_hour(hour.max(block.first())));
                 if let Some(first) = wanted.filter(|hour| *hour <= block.last()) {
                     for (hour, encoded) in blocks.unpack(&series, &block)?.hours_from(first) {
-                        if !periods.has_hour(hour) || rows.binary_search_by_key(&hour, |row| row.0).is_ok() {
+                        if !selection.has_hour(hour) || rows.binary_search_by_key(&hour, |row| row.0).is_ok() {
                             continue;
                         }
                         if !tombstones.cover(&series, hour) && page.add_bare_hour(hour) {
@@ -160,7 +160,7 @@ impl Reader {
                             page.add_hour(&app, hour, Cow::Owned(stored.rollup));
                         }
                     }
-                    wanted = block.last().0.checked_add(1).and_then(|hour| periods.next_hour(Hour(hour)));
+                    wanted = block.last().0.checked_add(1).and_then(|hour| selection.next_hour(Hour(hour)));
                 }
                 next = lookup(wanted.map_or_else(|| series.end(), |hour| series.suffix(hour)))?;
             }
@@ -191,7 +191,7 @@ fn in_memory(recent: &Recent, selection: &SeriesSelection) -> InMemory {
     let from = keys::first_app(selection.first_name());
     for series in recent.series(&from, &keys::APPS_END).take_while(|series| filter.spans(series.app_name())) {
         if filter.has(series.app_name()) {
-            let rows = recent.range(series, &span).filter(|(hour, _)| periods.has_hour(*hour));
+            let rows = recent.range(series, &span).filter(|(hour, _)| selection.has_hour(*hour));
             let rows: Rows = rows.map(|(hour, row)| (hour, Arc::clone(row.stored()))).collect();
             reads += rows.len();
             apps.push((series.clone(), rows));

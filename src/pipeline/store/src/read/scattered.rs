@@ -7,7 +7,7 @@ use super::slices::Slices;
 use hourmark_model::domain::{Minute, Rollup, SketchConfig};
 use hourmark_model::format::Error;
 use hourmark_model::segment::{Bucket, Chunk, WindowSet};
-use hourmark_scan::Spans;
+use hourmark_scan::SeriesSelection;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Range;
@@ -35,7 +35,7 @@ pub struct ScatteredGroups<'a> {
 
 impl<'a> ScatteredGroups<'a> {
     /// Begins without groups. At least one group is always kept, even if it has more than `rollups_max` rollups.
-    pub fn new(periods: &Spans, rollups_max: usize, sketch: &'a SketchConfig) -> ScatteredGroups<'a> {
+    pub fn new(selection: &SeriesSelection, rollups_max: usize, sketch: &'a SketchConfig) -> ScatteredGroups<'a> {
         ScatteredGroups {
             sums: BTreeMap::new(),
             end: None,
@@ -43,7 +43,7 @@ impl<'a> ScatteredGroups<'a> {
             rollups_max,
             waiting: BTreeMap::new(),
             waiting_bytes: Vec::new(),
-            slices: Slices::new(periods),
+            slices: Slices::new(selection),
             sketch,
         }
     }

@@ -3,11 +3,13 @@
 //! Time is divided into *slices* at the start and end of each period, and at the borders of the hours that contain these points. All
 //! windows of a slice count in the same periods. Cells are therefore added to one accumulator for each slice, and only the sum of a slice
 //! becomes a rollup.
+//!
+//! The selected times divide only the hours that they cut. A slice can thus include hours that are not selected, and are never read.
 
 use hourmark_model::domain::{MINUTES, Minute, Rollup, SketchConfig};
 use hourmark_model::format::Error;
 use hourmark_model::segment::{Bucket, CellSum, Chunk, Decoder, Outline, WindowSet};
-use hourmark_scan::Spans;
+use hourmark_scan::SeriesSelection;
 use std::collections::BTreeMap;
 
 /// The slice of each window of a bucket.
@@ -32,9 +34,10 @@ struct Sums {
 }
 
 impl Slices {
-    /// Returns empty accumulators for the slices of these periods.
-    pub fn new(periods: &Spans) -> Slices {
-        let ends = periods.0.iter().flat_map(|period| [period.start, period.end]);
+    /// Returns empty accumulators for the slices of a selection.
+    pub fn new(selection: &SeriesSelection) -> Slices {
+        let ends = selection.periods.0.iter().flat_map(|period| [period.start, period.end]);
+        let ends = ends.chain(selection.times.inner_borders());
         let borders = ends.flat_map(|end| [Minute::of(end.hour()), end, Minute::of(end.next_hour())]);
         let mut starts: Vec<Minute> = borders.chain([Minute(0)]).collect();
         starts.sort_unstable();

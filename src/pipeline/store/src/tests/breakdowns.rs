@@ -11,7 +11,7 @@ use hourmark_model::domain::{
 };
 use hourmark_model::format::{Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits};
 use hourmark_model::segment::{self, Bucket};
-use hourmark_scan::{AppFilter, Criterion, RouteFilter, SeriesSelection, Shortlist, Spans};
+use hourmark_scan::{AppFilter, Criterion, RouteFilter, SeriesSelection, Shortlist, Spans, TimeFilter};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -131,21 +131,35 @@ impl World {
 
     /// Compares a scan with the events. It is either complete, or reports an hour whose minutes have expired.
     pub fn compare(&self, replica: &Replica, routes: &RouteFilter, periods: &[Range<u32>], reads_max: usize) {
+        self.compare_in(replica, routes, periods, TimeFilter::default(), reads_max);
+    }
+
+    fn compare_in(
+        &self,
+        replica: &Replica,
+        routes: &RouteFilter,
+        periods: &[Range<u32>],
+        times: TimeFilter,
+        reads_max: usize,
+    ) {
         let spans = Spans(periods.iter().map(|period| minute(period.start)..minute(period.end)).collect());
-        let apps = AppFilter::all();
-        let mut selection = SeriesSelection { routes: routes.clone(), ..SeriesSelection::new(apps, spans, reads_max) };
+        let whole = SeriesSelection::new(AppFilter::all(), spans, reads_max);
+        let mut selection = SeriesSelection { routes: routes.clone(), times, ..whole };
         let (mut expected, mut undivided, mut has_overflow) = (BTreeMap::<_, Rollup>::new(), None, false);
         for (app, number, at, value) in &self.events {
             let (own, hour) = (route(*number), minute(*at).hour());
-            has_overflow |= *routes != RouteFilter::Merged && *number == 3 && selection.periods.has_hour(hour);
+            has_overflow |= *routes != RouteFilter::Merged && *number == 3 && selection.has_hour(hour);
             let names = match routes {
                 RouteFilter::One(wanted) if own.as_ref() != Some(wanted) => continue,
                 RouteFilter::Any if own.is_none() => continue,
                 RouteFilter::Each if own.is_some() => vec![None, own],
                 _ => vec![None],
             };
-            if hour < replica.state.minutes_from() && selection.periods.cut(hour) {
+            if hour < replica.state.minutes_from() && selection.has_hour(hour) && selection.cuts(hour) {
                 undivided = undivided.max(Some(hour));
+            }
+            if !selection.times.covers(&(minute(*at)..minute(*at + 1))) {
+                continue;
             }
             for (place, _) in periods.iter().enumerate().filter(|(_, period)| period.contains(at)) {
                 names
@@ -186,6 +200,10 @@ impl World {
             self.compare(replica, &routes, &[0..120, 60..360], 4096);
             self.compare(replica, &routes, &[17..200, 190..301], 3);
             self.compare(replica, &routes, &[245..250, 250..251, 299..360], 40);
+            for spans in [[60..120, 180..240, 300..360], [30..150, 200..215, 230..330]] {
+                let times = TimeFilter::new(spans.map(|span| minute(span.start)..minute(span.end)));
+                self.compare_in(replica, &routes, &[0..240, 120..360], times, 40);
+            }
         }
         // The totals of whole hours by minute are cached, so this repeats a read from before the latest changes.
         self.compare(replica, &RouteFilter::Merged, &Vec::from_iter((120..360).map(|at| at..at + 1)), 4096);

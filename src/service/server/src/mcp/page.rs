@@ -280,6 +280,10 @@ fn caveats_of(range: &Range) -> Vec<String> {
             if cut.window == Resolution::Hour { "1h".to_owned() } else { format!("{}m", cut.window.minutes()) };
         caveats.push(format!("The range was rounded to windows of {window}."));
     }
+    if let Some(selected) = &range.selected {
+        caveats.push(format!("Only the selected hours and days count, which are {} seconds.", selected.seconds));
+        caveats.extend(selected.rounding.clone());
+    }
     if let Some(incomplete) = &range.compared_incomplete {
         caveats.push(format!("The earlier range is incomplete, because the data begins at {}.", incomplete.data_from));
     }

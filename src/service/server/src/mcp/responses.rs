@@ -7,7 +7,7 @@ use hourmark_query::attention::AttentionResponse;
 use hourmark_query::calls::Calls;
 use hourmark_query::exemplars::ExemplarView;
 use hourmark_query::versions::Verdicts;
-use hourmark_result_rows::{Comparison, Cut, Gap, Incomplete, Measured, Numbers, Times, unflatten};
+use hourmark_result_rows::{Comparison, Cut, Gap, Incomplete, Measured, Numbers, SelectedTime, Times, unflatten};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 
@@ -38,6 +38,7 @@ pub struct Range {
     #[serde(flatten)]
     pub times: Times,
     pub cut: Option<Cut>,
+    pub selected: Option<SelectedTime>,
     pub compared: Option<Times>,
     pub compared_incomplete: Option<Incomplete>,
     pub overflowed: Option<bool>,

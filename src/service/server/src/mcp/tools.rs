@@ -28,6 +28,8 @@ const COMPARE: Argument =
     ("compare", "string", "hour, day, week or previous. Without a range: the last hour, day or week");
 const DATE: Argument = ("date", "string", "YYYY-MM-DD, today or yesterday, instead of from and to");
 const HOUR: Argument = ("hour", "integer", "One hour of the date");
+const HOURS: Argument = ("hours", "string", "Only these hours of each day, such as 9-17");
+const DAYS: Argument = ("days", "string", "Such as mon-fri");
 const ZONE: Argument = ("tz", "string", "Such as Europe/Berlin");
 const PERCENTILES: Argument = ("percentiles", "string", "Besides p95 and p99, such as 90,99.9");
 const BELOW: Argument = ("below", "number", "Adds the share of requests faster than these ms");
@@ -52,6 +54,8 @@ static TOOLS: [Tool; 7] = [
             COMPARE,
             DATE,
             HOUR,
+            HOURS,
+            DAYS,
             PERCENTILES,
             BELOW,
         ],
@@ -75,6 +79,8 @@ static TOOLS: [Tool; 7] = [
             COMPARE,
             DATE,
             HOUR,
+            HOURS,
+            DAYS,
             PERCENTILES,
             BELOW,
         ],

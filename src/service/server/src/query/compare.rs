@@ -13,7 +13,7 @@ use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::Error;
 use hourmark_query::request::measures::{MeasureParameters, Measures};
-use hourmark_query::request::time_range::{RangeParameters, TimeRange};
+use hourmark_query::request::time_range::{RangeParameters, ScheduleParameters, TimeRange};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
 use hourmark_query::response::body::Body;
@@ -94,21 +94,21 @@ impl Compare {
     fn parse(
         query: &Query,
         caller: &Caller,
-        parameters: With<RangeParameters, CompareParameters>,
+        parameters: With<(RangeParameters, ScheduleParameters), CompareParameters>,
     ) -> Result<Compare, Problem> {
-        let With { shared, others: given } = parameters;
+        let With { shared: (range, schedule), others: given } = parameters;
         let app = app(caller, None, given.app_id)?;
         let version = parse_version("version", given.version.as_deref())?;
         let baseline = parse_version("baseline", given.baseline.as_deref())?;
         if version == baseline {
             return Err(Problem::bad_parameter("baseline", "must differ from the new version"));
         }
-        let range = TimeRange::parse(&shared, query.conditions().now())?;
+        let range = TimeRange::parse(&range, query.conditions().now())?;
         Ok(Compare {
             app,
             version,
             baseline,
-            range: range.or_last(Duration::from_hours(24)).or_until_now(),
+            range: range.or_last(Duration::from_hours(24)).or_until_now().with_selected(&schedule)?,
             consistency: consistency(query, given.consistency.as_deref(), given.after.as_deref())?,
             returns_rollups: given.rollups.as_deref() == Some("true"),
         })

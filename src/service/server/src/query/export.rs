@@ -37,7 +37,7 @@ use hourmark_query::request::{Consistency, ConsistencyName, GroupBy};
 use hourmark_query::response::AsOf;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{EventFilter, PERIODS_MAX, Scan};
-use hourmark_result_rows::{Cut, Times};
+use hourmark_result_rows::{Cut, SelectedTime, Times};
 use hourmark_scan::{AppFilter, Spans};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,11 +99,12 @@ struct Export {
     consistency: Consistency,
 }
 
-/// The periods that an export has rows for.
+/// The scan that yields the rows of an export, and what it covers.
 struct Plan {
-    periods: Spans,
+    scan: Scan,
     times: Times,
     cut: Option<Cut>,
+    selected: Option<SelectedTime>,
 }
 
 /// The description of the export route. It is separate from the other queries because an export has no `ETag`.
@@ -131,7 +132,8 @@ pub fn routes(query: Query) -> Router {
             status = 200,
             description = "The rows. In NDJSON, each line is a `Point` with an `app_id`. The header `Hourmark-Range` \
                            contains the time range as JSON, `Hourmark-Cut` contains the `Cut` if the range was \
-                           rounded, and `Hourmark-As-Of` contains the `as_of` of a local query. With `app_id`, and \
+                           rounded, `Hourmark-Selected` contains the `SelectedTime` of `hours` and `days`, and \
+                           `Hourmark-As-Of` contains the `as_of` of a local query. With `app_id`, and \
                            `route`, `label` or `group_by`, `Hourmark-Overflowed` says whether the app had too many \
                            routes or label values. `Hourmark-From-Buckets` is present if rows may come from histograms, \
                            and `Hourmark-Lacks-Quarantined` if they may lack quarantined events",
@@ -176,7 +178,7 @@ impl Export {
         measures.quantiles.retain(|quantile| seen.insert(quantile.value().to_bits()));
         Ok(Export {
             format: FileType::parse(given.format.as_deref())?,
-            range: range.or_last(Duration::from_hours(24)).or_until_now(),
+            range: range.or_last(Duration::from_hours(24)).or_until_now().with_selected(&shared.schedule)?,
             has_zone: shared.range.tz.is_some(),
             step: step.map(|step| series::step(query, step)).transpose()?,
             measures,
@@ -190,16 +192,16 @@ impl Export {
     /// The response, of whose body nothing is read yet.
     async fn begin(self, query: &Query, place: Reservation) -> Result<Response, Error> {
         let as_of = self.reach(query).await?;
-        let Plan { periods, times, cut } = match self.step {
+        let Plan { scan, times, cut, selected } = match self.step {
             Some(step) => query.in_steps(&self.range, step, |range, grid| self.plan(query, range, grid)).await?,
             None => query.in_finest(&self.range, None, |grid| self.plan(query, self.range.clone(), grid)).await?,
         };
+        let periods = &scan.periods;
         let overflowed = self.has_overflow(query, periods.hours()).await?;
         // The headers are sent before the rows are read.
         query.check_quarantine(self.apps.clone(), periods.hours(), &self.consistency).await?;
         let days = periods.0.iter().map(|period| self.range.day_of(period.start).to_string());
         let days = self.has_zone.then(|| days.collect());
-        let scan = self.scan(periods, Reduction::Apps);
         let has_buckets = query.may_have_buckets(&scan);
         let file = File::new(self.format, &scan, days, self.measures.clone(), &query.settings().sketch)?;
         let rounds = query.rounds_of_rows(scan, &self.measures, &self.consistency).await?.fuse();
@@ -231,6 +233,7 @@ impl Export {
             ("cache-control", Some("no-store".to_owned())),
             ("hourmark-range", Some(json(&times))),
             ("hourmark-cut", cut.as_ref().map(json)),
+            ("hourmark-selected", selected.as_ref().map(json)),
             ("hourmark-as-of", is_local.then(|| json(&as_of))),
             ("hourmark-overflowed", overflowed.as_ref().map(json)),
             (FROM_BUCKETS_HEADER, has_buckets.then(|| json(&true))),
@@ -264,11 +267,11 @@ impl Export {
             None if whole.is_empty() => (Spans(Vec::new()), range.cut(grid)),
             None => (Spans(vec![whole.clone()]), range.cut(grid)),
         };
-        let probes = probes(&periods);
-        for probes in probes.chunks(PERIODS_MAX) {
+        let scan = range.restrict(self.scan(periods, Reduction::Apps), grid);
+        for probes in probes(&scan).chunks(PERIODS_MAX) {
             query.run_scan(self.scan(Spans(probes.to_vec()), Reduction::Totals), &self.consistency).await?;
         }
-        Ok(Plan { periods, times: Times::from(&whole), cut })
+        Ok(Plan { scan, times: Times::from(&whole), cut, selected: range.selected(grid) })
     }
 
     /// Returns whether the apps had too many routes or label values. `None` if the export is about neither, or selects apps by prefix:
@@ -293,12 +296,12 @@ impl Export {
     }
 }
 
-/// Returns one short period for each hour that `periods` divide, which needs windows as fine as they do. That is enough, because an
+/// Returns one short period for each hour that a scan divides, which needs windows as fine as the scan does. That is enough, because an
 /// hour has all of its minutes or quarters, or none.
-fn probes(periods: &Spans) -> Vec<Range<Minute>> {
+fn probes(scan: &Scan) -> Vec<Range<Minute>> {
     let mut finest: BTreeMap<Hour, Resolution> = BTreeMap::new();
-    let borders = periods.0.iter().flat_map(|period| [period.start, period.end]);
-    for border in borders.filter(|border| border.place() != 0) {
+    let borders = scan.periods.0.iter().flat_map(|period| [period.start, period.end]);
+    for border in borders.filter(|border| border.place() != 0).chain(scan.times.inner_borders()) {
         let needed = if Minute::from(border.quarter()) == border { Resolution::Quarter } else { Resolution::Minute };
         let window = finest.entry(border.hour()).or_insert(needed);
         *window = needed.min(*window);

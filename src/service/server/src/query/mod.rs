@@ -360,32 +360,35 @@ async fn summary(
         let With { shared, others: given } = read_with_common::<SummaryParameters>(&uri)?;
         let app = app(&caller, app_path(path)?, given.app_id)?;
         let range = TimeRange::parse(&shared.range, query.conditions().now())?;
-        let (before, range) = range.with_earlier(given.compare.as_deref())?;
+        let (before, range) = range.with_selected(&shared.schedule)?.with_earlier(given.compare.as_deref())?;
         let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
         let measures = measures.with_histogram(given.histogram.as_deref())?;
         let filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let read_summary = async |grid: Grid| {
-            let (mut summary, as_of) = query.summary(&app, range.period(grid), &filter, &consistency).await?;
+            let (mut summary, as_of) = query.summary(&app, &range, grid, &filter, &consistency).await?;
+            let selected = range.selected_with(before.as_ref(), grid);
             let mut has_overflow = summary.has_overflow;
             if summary.hours == 0 {
                 let left_out = query.left_out(&[AppFilter::named(&app)], &filter, &range, grid, &consistency).await?;
-                let searched = Searched { filter: filter.clone(), cut: range.cut(grid), left_out, has_overflow };
+                let searched =
+                    Searched { filter: filter.clone(), cut: range.cut(grid), selected, left_out, has_overflow };
                 let error = Error::NoEvents { is_known: summary.is_known, as_of };
                 return Ok(Err(app_error_response(&query, error, &app, searched)));
             }
             let (compared, mut change) = (before.as_ref().map(|before| before.period(grid)), None);
             let mut compared_incomplete = None;
-            if let Some(period) = compared.clone() {
+            if let Some((before, period)) = before.as_ref().zip(compared.clone()) {
                 let apps = vec![AppFilter::named(&app)];
                 compared_incomplete = Box::pin(query.incomplete(&apps, period.start, &consistency)).await?;
-                let (mut earlier, ..) = query.summary(&app, period.clone(), &filter, &consistency).await?;
-                let span_ratio = before.as_ref().map_or(1.0, |before| range.span_ratio(before, grid));
+                let (mut earlier, ..) = query.summary(&app, before, grid, &filter, &consistency).await?;
+                let span_ratio = range.span_ratio(before, grid);
                 if earlier.hours > 0 {
                     let periods = [period, range.period(grid)];
                     let sides = vec![&mut earlier.rollup, &mut summary.rollup];
                     Box::pin(query.mark_sides(&app, periods.clone(), sides, &consistency)).await?;
                     let scan = Scan::new(apps, Spans(periods.into()), Reduction::Totals).filtered(&filter);
+                    let scan = range.restrict(scan, grid);
                     let totals = vec![(0, earlier.rollup), (1, summary.rollup.clone())];
                     let found = Arc::new(Accumulator { totals, ..Accumulator::default() });
                     change = Box::pin(query.changes(scan, &found, &measures, span_ratio, &consistency)).await?.total;
@@ -403,6 +406,7 @@ async fn summary(
                 change,
                 compared: compared.as_ref().map(Times::from),
                 compared_incomplete,
+                selected,
                 cut: range.cut_with(before.as_ref(), grid),
                 as_of: None,
             };

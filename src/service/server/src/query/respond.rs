@@ -17,7 +17,7 @@ use hourmark_query::request::{Consistency, parse_quantiles};
 use hourmark_query::response::body::{Body, Csv, Encoding};
 use hourmark_query::response::{AsOf, HourResponse};
 use hourmark_query::scan::EventFilter;
-use hourmark_result_rows::{Cut, Times};
+use hourmark_result_rows::{Cut, SelectedTime, Times};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -223,6 +223,8 @@ pub struct Searched {
     pub filter: EventFilter,
     /// Set if the time range was rounded.
     pub cut: Option<Cut>,
+    /// Set if it selected hours or days.
+    pub selected: Option<SelectedTime>,
     /// Set if the rounding has left out selected events.
     pub left_out: Option<LeftOut>,
     /// Whether events of the selected route or label may count in [`Route::OTHER`].
@@ -249,7 +251,11 @@ pub fn app_error_response(query: &Query, error: Error, app: &AppId, searched: Se
             events += &format!(" and label {:?}", label.to_string());
         }
     }
-    let within = if is_known { " in this time range" } else { "" };
+    let within = match (is_known, &searched.selected) {
+        (false, _) => "",
+        (true, None) => " in this time range",
+        (true, Some(_)) => " in the selected hours of this time range",
+    };
     let mut detail = match (&searched.left_out, &as_of) {
         (Some(left_out), _) => left_out.explain(&events),
         (None, None) => format!("no {events}{within}"),
@@ -270,6 +276,9 @@ pub fn app_error_response(query: &Query, error: Error, app: &AppId, searched: Se
     if let Some(Cut { answered: Times { from, to }, window, .. }) = cut {
         let window = if window == Resolution::Hour { "1h".to_owned() } else { format!("{}m", window.minutes()) };
         detail += &format!("; the range was rounded to {window} windows, from {from} to {to}");
+    }
+    if is_known && searched.selected.is_some_and(|selected| selected.rounding.is_some()) {
+        detail += "; the selected hours were rounded to whole hours of UTC";
     }
     let lacks_quarantined = query.lacks_quarantined();
     if lacks_quarantined {

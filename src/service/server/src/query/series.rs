@@ -93,7 +93,7 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
     let response = async {
         let With { shared, others: given } = read_with_common::<SeriesParameters>(&uri)?;
         let range = TimeRange::parse(&shared.range, query.conditions().now())?;
-        let range = range.or_last(Duration::from_hours(24)).or_until_now();
+        let range = range.or_last(Duration::from_hours(24)).or_until_now().with_selected(&shared.schedule)?;
         let step = step(&query, given.step.as_deref().unwrap_or("hour"))?;
         let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
         let measures = measures.with_histogram(given.histogram.as_deref())?;
@@ -122,20 +122,21 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
             let (periods, cut) = covered.steps(step, grid)?;
             let scan = Scan::new(apps.clone(), periods.clone(), Reduction::Totals).filtered(&filter);
             Ok((
-                query.total_rows(scan, &measures, &consistency).await?,
+                query.total_rows(covered.restrict(scan, grid), &measures, &consistency).await?,
                 periods,
                 Times::from(&covered.period(grid)),
                 cut,
+                covered.selected(grid),
             ))
         };
-        let (TotalRows { rows, has_overflow, as_of }, periods, times, cut) =
+        let (TotalRows { rows, has_overflow, as_of }, periods, times, cut, selected) =
             query.in_steps(&range, step, read_steps).await.map_err(|error| to_problem(&error))?;
         let overflowed = filter.has_series().then_some(has_overflow);
         let body = match exchange.encoding {
             Encoding::Json => {
                 let to_json = |point| to_raw_value(&point).expect("strings and numbers always serialize");
                 let points = measure_points(&query, rows, &periods, &measures, to_json).await?;
-                let series = SeriesResponse { times, points, overflowed, cut, as_of: None };
+                let series = SeriesResponse { times, points, overflowed, selected, cut, as_of: None };
                 Body::Json(query.compute(move || SerializedResponse::of(&series)).await)
             }
             Encoding::Csv => {

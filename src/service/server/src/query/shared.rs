@@ -4,7 +4,7 @@ use crate::http::{Problem, parameters};
 use axum::http::Uri;
 use hourmark_query::request::FilterParameters;
 use hourmark_query::request::measures::MeasureParameters;
-use hourmark_query::request::time_range::RangeParameters;
+use hourmark_query::request::time_range::{RangeParameters, ScheduleParameters};
 use hourmark_query::scan::not_stored;
 use serde::de::DeserializeOwned;
 use utoipa::IntoParams as _;
@@ -37,6 +37,8 @@ pub struct Common {
     pub measures: MeasureParameters,
     /// `route`, `outcome` and `label`.
     pub filter: FilterParameters,
+    /// `hours` and `days`.
+    pub schedule: ScheduleParameters,
 }
 
 /// Reads the parameters of a route that takes [`Common`]. A second `label` or `group_by` requests a combination that is not stored.
@@ -76,11 +78,24 @@ impl Group for RangeParameters {
     }
 }
 
+impl Group for ScheduleParameters {
+    fn fields(&mut self) -> Vec<(&'static str, &mut Option<String>)> {
+        vec![("hours", &mut self.hours), ("days", &mut self.days)]
+    }
+}
+
+impl<A: Group, B: Group> Group for (A, B) {
+    fn fields(&mut self) -> Vec<(&'static str, &mut Option<String>)> {
+        self.0.fields().into_iter().chain(self.1.fields()).collect()
+    }
+}
+
 impl Group for Common {
     fn fields(&mut self) -> Vec<(&'static str, &mut Option<String>)> {
         let MeasureParameters { below, apdex, slo } = &mut self.measures;
         let FilterParameters { route, outcome, label } = &mut self.filter;
         let mut fields = self.range.fields();
+        fields.extend(self.schedule.fields());
         fields.extend([("below", below), ("apdex", apdex), ("slo", slo)]);
         fields.extend([("route", route), ("outcome", outcome), ("label", label)]);
         fields
@@ -123,6 +138,8 @@ const SERIES: Route = Route {
 
 const LABELS: Route = Route { path: "/v1/labels", before: "consistency", measures_before: None, ..SERIES };
 
+const COMPARE: Route = Route { path: "/v1/compare", ..LABELS };
+
 const ROUTES: [Route; 12] = [
     HOURS,
     Route {
@@ -145,7 +162,7 @@ const ROUTES: [Route; 12] = [
     LABELS,
     Route { path: "/v1/labels/values", ..LABELS },
     Route { path: "/v1/deploys", ..LABELS },
-    Route { path: "/v1/compare", ..LABELS },
+    COMPARE,
     Route { path: "/v1/objectives", before: "month", from_default: "30 days before `to`", ..LABELS },
     Route { path: "/v1/exemplars", unit: "Minutes", ..LABELS },
     Route { path: "/v1/calls", from_default: "an hour before `to`", ..LABELS },
@@ -169,6 +186,9 @@ pub fn describe(openapi: &mut OpenApi) {
             let is_added_later = ["date", "hour"].contains(&parameter.name.as_str());
             let index = if is_added_later { parameters.len() } else { position(parameters, route.before) };
             parameters.insert(index, RefOr::T(parameter));
+        }
+        if route.measures_before.is_some() || route.path == COMPARE.path {
+            parameters.extend(ScheduleParameters::into_params(|| None).into_iter().map(RefOr::T));
         }
     }
 }
@@ -246,19 +266,23 @@ mod tests {
             ("/v1/hours", "q consistency after If-None-Match outcome date hour"),
             (
                 "/v1/summary",
-                "tz below apdex slo compare q consistency after If-None-Match histogram route outcome label date hour",
+                "tz below apdex slo compare q consistency after If-None-Match histogram route outcome label date hour hours days",
             ),
             (
                 "/v1/series",
-                "step q below apdex slo consistency after If-None-Match histogram route outcome label target operation date hour",
+                "step q below apdex slo consistency after If-None-Match histogram route outcome label target operation \
+                 date hour hours days",
             ),
             ("/v1/calls", "q limit from to last tz consistency after If-None-Match operations route date hour"),
             (
                 "/v1/top",
                 "q below apdex slo compare curve consistency after If-None-Match app_id group_by curve_step histogram \
-                 route outcome label date hour",
+                 route outcome label date hour hours days",
             ),
-            ("/v1/export", "step q below apdex slo consistency after group_by route outcome label date hour"),
+            (
+                "/v1/export",
+                "step q below apdex slo consistency after group_by route outcome label date hour hours days",
+            ),
         ] {
             let parameters = openapi["paths"][path]["get"]["parameters"].as_array().unwrap();
             let names: Vec<_> = parameters.iter().map(|parameter| parameter["name"].as_str().unwrap()).collect();

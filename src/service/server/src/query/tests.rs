@@ -7,6 +7,7 @@ mod overviews;
 mod quarantine;
 mod ranges;
 mod scans;
+mod schedules;
 
 use super::endpoints;
 use crate::http::Routes;

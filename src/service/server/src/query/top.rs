@@ -10,7 +10,7 @@ use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::TryStreamExt as _;
-use hourmark_model::domain::{AppId, Route, Statistic};
+use hourmark_model::domain::{AppId, Resolution, Route, Statistic};
 use hourmark_query::Query;
 use hourmark_query::changes::Changes;
 use hourmark_query::error::{Error, InvalidParameter};
@@ -157,7 +157,8 @@ impl Top {
     fn parse(query: &Query, caller: &Caller, parameters: With<Common, TopParameters>) -> Result<Top, Problem> {
         let With { shared, others: given } = parameters;
         let range = TimeRange::parse(&shared.range, query.conditions().now())?;
-        let (before, range) = range.or_last(Duration::from_hours(1)).with_earlier(given.compare.as_deref())?;
+        let range = range.or_last(Duration::from_hours(1)).with_selected(&shared.schedule)?;
+        let (before, range) = range.with_earlier(given.compare.as_deref())?;
         let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
         let mut measures = measures.with_histogram(given.histogram.as_deref())?;
         let ranking = ranking(&given, &measures)?;
@@ -202,7 +203,7 @@ impl Top {
         encoding: Encoding,
     ) -> Result<(Body, Vec<AsOf>), Error> {
         let periods = Spans(self.before.iter().chain([&self.range]).map(|range| range.period(grid)).collect());
-        let scan = self.scan(self.apps.clone(), periods, Reduction::TopK(self.ranking.clone()));
+        let scan = self.scan(self.apps.clone(), periods, Reduction::TopK(self.ranking.clone()), grid);
         let (found, as_of) = query.run_scan(scan.clone(), &self.consistency).await?;
         let found = Arc::new(found);
         let changes = async {
@@ -230,8 +231,8 @@ impl Top {
         Ok((query.compute(serialize).await, as_of))
     }
 
-    fn scan(&self, apps: Vec<AppFilter>, periods: Spans, reduction: Reduction) -> Scan {
-        self.group_by.apply(Scan::new(apps, periods, reduction)).filtered(&self.filter)
+    fn scan(&self, apps: Vec<AppFilter>, periods: Spans, reduction: Reduction, grid: Grid) -> Scan {
+        self.range.restrict(self.group_by.apply(Scan::new(apps, periods, reduction)).filtered(&self.filter), grid)
     }
 
     fn response(
@@ -289,6 +290,7 @@ impl Top {
             compared_incomplete: incomplete,
             curves: curves.times,
             gaps: Vec::new(),
+            selected: self.range.selected_with(self.before.as_ref(), grid),
             cut: self.range.cut_with(self.before.as_ref(), grid),
             as_of: None,
         }
@@ -308,11 +310,11 @@ impl Top {
             let periods = self.range.last_day();
             let day = periods.hours();
             let times = Times { from: day.start.to_string(), to: day.end.to_string() };
-            return self.read_curves(query, ranked, criterion, periods, times).await;
+            return self.read_curves(query, ranked, criterion, periods, times, Resolution::Hour.into()).await;
         };
         let read = |covered: TimeRange, grid: Grid| async move {
             let (periods, _) = covered.steps(step, grid)?;
-            self.read_curves(query, ranked, criterion, periods, Times::from(&covered.period(grid))).await
+            self.read_curves(query, ranked, criterion, periods, Times::from(&covered.period(grid)), grid).await
         };
         let range = self.range.clone().or_until_now();
         query.in_curve(&range, step, read).await.map_err(|error| match error {
@@ -329,10 +331,11 @@ impl Top {
         criterion: Criterion,
         periods: Spans,
         times: Times,
+        grid: Grid,
     ) -> Result<Curves, Error> {
         let values = ranked.iter().map(|series| (curve_key(series), vec![None; periods.0.len()])).collect();
         let mut curves = Curves { times: Some(times), values };
-        let scan = self.scan(named(ranked.iter().map(|series| &series.app)), periods, Reduction::Apps);
+        let scan = self.scan(named(ranked.iter().map(|series| &series.app)), periods, Reduction::Apps, grid);
         let wanted: Vec<_> = ranked.iter().map(curve_key).collect();
         let mut pages = query.pages_of(scan, &wanted, &self.consistency).await?;
         while let Some((page, _)) = pages.try_next().await? {

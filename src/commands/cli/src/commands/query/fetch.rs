@@ -5,13 +5,15 @@
 use super::Arguments;
 use crate::queries::client::QueryClient;
 use crate::queries::flags::{Parameters, Range};
+use crate::queries::notes;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use hourmark_console::failure::unreadable;
 use hourmark_console::failure::{Exit, Failure};
-use hourmark_console::output::row::Row;
+use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::times::Step;
+use hourmark_console::process::tell;
 use hourmark_model::domain::Hour;
-use hourmark_result_rows::{Cut, Gap, GapReason};
+use hourmark_result_rows::{Cut, Gap, GapReason, SelectedTime};
 use jiff::civil::Date;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -26,6 +28,7 @@ pub struct Found {
     #[serde(rename = "hours", alias = "points")]
     pub rollups: Vec<Box<RawValue>>,
     pub cut: Option<Cut>,
+    pub selected: Option<SelectedTime>,
     /// The cursor of the next page of hours.
     pub next: Option<String>,
     /// Whether the app had too many routes or label values. It is present only if a route or a label was selected.
@@ -66,13 +69,19 @@ pub async fn rollups(client: &QueryClient<'_>, arguments: &Arguments, step: Step
     let is_fixed = from.iter().chain(&to).all(|time| time.is_empty() || Hour::parse_border(time).is_some());
     let found = match step {
         Step::Total => query.total().await?,
-        _ if arguments.measures.has_shares() || arguments.filter.has_series() => query.series(step).await?,
+        _ if arguments.measures.has_shares()
+            || arguments.filter.has_series()
+            || !arguments.filter.schedule.is_empty() =>
+        {
+            query.series(step).await?
+        }
         Step::Hour => query.or_finer(query.hours(arguments.measures.quantiles.clone()).await, step).await?,
         Step::Day if is_fixed && last.is_none() && range.tz.is_none() && arguments.filter.is_empty() => {
             query.or_finer(query.days().await, step).await?
         }
         _ => query.series(step).await?,
     };
+    notes::rounded_hours(found.selected.as_ref()).into_iter().for_each(tell);
     if !found.rollups.is_empty() {
         return Ok(found);
     }
@@ -185,7 +194,8 @@ impl RangeQuery<'_> {
         let parameters = [range.parameters(*compare), filter.parameters(), measures.parameters()];
         let total: Box<RawValue> = self.get("summary", parameters).await?;
         let row = Row::read(&total)?;
-        Ok(Found { cut: row.context.cut, rollups: vec![total], next: None, overflowed: row.context.overflowed })
+        let Context { cut, selected, overflowed, .. } = row.context;
+        Ok(Found { cut, selected, rollups: vec![total], next: None, overflowed })
     }
 
     /// Returns the gap of an empty range whose rounding has left out events. Only a ranking has gaps.

@@ -42,6 +42,9 @@ Examples:
   hourmark query checkout --from 2026-11-01 --step day
   # The last 7 days compared with the 7 days before
   hourmark query checkout --compare week
+  # Business hours only
+  hourmark query checkout --last 30d --step total \\
+    --hours 9-17 --days mon-fri --tz Europe/Berlin
   # Error budget: 99.9% of requests should take less than 300 ms
   hourmark query checkout --last 30d --step total --below 300 --slo 99.9
   hourmark query checkout --step total --quantiles p50,p99.9 -o json

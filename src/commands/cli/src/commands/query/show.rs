@@ -10,7 +10,7 @@ use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::{Clock, Step};
 use hourmark_console::output::{Format, chart, json, table};
 use hourmark_result_rows::csv::Dialect;
-use hourmark_result_rows::{Cell, Comparison, Cut, Times, Value, to_csv};
+use hourmark_result_rows::{Cell, Comparison, Cut, SelectedTime, Times, Value, to_csv};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
@@ -39,6 +39,8 @@ struct Document<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     cut: Option<&'a Cut>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    selected: Option<&'a SelectedTime>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     overflowed: Option<bool>,
 }
 
@@ -49,7 +51,13 @@ impl View<'_> {
             (Format::Json, Step::Total) => json(&found.rollups[0]),
             (Format::Json, step) => {
                 let rollups = BTreeMap::from([(step.json_field(), &found.rollups[..])]);
-                json(&Document { app_id: self.app, rollups, cut: found.cut.as_ref(), overflowed: found.overflowed })
+                json(&Document {
+                    app_id: self.app,
+                    rollups,
+                    cut: found.cut.as_ref(),
+                    selected: found.selected.as_ref(),
+                    overflowed: found.overflowed,
+                })
             }
             (Format::Csv, _) => {
                 let rows = found.rows()?;

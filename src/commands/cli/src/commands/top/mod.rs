@@ -60,7 +60,7 @@ pub struct Arguments {
     #[arg(long, conflicts_with_all = [
         "by", "compare", "order", "count_min", "last", "from", "since", "date", "hour",
         "group_by", "route", "outcome", "quantiles",
-        "below", "slo", "apdex", "labels",
+        "below", "slo", "apdex", "labels", "hours", "days",
     ])]
     attention: bool,
     /// Rank by count, sum, average (or avg), min, median, max, a percentile such as p95, error_rate, error_count, below, apdex or
@@ -154,6 +154,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let top: Top = serde_json::from_str(response.get()).map_err(unreadable)?;
     let covered_range = vec![("from", Some(top.from.clone())), ("to", Some(top.to.clone()))];
     let uncounted = Uncounted::fetch(client.plain(), is_selected).await;
+    notes::rounded_hours(top.selected.as_ref()).into_iter().for_each(tell);
     if top.total.is_none() {
         // The hints below say where the data begins.
         notes::gaps(top.gaps.iter().filter(|gap| gap.reason != GapReason::Recording)).for_each(tell);

@@ -8,7 +8,7 @@ use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{chart, table};
 use hourmark_result_rows::csv::Dialect;
-use hourmark_result_rows::{Cell, Comparison, Cut, Gap, Incomplete, Times, Value, to_csv, unflatten};
+use hourmark_result_rows::{Cell, Comparison, Cut, Gap, Incomplete, SelectedTime, Times, Value, to_csv, unflatten};
 use serde::{Deserialize, Deserializer};
 
 const BAR_WIDTH: usize = 8;
@@ -41,6 +41,7 @@ pub struct Top {
     compared: Option<Times>,
     pub compared_incomplete: Option<Incomplete>,
     pub cut: Option<Cut>,
+    pub selected: Option<SelectedTime>,
 }
 
 /// The row of a route, or of a label's value, which takes the place of the route.
