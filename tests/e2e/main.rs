@@ -46,6 +46,7 @@ mod resent;
 mod retries;
 mod route_names;
 mod row_damage;
+mod schedules;
 mod schema_check;
 mod security;
 #[cfg(feature = "simulation")]

@@ -113,7 +113,8 @@ fn title(Objective { target, .. }: &Objective) -> String {
 
 fn describe_objective(objective: &Objective) -> String {
     let below = objective.below.map(|below| format!(" below {} ms", below.as_ms())).unwrap_or_default();
-    format!("{}%{below}", objective.percent)
+    let hours = objective.service_hours.as_ref().map(|hours| format!(" during {hours}")).unwrap_or_default();
+    format!("{}%{below}{hours}", objective.percent)
 }
 
 /// Returns what [`describe_recipient`] must not show.

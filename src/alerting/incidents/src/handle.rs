@@ -133,6 +133,7 @@ impl Incidents {
 
     /// Applies a declaration. Returns how many alerts of removed PagerDuty receivers could not be resolved.
     pub async fn declare(&self, wanted: &Declaration) -> Result<usize, Error> {
+        self.check_supported(&wanted.objectives)?;
         let before = self.state();
         let first_id = self.environment.entropy.next_u64();
         self.try_change(&|state| state.declare(wanted, first_id, self.now())).await?;
@@ -187,8 +188,16 @@ impl Incidents {
         self.change(|state| state.unmute(target, self.now())).await
     }
 
+    /// Fails with [`Error::FeatureLevel`] unless all nodes can read these objectives.
+    pub fn check_supported(&self, objectives: &[Objective]) -> Result<(), Error> {
+        let is_supported = Feature::Schedules.is_supported_at(self.cluster.feature_level())
+            || objectives.iter().all(|objective| objective.service_hours.is_none());
+        if is_supported { Ok(()) } else { Err(Error::FeatureLevel) }
+    }
+
     /// Adds or replaces an objective.
     pub async fn set_objective(&self, objective: &Objective) -> Result<(), Error> {
+        self.check_supported(std::slice::from_ref(objective))?;
         self.try_change(&|state| state.set_objective(objective)).await
     }
 
@@ -198,6 +207,7 @@ impl Incidents {
         objective: &Objective,
         is_in_scope: &(dyn Fn(&ObjectiveTarget) -> bool + Sync),
     ) -> Result<(), Error> {
+        self.check_supported(std::slice::from_ref(objective))?;
         self.try_change(&|state| state.set_scoped_objective(objective, is_in_scope)).await
     }
 

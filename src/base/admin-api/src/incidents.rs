@@ -37,6 +37,32 @@ pub struct ObjectiveDefinition {
     /// Counts only the events with this value of the label `environment`. It cannot be combined with `route`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
+    /// Counts only the requests in these hours. Present only if the objective has service hours.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service_hours: Option<ServiceHours>,
+}
+
+/// The part of each week in which an objective applies. It needs `hours`, `days` or both.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ServiceHours {
+    /// Hours of the day, such as `9-17`, `22-6` or `9-12,13-17`. The end is exclusive. The default is all hours.
+    #[schema(example = "9-17")]
+    pub hours: Option<String>,
+    /// Days of the week, such as `mon-fri` or `sat,sun`. The default is all days.
+    #[schema(example = "mon-fri")]
+    pub days: Option<String>,
+    /// The time zone of both. The default is `UTC`.
+    #[schema(example = "Europe/Berlin")]
+    pub tz: Option<String>,
+}
+
+/// `9-17 mon-fri Europe/Berlin`.
+impl fmt::Display for ServiceHours {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts = [self.hours.as_deref(), self.days.as_deref(), self.tz.as_deref().or(Some("UTC"))];
+        f.write_str(&Vec::from_iter(parts.into_iter().flatten()).join(" "))
+    }
 }
 
 impl ObjectiveDefinition {
@@ -124,6 +150,9 @@ pub struct ErrorBudget {
     /// Present and true if some of the requests were counted from histograms.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_buckets: bool,
+    /// Present and true if some service hours were rounded to whole hours of UTC, because their minutes are not stored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hours_rounded: bool,
 }
 
 /// A request to add a receiver of notifications. No response contains its `url` or `secret`.

@@ -39,7 +39,7 @@ pub use incidents::{
     AlertingRequest, AlertingResponse, AppBudget, CreatedReceiver, DetectionWarning, Difference, ErrorBudget,
     FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver, NotificationHealth,
     ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList, ReceiverStatus, ReceiverTest,
-    Severity, UncoveredApps,
+    ServiceHours, Severity, UncoveredApps,
 };
 pub use otlp::{MetricsOnlyResponse, OtlpChange, OtlpResponse, SpanPatterns};
 pub use prometheus::{

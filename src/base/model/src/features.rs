@@ -63,9 +63,9 @@ features! {
     ///
     /// Until then, these queries have the same results, but read and send more.
     NarrowReads = 24,
-    /// Requests to leaders for only some hours of the day or days of the week.
+    /// Requests to leaders for only some hours of the day or days of the week, and objectives with service hours.
     ///
-    /// Until then, such queries are rejected.
+    /// Until then, such queries and objectives are rejected.
     Schedules = 24,
     /// Sources that read Prometheus, and the periods of histograms that belong to them.
     ///

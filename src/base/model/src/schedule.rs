@@ -83,6 +83,13 @@ impl Schedule {
     }
 }
 
+/// `9-17 mon-fri Europe/Berlin`.
+impl fmt::Display for Schedule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {}", self.hours, self.days, self.zone)
+    }
+}
+
 impl FromStr for Hours {
     type Err = String;
 

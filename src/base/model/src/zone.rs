@@ -17,6 +17,11 @@ impl Zone {
     pub fn utc() -> Zone {
         Zone { name: "UTC".to_owned(), rules: TimeZone::UTC }
     }
+
+    /// Returns whether it can be read on any machine, unlike a name that only this machine's database has.
+    pub fn is_portable(&self) -> bool {
+        offset_seconds(&self.name).is_some() || TimeZoneDatabase::bundled().get(&self.name).is_ok()
+    }
 }
 
 impl FromStr for Zone {

@@ -15,6 +15,7 @@
 //! | 12 | 24 | an incident | the bytes of an earlier version, and its actions |
 //! | 1 | 10 | an objective | its target without an environment, its percentage and its limit |
 //! | 2 | 21 | | version 1, and the environment |
+//! | 3 | 24 | | version 2, and the hours, the days and the zone of its service hours as text |
 //! | 1 | 10 | a mute | its apps, its end, and whether a restore has set it |
 //! | 2 | 23 | | version 1, the problem and the route |
 //! | 1 | 10 | a receiver | `ReceiverV1` |

@@ -98,7 +98,7 @@ fn version_9_is_stable() {
     let incident = Incident { announced_share: Some(0.3), critical_from: 1, ..judged("payments", Reason::Budget) };
     let target =
         ObjectiveTarget { app: "a".to_owned(), is_prefix: false, route: None, environment: Route::new("production") };
-    let objective = Objective { target, percent: 99.0, below: None };
+    let objective = Objective { target, percent: 99.0, below: None, service_hours: None };
     let changes = [Change::Opened(incident.clone())];
     let mut stored = Stored::new();
     stored.round(&changes, NOW);

@@ -273,7 +273,7 @@ fn settings_are_bounded() {
         let name = number.to_string();
         let target = ObjectiveTarget { app: name.clone(), is_prefix: false, route: None, environment: None };
         assert_eq!(
-            state.set_objective(&Objective { target, percent: 99.0, below: None }).is_ok(),
+            state.set_objective(&Objective { target, percent: 99.0, below: None, service_hours: None }).is_ok(),
             number < OBJECTIVES_MAX
         );
         assert_eq!(state.add_receiver(&name, &receiver(number as u64, ""), NOW).is_ok(), number < RECEIVERS_MAX);
@@ -289,7 +289,7 @@ fn a_scoped_key_leaves_room_for_the_objectives_of_others() {
     let mut set = |prefix: &str, number: usize| {
         let target =
             ObjectiveTarget { app: format!("{prefix}{number}"), is_prefix: false, route: None, environment: None };
-        let objective = Objective { target, percent: 99.0, below: None };
+        let objective = Objective { target, percent: 99.0, below: None, service_hours: None };
         state.set_scoped_objective(&objective, |target| target.app.starts_with(prefix))
     };
     for (prefix, share) in [("shop-", 250), ("mail-", 125)] {
@@ -357,7 +357,7 @@ fn the_layouts_of_records_are_stable() {
         ..incident("cart").finding
     };
     let target = ObjectiveTarget { app: "c".to_owned(), is_prefix: true, route, environment: None };
-    let objective = Objective { target, percent: 99.9, below: Some(ResponseTime(300)) };
+    let objective = Objective { target, percent: 99.9, below: Some(ResponseTime(300)), service_hours: None };
     let mut stored = Stored::new();
     stored.round(&[Change::Opened(Incident::open(finding, NOW)), opened("login"), closed("login")], NOW);
     stored.change(|state| {

@@ -6,7 +6,7 @@ use hourmark_detect::{Edge, Error, Forgotten, Group, RollupPage, RollupPages, Ro
 use hourmark_model::domain::{
     AppId, Hour, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig, Weight, is_companion,
 };
-use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, Spans, group_name};
+use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, group_name};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -87,11 +87,13 @@ impl Memory {
         series.record(minute, events, self.weight, &self.sketch);
     }
 
-    fn rollups(&self, parts: &[&Series], periods: &Spans) -> Vec<(usize, Rollup)> {
-        let sums = periods.0.iter().map(|period| {
+    fn rollups(&self, parts: &[&Series], selection: &Selection) -> Vec<(usize, Rollup)> {
+        let sums = selection.periods.0.iter().map(|period| {
             let mut sum = Rollup::default();
             for series in parts {
-                series.add_to(&mut sum, period.start.0..period.end.0, &self.sketch);
+                for part in selection.times.parts_of(period.clone()) {
+                    series.add_to(&mut sum, part.start.0..part.end.0, &self.sketch);
+                }
             }
             sum
         });
@@ -115,11 +117,7 @@ impl RollupSource for Memory {
         for (id, app) in &self.apps {
             if Some(id) > selection.after.as_ref() && selection.apps.iter().any(|filter| filter.has(id.as_str())) {
                 for (route, parts) in app.select(&selection) {
-                    page.push(SeriesRollups {
-                        app: id.clone(),
-                        route,
-                        rollups: self.rollups(&parts, &selection.periods),
-                    });
+                    page.push(SeriesRollups { app: id.clone(), route, rollups: self.rollups(&parts, &selection) });
                 }
             }
         }

@@ -8,6 +8,8 @@
 //! 3. [`Reader::examine_burn`] turns the other burns into findings. A *fast* burn meets one of the [`FAST_RULES`]. A *slow* burn has
 //!    had a rate of at least 1 for days.
 //!
+//! With service hours, the windows have only the requests in those hours, and no burn is open outside them.
+//!
 //! Source: Beyer et al., "The Site Reliability Workbook", chapter 5, "Multiwindow, Multi-Burn-Rate Alerts".
 
 use crate::input::history::{DAY_MINUTES, Now, hour_of};
@@ -21,7 +23,7 @@ use crate::severity::harm::Toll;
 use crate::tuning::{FAST_END_PART, HISTORY_MINUTES, HITS_MIN, MISSED_PART_MAX, SLOW_END_RATE};
 use futures::StreamExt as _;
 use hourmark_model::domain::{AppId, MINUTES, Minute, OutcomeKind, Rollup, Route, SketchConfig};
-use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, TimeFilter};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -75,7 +77,7 @@ impl Reader<'_> {
     /// Returns the burns of all objectives of these apps that have had requests in the last hours.
     pub async fn burns(&self, apps: &[AppFilter]) -> Burns {
         let mut burns = Burns::new();
-        for objective in &self.known.objectives {
+        for objective in self.known.objectives.iter().filter(|objective| objective.is_in_service(self.now.ago(0))) {
             let written = objective.target.route.clone();
             let replaced = written.as_ref().and_then(Route::without_ids);
             if replaced.is_some() {
@@ -89,11 +91,15 @@ impl Reader<'_> {
 
     /// Updates the rate of an open incident, and returns why it has ended, if it has.
     ///
-    /// `burn` belongs to the finding's objective. It is `None` if the objective is gone, or has had no requests for hours.
+    /// `burn` belongs to the finding's objective. It is `None` if the objective is gone, is outside its service hours, or has had no
+    /// requests for hours.
     pub fn follow_burn(&self, finding: &mut Finding, burn: Option<&Burn>) -> Option<Ending> {
         assert_eq!(finding.problem, Problem::Burning, "only a burn is followed by its objective");
         let Some(burn) = burn else {
-            return Some(if self.objective_of(finding).is_some() { Ending::Recovered } else { Ending::Expired });
+            // The end of the service hours says nothing about a recovery.
+            let is_judged =
+                self.objective_of(finding).is_some_and(|objective| objective.is_in_service(self.now.ago(0)));
+            return Some(if is_judged { Ending::Recovered } else { Ending::Expired });
         };
         assert_eq!(burn.objective.key(), finding.objective_key(), "the burn belongs to another objective");
 
@@ -123,8 +129,11 @@ impl Reader<'_> {
         // The windows are too coarse to show when the burn began, so this reads single minutes.
         let scope = burn.scope();
         let today = self.today(app, scope.as_ref(), HISTORY_MINUTES).await?;
-        let tallies: Vec<Tally> =
-            today.minutes.iter().map(|minute| tally(&burn.objective, minute, self.sketch())).collect();
+        let in_service = |(minute, rollup)| match burn.objective.is_in_service(minute) {
+            true => tally(&burn.objective, rollup, self.sketch()),
+            false => Tally::default(),
+        };
+        let tallies: Vec<Tally> = (today.start..).zip(&today.minutes).map(in_service).collect();
         let beginning = if is_slow { first_bad_minute(&tallies) } else { burn.likeliest_start(&tallies, burn_rate) };
         let (index, since_start) = beginning.unwrap_or_default();
         let start = today.start + index as u32;
@@ -156,9 +165,10 @@ impl Reader<'_> {
     async fn burns_of(&self, apps: &[AppFilter], objective: &Objective, route: Option<Route>) -> Burns {
         let apps = apps.iter().filter_map(|apps| narrowed(apps, objective)).collect();
         let routes = route.clone().map_or(RouteFilter::Merged, RouteFilter::One);
-        let periods = spans(&Window::parts(self.now));
+        let parts = Window::parts(self.now);
+        let times = objective.service_times(parts[0].start..self.now.end());
         let labels = objective.target.label().map_or(LabelFilter::Merged, LabelFilter::One);
-        let mut pages = self.survey(Selection { routes, labels, ..Selection::new(apps, periods) });
+        let mut pages = self.survey(Selection { routes, labels, times, ..Selection::new(apps, spans(&parts)) });
 
         let mut burns = Burns::new();
         while let Some((_, mut page)) = pages.next().await {
@@ -203,7 +213,8 @@ impl Reader<'_> {
         }
 
         let days = hour_of(self.now.ago(SLOW_WINDOW_MINUTES)).start..self.now.end();
-        let series = self.series(select(app, burn.scope().as_ref(), &[days])).await?;
+        let times = in_whole_hours(burn.objective.service_times(days.clone()), &days);
+        let series = self.series(Selection { times, ..select(app, burn.scope().as_ref(), &[days]) }).await?;
         let rollup = series.first().and_then(|series| series.of(0));
         let sum = rollup.map(|rollup| tally(&burn.objective, rollup, self.sketch())).unwrap_or_default();
         Ok(burn.rate(sum) >= SUSTAINABLE_RATE && burn.window(Window::SixHours).hits >= HITS_MIN)
@@ -316,6 +327,15 @@ fn first_bad_minute(tallies: &[Tally]) -> Option<(usize, Tally)> {
 
 fn tally(objective: &Objective, rollup: &Rollup, sketch: &SketchConfig) -> Tally {
     Tally { hits: objective.bad_count(rollup, sketch) as f64 / weight(rollup), trials: rollup.events() as f64 }
+}
+
+/// Leaves out the hours that `times` cuts within `minutes`, because their minutes may have expired.
+fn in_whole_hours(times: TimeFilter, minutes: &Range<u32>) -> TimeFilter {
+    if times.is_all() {
+        return times;
+    }
+    let parts = times.parts_of(Minute(minutes.start)..Minute(minutes.end));
+    TimeFilter::new(parts.map(|part| Minute::of(part.start.next_hour())..Minute::of(part.end.hour())))
 }
 
 fn allowed_share(objective: &Objective) -> f64 {

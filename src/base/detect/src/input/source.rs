@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use hourmark_model::domain::{AppId, EventTime, Hour, Minute, Route, SketchConfig};
-use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans, TimeFilter};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -86,6 +86,8 @@ pub struct Selection {
     pub labels: LabelFilter,
     /// The periods, which do not overlap.
     pub periods: Spans,
+    /// The minutes of the periods that count.
+    pub times: TimeFilter,
 }
 
 /// The minutes that a partition has lost before their retention ended. It is stored and sent with postcard.
@@ -114,7 +116,14 @@ pub enum Error {
 impl Selection {
     /// Selects each app as a whole.
     pub(crate) fn new(apps: Vec<AppFilter>, periods: Spans) -> Selection {
-        Selection { apps, after: None, routes: RouteFilter::Merged, labels: LabelFilter::Merged, periods }
+        Selection {
+            apps,
+            after: None,
+            routes: RouteFilter::Merged,
+            labels: LabelFilter::Merged,
+            periods,
+            times: TimeFilter::default(),
+        }
     }
 }
 

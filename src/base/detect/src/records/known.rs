@@ -82,22 +82,23 @@ impl Known {
         })
     }
 
-    /// Returns whether an objective covers the app in production.
-    pub(crate) fn has_objective(&self, app: &AppId) -> bool {
+    /// Returns whether an objective covers the app in production, in this minute.
+    pub(crate) fn has_objective(&self, app: &AppId, minute: u32) -> bool {
         let is_of_production = |objective: &&Objective| {
             !objective.target.environment.as_ref().is_some_and(|name| self.environments.is_staging(name.as_str()))
         };
-        self.objectives
-            .iter()
-            .filter(is_of_production)
-            .any(|objective| objective.applies_to(app.as_str(), std::slice::from_ref(objective)))
+        self.objectives.iter().filter(is_of_production).any(|objective| {
+            objective.applies_to(app.as_str(), std::slice::from_ref(objective)) && objective.is_in_service(minute)
+        })
     }
 
-    /// Returns whether a route of an app has an objective of its own.
-    pub(crate) fn has_route_objective(&self, app: &AppId, route: &Route) -> bool {
+    /// Returns whether a route of an app has an objective of its own in this minute.
+    pub(crate) fn has_route_objective(&self, app: &AppId, route: &Route, minute: u32) -> bool {
         let is_its_name = |written: &Route| written == route || written.without_ids().as_ref() == Some(route);
         let mut of_route = self.objectives.iter().filter(|one| one.target.route.as_ref().is_some_and(is_its_name));
-        of_route.any(|objective| objective.applies_to(app.as_str(), std::slice::from_ref(objective)))
+        of_route.any(|objective| {
+            objective.applies_to(app.as_str(), std::slice::from_ref(objective)) && objective.is_in_service(minute)
+        })
     }
 
     /// Returns whether the same problem recovered shortly before a finding began. A finding about a label is never a relapse, because the

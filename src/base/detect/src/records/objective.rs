@@ -1,8 +1,11 @@
 //! Service level objectives.
 
 use hourmark_model::domain::{
-    Below, Label, LabelName, LabelValue, OutcomeKind, ResponseTime, Rollup, Route, SketchConfig,
+    Below, Label, LabelName, LabelValue, Minute, OutcomeKind, ResponseTime, Rollup, Route, SketchConfig,
 };
+use hourmark_model::schedule::Schedule;
+use hourmark_scan::TimeFilter;
+use std::ops::Range;
 
 /// The share of requests that should be good.
 #[derive(Debug, Clone, PartialEq)]
@@ -13,6 +16,8 @@ pub struct Objective {
     pub percent: f64,
     /// A good request has not failed, and took less than this.
     pub below: Option<ResponseTime>,
+    /// Only the requests in these hours count; `None` for all requests.
+    pub service_hours: Option<Schedule>,
 }
 
 /// The events that an objective is about. With a prefix, each app has its own budget.
@@ -54,6 +59,17 @@ impl Objective {
     /// Returns the key that identifies this objective among the objectives of one app.
     pub(crate) fn key(&self) -> u32 {
         fingerprint(&self.target.part())
+    }
+
+    /// Returns whether the requests of a minute count.
+    pub(crate) fn is_in_service(&self, minute: u32) -> bool {
+        self.service_times(minute..minute + 1).covers(&(Minute(minute)..Minute(minute + 1)))
+    }
+
+    /// Returns a filter that keeps the service hours among these minutes.
+    pub(crate) fn service_times(&self, minutes: Range<u32>) -> TimeFilter {
+        let parts = |hours: &Schedule| TimeFilter::new(hours.parts_of(Minute(minutes.start)..Minute(minutes.end)));
+        self.service_hours.as_ref().map(parts).unwrap_or_default()
     }
 
     /// Returns whether this objective is the one that applies to `app` for its route or environment. If several match, an exact name wins,

@@ -45,8 +45,9 @@ impl Reader<'_> {
                 rates => rates?[0],
             };
             let days = self.earlier_days(&finding.app, None, finding.start.0).await?;
-            // An objective says that someone depends on the app at all times.
-            harm.floor = days.floor(rate).or((rate > 0.0 && self.known.has_objective(&finding.app)).then_some(rate));
+            // An objective says that someone depends on the app at all times, or in its service hours.
+            let has_objective = self.known.has_objective(&finding.app, self.now.ago(0));
+            harm.floor = days.floor(rate).or((rate > 0.0 && has_objective).then_some(rate));
             was_active = days.was_active(rate);
         }
         finding.harm = Some(harm);
@@ -218,7 +219,7 @@ impl Reader<'_> {
         // An objective says that someone depends on the route, however small it is. Its silence has lasted when it is found.
         if let (Problem::Silent, Some(Group::Route(route))) = (finding.problem, &finding.scope)
             && finding.recovering_since.is_none()
-            && self.known.has_route_objective(&finding.app, route)
+            && self.known.has_route_objective(&finding.app, route, self.now.ago(0))
         {
             return Ok(Reason::Silence);
         }

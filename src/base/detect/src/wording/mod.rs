@@ -137,7 +137,7 @@ pub fn remark(incident: &Incident) -> String {
         Ending::Superseded => " A larger incident has taken its place.".to_owned(),
         Ending::Dismissed => " An operator closed the incident.".to_owned(),
         Ending::Expired if incident.finding.problem == Problem::Burning => {
-            " Its objective was removed, or its app was erased.".to_owned()
+            " Its objective was removed, its service hours ended, or its app was erased.".to_owned()
         }
         Ending::Expired => " The incident expired, because there is nothing left to check.".to_owned(),
     }

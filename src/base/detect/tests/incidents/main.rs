@@ -290,7 +290,7 @@ fn staging_spends_no_budget_of_production_and_its_own_burn_wakes_nobody() {
             route: None,
             environment: Route::new(environment),
         };
-        shop.known.objectives.push(Objective { target, percent: 99.9, below: None });
+        shop.known.objectives.push(Objective { target, percent: 99.9, below: None, service_hours: None });
         for minute in START..START + 8 {
             for (name, status) in [("production", 200), ("staging", 500)].repeat(30) {
                 shop.record(minute, None, &[Label::new("environment", name).unwrap()], 10.0, status);
@@ -398,7 +398,7 @@ fn a_problem_in_late_events_is_found_in_the_next_round() {
 fn the_most_specific_objective_decides_whether_a_budget_burns() {
     let objective = |app: &str, is_prefix, below_ms: u64| {
         let target = ObjectiveTarget { app: app.to_owned(), is_prefix, route: None, environment: None };
-        Objective { target, percent: 99.9, below: Some(ResponseTime(below_ms * 1_000_000)) }
+        Objective { target, percent: 99.9, below: Some(ResponseTime(below_ms * 1_000_000)), service_hours: None }
     };
     let mut shop = Shop::new();
     shop.known.objectives.push(objective("sh", true, 300));

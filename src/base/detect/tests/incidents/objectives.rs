@@ -3,6 +3,7 @@
 use super::{DAY, Fault, HEALTHY, START, Shop};
 use hourmark_detect::{Ending, Objective, ObjectiveTarget, Problem};
 use hourmark_model::domain::{ResponseTime, Route};
+use hourmark_model::schedule::Schedule;
 
 /// One request in a hundred misses the limit of all objectives here.
 const TRICKLE: Fault = |request| request.ms = if request.number == 0 { 9000.0 } else { request.ms };
@@ -12,7 +13,12 @@ impl Shop {
     fn set_objective(&mut self, route: &str, percent: f64) {
         let target =
             ObjectiveTarget { app: "shop".to_owned(), is_prefix: false, route: Route::new(route), environment: None };
-        self.known.objectives.push(Objective { target, percent, below: Some(ResponseTime(5_000_000_000)) });
+        self.known.objectives.push(Objective {
+            target,
+            percent,
+            below: Some(ResponseTime(5_000_000_000)),
+            service_hours: None,
+        });
     }
 
     /// Returns the route, the severity and the ending of each burn, sorted.
@@ -52,6 +58,23 @@ fn any_objective_pages_if_all_requests_are_bad_and_recovers() {
         shop.live(START..START + 35, HEALTHY);
         assert_eq!(shop.burns(), [("/pay", true, Some(Ending::Recovered))], "{percent}");
     }
+}
+
+#[test]
+fn only_requests_in_the_service_hours_burn_and_their_end_is_no_recovery() {
+    let mut shop = Shop::empty();
+    shop.set_objective("/pay", 99.0);
+    // These are the minutes from 30 to 90 after the start.
+    shop.known.objectives[0].service_hours = Schedule::new("2-3".parse().ok(), None, "Asia/Kolkata".parse().unwrap());
+    shop.send(START - 60..START + 28, TOO_SLOW);
+    shop.live(START + 28..START + 30, TOO_SLOW);
+    shop.live(START + 30..START + 33, HEALTHY);
+    assert_eq!(shop.burns(), []);
+    shop.send(START + 33..START + 87, TOO_SLOW);
+    shop.live(START + 87..START + 88, TOO_SLOW);
+    assert_eq!(shop.burns(), [("/pay", true, None)]);
+    shop.live(START + 88..START + 93, TOO_SLOW);
+    assert_eq!(shop.burns(), [("/pay", true, Some(Ending::Expired))]);
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn one_fault_is_one_page_with_its_origin_until_it_has_ended() {
     for (faults, page) in cases {
         let mut system = System::new(CHAIN);
         let target = ObjectiveTarget { app: "checkout".to_owned(), is_prefix: false, route: None, environment: None };
-        system.shop.known.objectives.push(Objective { target, percent: 99.9, below: None });
+        system.shop.known.objectives.push(Objective { target, percent: 99.9, below: None, service_hours: None });
         assert_eq!(system.live(6, faults).live(9, &[]).pages(), [page]);
     }
 }

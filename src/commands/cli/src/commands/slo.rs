@@ -3,10 +3,10 @@
 use crate::alert_targets::{self, warn_of_unmatched};
 use crate::confirm::new_key;
 use crate::queries::client::{failure, with_query};
-use crate::queries::flags::{Range, describe_apps};
+use crate::queries::flags::{Range, Schedule, describe_apps};
 use crate::queries::notes;
 use crate::queries::uncounted::Uncounted;
-use hourmark_admin_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
+use hourmark_admin_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ServiceHours};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::Outcome;
@@ -15,6 +15,7 @@ use hourmark_console::output::{self, Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::{ms_from_ns, parse_duration};
+use hourmark_model::zone::Zone;
 use hourmark_result_rows::csv::escape_formula;
 use hourmark_result_rows::{SloState, Times};
 
@@ -36,6 +37,9 @@ Examples:
   hourmark slo set checkout --route 'POST /orders' --objective 99 --below 1s
   # Errors in staging should not spend the budget
   hourmark slo set checkout --environment production --objective 99.9
+  # Only requests in business hours should count
+  hourmark slo set checkout --objective 99.9 \
+    --hours 9-17 --days mon-fri --tz Europe/Berlin
   # In each app of the shop, 99.5% of requests should succeed
   hourmark slo set --prefix shop- --objective 99.5
   # Show the remaining error budgets of an app
@@ -58,6 +62,17 @@ enum Action {
         /// A good request must also be faster than this: 300 (ms), 300ms or 0.3s [default: only failures are bad]
         #[arg(long, value_name = "LIMIT", value_parser = milliseconds)]
         below: Option<f64>,
+        #[command(flatten)]
+        schedule: Schedule,
+        /// Time zone of --hours and --days: Europe/Paris or +05:30 [default: UTC]
+        #[arg(
+            long,
+            visible_alias = "timezone",
+            value_name = "ZONE",
+            allow_hyphen_values = true,
+            requires = "Schedule"
+        )]
+        tz: Option<Zone>,
         #[command(flatten)]
         target: Target,
     },
@@ -104,7 +119,14 @@ struct Target {
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(async {
         match &arguments.action {
-            Action::Set { objective, below, target } => target.set(*objective, *below).await,
+            Action::Set { objective, below, schedule, tz, target } => {
+                let service_hours = (!schedule.is_empty()).then(|| ServiceHours {
+                    hours: schedule.hours.map(|hours| hours.to_string()),
+                    days: schedule.days.map(|days| days.to_string()),
+                    tz: tz.as_ref().map(Zone::to_string),
+                });
+                target.set(*objective, *below, service_hours).await
+            }
             Action::List(listing) => listing.list().await,
             Action::Remove(target) => target.remove().await,
         }
@@ -112,7 +134,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 impl Target {
-    async fn set(&self, objective: f64, below_ms: Option<f64>) -> Outcome {
+    async fn set(&self, objective: f64, below_ms: Option<f64>, service_hours: Option<ServiceHours>) -> Outcome {
         let definition = ObjectiveDefinition {
             app_id: self.app.clone(),
             prefix: self.prefix.clone(),
@@ -120,18 +142,25 @@ impl Target {
             environment: self.environment.clone(),
             objective,
             below_ms,
+            service_hours,
         };
         let request = json(&definition);
         let client = self.connection.client()?;
         let _: ObjectiveList = client.change_once(Method::Put, PATH, &request, &new_key(), DEFAULT_TIMEOUT).await?;
         let limit = below_ms.map(|ms| format!(" in less than {ms} ms")).unwrap_or_default();
-        tell(format_args!("set the objective of {}: {objective}% of requests succeed{limit}", self.description()));
+        let hours = during(&definition);
+        tell(format_args!(
+            "set the objective of {}: {objective}% of requests succeed{limit}{hours}",
+            self.description()
+        ));
         warn_of_unmatched(&client, [alert_targets::Target::of_objective(&definition)]).await;
         if self.app.is_some() && below_ms.is_none() {
             // The objective is stored, so a failure of this query must not fail the command.
             let path = with_query(PATH, vec![("app_id", self.app.clone())]);
             let listed = client.ask::<ObjectiveList>(&path, DEFAULT_TIMEOUT).await.into_iter();
-            let mut own = listed.flat_map(|list| list.objectives).filter(|status| status.definition == definition);
+            let is_own =
+                |other: &ObjectiveDefinition| other.route == self.route && other.environment == self.environment;
+            let mut own = listed.flat_map(|list| list.objectives).filter(|status| is_own(&status.definition));
             if own.any(|status| status.budget.is_some_and(cannot_burn)) {
                 tell(CANNOT_BURN);
             }
@@ -236,7 +265,7 @@ fn text(list: &ObjectiveList, clock: &Clock) -> String {
         let mut row = vec![
             apps + &in_environment(definition.environment.as_deref()),
             definition.route.clone().unwrap_or_default(),
-            format!("{}%", definition.objective),
+            format!("{}%{}", definition.objective, during(definition)),
             cell(definition.below_ms),
         ];
         let period = budget.filter(|_| range.is_none()).map(|budget| format!(" in {} days", budget.days));
@@ -248,6 +277,10 @@ fn text(list: &ObjectiveList, clock: &Clock) -> String {
 
 fn in_environment(environment: Option<&str>) -> String {
     environment.map(|environment| format!(" in {environment}")).unwrap_or_default()
+}
+
+fn during(definition: &ObjectiveDefinition) -> String {
+    definition.service_hours.as_ref().map(|hours| format!(" during {hours}")).unwrap_or_default()
 }
 
 fn cannot_burn(budget: ErrorBudget) -> bool {
@@ -312,6 +345,12 @@ fn csv(list: &ObjectiveList) -> String {
         row.push(cell(judged.and_then(|budget| budget.state).map(SloState::as_str)));
         row.push(cell(judged.map(|budget| budget.bad_count_low.unwrap_or(budget.bad_count))));
         row.push(cell(judged.map(|budget| budget.bad_count_high.unwrap_or(budget.bad_count))));
+    }
+    if lines.iter().any(|line| line.definition.service_hours.is_some()) {
+        table.header.push("service_hours".to_owned());
+        for (row, line) in table.rows.iter_mut().zip(&lines) {
+            row.push(cell(line.definition.service_hours.as_ref()));
+        }
     }
     table.to_csv()
 }

@@ -62,11 +62,11 @@ impl RollupSource for Scans {
     }
 
     async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, hourmark_detect::Error> {
-        let Selection { apps, after, routes, labels, periods } = selection;
+        let Selection { apps, after, routes, labels, periods, times } = selection;
         if periods.0.is_empty() {
             return Ok(futures::stream::empty().boxed());
         }
-        let scan = Scan { routes, labels, ..Scan::new(apps, periods, Reduction::Apps) };
+        let scan = Scan { routes, labels, times, ..Scan::new(apps, periods, Reduction::Apps) };
         let pages =
             self.query.partial_pages(PartitionId(partition), scan, after, &self.consistency).await.map_err(convert)?;
         let as_of = self.as_of.clone();

@@ -99,18 +99,7 @@ impl TimeRange {
         let zone =
             parameters.tz.as_deref().map(str::parse).transpose().map_err(|why| InvalidParameter::new("tz", why))?;
         let zone = zone.unwrap_or_else(Zone::utc);
-        let mut range = TimeRange {
-            from: None,
-            to: None,
-            is_relative: false,
-            ends_now: false,
-            follows: EventTime(0),
-            is_previous: false,
-            first: Minute(0),
-            schedule: None,
-            zone,
-            now,
-        };
+        let mut range = TimeRange::all(zone, now);
         if parameters.date.is_some() || parameters.hour.is_some() {
             return range.on_date(parameters);
         }
@@ -363,6 +352,21 @@ impl TimeRange {
             start = end;
         }
         Ok((Spans(periods), cut))
+    }
+
+    fn all(zone: Zone, now: EventTime) -> TimeRange {
+        TimeRange {
+            from: None,
+            to: None,
+            is_relative: false,
+            ends_now: false,
+            follows: EventTime(0),
+            is_previous: false,
+            first: Minute(0),
+            schedule: None,
+            zone,
+            now,
+        }
     }
 
     /// Sets both ends from `date` and `hour`.

@@ -36,7 +36,15 @@ impl Query {
         if compared.is_some() || range.ends_now() {
             return self.in_equal_windows(range, compared, |window| run(window.into())).await;
         }
-        on_grid(self.finest_grid(), |grid| fitting(range.check_fits(grid), run(grid))).await
+        self.on_finest_grid(|grid| fitting(range.check_fits(grid), run(grid))).await
+    }
+
+    /// Runs a query with minutes wherever they are stored, and with the longer windows before that.
+    pub async fn on_finest_grid<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        run: impl Fn(Grid) -> F,
+    ) -> Result<T, Error> {
+        on_grid(self.finest_grid(), run).await
     }
 
     /// Runs a query whose parts are compared, and must be rounded alike: to the minute if minutes cover the ends of all ranges, and

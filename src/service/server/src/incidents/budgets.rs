@@ -4,10 +4,12 @@ use futures::TryStreamExt as _;
 use hourmark_admin_api::{AppBudget, ErrorBudget};
 use hourmark_auth::Scope;
 use hourmark_detect::Objective;
-use hourmark_model::domain::{AppId, MINUTES, Minute, Rollup, SketchConfig};
+use hourmark_model::domain::{AppId, MINUTES, Minute, Resolution, Rollup, SketchConfig};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
 use hourmark_query::request::Consistency;
+use hourmark_query::request::grid::Grid;
+use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{EventFilter, SCAN_TIME_MAX, Scan, filters};
 use hourmark_result_rows::SloResponse;
@@ -41,7 +43,14 @@ pub async fn budgets(
         let mut found = Vec::new();
         let mut count = 0;
         for objective in listed {
-            let budgets = budgets_of(query, objective, all, wanted, &period).await?;
+            let range =
+                TimeRange::of(&period, query.conditions().now()).with_schedule(objective.service_hours.clone())?;
+            let read = |grid| budgets_of(query, objective, all, wanted, &period, &range, grid);
+            // Service hours are exact wherever minutes are stored, even if the ends of the range had to be rounded.
+            let budgets = match objective.service_hours {
+                Some(_) => query.on_finest_grid(read).await?,
+                None => read(Resolution::Minute.into()).await?,
+            };
             count += budgets.len();
             query.reserve(count * BUDGET_BYTES)?;
             found.push(budgets);
@@ -53,12 +62,15 @@ pub async fn budgets(
     tokio::time::timeout(SCAN_TIME_MAX, Box::pin(read_all)).await.map_err(too_long)?
 }
 
+/// `range` is `period` with the objective's service hours, which are rounded to `grid`.
 async fn budgets_of(
     query: &Query,
     objective: &Objective,
     all: &Arc<[Objective]>,
     wanted: Wanted<'_>,
     period: &Range<Minute>,
+    range: &TimeRange,
+    grid: Grid,
 ) -> Result<Vec<AppBudget>, Error> {
     let target = &objective.target;
     let (apps, only_app) = match wanted {
@@ -73,7 +85,7 @@ async fn budgets_of(
     let days = (period.end.0 - period.start.0 + 12 * MINUTES) / (24 * MINUTES);
     let filter = EventFilter { route: target.route.clone(), label: target.label(), outcome: None };
     let periods = Spans(Vec::from_iter(Some(period.clone()).filter(|period| !period.is_empty())));
-    let scan = Scan::new(apps, periods, Reduction::Apps).filtered(&filter);
+    let scan = range.restrict(Scan::new(apps, periods, Reduction::Apps).filtered(&filter), grid);
     let mut pages = query.pages(scan, &Consistency::Linearizable).await?;
     let mut budgets = Vec::new();
     while let Some((page, _)) = pages.try_next().await? {
@@ -92,6 +104,8 @@ async fn budgets_of(
     if let Some(app) = only_app.filter(|_| budgets.is_empty()) {
         budgets.push(AppBudget { app_id: app.to_owned(), budget: ErrorBudget { days, ..ErrorBudget::default() } });
     }
+    let is_rounded = range.selected(grid).is_some_and(|selected| selected.rounding.is_some());
+    budgets.iter_mut().for_each(|app| app.budget.hours_rounded = is_rounded);
     let remaining = |app: &AppBudget| app.budget.remaining.unwrap_or(1.0);
     budgets
         .sort_by(|one, other| remaining(one).total_cmp(&remaining(other)).then_with(|| one.app_id.cmp(&other.app_id)));
@@ -124,6 +138,7 @@ mod tests {
     use super::*;
     use hourmark_detect::ObjectiveTarget;
     use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, Route};
+    use hourmark_model::schedule::Schedule;
     use hourmark_query::testing::{Fake, app};
     use hourmark_result_rows::SloState;
 
@@ -132,7 +147,7 @@ mod tests {
     fn objective(pattern: &str, route: &str) -> Objective {
         let app = pattern.trim_end_matches('*').to_owned();
         let target = ObjectiveTarget { is_prefix: app != pattern, app, route: Route::new(route), environment: None };
-        Objective { target, percent: 50.0, below: None }
+        Objective { target, percent: 50.0, below: None, service_hours: None }
     }
 
     /// Returns each budget as `APP BAD/COUNT REMAINING`.
@@ -152,7 +167,8 @@ mod tests {
         }
         let found = budgets(&fake.query(), objectives, &objectives.into(), wanted, period).await.unwrap();
         let text = |AppBudget { app_id, budget }: &AppBudget| {
-            format!("{app_id} {}/{} {:?}", budget.bad_count, budget.count, budget.remaining)
+            let rounded = if budget.hours_rounded { " rounded" } else { "" };
+            format!("{app_id} {}/{} {:?}{rounded}", budget.bad_count, budget.count, budget.remaining)
         };
         found.iter().map(|budgets| budgets.iter().map(text).collect()).collect()
     }
@@ -170,6 +186,22 @@ mod tests {
                 vec!["idle 0/0 None"],
             ]
         );
+    }
+
+    #[tokio::test]
+    async fn requests_outside_the_service_hours_spend_no_budget() {
+        let period = Minute::of(HOUR)..Minute::of(Hour(HOUR.0 + 2));
+        for (hours, zone, expected) in [
+            ("20-21", "Europe/Berlin", "shop-a 0/1 Some(1.0)"),
+            ("21-6", "Europe/Berlin", "shop-a 1/1 Some(-1.0)"),
+            ("9-17", "UTC", "shop-a 0/0 None"),
+            // Without minutes, 19:30 to 20:30 in UTC becomes the next whole hour.
+            ("1-2", "Asia/Kolkata", "shop-a 1/1 Some(-1.0) rounded"),
+        ] {
+            let service_hours = Schedule::new(hours.parse().ok(), None, zone.parse().unwrap());
+            let objectives = [Objective { service_hours, ..objective("shop-a", "") }];
+            assert_eq!(listed(&objectives, Wanted::Within(None), period.clone()).await, [[expected]]);
+        }
     }
 
     #[tokio::test]

@@ -12,13 +12,15 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse as _, Response};
-use hourmark_admin_api::{AppBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
+use hourmark_admin_api::{AppBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ServiceHours};
 use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_incidents::{Apps, Incidents};
 use hourmark_model::domain::{AppId, Hour, Label, LabelName, Minute, NS_PER_MS, ResponseTime, Route};
+use hourmark_model::schedule::Schedule;
+use hourmark_model::zone::Zone;
 use hourmark_query::gaps::OutOfScope;
-use hourmark_query::request::time_range::{RangeParameters, TimeRange};
-use hourmark_result_rows::{Cut, Times};
+use hourmark_query::request::time_range::{HOURS_ROUNDED, RangeParameters, TimeRange};
+use hourmark_result_rows::{Cut, Gap, GapReason, Times};
 use serde::Deserialize;
 use std::ops::Range;
 use std::sync::Arc;
@@ -106,6 +108,10 @@ pub async fn list_objectives(
         read(Minute::of(Hour(now.0.saturating_sub(BUDGET_HOURS)))..Minute::all_of(now).end, None).await
     };
     let (Times { from, to }, cut, found) = found.map_err(|error| to_problem(&error))?;
+    let mut gaps = Vec::from_iter(OutOfScope::Requests.gap(caller.0.scope()).filter(|_| app.is_none()));
+    if found.iter().flatten().any(|app| app.budget.hours_rounded) {
+        gaps.push(Gap::new(GapReason::Rounding, HOURS_ROUNDED));
+    }
     let objectives = listed.iter().zip(found).map(|(objective, budgets)| ObjectiveStatus {
         definition: definition(objective, &budgets, &caller),
         budget: budgets.first().filter(|_| app.is_some()).map(|first| first.budget),
@@ -116,7 +122,7 @@ pub async fn list_objectives(
         from: has_range.then_some(from),
         to: has_range.then_some(to),
         cut,
-        gaps: Vec::from_iter(OutOfScope::Requests.gap(caller.0.scope()).filter(|_| app.is_none())),
+        gaps,
     };
     Ok(json_response(&query, &list))
 }
@@ -135,7 +141,7 @@ struct Strict {
 #[utoipa::path(put, path = "/v1/objectives", tag = "incidents", request_body = ObjectiveDefinition, responses(
     (status = 200, description = "All objectives", body = ObjectiveList),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`too_many_items`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`too_many_items` or `feature_level`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
 ))]
 pub async fn set_objective(
@@ -194,9 +200,20 @@ pub fn checked(given: ObjectiveDefinition) -> Result<(Apps, Objective), Invalid>
     if below.is_some_and(|below| below.0 == 0 || below > ResponseTime::MAX) {
         return Err(Invalid::field("below_ms", "must be a response time above 0"));
     }
-    let objective =
-        Objective { target: target(&apps, given.route.as_deref(), given.environment.as_deref())?, percent, below };
-    Ok((apps, objective))
+    let service_hours =
+        given.service_hours.map(schedule).transpose().map_err(|why| Invalid::field("service_hours", why))?;
+    let target = target(&apps, given.route.as_deref(), given.environment.as_deref())?;
+    Ok((apps, Objective { target, percent, below, service_hours }))
+}
+
+fn schedule(ServiceHours { hours, days, tz }: ServiceHours) -> Result<Schedule, String> {
+    let zone: Zone = tz.as_deref().unwrap_or("UTC").parse()?;
+    if !zone.is_portable() {
+        return Err("other nodes may not know this time zone: use a name such as Europe/Berlin".to_owned());
+    }
+    let hours = hours.as_deref().map(str::parse).transpose()?;
+    let days = days.as_deref().map(str::parse).transpose()?;
+    Schedule::new(hours, days, zone).ok_or_else(|| "needs `hours`, `days` or both".to_owned())
 }
 
 fn target(apps: &Apps, route: Option<&str>, environment: Option<&str>) -> Result<ObjectiveTarget, Invalid> {
@@ -240,6 +257,11 @@ fn definition(objective: &Objective, budgets: &[AppBudget], caller: &Caller) -> 
         environment: target.environment.as_ref().map(ToString::to_string),
         objective: objective.percent,
         below_ms: objective.below.map(ResponseTime::as_ms),
+        service_hours: objective.service_hours.as_ref().map(|Schedule { hours, days, zone }| ServiceHours {
+            hours: Some(hours.to_string()),
+            days: Some(days.to_string()),
+            tz: Some(zone.to_string()),
+        }),
     };
     // Requests in a budget prove that an app of the key has the route or the environment.
     if budgets.iter().all(|app| app.budget.count == 0) {

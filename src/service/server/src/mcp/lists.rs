@@ -131,14 +131,15 @@ pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
         let bad = [None, budget.bad_count_low, budget.bad_count_high]
             .map(|bound| budget.state.map(|_| bound.unwrap_or(budget.bad_count).to_string()).unwrap_or_default());
         format!(
-            "{},{:?},{},{verdict},{},{},{},{}",
+            "{},{:?},{},{verdict},{},{},{},{},{}",
             names.map(quoted_or_empty).join(","),
             definition.objective,
             number(definition.below_ms),
             budget.count,
             budget.without_outcome.unwrap_or(0),
             bad.join(","),
-            percent(budget.remaining)
+            percent(budget.remaining),
+            quoted_or_empty(definition.service_hours.as_ref().map(ToString::to_string).as_deref())
         )
     };
     let rows = Vec::from_iter(budgets.iter().map(row));
@@ -147,7 +148,7 @@ pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
     }
     let header = "A request is bad if it fails, or does not finish within below_ms.\n\
                   app,route,environment,objective_%,below_ms,verdict,count,without_outcome,bad,bad_lower_bound,bad_upper_bound,\
-                  budget_left_%";
+                  budget_left_%,service_hours";
     page.list(header, &rows, Omitted::NONE, "Name an app.");
     Ok(page.finish())
 }

@@ -29,6 +29,7 @@ pub async fn text(client: &Client) -> Result<String, Failure> {
             ("environment", one.environment.map(Value::from)),
             ("objective", Some(one.objective.into())),
             ("below_ms", one.below_ms.map(Value::from)),
+            ("service_hours", one.service_hours.and_then(|hours| Value::try_from(hours).ok())),
         ];
         text += &table("objectives", &fields);
     }

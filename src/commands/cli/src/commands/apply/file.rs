@@ -1,6 +1,8 @@
 //! Reads the file of `hourmark apply`. Errors name a line, but never quote it, because someone may have put a secret there.
 
-use hourmark_admin_api::{AlertingRequest, Link, NewReceiver, ObjectiveDefinition, ReceiverKind, Severity};
+use hourmark_admin_api::{
+    AlertingRequest, Link, NewReceiver, ObjectiveDefinition, ReceiverKind, ServiceHours, Severity,
+};
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_model::domain::RouteTemplates;
 use serde::Deserialize;
@@ -65,6 +67,7 @@ struct Objective {
     environment: Option<String>,
     objective: f64,
     below_ms: Option<f64>,
+    service_hours: Option<ServiceHours>,
 }
 
 #[derive(Clone, Deserialize)]
@@ -132,7 +135,7 @@ impl File {
                 to,
             });
         }
-        for (index, Objective { app_id, prefix, route, environment, objective, below_ms }) in
+        for (index, Objective { app_id, prefix, route, environment, objective, below_ms, service_hours }) in
             self.content.objectives.iter().cloned().enumerate()
         {
             // JSON would turn these into null.
@@ -146,7 +149,15 @@ impl File {
                     "the objective must be a percentage above 1, such as 99.9",
                 ));
             }
-            request.objectives.push(ObjectiveDefinition { app_id, prefix, route, environment, objective, below_ms });
+            request.objectives.push(ObjectiveDefinition {
+                app_id,
+                prefix,
+                route,
+                environment,
+                objective,
+                below_ms,
+                service_hours,
+            });
         }
         request.links.extend(self.content.links.iter().cloned().map(|NamedUrl { name, url }| Link { name, url }));
         Ok(request)

@@ -8,6 +8,7 @@ use crate::request::grid::Grid;
 use crate::scan::Scan;
 use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
 use hourmark_model::schedule::Schedule;
+use hourmark_model::zone::Zone;
 use hourmark_result_rows::SelectedTime;
 use hourmark_scan::TimeFilter;
 use std::ops::Range;
@@ -33,6 +34,11 @@ pub struct ScheduleParameters {
 }
 
 impl TimeRange {
+    /// Returns the range of these minutes, in UTC.
+    pub fn of(period: &Range<Minute>, now: EventTime) -> TimeRange {
+        TimeRange { from: Some(period.start.start()), to: Some(period.end.start()), ..TimeRange::all(Zone::utc(), now) }
+    }
+
     /// Reads `hours` and `days`, and applies them like [`TimeRange::with_schedule`].
     pub fn with_selected(self, given: &ScheduleParameters) -> Result<TimeRange, InvalidParameter> {
         let hours = parsed("hours", given.hours.as_deref())?;

@@ -105,7 +105,8 @@ function changeObjective(target, shown, write) {
 function saveObjective(form, target, shown) {
   if (!form.reportValidity()) return;
   const [slo, below] = form.querySelectorAll("input");
-  const body = { ...target, objective: slo.valueAsNumber, below_ms: below.value ? below.valueAsNumber : null };
+  const limit = below.value ? below.valueAsNumber : null;
+  const body = { ...target, objective: slo.valueAsNumber, below_ms: limit, service_hours: shown?.service_hours };
   changeObjective(target, shown, async () => {
     /** @type {ObjectiveList} */
     const { objectives } = await change("PUT", "v1/objectives", body);
@@ -128,8 +129,9 @@ function removeObjective(stored) {
 /** Says what saving does. @param {ObjectiveStatus | undefined} current */
 function savingText(current) {
   if (!current) return "A saved objective opens incidents.";
-  if (current.app_id) return `This replaces “${goalText(current)}”.`;
-  return `For this app, this overrides the objective of ${visibleName(`${current.prefix}*`)}, “${goalText(current)}”.`;
+  const kept = current.service_hours ? " The service hours stay, but the budget above counts all hours." : "";
+  if (current.app_id) return `This replaces “${goalText(current)}”.${kept}`;
+  return `For this app, this overrides the objective of ${visibleName(`${current.prefix}*`)}, “${goalText(current)}”.${kept}`;
 }
 
 /** The objective of a prefix also applies to other apps. @param {ObjectiveStatus} stored */

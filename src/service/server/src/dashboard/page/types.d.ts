@@ -189,6 +189,7 @@ interface ObjectiveTarget {
 interface ObjectiveStatus extends ObjectiveTarget {
   objective: number;
   below_ms: number | null;
+  service_hours?: { hours: string; days: string; tz: string };
   budget: (Budget & { days: number }) | null;
 }
 interface ObjectiveList {
@@ -204,6 +205,7 @@ interface Budget {
   remaining: number | null;
   state?: BudgetState;
   without_outcome?: number;
+  hours_rounded?: boolean;
 }
 type BudgetState = "met" | "missed" | "within_bounds";
 interface BudgetedObjective extends ObjectiveStatus {

@@ -142,8 +142,13 @@ export function scopeText({ prefix, route, environment }) {
 }
 
 /** Rounds nothing, because these are the numbers that somebody has typed. @param {ObjectiveStatus} goal */
-export function goalText({ objective, below_ms: belowMs }) {
-  return `${objective}% of requests succeed${belowMs ? ` in under ${belowMs} ms` : ""}`;
+export function goalText(goal) {
+  return `${goal.objective}% of requests succeed${goal.below_ms ? ` in under ${goal.below_ms} ms` : ""}${serviceHoursText(goal)}`;
+}
+
+/** @param {Pick<ObjectiveStatus, "service_hours">} goal */
+export function serviceHoursText({ service_hours: service }) {
+  return service ? ` during ${service.hours} ${service.days} ${service.tz}` : "";
 }
 
 /** @param {ObjectiveStatus} status @param {Child} actions */
@@ -170,6 +175,7 @@ export function storedBudget(status, actions) {
       `${mark}${whole(bad)} of ${whole(budget.count)} requests were bad in the last ${budget.days} days.`,
       boundsText(budget.bad_count_low ?? bad, budget.bad_count_high ?? bad),
       unknown !== undefined && ` ${whole(unknown)} have no outcome, so their failures are not known.`,
+      budget.hours_rounded && " Older service hours were rounded to whole hours of UTC.",
     ),
     mark && h("p", {}, BUDGET_ESTIMATE_NOTE),
     actions,

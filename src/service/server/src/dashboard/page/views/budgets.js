@@ -3,7 +3,7 @@
 import { get, unless } from "../api.js";
 import { h } from "../components/dom.js";
 import { HOUR, MINUTE, compact, counted, durationText, growth, percent, spanOf, timeZone, whole } from "../components/format.js";
-import { BUDGET_ESTIMATE_NOTE, BUDGET_VERDICTS, budgetMark } from "../components/outcomes.js";
+import { BUDGET_ESTIMATE_NOTE, BUDGET_VERDICTS, budgetMark, serviceHoursText } from "../components/outcomes.js";
 import { card, gapsRemark, head, message, meter, nameText, pageHeading, placeholder, table } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
 import { monthDropdown, selectedMonth } from "../months.js";
@@ -39,9 +39,10 @@ function budgetRows({ objectives }) {
 }
 
 /** @param {BudgetRow} row @returns {Child} */
-function budgetSubject({ goal: { prefix, route, environment }, budget: { app_id: app } }) {
+function budgetSubject({ goal, budget: { app_id: app } }) {
+  const { prefix, route, environment } = goal;
   const href = subjectLink(app, route ?? "", { label: environment ? `environment:${environment}` : "", tab: "objectives" });
-  const scope = [route ? nameText(route) : "All routes", environment && [" in ", nameText(environment)]];
+  const scope = [route ? nameText(route) : "All routes", environment && [" in ", nameText(environment)], serviceHoursText(goal)];
   return [app ? h("a", { href }, nameText(app)) : nameText(`${prefix}*`), " ", h("small", {}, scope)];
 }
 
