@@ -191,7 +191,7 @@ fn every_interface_calls_a_slower_deploy_worse_and_an_unchanged_one_undecided() 
         assert_eq!(verdicts, [verdict; 3], "{compared} {summary}");
 
         let (_, csv) = scene.run(&format!("top --prefix {app} {flags} -o csv"));
-        assert!(csv.trim_end().ends_with(verdict), "{csv}");
+        assert_eq!(csv.trim_end().rsplit(',').nth(2), Some(verdict), "{csv}");
 
         for format in ["table", "markdown"] {
             let (code, report) = scene.compare(deploy, &format!("--fail-if {} -o {format}", GATES[0]));

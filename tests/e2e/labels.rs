@@ -167,6 +167,8 @@ fn check_commands(node: &Node, events: &[&Event]) {
         ("export --group-by tier", 0, ",tier,'=gold".to_owned()),
         ("labels shop tier -o csv", 0, format!("value,count\n'=gold,{gold}\n")),
         ("top --app shop --last 1d --group-by tier -o csv", 0, format!("\nshop,tier,'=gold,{gold},")),
+        ("top --last 1d --group-by tier -o csv", 0, format!("\nshop,tier,'=gold,{gold},")),
+        ("top --group-by tier --label region:eu", 2, "| hourmark report --group-by NAME".to_owned()),
         ("top --last 1d --label tier==gold -o csv", 0, format!("\nshop,{gold},")),
         ("query shop --step total --label version:9", 3, "and label \"version:9\"".to_owned()),
         ("query shop --label version:9", 3, "(label version:9)".to_owned()),

@@ -206,3 +206,11 @@ async fn a_cluster_finds_a_deploy_and_compares_its_versions_like_two_files() {
     let ran = compare("typo", "errors>+1%").await;
     assert!(ran.code == 1 && ran.stderr.contains(r#"Versions in this range: "new", "old""#), "{}", ran.stderr);
 }
+
+#[tokio::test]
+async fn below_adds_the_share_of_fast_events() {
+    let event = |ms: u32| format!("{{\"app_id\":\"a\",\"timestamp\":1741608000000,\"response_time_ms\":{ms}}}\n");
+    let events = [100, 200, 250, 900].map(event).concat();
+    let ran = hourmark(&["report", "--below", "0.3s", "-o", "markdown"], events.as_bytes()).await;
+    assert!(ran.stdout.contains(" | <300ms |\n") && ran.stdout.contains(" | 75.00% |\n"), "{}", ran.stdout);
+}

@@ -15,7 +15,6 @@ async fn wrong_usage_and_configuration_exit_with_2_and_name_the_culprit() {
         (&["query", "a", "--compare", "week", "--step", "day"], "--step"),
         (&["top", "--tz", "Paris"], "Europe/Berlin"),
         (&["top", "--slo", "99"], "--below"),
-        (&["top", "--group-by", "version"], "--app"),
         (&["incidents", "close", "7"], "16 hexadecimal digits"),
         (&["slo", "set", "a", "--objective", "100"], "--objective"),
         (&["notify", "add", "team"], "--webhook"),

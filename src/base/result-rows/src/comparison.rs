@@ -2,6 +2,7 @@
 
 use crate::cell::{Cell, Value, with_reference};
 use crate::measured::Measured;
+use crate::times::Times;
 use hourmark_model::domain::Bounded;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -103,6 +104,11 @@ impl Comparison {
         let own = now.cells([]);
         let count = own.len();
         with_reference(own, "before_", comparison.map(|comparison| comparison.before.cells([]))).split_off(count)
+    }
+
+    /// Returns the earlier time range as cells.
+    pub fn range_cells(earlier: &Times) -> [Cell<'_>; 2] {
+        [Cell::new("before_from", Value::TimeText(&earlier.from)), Cell::new("before_to", Value::TimeText(&earlier.to))]
     }
 
     /// Returns the ratio and the verdict of each statistic of a row as cells. They are null without a `comparison`.

@@ -98,6 +98,9 @@ pub struct Arguments {
     /// also apply to these runs, but times do not
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     baseline: Vec<PathBuf>,
+    /// Show the share of events that were faster than this: 300 (ms), 300ms or 0.3s
+    #[arg(long, value_name = "LIMIT", value_parser = run::check_below)]
+    below: Option<String>,
     /// Exit with 1 if this condition is true, such as 'p95>300ms' or 'errors>1%'. Can be repeated
     #[arg(long, value_name = "CONDITION")]
     fail_if: Vec<Condition>,
@@ -151,12 +154,14 @@ pub fn run(arguments: &Arguments, render_page: fn(&str) -> String) -> Outcome {
         &run,
         baseline.as_ref(),
         &arguments.noise.applied_to(&arguments.fail_if),
+        arguments.below.as_deref(),
         arguments.format,
         &job.sketch,
     )?;
     if let Some(path) = &arguments.html {
         let mut file = Written::create(path, "--html", false, &inputs)?;
-        file.line(render_page(&page::json(&run, baseline.as_ref(), &evaluations, &job.sketch)).as_bytes())?;
+        let data = page::json(&run, baseline.as_ref(), &evaluations, arguments.below.as_deref(), &job.sketch);
+        file.line(render_page(&data).as_bytes())?;
         file.flush()?;
         tell(format_args!("wrote {}", path.display()));
     }

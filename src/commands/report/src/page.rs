@@ -38,8 +38,14 @@ struct Charts {
 }
 
 /// Returns the data of the page for a run and a baseline that have timelines.
-pub fn json(run: &Run, baseline: Option<&Baseline>, conditions: &[Evaluation], sketch: &SketchConfig) -> String {
-    let mut measures = measures(Some(QUANTILES), sketch);
+pub fn json(
+    run: &Run,
+    baseline: Option<&Baseline>,
+    conditions: &[Evaluation],
+    below: Option<&str>,
+    sketch: &SketchConfig,
+) -> String {
+    let mut measures = measures(Some(QUANTILES), below, sketch);
     let mut report = Document::new(run, baseline, conditions, &measures);
     // The charts have room for one earlier run, and place it by the start of `compared`.
     let baseline = baseline.and_then(|baseline| baseline.runs.iter().min_by_key(|run| run.first));

@@ -281,6 +281,17 @@ pub fn merged<'a>(rollups: impl Iterator<Item = &'a Rollup>, sketch: &SketchConf
 }
 
 /// Returns the measures for a constant list of quantiles, or for the default of `/v1/top`.
-pub fn measures(quantiles: Option<&'static str>, sketch: &SketchConfig) -> Measures {
-    Measures::parse(quantiles, &MeasureParameters::default(), sketch).expect("the quantiles are valid constants")
+pub fn measures(quantiles: Option<&'static str>, below: Option<&str>, sketch: &SketchConfig) -> Measures {
+    Measures::parse(quantiles, &with_below(below), sketch)
+        .expect("the quantiles are constants, and the limit was checked")
+}
+
+/// Checks the value of `--below`.
+pub fn check_below(limit: &str) -> Result<String, String> {
+    let measures = Measures::parse(None, &with_below(Some(limit)), &SketchConfig::default());
+    measures.map(|_| limit.to_owned()).map_err(|invalid| invalid.reason)
+}
+
+fn with_below(limit: Option<&str>) -> MeasureParameters {
+    MeasureParameters { below: limit.map(str::to_owned), ..MeasureParameters::default() }
 }

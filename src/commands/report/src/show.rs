@@ -189,7 +189,7 @@ fn statistics(lines: &[Line<'_>]) -> Vec<Cells> {
             _ => format!("{count} ({})", Statistic::ErrorRate.text(rate, 0)),
         }))
     };
-    vec![
+    let mut columns = vec![
         column("count", Statistic::Count),
         ("rate/s".to_owned(), lines.iter().map(rate).collect()),
         ("errors".to_owned(), lines.iter().map(errors).collect()),
@@ -198,7 +198,10 @@ fn statistics(lines: &[Line<'_>]) -> Vec<Cells> {
         column("p95", P95),
         column("p99", P99),
         column("max", Statistic::Max),
-    ]
+    ];
+    let with_limit = lines.first().filter(|line| line.row.measured.below.is_some());
+    columns.extend(with_limit.map(|line| column(&Statistic::Below.title(&line.row), Statistic::Below)));
+    columns
 }
 
 fn changes(lines: &[Line<'_>]) -> Vec<Cells> {

@@ -29,12 +29,13 @@ pub fn print(
     run: &Run,
     baseline: Option<&Baseline>,
     conditions: &[Condition],
+    below: Option<&str>,
     format: Option<Format>,
     sketch: &SketchConfig,
 ) -> Result<Vec<Evaluation>, Failure> {
     let evaluations: Vec<Evaluation> =
         conditions.iter().map(|condition| condition.check(run, baseline, sketch)).collect();
-    let document = Document::new(run, baseline, &evaluations, &measures(None, sketch));
+    let document = Document::new(run, baseline, &evaluations, &measures(None, below, sketch));
     let screen = Screen::of_stdout();
     let format = format.unwrap_or(if screen.is_seen { Format::Table } else { Format::Json });
     if let (Some(mismatch), Format::Json | Format::Csv) = (&document.mismatch, format) {

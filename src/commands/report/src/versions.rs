@@ -21,7 +21,7 @@ pub fn compare_versions(mut pair: VersionPair, conditions: &[Condition], format:
     let run = run_of(&pair.app_id, pair.current)?;
     let mut baseline = Baseline::new(vec![run_of(&pair.app_id, pair.baseline)?], &sketch);
     baseline.concurrent = concurrent.map(|rollups| run_of(&pair.app_id, rollups)).transpose()?;
-    verdict::conclude(&verdict::print(&run, Some(&baseline), conditions, format, &sketch)?)
+    verdict::conclude(&verdict::print(&run, Some(&baseline), conditions, None, format, &sketch)?)
 }
 
 fn run_of(app_id: &str, rollups: VersionRollups) -> Result<Run, Failure> {
@@ -110,7 +110,7 @@ mod tests {
                 baseline: version(&before),
                 concurrent: None,
             };
-            let verdicts = CompareResponse::new(pair, &measures(None, &sketch), &sketch).total.significant;
+            let verdicts = CompareResponse::new(pair, &measures(None, None, &sketch), &sketch).total.significant;
             assert_eq!(verdicts.errors, is_worse.then_some(Difference::Worse), "{case}");
             assert!(is_worse || verdicts.p95.is_none(), "{case}");
         }

@@ -70,17 +70,22 @@ pub(super) trait ComparedRow: Row {
     fn comparison(&self) -> (&Measured, Option<&Comparison>);
 }
 
-/// A row whose CSV ends with its earlier statistics and their changes. Its JSON is that of the row.
+/// A row whose CSV ends with its earlier statistics, their changes and their time range. Its JSON is that of the row.
 #[derive(Serialize)]
 #[serde(transparent)]
-struct WithChanges<'a, R>(&'a R);
+struct WithChanges<'a, R> {
+    row: &'a R,
+    #[serde(skip)]
+    earlier: &'a Times,
+}
 
 impl<R: ComparedRow> Row for WithChanges<'_, R> {
     fn cells(&self) -> Vec<Cell<'_>> {
-        let (now, comparison) = self.0.comparison();
-        let mut cells = self.0.cells();
+        let (now, comparison) = self.row.comparison();
+        let mut cells = self.row.cells();
         cells.extend(Comparison::earlier_cells(comparison, now));
         cells.extend(Comparison::change_cells(comparison, now));
+        cells.extend(Comparison::range_cells(self.earlier));
         cells
     }
 }
@@ -116,7 +121,9 @@ impl Csv {
     /// Like [`Csv::of`], with the columns of the comparison if the query has an `earlier` range.
     pub(super) fn compared(rows: &[impl ComparedRow], earlier: Option<&Times>, empty_columns: &[&str]) -> Csv {
         match earlier {
-            Some(_) => Csv::of(&Vec::from_iter(rows.iter().map(WithChanges)), empty_columns),
+            Some(earlier) => {
+                Csv::of(&Vec::from_iter(rows.iter().map(|row| WithChanges { row, earlier })), empty_columns)
+            }
             None => Csv::of(rows, empty_columns),
         }
     }

@@ -142,6 +142,10 @@ pub struct TopRoute {
 /// The statistics of one value of a label in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct TopGroup {
+    /// The value's app. Present if the query has no `app_id`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "checkout")]
+    pub app_id: Option<String>,
     /// The label's value.
     #[schema(example = "1.5.0")]
     pub value: String,
@@ -206,6 +210,9 @@ impl Tabular for TopResponse {
                 Csv::compared(routes, earlier, &["app_id", "route", FIXED_COLUMNS])
             }
             (Some(routes), _) => Csv::compared(routes, earlier, &["route", FIXED_COLUMNS]),
+            (None, Some(groups)) if self.app_id.is_none() => {
+                Csv::compared(groups, earlier, &["app_id", "value", FIXED_COLUMNS])
+            }
             (None, Some(groups)) => Csv::compared(groups, earlier, &["value", FIXED_COLUMNS]),
             (None, None) => Csv::compared(&self.apps, earlier, &["app_id", FIXED_COLUMNS]),
         };
@@ -228,7 +235,8 @@ impl Row for TopRoute {
 
 impl Row for TopGroup {
     fn cells(&self) -> Vec<Cell<'_>> {
-        self.measured.cells([Cell::new("value", Value::text(&self.value))])
+        let app = self.app_id.iter().map(|app| Cell::new("app_id", Value::text(app)));
+        self.measured.cells(app.chain([Cell::new("value", Value::text(&self.value))]))
     }
 }
 

@@ -70,7 +70,9 @@ impl EventFilter {
 /// Returns the error for a combination of routes and labels that is not stored.
 pub fn not_stored(parameter: &'static str) -> InvalidParameter {
     let stored = "each label by itself, the route by itself, and the route together with the label `version`. \
-                  To break down one environment, run `hourmark settings --split-environments on`";
+                  To combine others, send both values in one label, or retain events with `hourmark settings \
+                  --event-retention 24h` and run `hourmark events --label NAME:VALUE | hourmark report --group-by NAME`. \
+                  For the label `environment`, `hourmark settings --split-environments on` works too";
     InvalidParameter::new(parameter, format!("this combination is not stored. The stored ones are: {stored}"))
 }
 

@@ -110,6 +110,8 @@ pub struct RouteName {
 
 #[derive(Deserialize)]
 pub struct GroupName {
+    /// Absent if the request names the app.
+    pub app_id: Option<String>,
     pub value: String,
 }
 

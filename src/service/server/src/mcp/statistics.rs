@@ -173,7 +173,12 @@ impl<'a> Ranking<'a> {
             Some("route") => Ranking::new("app,route", top.routes.as_ref()?, top.route_count?, |name| {
                 format!("{},{}", quoted_or_empty(name.app_id.as_deref()), quoted(&name.route))
             }),
-            Some(_) => Ranking::new("value", top.groups.as_ref()?, top.group_count?, |name| quoted(&name.value)),
+            Some(_) if given.get("app_id").is_some() => {
+                Ranking::new("value", top.groups.as_ref()?, top.group_count?, |name| quoted(&name.value))
+            }
+            Some(_) => Ranking::new("app,value", top.groups.as_ref()?, top.group_count?, |name| {
+                format!("{},{}", quoted_or_empty(name.app_id.as_deref()), quoted(&name.value))
+            }),
         })
     }
 

@@ -68,7 +68,7 @@ static TOOLS: [Tool; 7] = [
         needs_app: false,
         arguments: &[
             ("contains", "string", "Part of the apps' names"),
-            ("group_by", "string", "route, or with app a label such as instance, version or region"),
+            ("group_by", "string", "route, or a label such as instance, version or region"),
             (
                 "by",
                 "string",

@@ -1,4 +1,4 @@
-//! `GET /v1/top`: ranks the apps or routes of a time range, or the label values of one app.
+//! `GET /v1/top`: ranks the apps, routes or label values of a time range.
 
 use super::consistency;
 use super::limited::Limited;
@@ -73,8 +73,8 @@ pub struct TopParameters {
     /// of them.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 10)]
     pub limit: Option<String>,
-    /// Exclude apps or routes with fewer events in the time range from the ranking. Without it, a ranking of the routes
-    /// of several apps by change discounts the changes of routes with few events.
+    /// Exclude apps or routes with fewer events in the time range from the ranking. Without it or `app_id`, a ranking
+    /// by change discounts the changes of rows with few events.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1_000_000_000)]
     pub count_min: Option<String>,
     /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
@@ -93,10 +93,10 @@ pub struct TopParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     pub after: Option<String>,
-    /// Select only this app. Required if `group_by` is a label.
+    /// Select only this app.
     pub app_id: Option<String>,
     /// With `route`, rank the routes of the selected apps instead of apps. With the name of a label, such as `version`,
-    /// rank its values in the app `app_id`.
+    /// rank its values in each selected app.
     pub group_by: Option<String>,
     /// Make `curve` cover the time range itself, in up to 400 steps of this length. See `step` of `/v1/series`.
     #[param(pattern = "^(1m|5m|15m|hour|1h|day|1d|week|month)$")]
@@ -124,7 +124,7 @@ struct Top {
     consistency: Consistency,
 }
 
-/// Ranks apps, routes, or the label values of one app by a statistic.
+/// Ranks apps, routes or label values by a statistic.
 ///
 /// The ranking covers the apps or routes that have events in the time range. The response also has the merged total of
 /// the selected apps.
@@ -174,9 +174,6 @@ impl Top {
         let consistency = consistency(query, given.consistency.as_deref(), given.after.as_deref())?;
         let filter = shared.filter.parse()?;
         let group_by = GroupBy::parse(given.group_by.as_deref(), &filter)?;
-        if group_by.label().is_some() && given.app_id.is_none() {
-            return Err(Problem::bad_parameter("group_by", "requires `app_id`, the app whose label values to rank"));
-        }
         let groups_of = given.app_id.clone().filter(|_| group_by != GroupBy::App);
         let out_of_scope = OutOfScope::Requests.gap(caller.0.scope()).filter(|_| given.app_id.is_none());
         let apps = apps(caller, given.app_id, given.prefix, given.contains)?;
@@ -255,14 +252,12 @@ impl Top {
             let Some(rollup) = series.of(now) else { continue };
             let measured = measures.of(rollup);
             let curve = curves.values.remove(&curve_key(series));
+            let app_id = self.groups_of.is_none().then(|| series.app.to_string());
             match &series.route {
                 Some(value) if is_by_label => {
-                    groups.push(TopGroup { value: value.to_string(), measured, change, curve })
+                    groups.push(TopGroup { app_id, value: value.to_string(), measured, change, curve })
                 }
-                Some(route) => {
-                    let app_id = self.groups_of.is_none().then(|| series.app.to_string());
-                    routes.push(TopRoute { app_id, route: route.to_string(), measured, change, curve })
-                }
+                Some(route) => routes.push(TopRoute { app_id, route: route.to_string(), measured, change, curve }),
                 None => apps.push(TopApp { app_id: series.app.to_string(), measured, change, curve }),
             }
         }
@@ -390,7 +385,7 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
         Some(text) => {
             text.parse().ok().filter(|count| (1..=1_000_000_000).contains(count)).map(SmallSeries::LeftOutBelow)
         }
-        None if given.group_by.is_some() && given.app_id.is_none() => Some(SmallSeries::Discounted),
+        None if given.app_id.is_none() => Some(SmallSeries::Discounted),
         None => Some(SmallSeries::KEPT),
     };
     let apps_max = if given.curve.is_some() || measures.has_histogram { DETAILED_APPS_MAX } else { APPS_MAX };

@@ -1,4 +1,4 @@
-//! `hourmark top`: ranks apps, routes, or the label values of an app, by a statistic or by how it has changed.
+//! `hourmark top`: ranks apps, routes or label values by a statistic or by how it has changed.
 
 mod attention;
 mod show;
@@ -50,7 +50,7 @@ Examples:
   watch hourmark top
 
 A change is shown as `same` only if there are enough events to rule out a large one. Use --count-min to hide apps with too few \
-events for a stable result. Without it, a ranking of the routes of several apps by change discounts routes with few events. \
+events for a stable result. Without it or --app, a ranking by change discounts rows with few events. \
 Tables round values and omit columns that do not fit, whereas JSON and CSV are complete.
 
 The exit code is 3 if there are no events in the range. With --attention, it is 0 whether or not any app needs attention.")]
@@ -89,7 +89,7 @@ pub struct Arguments {
     /// Select only this app
     #[arg(long, value_name = "APP", conflicts_with_all = ["prefix", "contains"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     app: Option<String>,
-    /// Rank the routes of the selected apps (`route`), or the values of a label of --app (such as `version`)
+    /// Rank the routes of the selected apps (`route`), or their values of a label (such as `version`)
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     group_by: Option<String>,
     #[command(flatten)]
@@ -131,9 +131,6 @@ pub fn run(arguments: &Arguments) -> Outcome {
 
 async fn execute(arguments: &Arguments) -> Outcome {
     let Arguments { by, compare, limit, range, selection, app, filter, .. } = arguments;
-    if app.is_none() && arguments.group_by.as_ref().is_some_and(|name| name != "route") {
-        return Err(Failure::new(Exit::Usage, "--group-by with a label requires --app, the app whose values to rank"));
-    }
     let (client, clock) = (QueryClient::new(&arguments.query_flags)?, range.clock());
     let (format, screen) = (arguments.output.format(), Screen::of_stdout());
     let is_selected = |name: &str| selection.has(name) && app.as_ref().is_none_or(|app| app == name);

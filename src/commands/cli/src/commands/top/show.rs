@@ -81,8 +81,9 @@ pub fn csv<'a>(top: &'a Top) -> String {
         let column = if top.group_by.is_some() { "value" } else { "route" };
         keys.extend(top.groups.is_some().then(|| Cell::nullable(column, row.context.route.as_deref(), Value::text)));
         let mut cells = row.cells(keys, top.compared.is_some());
-        if top.compared.is_some() {
+        if let Some(earlier) = &top.compared {
             cells.extend(Comparison::change_cells(row.context.change.as_deref(), &row.measured));
+            cells.extend(Comparison::range_cells(earlier));
         }
         cells
     };
@@ -118,7 +119,7 @@ impl View<'_> {
         let total = total.map(|total| Row { context, ..total });
         let rows: Vec<&Row> = ranked.iter().chain(&total).collect();
         let names = if group_count.is_some() && app_id.is_none() {
-            apps_and_routes(&rows)
+            apps_and_groups(&rows, heading)
         } else {
             let name = |row: &&Row| row.context.route.as_ref().unwrap_or(&row.context.app_id).clone();
             Column::left(heading, NEEDED, rows.iter().map(name))
@@ -178,13 +179,13 @@ impl View<'_> {
 }
 
 /// Returns both names in one column, because a table shortens only its first column to fit, and repeats only that one when it wraps.
-fn apps_and_routes(rows: &[&Row]) -> Column {
+fn apps_and_groups(rows: &[&Row], heading: &str) -> Column {
     let width = rows.iter().map(|row| row.context.app_id.chars().count()).max().unwrap_or(0);
     let name = |row: &&Row| match &row.context.route {
         Some(route) => format!("{:width$}  {route}", row.context.app_id),
         None => row.context.app_id.clone(),
     };
-    Column::left(format!("{:width$}  route", "app"), NEEDED, rows.iter().map(name))
+    Column::left(format!("{:width$}  {heading}", "app"), NEEDED, rows.iter().map(name))
 }
 
 #[cfg(test)]
@@ -263,10 +264,15 @@ mod tests {
         let last = ",before_sum_ms,before_q0.95,error_count,error_rate,outcome_count,statuses,sample_count,\
                     before_error_count,before_error_rate,before_outcome_count,before_statuses,before_sample_count,\
                     change_count,change_average,verdict_average,change_median,verdict_median,change_q0.95,verdict_q0.95,\
-                    change_error_rate,verdict_error_rate,verdict";
+                    change_error_rate,verdict_error_rate,verdict,before_from,before_to";
         assert!(lines[0].starts_with("app_id,count,") && lines[0].ends_with(last), "{csv}");
         assert!(lines[1].contains(",1.5,1.5,worse,1.5,worse,1.5,worse,"), "{csv}");
-        assert_eq!(lines[3..], ["'=search,10,0,400.0,400.0,400.0,400.0,400.0,400.0".to_owned() + &",".repeat(28)]);
+        assert_eq!(
+            lines[3..],
+            ["'=search,10,0,400.0,400.0,400.0,400.0,400.0,400.0".to_owned()
+                + &",".repeat(29)
+                + "2026-11-09T00:00:00Z,2026-11-16T00:00:00Z"]
+        );
     }
 
     #[test]

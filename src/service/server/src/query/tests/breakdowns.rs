@@ -166,7 +166,7 @@ async fn apps_without_outcomes_rank_last_by_errors() {
         let seen = get(&fake, &format!("{path}last=1h&compare=hour&q=0.95&format=csv")).await;
         let header = lines(&seen)[0].to_string();
         assert!(header.contains(",sample_count,before_count,") && header.contains(",change_q0.95,"), "{header}");
-        assert!(header.ends_with(",change_error_rate,verdict_error_rate,verdict"), "{header}");
+        assert!(header.ends_with(",change_error_rate,verdict_error_rate,verdict,before_from,before_to"), "{header}");
     }
 }
 
@@ -328,7 +328,6 @@ async fn invalid_selections_are_rejected_by_name() {
         ("series?outcome=ok&outcome=ok", "outcome"),
         ("series?group_by=route", "group_by"),
         ("top?app_id=shop&group_by=status:500", "group_by"),
-        ("top?group_by=version", "group_by"),
         ("export?group_by=version&label=version:1", "group_by"),
         ("series?label=version", "label"),
         ("labels?name=version", "name"),

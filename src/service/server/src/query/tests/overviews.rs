@@ -156,3 +156,16 @@ async fn a_comparison_says_when_the_retention_of_a_selected_app_cuts_its_earlier
         assert_eq!(found.get("compared_incomplete"), expected, "{path}");
     }
 }
+
+#[tokio::test]
+async fn a_ranking_of_apps_by_change_discounts_those_with_few_events() {
+    let fake = fake();
+    for (series, count, ms) in [("tiny /", 3, 100), ("busy /", 300, 15)] {
+        record(&fake, series, 10, count, 10, 200);
+        record(&fake, series, 70, count, ms, 200);
+    }
+    for (more, first) in [("", "busy"), ("&count_min=1", "tiny")] {
+        let top = get(&fake, &format!("/v1/top?from=2026-11-22T20&compare=hour&by=p95_change{more}")).await;
+        assert_eq!(top["apps"][0]["app_id"], first, "{top}");
+    }
+}

@@ -77,7 +77,7 @@ async fn a_change_is_told_from_what_lies_within_the_bounds() {
     let many = |ms: u64| (0..100).map(|step| ms + step).collect::<Vec<_>>();
     record(&fake, HOUR - WEEK, &[("slower", &[10]), ("faster", &[10]), ("alike", &many(1000)), ("gone", &[10])]);
     record(&fake, HOUR, &[("slower", &[30]), ("faster", &[5]), ("alike", &many(1010)), ("new", &[999])]);
-    let parameters = "last=1d&compare=week&by=median_change";
+    let parameters = "last=1d&compare=week&by=median_change&count_min=1";
     assert_eq!(names(&fake, parameters).await, "slower alike faster new");
     let top = get_json(&fake, &format!("/v1/top?{parameters}")).await;
     let of = |place: usize, field: &str| top["apps"][place]["change"][field]["direction"].clone();

@@ -74,7 +74,10 @@ function sourceText(source) {
 /** @param {ReportRow} row */
 function summaryTiles(row) {
   const rate = row.rate_per_second === null ? undefined : { perSecond: row.rate_per_second, activeMs: 1000 * REPORT.active_seconds };
-  return statisticTiles(row, rate, "baseline");
+  // Rounded down, so that 100% means all.
+  const share = Math.floor(10_000 * (row.below?.share ?? 0) + 1e-9) / 100;
+  const below = row.below && `${share}% of the requests took less than ${row.below.limit_ms} ms.`;
+  return [statisticTiles(row, rate, "baseline"), below && h("p.remark", {}, below)];
 }
 
 /** @param {ReportRow} row @param {ReportCharts} charts */

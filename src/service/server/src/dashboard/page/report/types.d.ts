@@ -6,6 +6,7 @@ interface RunSource extends Period {
 }
 interface ReportRow extends TopRow {
   rate_per_second: number | null;
+  below?: { limit_ms: number; share: number };
 }
 interface ReportApp extends ReportRow {
   app_id: string;
