@@ -5,14 +5,14 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
     apply, apps, audit, backup, bad_records, calls, certs, compare, completions, dev, erase, events, exemplars, export,
-    incidents, init, join_token, key, labels, link, man, nodes, notify, otlp, quarantine, query, restore, settings,
-    slo, source, start, status, template, top, verify,
+    incidents, init, join_token, key, labels, link, man, nodes, notify, otlp, quarantine, query, report, restore,
+    settings, slo, source, start, status, template, top, verify,
 };
 use hourmark_cli::{guesses, help};
+use hourmark_send as send;
 use hourmark_server::dashboard::report_page;
 use hourmark_testbed::{bench, simulate};
 use std::process::ExitCode;
-use {hourmark_report as report, hourmark_send as send};
 
 /// musl's own allocator is slow when several threads allocate. glibc's keeps what each thread has freed, which takes half as much
 /// memory again during an import.

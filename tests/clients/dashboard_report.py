@@ -1,4 +1,4 @@
-"""Browser tests of the pages that `hourmark report --html` and `hourmark simulate --html` write. They need no server."""
+"""Browser tests of the pages that `hourmark report --html` and `hourmark simulate --html` write. The pages need no server."""
 
 import itertools
 import json
@@ -7,12 +7,13 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from browsing import Event, cells, chart, click, harness, names, ndjson, tile
+from browsing import Event, cells, chart, click, cluster, harness, hourmark, names, ndjson, send, tile
 from playwright.sync_api import Page, expect
 
 MARKUP = '</script><!--<img src=x onerror="document.title=1">&amp; #/?'
 # 2025-03-10T12:00:00Z
 START = 1_741_608_000_000
+REPORT_PORT = 21520
 
 
 def load_test(checkout_ms: int) -> str:
@@ -45,6 +46,24 @@ def a_report_is_one_file_with_charts_in_seconds_and_a_comparison(page: Page) -> 
     expect(page.locator("h1 bdi")).to_have_text(MARKUP)
     expect(page.locator("img")).to_have_count(0)
     assert requested == [html.as_uri()]
+
+
+def the_report_of_a_cluster_lists_what_got_worse_as_text(page: Page) -> None:
+    day = 86_400_000
+    events = [Event(MARKUP, START + 60_000 * n - ago * day, ms, 200, "/cart") for ago, ms in ((1, 100), (0, 300)) for n in range(1440)]
+    with tempfile.TemporaryDirectory() as directory, cluster(1, REPORT_PORT) as made:
+        html = Path(directory, "report.html")
+        send(made.urls[0], events)
+        span = ["--from", "2025-03-10T12:00:00Z", "--to", "2025-03-11T12:00:00Z", "--tz", "Europe/Berlin"]
+        hourmark(made.urls[0], "report", "--cluster", *span, "--below", "400", "--html", str(html))
+        page.goto(html.as_uri())
+    expect(page.locator(".coverage")).to_contain_text("all apps from 2025-03-10 13:00 to 2025-03-11 13:00 Europe/Berlin")
+    expect(page.get_by_text("100% of the requests took less than 400 ms.")).to_be_visible()
+    expect(page.get_by_role("list", name="What got worse").locator("bdi")).to_have_text([MARKUP, f"{MARKUP} · /cart"])
+    expect(chart(page, "Response time")).to_be_visible()
+    click(page, MARKUP)
+    expect(cells(page, "/cart").first).to_have_text("1,440")
+    expect(page.locator("img")).to_have_count(0)
 
 
 def the_only_regression_comes_first_and_long_names_are_whole(page: Page) -> None:
@@ -124,6 +143,7 @@ def a_leader_is_hatched_while_its_own_replicas_cannot_write(page: Page) -> None:
 
 TESTS = [
     a_report_is_one_file_with_charts_in_seconds_and_a_comparison,
+    the_report_of_a_cluster_lists_what_got_worse_as_text,
     the_only_regression_comes_first_and_long_names_are_whole,
     a_timeline_shows_a_pause_and_a_solid_leader_only_while_it_can_commit,
     a_leader_is_hatched_while_its_own_replicas_cannot_write,

@@ -1,4 +1,4 @@
-//! Business hours with a real node.
+//! Business hours and the report of a week, with a real node.
 
 use crate::support::{Node, single};
 use serde_json::{Value, json};
@@ -42,4 +42,36 @@ fn queries_and_objectives_count_only_the_selected_hours() {
     std::fs::write(&file, exported.replace("9-17", "8-17")).unwrap();
     let changes = node.run(0, &format!("apply {}", file.path().display()));
     assert!(changes.ends_with("99% during 8-17 mon-fri Europe/Berlin\n"), "{changes}");
+}
+
+#[test]
+fn the_report_of_a_week_names_what_got_worse_and_what_it_cannot_know() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    send(node);
+    node.post_surely("schedules", 2, &crate::support::event("*old*", "2026-03-03T10:00:00Z", "5"));
+    node.run(0, "slo set shop --objective 99");
+    let markdown = node.run(0, &format!("report --cluster {WEEK} -o markdown"));
+    for part in [
+        "`all apps` from 2026-03-09 00:00 to 2026-03-16 00:00 UTC",
+        "Total: count 8050,",
+        "- Stopped: `*old*` has no requests",
+        "- Worse: `shop · /cart` average 100 → 300 ms,",
+        "- Missed: `shop` 99%: ",
+        "Nothing is visible, but the list may be incomplete.",
+    ] {
+        assert!(markdown.contains(part), "{part}:\n{markdown}");
+    }
+
+    let page = tempfile::NamedTempFile::new().unwrap();
+    let report = result(node, &format!("report --cluster {WEEK} {BUSINESS_HOURS} --html {}", page.path().display()));
+    assert_eq!((&report["total"]["count"], &report["active_seconds"]), (&json!(2000), &json!(40.0 * 3600.0)));
+    assert!(std::fs::read_to_string(&page).unwrap().contains("What got worse"));
+
+    let first = node.run(0, "report --cluster --from 2026-03-02 --to 2026-03-09 -o table");
+    assert!(first.contains("Nothing was compared") && !first.contains("Compared with"), "{first}");
+    node.run(3, "report --last 7d");
+    for misuse in ["report --last 7d events.log", "report --cluster --fail-if p95>1s", "report --hours 9-17"] {
+        node.run(2, misuse);
+    }
 }

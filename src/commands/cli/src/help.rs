@@ -28,7 +28,7 @@ const GROUPS: [(&str, &str); 7] = [
 /// say by itself whether it is usual.
 const USUAL_FLAGS: &[(&str, &str)] = &[
     ("start", "config data-dir http-addr cluster-addr join node-name"),
-    ("report", "output html from baseline fail-if app fixed-app time value unit"),
+    ("report", "output html from baseline fail-if last app fixed-app time value unit"),
     ("send", "server dry-run rejects follow app fixed-app time value unit"),
     ("source add", "prometheus kafka topic from dry-run schema-registry server app fixed-app time value unit"),
     ("top", "attention by compare limit last app group-by output server"),

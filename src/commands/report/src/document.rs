@@ -38,6 +38,56 @@ pub struct Document<'a> {
     pub conditions: &'a [Evaluation],
     #[serde(flatten)]
     pub examples: Option<&'a ExampleLists>,
+    /// Present in the report of a cluster.
+    #[serde(flatten)]
+    pub highlights: Option<&'a Highlights>,
+}
+
+/// What the report of a cluster says before its tables.
+#[derive(Serialize)]
+pub struct Highlights {
+    /// The time zone of its texts.
+    pub tz: String,
+    /// What limits the meaning of its numbers. These sentences have no stored text.
+    pub notes: Vec<String>,
+    /// Its lists.
+    pub sections: Vec<Section>,
+}
+
+/// A list, such as that of the incidents.
+#[derive(Serialize)]
+pub struct Section {
+    /// Its heading.
+    pub title: &'static str,
+    /// The most important first.
+    pub items: Vec<Item>,
+    /// Sentences about what it lacks. They have no stored text.
+    pub notes: Vec<String>,
+}
+
+/// An entry of a [`Section`].
+#[derive(Serialize)]
+pub struct Item {
+    /// One or two words, such as `Missed`.
+    pub status: &'static str,
+    /// The color of the status.
+    pub tone: Tone,
+    /// What it is about. Only this field may have stored text, which every output must keep from becoming markup.
+    pub subject: String,
+    /// Its numbers or times.
+    pub detail: String,
+}
+
+/// Whether an [`Item`] is good news.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Tone {
+    /// It is known to be bad.
+    Bad,
+    /// It may be bad.
+    Warn,
+    /// It is known to be good.
+    Good,
 }
 
 /// Where and when the events of a run are from.
@@ -47,7 +97,12 @@ pub struct Provenance<'a> {
     pub from: String,
     /// Exclusive: 1 ms after the last event.
     pub to: String,
-    pub active_seconds: f64,
+    /// The divisor of rates. It is unknown for the earlier range of a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub active_seconds: Option<f64>,
+    /// The range of a cluster, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub period: Option<&'a str>,
 }
 
 /// The statistics of a rollup.
@@ -66,7 +121,9 @@ pub struct AppEntry<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<Comparison>,
     pub route_count: usize,
-    pub count_without_route: u64,
+    /// Unknown in the report of a cluster, which may list only some routes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub count_without_route: Option<u64>,
     pub overflowed: bool,
     /// The busiest first.
     pub routes: Vec<RouteEntry<'a>>,
@@ -124,6 +181,7 @@ impl<'a> Document<'a> {
             missing: baseline.map(|baseline| missing(run, baseline)).unwrap_or_default(),
             conditions,
             examples: run.examples.as_ref(),
+            highlights: None,
         }
     }
 
@@ -142,7 +200,8 @@ impl<'a> Provenance<'a> {
             files: &run.files,
             from: run.first.to_string(),
             to: EventTime(run.last.0 + 1).to_string(),
-            active_seconds: run.active_ms as f64 / 1000.0,
+            active_seconds: Some(run.active_ms as f64 / 1000.0),
+            period: None,
         }
     }
 }
@@ -160,7 +219,7 @@ impl Meter<'_> {
             entry: self.entry(&app.rollup),
             change: self.change(Row::App(name), self.run.apps.len()),
             route_count: routes.len(),
-            count_without_route: app.rollup.count().saturating_sub(app.routes.values().map(Rollup::count).sum()),
+            count_without_route: Some(app.rollup.count().saturating_sub(app.routes.values().map(Rollup::count).sum())),
             overflowed: app.routes.contains_key(Route::OTHER),
             routes,
         }

@@ -1,4 +1,5 @@
-//! `hourmark report`: summarizes files without a server, with the readers and rollups of a cluster.
+//! `hourmark report`: summarizes files without a server, with the readers and rollups of a cluster. [`ClusterReport`] shows the
+//! results of a cluster in the same forms.
 //!
 //! ```text
 //!   Input ── chunks ──▶ a Tally on each core ──▶ Run ──▶ Document ──▶ table, JSON, CSV, Markdown, HTML
@@ -11,6 +12,7 @@ mod baseline;
 mod buckets;
 mod catalog;
 mod check;
+mod cluster;
 mod condition;
 mod document;
 mod examples;
@@ -29,8 +31,11 @@ mod verdict;
 mod versions;
 mod window;
 
+pub use cluster::{ClusterReport, Curves, Period, Ranked};
 pub use condition::{Condition, NoiseLimit};
+pub use document::{Highlights, Item, Section, Tone};
 pub use hourmark_query::versions::VersionPair;
+pub use page::QUANTILES;
 pub use verdict::Format;
 pub use versions::compare_versions;
 
@@ -50,57 +55,33 @@ use window::{Bound, Window};
 /// One thread reads at a time, and cannot feed more than this many. Each has its own rollups.
 const THREADS_MAX: usize = 16;
 
-/// Summarize files by app and route, without a server
-///
-/// Prints the count, rate, errors, average, median, p95, p99 and maximum of each app and route. Reads the same formats as `send`.
-/// Several files are read as one run.
-///
-/// The exit code is 1 if a --fail-if condition is true or cannot be checked, or if lines were rejected.
+/// The flags for a report of files. The public ones also apply to the report of a cluster.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Conditions:
-  A statistic, one of > >= < <=, and a limit, in quotes. The statistics are
-  p95 or any other percentile, median, average, min, max, errors, count and
-  rate (per second). A condition applies to the total. With the prefix app:
-  or route:, it applies to each app or each route. With app=NAME: or
-  route=NAME:, it applies to one.
-
-  A limit with a sign, such as +10% or -5%, is a change from --baseline. It
-  fails the run only if the change is beyond chance.
-
-Examples:
-  hourmark report results.jtl
-  zcat access.log.*.gz | hourmark report --exclude '/health*' -o csv
-  # Skip the warm-up, and write a page with charts
-  hourmark report results.jtl --from 2m --html report.html
-  # Compare two runs
-  hourmark report new.jtl --baseline old.jtl -o markdown
-  # Fail a CI job
-  hourmark report k6.json --fail-if 'p95>300ms' --fail-if 'app:errors>1%'
-  hourmark report new.json --baseline old.json --fail-if 'route:p95>+10%'")]
+#[group(skip)]
 pub struct Arguments {
     /// Input files, or - for stdin [default: stdin]
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     files: Vec<PathBuf>,
     /// Output format [default: table in a terminal or under `watch`, otherwise json]
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum)]
-    format: Option<Format>,
+    pub format: Option<Format>,
     /// Also write a self-contained page with charts to this file
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
-    html: Option<PathBuf>,
-    /// Leave out earlier events: an offset from the first event, such as 2m, or a time such as 2026-11-22T20:15:00Z
-    #[arg(long, value_name = "TIME")]
-    from: Option<Bound>,
+    pub html: Option<PathBuf>,
+    /// Leave out earlier events: an offset from the first event, such as 2m, or a time such as 2026-11-22T20:15:00Z. With --cluster,
+    /// a time as in `hourmark query`
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub from: Option<String>,
     /// Leave out the events from this offset or time on
-    #[arg(long, value_name = "TIME")]
-    to: Option<Bound>,
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub to: Option<String>,
     /// Compare with the run in this file. Repeat it for several runs, whose variation then sets the margin. Offsets in --from and --to
     /// also apply to these runs, but times do not
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     baseline: Vec<PathBuf>,
     /// Show the share of events that were faster than this: 300 (ms), 300ms or 0.3s
     #[arg(long, value_name = "LIMIT", value_parser = run::check_below)]
-    below: Option<String>,
+    pub below: Option<String>,
     /// Exit with 1 if this condition is true, such as 'p95>300ms' or 'errors>1%'. Can be repeated
     #[arg(long, value_name = "CONDITION")]
     fail_if: Vec<Condition>,
@@ -111,8 +92,9 @@ pub struct Arguments {
     rejects: Option<PathBuf>,
     #[command(flatten)]
     labels: LabelFlags,
+    /// Only the time zone applies to a cluster.
     #[command(flatten)]
-    fields: Fields,
+    pub fields: Fields,
 }
 
 /// Reads all inputs, prints the report, and checks the conditions.
@@ -129,7 +111,9 @@ pub fn run(arguments: &Arguments, render_page: fn(&str) -> String) -> Outcome {
             "a limit with a sign is a change from another run; pass --baseline FILE",
         ));
     }
-    let window = Window::new(arguments.from, arguments.to, arguments.fields.timezone.as_ref())?;
+    let from = bound("--from", arguments.from.as_deref())?;
+    let to = bound("--to", arguments.to.as_deref())?;
+    let window = Window::new(from, to, arguments.fields.timezone.as_ref())?;
     let rejects = arguments.rejects.as_ref().map(|path| Written::create(path, "--rejects", false, &inputs));
     let mut messages = Messages::new(rejects.transpose()?, inputs.len());
     let sketch = SketchConfig::default();
@@ -159,14 +143,20 @@ pub fn run(arguments: &Arguments, render_page: fn(&str) -> String) -> Outcome {
         &job.sketch,
     )?;
     if let Some(path) = &arguments.html {
-        let mut file = Written::create(path, "--html", false, &inputs)?;
         let data = page::json(&run, baseline.as_ref(), &evaluations, arguments.below.as_deref(), &job.sketch);
-        file.line(render_page(&data).as_bytes())?;
-        file.flush()?;
-        tell(format_args!("wrote {}", path.display()));
+        write_page(path, &render_page(&data), &inputs)?;
     }
     verdict::conclude(&evaluations)?;
     if has_rejected { Err(Failure::reported(Exit::Failed)) } else { Ok(()) }
+}
+
+/// Writes the file of `--html`, unless it is one of the `inputs`.
+pub fn write_page(path: &Path, page: &str, inputs: &[PathBuf]) -> Outcome {
+    let mut file = Written::create(path, "--html", false, inputs)?;
+    file.line(page.as_bytes())?;
+    file.flush()?;
+    tell(format_args!("wrote {}", path.display()));
+    Ok(())
 }
 
 impl Arguments {
@@ -192,6 +182,11 @@ impl Arguments {
         apply_markings(&mut run, &mut runs, &job.sketch);
         Ok((run, Some(Baseline::new(runs, &job.sketch))))
     }
+}
+
+fn bound(flag: &str, text: Option<&str>) -> Result<Option<Bound>, Failure> {
+    let invalid = |why| Failure::new(Exit::Usage, format!("{flag}: {why}; to read a cluster, add --cluster"));
+    text.map(str::parse).transpose().map_err(invalid)
 }
 
 /// Finds a misspelled name before the other files are read.

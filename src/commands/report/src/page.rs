@@ -13,28 +13,28 @@ use hourmark_result_rows::histogram::{Bucket, buckets};
 use serde::Serialize;
 
 /// The dashboard's components rely on this order.
-const QUANTILES: &str = "0.95,0.99";
+pub const QUANTILES: &str = "0.95,0.99";
 
 /// The page lists only the busiest apps, and the busiest routes of each, so that a browser can load it.
 const ROWS_MAX: usize = 200;
 
 #[derive(Serialize)]
-struct PageData<'a> {
-    report: Document<'a>,
-    step_ms: u64,
-    baseline_step_ms: Option<u64>,
-    total: Charts,
+pub struct PageData<'a> {
+    pub report: Document<'a>,
+    pub step_ms: u64,
+    pub baseline_step_ms: Option<u64>,
+    pub total: Charts,
     /// In the order of the report's apps.
-    apps: Vec<Charts>,
+    pub apps: Vec<Charts>,
 }
 
 #[derive(Serialize)]
-struct Charts {
-    histogram: Vec<Bucket>,
+pub struct Charts {
+    pub histogram: Vec<Bucket>,
     /// Empty for an app beyond [`CHARTED_APPS_MAX`]. Only the points of the total have histograms, which take most of the space.
-    points: Vec<Point>,
+    pub points: Vec<Point>,
     /// The same for the baseline, at its own times and without histograms.
-    baseline_points: Vec<Point>,
+    pub baseline_points: Vec<Point>,
 }
 
 /// Returns the data of the page for a run and a baseline that have timelines.

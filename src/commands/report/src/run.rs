@@ -213,7 +213,9 @@ fn read_first(
     messages: &mut Messages,
 ) -> Result<Option<Spool>, Failure> {
     if path == Path::new("-") && io::stdin().is_terminal() {
-        tell("reading events from the terminal, one per line; press Ctrl-D to finish");
+        tell(
+            "reading events from the terminal, one per line; press Ctrl-D to finish. To read a cluster, add --cluster",
+        );
     }
     let name = name_of(Some(path));
     let Input { lines, plan, position, length, change, .. } = Input::open(Some(path), prefetched, fields, None)?;

@@ -1,7 +1,7 @@
 //! A report as a table, as Markdown or as CSV. Pure.
 
 use super::check::Evaluation;
-use super::document::{Document, Entry, Missing, Provenance};
+use super::document::{Document, Entry, Highlights, Item, Missing, Provenance};
 use hourmark_console::escape::escaped;
 use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::screen::Screen;
@@ -56,6 +56,15 @@ pub fn text(document: &Document<'_>, mut screen: Screen) -> String {
     };
     let mut text: String = document.mismatch.iter().map(|mismatch| screen.wrap(mismatch) + "\n").collect();
     text += &screen.wrap(&format!("{}, times in ms", describe(&document.source, escaped)));
+    if let Some(highlights) = document.highlights {
+        text.extend(summary(highlights, &lines).map(|sentence| screen.wrap(&sentence)));
+        for section in &highlights.sections {
+            text += &format!("\n{}\n", section.title);
+            text.extend(section.items.iter().map(|item| screen.wrap(&item_line(item, escaped))));
+            text.extend(section.notes.iter().map(|note| screen.wrap(note)));
+        }
+        text += "\n";
+    }
     text += &draw(statistics(&lines));
     text.extend(sampling_note(&lines).map(|note| screen.wrap(note)));
     if let Some(baseline) = &document.compared {
@@ -78,6 +87,16 @@ pub fn markdown(document: &Document<'_>) -> String {
     let lines = distinct_lines(document);
     let mut text = document.mismatch.as_ref().map_or(String::new(), |mismatch| format!("**{mismatch}**\n\n"));
     text += &format!("{}, times in ms\n\n", describe(&document.source, code));
+    if let Some(highlights) = document.highlights {
+        text.extend(summary(highlights, &lines).map(|sentence| sentence + "\n\n"));
+        for section in &highlights.sections {
+            text += &format!("**{}**\n\n", section.title);
+            text.extend(section.items.iter().map(|item| item_line(item, code) + "\n"));
+            text += if section.items.is_empty() { "" } else { "\n" };
+            text.extend(section.notes.iter().map(|note| format!("{note}\n\n")));
+        }
+        text += "**Apps and routes**\n\n";
+    }
     text += &markdown_table(&lines, &statistics(&lines));
     text.extend(sampling_note(&lines).map(|note| format!("\n{note}\n")));
     if let Some(baseline) = &document.compared {
@@ -169,6 +188,17 @@ impl<'a> Line<'a> {
     }
 }
 
+/// Returns the statistics of the total, which is the last line, and then the notes. The table can be too long to start with.
+fn summary(highlights: &Highlights, lines: &[Line<'_>]) -> impl Iterator<Item = String> {
+    let columns = statistics(&lines[lines.len() - 1..]);
+    let total = Vec::from_iter(columns.iter().map(|(title, cells)| format!("{title} {}", cells[0].text)));
+    [format!("Total: {}", total.join(", "))].into_iter().chain(highlights.notes.clone())
+}
+
+fn item_line(Item { status, subject, detail, .. }: &Item, quote: fn(&str) -> String) -> String {
+    format!("- {status}: {} {detail}", quote(subject)).trim_end().to_owned()
+}
+
 /// Returns the sentence that weights have contributed to these lines, if they have.
 fn sampling_note(lines: &[Line<'_>]) -> Option<&'static str> {
     let is_estimated = lines.iter().any(|line| line.row.measured.numbers.sample_count.is_some());
@@ -253,9 +283,12 @@ fn describe(source: &Provenance<'_>, quote: fn(&str) -> String) -> String {
         [file] => quote(file),
         files => format!("{} files", files.len()),
     };
+    if let Some(period) = source.period {
+        return format!("{files} {period}");
+    }
     let [from, to] = [&source.from, &source.to].map(|time| time[.."2026-11-22T20:15:00".len()].replace('T', " "));
     let to = to.trim_start_matches(&from[.."2026-11-22 ".len()]);
-    format!("{files} from {from} to {to} UTC ({} s with events)", source.active_seconds)
+    format!("{files} from {from} to {to} UTC ({} s with events)", source.active_seconds.unwrap_or_default())
 }
 
 fn missing(missing: &[Missing<'_>], quote: fn(&str) -> String) -> Option<String> {

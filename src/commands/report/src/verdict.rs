@@ -36,6 +36,13 @@ pub fn print(
     let evaluations: Vec<Evaluation> =
         conditions.iter().map(|condition| condition.check(run, baseline, sketch)).collect();
     let document = Document::new(run, baseline, &evaluations, &measures(None, below, sketch));
+    print_document(&document, format)?;
+    document.notices().take(NOTICES_MAX).for_each(|notice| tell(format_args!("note: {notice}")));
+    Ok(evaluations)
+}
+
+/// Prints a report to stdout, and to stderr what its format has no place for.
+pub fn print_document(document: &Document<'_>, format: Option<Format>) -> Outcome {
     let screen = Screen::of_stdout();
     let format = format.unwrap_or(if screen.is_seen { Format::Table } else { Format::Json });
     if let (Some(mismatch), Format::Json | Format::Csv) = (&document.mismatch, format) {
@@ -44,16 +51,18 @@ pub fn print(
     if let (Some(caveat), Format::Json | Format::Csv) = (document.caveat, format) {
         tell(format_args!("note: {caveat}"));
     }
+    if let (Some(highlights), Format::Csv) = (document.highlights, format) {
+        highlights.notes.iter().for_each(|note| tell(format_args!("note: {note}")));
+    }
     output::print(&match format {
-        Format::Table => show::text(&document, screen),
-        Format::Json => output::json(&document),
-        Format::Csv => show::csv(&document),
-        Format::Markdown => show::markdown(&document),
+        Format::Table => show::text(document, screen),
+        Format::Json => output::json(document),
+        Format::Csv => show::csv(document),
+        Format::Markdown => show::markdown(document),
     })?;
     let apps = Vec::from_iter(document.apps.iter().map(|app| (app.app_id, &app.entry.measured)));
     output::outcomes::notes(Some(&document.total.measured), &apps).into_iter().for_each(tell);
-    document.notices().take(NOTICES_MAX).for_each(|notice| tell(format_args!("note: {notice}")));
-    Ok(evaluations)
+    Ok(())
 }
 
 /// Prints the result of each condition to stderr, and fails if any has failed.

@@ -28,6 +28,7 @@ pub mod notify;
 pub mod otlp;
 pub mod quarantine;
 pub mod query;
+pub mod report;
 pub mod restore;
 pub mod settings;
 pub mod slo;

@@ -38,7 +38,7 @@ Examples:
   # Errors in staging should not spend the budget
   hourmark slo set checkout --environment production --objective 99.9
   # Only requests in business hours should count
-  hourmark slo set checkout --objective 99.9 \
+  hourmark slo set checkout --objective 99.9 \\
     --hours 9-17 --days mon-fri --tz Europe/Berlin
   # In each app of the shop, 99.5% of requests should succeed
   hourmark slo set --prefix shop- --objective 99.5
@@ -230,13 +230,25 @@ impl Listing {
 }
 
 /// A line of the list: an objective, with the budget of one of its apps if there is one.
-struct Line<'a> {
-    definition: &'a ObjectiveDefinition,
-    app: Option<&'a str>,
-    budget: Option<ErrorBudget>,
+pub(super) struct Line<'a> {
+    pub definition: &'a ObjectiveDefinition,
+    pub app: Option<&'a str>,
+    pub budget: Option<ErrorBudget>,
 }
 
-fn lines(list: &ObjectiveList) -> Vec<Line<'_>> {
+impl Line<'_> {
+    /// Names its app or its prefix, and its environment.
+    pub fn apps(&self) -> String {
+        let apps = match (self.app, &self.definition.prefix) {
+            (Some(app), Some(prefix)) => format!("{app} ({prefix}*)"),
+            (Some(app), None) => app.to_owned(),
+            (None, prefix) => format!("{}*", prefix.as_deref().unwrap_or_default()),
+        };
+        apps + &in_environment(self.definition.environment.as_deref())
+    }
+}
+
+pub(super) fn lines(list: &ObjectiveList) -> Vec<Line<'_>> {
     let mut lines = Vec::new();
     for ObjectiveStatus { definition, budget, budgets } in &list.objectives {
         match budgets.as_deref().unwrap_or_default() {
@@ -256,14 +268,9 @@ fn text(list: &ObjectiveList, clock: &Clock) -> String {
     let mut table = Table::new(["app", "route", "objective", "below_ms"]);
     let has_budgets = range.is_some() || list.objectives.iter().any(|objective| objective.budget.is_some());
     table.header.extend(has_budgets.then(|| "error budget".to_owned()));
-    for Line { definition, app, budget } in lines(list) {
-        let apps = match (app, &definition.prefix) {
-            (Some(app), Some(prefix)) => format!("{app} ({prefix}*)"),
-            (Some(app), None) => app.to_owned(),
-            (None, prefix) => format!("{}*", prefix.as_deref().unwrap_or_default()),
-        };
+    for line @ &Line { definition, budget, .. } in &lines(list) {
         let mut row = vec![
-            apps + &in_environment(definition.environment.as_deref()),
+            line.apps(),
             definition.route.clone().unwrap_or_default(),
             format!("{}%{}", definition.objective, during(definition)),
             cell(definition.below_ms),
@@ -279,7 +286,7 @@ fn in_environment(environment: Option<&str>) -> String {
     environment.map(|environment| format!(" in {environment}")).unwrap_or_default()
 }
 
-fn during(definition: &ObjectiveDefinition) -> String {
+pub(super) fn during(definition: &ObjectiveDefinition) -> String {
     definition.service_hours.as_ref().map(|hours| format!(" during {hours}")).unwrap_or_default()
 }
 
@@ -288,6 +295,16 @@ fn cannot_burn(budget: ErrorBudget) -> bool {
 }
 
 fn describe_budget(budget: Option<ErrorBudget>, period: &str) -> String {
+    let verdict = match budget.and_then(|budget| budget.state) {
+        Some(SloState::Missed) => "missed: ",
+        Some(SloState::WithinBounds) => "undecided: ",
+        Some(SloState::Met) | None => "",
+    };
+    format!("{verdict}{}", describe_spending(budget, period))
+}
+
+/// Says how much of a budget is left or spent, or why that is unknown.
+pub(super) fn describe_spending(budget: Option<ErrorBudget>, period: &str) -> String {
     let budget @ ErrorBudget { count, bad_count, .. } = budget.unwrap_or_default();
     let Some(remaining) = budget.remaining else {
         return match count {
@@ -296,11 +313,6 @@ fn describe_budget(budget: Option<ErrorBudget>, period: &str) -> String {
         };
     };
     let [low, high] = [budget.bad_count_low, budget.bad_count_high].map(|bound| bound.unwrap_or(bad_count));
-    let verdict = match budget.state {
-        Some(SloState::Missed) => "missed: ",
-        Some(SloState::WithinBounds) => "undecided: ",
-        Some(SloState::Met) | None => "",
-    };
     let about = if low < high { "about " } else { "" };
     let share = match remaining < 0.0 {
         true => format!("{:.1}% spent", (1.0 - remaining) * 100.0),
@@ -312,7 +324,7 @@ fn describe_budget(budget: Option<ErrorBudget>, period: &str) -> String {
         budget.without_outcome.map(|unknown| format!("{unknown} without an outcome")),
         budget.from_buckets.then(|| "from buckets".to_owned()),
     ];
-    format!("{verdict}{about}{share} ({})", Vec::from_iter(details.into_iter().flatten()).join(", "))
+    format!("{about}{share} ({})", Vec::from_iter(details.into_iter().flatten()).join(", "))
 }
 
 fn csv(list: &ObjectiveList) -> String {

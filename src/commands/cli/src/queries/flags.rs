@@ -130,6 +130,11 @@ pub enum Compare {
 }
 
 impl Range {
+    /// Returns the range of a command that declares these flags itself.
+    pub fn new(from: Option<String>, to: Option<String>, last: Option<String>, tz: Option<Zone>) -> Range {
+        Range { from, to, last, tz, ..Range::default() }
+    }
+
     /// Its parameters. A comparison without a range is of the last hour, day or week with the one before.
     pub fn parameters(&self, compare: Option<Compare>) -> Parameters {
         let (from, to) = (self.from(), self.to());

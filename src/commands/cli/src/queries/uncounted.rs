@@ -68,7 +68,8 @@ impl Uncounted {
         lines.iter().flat_map(|line| ["\n", line]).collect()
     }
 
-    fn warnings(&self) -> Vec<String> {
+    /// Returns the warnings about request histograms.
+    pub fn warnings(&self) -> Vec<String> {
         let Some(MetricsOnlyResponse { histograms, rejected, .. }) = &self.0 else { return Vec::new() };
         let rejected = first_few(rejected.iter().map(|(app, points)| points.warning(app)));
         [rejected, first_few(histograms.iter().filter_map(|(app, sender)| sender.warning(app)))].concat()

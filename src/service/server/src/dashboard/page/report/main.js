@@ -3,20 +3,21 @@
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { byId, fill, h } from "../components/dom.js";
-import { counted, durationText, elapsed, spanOf, spanText, whole } from "../components/format.js";
+import { counted, durationText, elapsed, setTimeZone, spanOf, spanText, timeZone, whole } from "../components/format.js";
 import { statusCards, statusCodes } from "../components/outcomes.js";
 import { rankingTable, rowName } from "../components/ranking.js";
 import { errorText, requestLine, requestList } from "../components/requests.js";
 import { PERCENTILES, statisticTiles } from "../components/statistics.js";
 import { timelineOf } from "../components/timeline.js";
-import { card, nameText, pageHeading } from "../components/widgets.js";
-import { conditionsCard, differencesCard, mismatchCard } from "./verdicts.js";
+import { card, nameText, pageHeading, withCode } from "../components/widgets.js";
+import { conditionsCard, differencesCard, mismatchCard, sectionCard } from "./verdicts.js";
 
 /** @type {ReportData} */
 const DATA = JSON.parse(byId("data").textContent ?? "");
 const REPORT = DATA.report;
 /** More points would make a sparkline look like noise. */
 const CURVE_POINTS_MAX = 60;
+const WHERE_ALL = REPORT.sections ? "" : " The JSON and CSV outputs have all.";
 
 /** @type {Record<string, (row: TopRow) => number>} */
 const SORT_KEYS = {
@@ -68,16 +69,17 @@ function curveOf(points) {
 /** @param {RunSource} source */
 function sourceText(source) {
   const files = source.files.length > 3 ? counted(source.files.length, "file") : source.files.join(", ");
-  return [nameText(files), ` (${spanText(spanOf(source))})`];
+  return [nameText(files), source.period ? ` ${source.period}` : ` (${spanText(spanOf(source))})`];
 }
 
 /** @param {ReportRow} row */
 function summaryTiles(row) {
-  const rate = row.rate_per_second === null ? undefined : { perSecond: row.rate_per_second, activeMs: 1000 * REPORT.active_seconds };
+  const activeMs = 1000 * (REPORT.active_seconds ?? 0);
+  const rate = row.rate_per_second === null ? undefined : { perSecond: row.rate_per_second, activeMs };
   // Rounded down, so that 100% means all.
   const share = Math.floor(10_000 * (row.below?.share ?? 0) + 1e-9) / 100;
   const below = row.below && `${share}% of the requests took less than ${row.below.limit_ms} ms.`;
-  return [statisticTiles(row, rate, "baseline"), below && h("p.remark", {}, below)];
+  return [statisticTiles(row, rate, REPORT.sections ? "period before" : "baseline"), below && h("p.remark", {}, below)];
 }
 
 /** @param {ReportRow} row @param {ReportCharts} charts */
@@ -99,7 +101,7 @@ function chartCards(row, charts) {
   return [
     charts.points.length > 0
       ? redCharts(timeline, options, asides)
-      : h("p.remark", {}, "Only the first apps of the input have charts over time."),
+      : h("p.remark", {}, `Only the ${REPORT.sections ? "busiest apps" : "first apps of the input"} have charts over time.`),
     h("div.charts.distribution", {}, hasHeatmap ? [card("Heatmap", legend, heatmap(timeline, options)), bars] : bars),
   ];
 }
@@ -125,7 +127,7 @@ function rowsCard(subject, rows, count, rowHref, notes) {
     sortHref: next => reportLink({ by: next, order: next === by ? (order === "asc" ? "desc" : "asc") : "" }),
     rowHref,
   });
-  const remarks = [rows.length < count && `Showing the busiest ${whole(rows.length)}. The JSON and CSV outputs have all.`, ...notes];
+  const remarks = [rows.length < count && `Showing the busiest ${whole(rows.length)}.${WHERE_ALL}`, ...notes];
   return card(
     counted(count, subject.toLowerCase()),
     null,
@@ -139,7 +141,7 @@ function routesCard(app) {
   return (
     app.route_count > 0 &&
     rowsCard("Route", app.routes, app.route_count, route => reportLink({ app: app.app_id, route }), [
-      app.count_without_route > 0 && `${counted(app.count_without_route, "request")} had no route.`,
+      Boolean(app.count_without_route) && `${counted(app.count_without_route ?? 0, "request")} had no route.`,
       app.overflowed && "The app has too many routes, so some count as “(other)”.",
     ])
   );
@@ -162,7 +164,7 @@ function baselineCard(apps, missing) {
   const names = missing.map(({ app_id, route }) => nameOf(app_id, route));
   const lacksApps = apps === REPORT.apps && apps.length < REPORT.app_count;
   const isCut = lacksApps || apps.some(app => app.routes.length < app.route_count);
-  const cut = isCut && "Only the busiest apps and routes are compared here. The JSON and CSV outputs have all.";
+  const cut = isCut && `Only the busiest apps and routes are compared here.${WHERE_ALL}`;
   return REPORT.compared && differencesCard(subjects, names, [cut, REPORT.caveat]);
 }
 
@@ -192,13 +194,14 @@ function runContent() {
   return [
     mismatchCard(REPORT.mismatch),
     summaryTiles(total),
+    REPORT.sections?.map(sectionCard),
     conditionsCard(REPORT.conditions),
     chartCards(total, DATA.total),
     rowsCard("App", rows, REPORT.app_count, app => reportLink({ app }), []),
     REPORT.app_count === 1 && routesCard(REPORT.apps[0]),
-    baselineCard(REPORT.apps, REPORT.missing ?? []),
+    !REPORT.sections && baselineCard(REPORT.apps, REPORT.missing ?? []),
     statusCard(total, DATA.total.points),
-    h("div.halves", {}, exampleCards()),
+    !REPORT.sections && h("div.halves", {}, exampleCards()),
   ];
 }
 
@@ -222,10 +225,22 @@ function renderReport() {
     ? [crumb("", "All apps"), route ? [crumb(app.app_id, nameText(app.app_id)), nameText(rowName(route))] : nameText(app.app_id)]
     : "All apps";
   fill(byId("heading"), pageHeading(title, [sourceText(REPORT), REPORT.compared && [" vs. ", sourceText(REPORT.compared)]]));
-  if (route) fill(byId("content"), [summaryTiles(route), statusCard(route)]);
-  else fill(byId("content"), app ? appContent(app) : runContent());
+  const notes = Boolean(REPORT.notes?.length) && h("p.remark", {}, withCode(REPORT.notes?.join(" ") ?? ""));
+  if (route) fill(byId("content"), [notes, summaryTiles(route), statusCard(route)]);
+  else fill(byId("content"), [notes, app ? appContent(app) : runContent()]);
 }
 
+/** A browser does not know every spelling of a zone, and then shows UTC. @param {string} zone */
+function useTimeZone(zone) {
+  try {
+    setTimeZone(zone);
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+  }
+  fill(byId("footer"), `The times in charts are in ${timeZone()}.`);
+}
+
+if (REPORT.tz) useTimeZone(REPORT.tz);
 let shownApp = setting("app");
 document.body.classList.toggle("compared", Boolean(REPORT.compared));
 addEventListener("hashchange", () => {

@@ -2,7 +2,9 @@
 
 interface RunSource extends Period {
   files: string[];
-  active_seconds: number;
+  active_seconds?: number;
+  /** The range of a cluster, in words. */
+  period?: string;
 }
 interface ReportRow extends TopRow {
   rate_per_second: number | null;
@@ -12,7 +14,7 @@ interface ReportApp extends ReportRow {
   app_id: string;
   routes: ReportRow[];
   route_count: number;
-  count_without_route: number;
+  count_without_route?: number;
   overflowed: boolean;
 }
 interface RunReport extends RunSource {
@@ -28,6 +30,15 @@ interface RunReport extends RunSource {
   mismatch?: string;
   missing?: { app_id: string; route: string | null }[];
   conditions: { condition: string; failed: boolean; reasons: string[]; notes?: string[] }[];
+  /** Only the report of a cluster has these three fields. It has no example requests. */
+  tz?: string;
+  notes?: string[];
+  sections?: ReportSection[];
+}
+interface ReportSection {
+  title: string;
+  items: { status: string; tone: Tone; subject: string; detail: string }[];
+  notes: string[];
 }
 /** `points` is empty for an app without charts over time. Only the points of the total have histograms. */
 interface ReportCharts {

@@ -1,9 +1,9 @@
-// The cards that judge a run: its conditions, and its differences from the baseline.
+// The cards that judge a run: its conditions, and its differences from the baseline. For a cluster, also its lists.
 
 import { h } from "../components/dom.js";
 import { counted, durationText, visibleName, whole } from "../components/format.js";
 import { PERCENTILES, errorRateBadge, errorRateText, isDifference, latencyBadge } from "../components/statistics.js";
-import { card, head, nameText, statusText, table } from "../components/widgets.js";
+import { card, head, nameText, statusText, table, withCode } from "../components/widgets.js";
 
 /** The limit never cuts what got worse. */
 const DIFFERENCES_MAX = 50;
@@ -26,6 +26,15 @@ export function conditionsCard(conditions) {
     ),
   );
   return items.length > 0 && card("Conditions", null, h("ul.conditions", {}, items));
+}
+
+/** @param {ReportSection} section */
+export function sectionCard({ title, items, notes }) {
+  const lines = items.map(({ status, tone, subject, detail }) =>
+    h("li", {}, statusText(tone, status), " ", nameText(subject), detail && h("p", {}, detail)),
+  );
+  const remark = notes.length > 0 && h("p.remark", {}, withCode(notes.join(" ")));
+  return card(title, null, lines.length > 0 && h("ul.conditions", { "aria-label": title }, lines), remark);
 }
 
 /** Returns the statistics whose change is beyond chance. @param {string} name @param {Compared} now @returns {Difference[]} */

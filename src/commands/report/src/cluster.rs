@@ -1,0 +1,143 @@
+//! Prints the report of a cluster's time range, which `hourmark-cli` has fetched, in the tables and on the page of a run.
+
+use super::document::{AppEntry, Document, Entry, Highlights, Provenance, RouteEntry};
+use super::page::{Charts, PageData};
+use super::verdict::{self, Format};
+use hourmark_console::failure::Outcome;
+use hourmark_console::output::row::Row;
+use hourmark_model::domain::Route;
+use hourmark_query::response::overview::Point;
+use hourmark_result_rows::{Comparison, Measured, Times};
+
+/// What a cluster has reported about a time range.
+pub struct ClusterReport {
+    /// Names the selected apps.
+    pub subject: String,
+    /// The time range.
+    pub range: Period,
+    /// The range before it, if the rows have changes.
+    pub compared: Option<Period>,
+    /// All selected apps together.
+    pub total: Row,
+    /// The busiest apps.
+    pub apps: Ranked,
+    /// The busiest routes of all apps.
+    pub routes: Ranked,
+    /// What comes before the tables.
+    pub highlights: Highlights,
+}
+
+/// A time range of a report.
+pub struct Period {
+    /// Its ends.
+    pub times: Times,
+    /// The same for people, in their time zone.
+    pub text: String,
+}
+
+/// The first rows of a ranking.
+pub struct Ranked {
+    /// The rows. For a page, those of apps need histograms.
+    pub rows: Vec<Row>,
+    /// The number of rows without a limit.
+    pub count: u64,
+    /// The time that their counts are divided by.
+    pub seconds: f64,
+}
+
+/// The points of a page's charts.
+pub struct Curves {
+    /// The length of a step.
+    pub step_ms: u64,
+    /// Those of the total, with histograms. There is at least one.
+    pub total: Vec<Point>,
+    /// Those of the first apps.
+    pub apps: Vec<Vec<Point>>,
+}
+
+impl ClusterReport {
+    /// Prints it to stdout.
+    pub fn print(&self, format: Option<Format>) -> Outcome {
+        verdict::print_document(&self.document(), format)
+    }
+
+    /// Returns the data of its page as JSON.
+    pub fn page_data(&self, curves: Curves) -> String {
+        let charts = |row: &Row, points| Charts {
+            histogram: row.measured.histogram.clone().unwrap_or_default(),
+            points,
+            baseline_points: Vec::new(),
+        };
+        let mut of_apps = curves.apps.into_iter();
+        let page = PageData {
+            report: self.document(),
+            step_ms: curves.step_ms,
+            baseline_step_ms: None,
+            total: charts(&self.total, curves.total),
+            apps: self.apps.rows.iter().map(|app| charts(app, of_apps.next().unwrap_or_default())).collect(),
+        };
+        serde_json::to_string(&page).expect("a report is valid JSON")
+    }
+
+    fn document(&self) -> Document<'_> {
+        Document {
+            source: Provenance { active_seconds: Some(self.apps.seconds), ..self.provenance(&self.range) },
+            app_count: self.apps.count as usize,
+            apps: self.apps.rows.iter().map(|app| self.app(app)).collect(),
+            total: self.apps.entry(&self.total),
+            change: self.change(&self.total),
+            compared: self.compared.as_ref().map(|period| self.provenance(period)),
+            caveat: None,
+            mismatch: None,
+            missing: Vec::new(),
+            conditions: &[],
+            examples: None,
+            highlights: Some(&self.highlights),
+        }
+    }
+
+    fn provenance<'a>(&'a self, Period { times, text }: &'a Period) -> Provenance<'a> {
+        Provenance {
+            files: std::slice::from_ref(&self.subject),
+            from: times.from.clone(),
+            to: times.to.clone(),
+            active_seconds: None,
+            period: Some(text),
+        }
+    }
+
+    fn app<'a>(&'a self, app: &'a Row) -> AppEntry<'a> {
+        let own = self.routes.rows.iter().filter(|route| route.context.app_id == app.context.app_id);
+        let routes = Vec::from_iter(own.map(|row| RouteEntry {
+            route: row.context.route.as_deref().unwrap_or_default(),
+            entry: self.routes.entry(row),
+            change: self.change(row),
+        }));
+        AppEntry {
+            app_id: &app.context.app_id,
+            entry: self.apps.entry(app),
+            change: self.change(app),
+            route_count: routes.len(),
+            count_without_route: None,
+            overflowed: routes.iter().any(|route| route.route == Route::OTHER),
+            routes,
+        }
+    }
+
+    fn change(&self, row: &Row) -> Option<Comparison> {
+        let change = row.context.change.as_deref().filter(|_| self.compared.is_some())?;
+        Some(Comparison { before: without_histogram(&change.before), ..change.clone() })
+    }
+}
+
+impl Ranked {
+    fn entry(&self, row: &Row) -> Entry {
+        let rate_per_second = (self.seconds > 0.0).then(|| row.measured.numbers.count as f64 / self.seconds);
+        Entry { measured: without_histogram(&row.measured), rate_per_second }
+    }
+}
+
+/// Keeps the JSON output the same with and without a page.
+fn without_histogram(measured: &Measured) -> Measured {
+    Measured { histogram: None, ..measured.clone() }
+}
