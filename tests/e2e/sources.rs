@@ -96,3 +96,28 @@ fn only_an_admin_key_for_all_apps_manages_sources() {
         request(&node.http, "GET", "/v1/cluster/sources", &[("authorization", bearer.as_str())], &[]).unwrap();
     assert_eq!((response.status, response.body), (200, json!({"sources": []})));
 }
+
+#[test]
+fn a_prometheus_that_cannot_be_read_is_not_added_and_remote_write_names_the_command() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let server = failing_broker();
+    for (flags, expected_code, expected_text) in [
+        (format!("http://{server} --prometheus-header X-Token:{PASSWORD}"), 1, "cannot reach Prometheus"),
+        (format!("http://alice:{PASSWORD}@{server}"), 2, "--prometheus-user"),
+        (format!("http://{server} --prometheus-header {PASSWORD}"), 2, "a name and a value"),
+        (format!("http://{server} --from soon"), 2, "such as 7d"),
+        (format!("http://{server} --value duration"), 2, "is for Kafka"),
+    ] {
+        let (code, output) = run(node, &format!("source add shop --prometheus {flags}"));
+        assert!(code == expected_code && output.contains(expected_text), "{flags}: {code} {output}");
+        assert!(!output.contains(PASSWORD), "{output}");
+    }
+    assert_eq!(node.query("/v1/sources"), json!({"sources": []}));
+    assert!(!node.query("/v1/audit").to_string().contains(PASSWORD) && !node.told().contains(PASSWORD));
+
+    let response = request(&node.http, "POST", "/api/v1/write", &[], b"").unwrap();
+    assert_eq!(response.refusal(), (404, "not_found"));
+    assert!(response.body["detail"].as_str().unwrap().contains("source add NAME --prometheus"));
+}

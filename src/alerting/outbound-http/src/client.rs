@@ -122,7 +122,11 @@ impl Client {
             let tls = self.tls.get_or_try_init(|| self.load_tls()).await?;
             stream = tls.connect(host, stream).await.map_err(|error| explain_tls(&error.to_string()))?;
         }
-        exchange(stream, request, self.body_limits).await.map_err(|error| format!("the request failed: {error}"))
+        exchange(stream, request, self.body_limits).await.map_err(|error| {
+            // In TLS 1.3, a server rejects a client's certificate only after the handshake.
+            let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}")).unwrap_or_default();
+            format!("the request failed: {error}{cause}")
+        })
     }
 
     /// Connects to a checked address instead of the name, because a second lookup could return another address.

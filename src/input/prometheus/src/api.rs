@@ -20,6 +20,9 @@ pub const RESPONSE_BYTES_MAX: usize = 48 << 20;
 const METRICS: [&str; 3] =
     ["http_server_request_duration_seconds", "http_server_requests_seconds", "http_request_duration_seconds"];
 
+/// The endings of the series that have buckets. A native histogram has none. Nor have the quantiles of a summary, which no query selects.
+pub const BUCKET_SUFFIXES: [&str; 2] = ["", "_bucket"];
+
 /// The jobs in one query. Proxies accept URLs of about 8 KB.
 const JOBS_MAX: usize = 50;
 
@@ -83,14 +86,22 @@ impl Api {
 
     /// Returns the jobs that have one of the histograms. Like [`Api::jobs`], it may return too many.
     pub(crate) async fn histogram_jobs(&self, times_ms: &Range<u64>) -> Result<BTreeSet<String>, Error> {
-        // A native histogram has no ending, like the quantiles of a summary.
-        self.jobs(&self.names(&["", "_bucket"]), times_ms).await
+        self.jobs(&self.names(&BUCKET_SUFFIXES), times_ms).await
     }
 
     /// Returns the jobs that have a series with one of these names. A server may add those of the surrounding hours.
     pub(crate) async fn jobs(&self, names: &[String], times_ms: &Range<u64>) -> Result<BTreeSet<String>, Error> {
-        let jobs = self.label_values("job", &self.selector(names, &Choices::new()), times_ms).await?;
-        Ok(jobs.into_iter().filter(|job| !self.selection.ignored_jobs.contains(job)).collect())
+        Ok(&self.values("job", names, times_ms).await? - &self.selection.ignored_jobs)
+    }
+
+    /// Like [`Api::jobs`] for any label.
+    pub(crate) async fn values(
+        &self,
+        label: &str,
+        names: &[String],
+        times_ms: &Range<u64>,
+    ) -> Result<BTreeSet<String>, Error> {
+        Ok(self.label_values(label, &self.selector(names, &Choices::new()), times_ms).await?.into_iter().collect())
     }
 
     /// Returns the classic histograms whose names suggest that they have requests.

@@ -79,8 +79,9 @@ impl Converter {
         let (flaw, reason) = match doubt {
             Some(doubt) => (Flaw::Unproven, doubt.to_string()),
             None => {
-                let flaw =
-                    conversion.add(&resource, *begin_ms..end.0, &as_point(series, requests, &self.metrics)).err()?;
+                let flaw = conversion
+                    .add(&resource, *begin_ms..end.0, point.offset, &as_point(series, requests, &self.metrics))
+                    .err()?;
                 (flaw, flaw.to_string())
             }
         };

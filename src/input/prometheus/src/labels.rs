@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 /// The labels that name an app, the preferred one first.
-const APP: &[&str] = &["app_kubernetes_io_name", "app", "application", "service", "job"];
+pub const APP: &[&str] = &["app_kubernetes_io_name", "app", "application", "service", "job"];
 
 /// Attributes of an OpenTelemetry resource, each with the labels that give it.
 const RESOURCE: [(&str, &[&str]); 4] = [
@@ -44,6 +44,11 @@ impl Labels {
     pub fn as_exposed(&self) -> impl Iterator<Item = (&str, &str)> {
         self.pairs().map(|(name, value)| (name.strip_prefix(RENAMED_PREFIX).unwrap_or(name), value))
     }
+}
+
+/// Returns whether a query can name a label. Prometheus 2 has no syntax for any other name.
+pub fn is_plain(name: &str) -> bool {
+    name.bytes().all(|letter| letter.is_ascii_alphanumeric() || letter == b'_')
 }
 
 /// Returns the resource that has exposed a series with the labels `own`. It also has the target's labels, from which `otlp_labels` can

@@ -1,7 +1,7 @@
 //! Shows what a source would count, and says why it cannot read some jobs. Stores nothing.
 
-use crate::api::{Api, Error};
-use crate::labels::{Labels, resource};
+use crate::api::{Api, BUCKET_SUFFIXES, Error};
+use crate::labels::{APP, Labels, is_plain, resource};
 use crate::ownership::{self, Host};
 use crate::range::{self, INSTANCES_MAX, LOOK_BACK_MS};
 use crate::rules::{self, MASK_MS_MAX, Pair, Scrape};
@@ -104,11 +104,19 @@ pub async fn preview(
 /// Returns the jobs whose histograms can be read, and advice for the others.
 pub async fn usable_jobs(api: &Api, times_ms: &Range<u64>) -> Result<(BTreeSet<String>, Vec<String>), Error> {
     let with_buckets = api.histogram_jobs(times_ms).await?;
-    let with_sums = api.jobs(&api.names(&["_sum"]), times_ms).await?;
     let scraped = api.jobs(&["up".to_owned()], times_ms).await?;
-    let summaries = with_sums.difference(&with_buckets).take(NAMED_MAX).map(|job| {
+    // In Kubernetes, one job has many apps.
+    let mut summaries = BTreeMap::new();
+    for label in APP.iter().copied().chain(api.selection.app_label.as_deref().filter(|label| is_plain(label))) {
+        let with_sums = api.values(label, &api.names(&["_sum"]), times_ms).await?;
+        if !with_sums.is_empty() {
+            let with_buckets = api.values(label, &api.names(&BUCKET_SUFFIXES), times_ms).await?;
+            summaries.extend(with_sums.difference(&with_buckets).map(|name| (name.clone(), label)));
+        }
+    }
+    let summaries = summaries.into_iter().take(NAMED_MAX).map(|(name, label)| {
         format!(
-            "job {job:?} is left out, because it has a summary, whose quantiles cannot be merged. Make it a histogram. In Spring Boot, \
+            "{label} {name:?} is left out, because it has a summary, whose quantiles cannot be merged. Make it a histogram. In Spring Boot, \
              set management.metrics.distribution.percentiles-histogram.http.server.requests=true"
         )
     });
@@ -119,6 +127,13 @@ pub async fn usable_jobs(api: &Api, times_ms: &Range<u64>) -> Result<(BTreeSet<S
         )
     });
     Ok((&with_buckets & &scraped, summaries.chain(pushed).collect()))
+}
+
+/// Says why a source ignores a job.
+pub fn explain_repeated(job: &str) -> String {
+    format!(
+        "job {job:?} is left out, because other jobs scrape the same processes. If that changes, repeat `hourmark source add`"
+    )
 }
 
 /// Returns the advice for the jobs that cannot be read. Fails if that is all of them.
@@ -157,9 +172,16 @@ impl Preview {
             let newest = BTreeMap::from_iter(scrapes.iter().map(|scrape| (&scrape.target, scrape)));
             let mut jobs_without_start = BTreeSet::new();
             for scrape in newest.into_values() {
-                match pairs.iter().find(|pair| pair.scrape == *scrape) {
-                    Some(pair) => services.entry(service_of(scrape)).or_default().push(pair.clone()),
-                    None => drop(masked.insert(service_of(scrape))),
+                // A job that was just renamed is also masked for a while, but only by scrapes from before its first one.
+                let first = scrapes.iter().find(|other| other.target == scrape.target);
+                let has_rival = pairs.last().is_some_and(|pair| Some(&pair.scrape) > first);
+                if has_rival && pairs.iter().all(|pair| pair.scrape != *scrape) {
+                    masked.insert(service_of(scrape));
+                } else {
+                    services
+                        .entry(service_of(scrape))
+                        .or_default()
+                        .push(Pair { previous: None, scrape: scrape.clone() });
                 }
                 jobs_without_start.extend(scrape.start_ms.is_none().then(|| scrape.target.get("job")));
             }
@@ -174,11 +196,7 @@ impl Preview {
         let is_repeated =
             |(job, app): &(String, String)| services.keys().all(|(other, name)| other != job && name != app);
         self.repeated_jobs = masked.iter().filter(|service| is_repeated(service)).map(|(job, _)| job.clone()).collect();
-        let repeated = self
-            .repeated_jobs
-            .iter()
-            .map(|job| format!("job {job:?} is left out, because other jobs scrape the same processes"));
-        self.warnings.extend(repeated);
+        self.warnings.extend(self.repeated_jobs.iter().map(|job| explain_repeated(job)));
 
         for ((_, app), pairs) in &mut services {
             pairs.sort_by_key(|pair| std::cmp::Reverse(pair.scrape.time_ms));

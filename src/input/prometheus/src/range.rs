@@ -1,7 +1,7 @@
 //! Fetches what the rules need for the scrapes of a time range, page by page, and returns their points.
 
 use crate::api::{Api, Choices, Error, RANGE_MS_MIN};
-use crate::labels::Labels;
+use crate::labels::{Labels, is_plain};
 use crate::point::Point;
 use crate::response::Series;
 use crate::rules::{self, MASK_MS_MAX, Pair, SCRAPE_GAP_MS_MAX, SERIES_GAP_MS_MAX, Scrape, SeriesKey};
@@ -276,8 +276,6 @@ fn of_targets<'a>(targets: impl Iterator<Item = &'a Labels> + Clone) -> Choices<
 
 /// Narrows a query to some series, by the labels that all of them have.
 fn of_series(keys: &BTreeSet<SeriesKey>) -> Choices<'_> {
-    // Prometheus 2 has no syntax for any other name.
-    let is_plain = |name: &str| name.bytes().all(|letter| letter.is_ascii_alphanumeric() || letter == b'_');
     let names =
         keys.iter().take(1).flat_map(|key| key.labels.pairs()).map(|(name, _)| name).filter(|name| is_plain(name));
     let mut choices: Choices<'_> =

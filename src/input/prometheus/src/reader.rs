@@ -7,7 +7,7 @@ use crate::api::Api;
 use crate::events::{Chunk, Converter};
 use crate::ownership::{self, Host};
 use crate::point::{Point, offset_at, time_of};
-use crate::preview::usable_jobs;
+use crate::preview::{explain_repeated, usable_jobs};
 use crate::progress::Progress;
 use crate::range::{self, Size};
 use cluster_base::environment::{Backoff, lock};
@@ -278,7 +278,8 @@ impl Reader {
     /// A failure keeps the earlier advice, because it must not hold up the scrapes.
     async fn advise(&self) {
         let now_ms = self.writer.environment.clock.now_ms();
-        if let Ok((_, advice)) = usable_jobs(&self.api, &(now_ms.saturating_sub(MS_PER_HOUR)..now_ms)).await {
+        if let Ok((_, mut advice)) = usable_jobs(&self.api, &(now_ms.saturating_sub(MS_PER_HOUR)..now_ms)).await {
+            advice.extend(self.definition.selection.ignored_jobs.iter().map(|job| explain_repeated(job)));
             lock(&self.progress).advice = advice;
         }
     }

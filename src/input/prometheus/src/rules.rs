@@ -31,6 +31,9 @@ const START_JITTER_MS: u64 = 1000;
 /// How far back the previous scrape is searched: Prometheus's default retention.
 pub const SCRAPE_GAP_MS_MAX: u64 = 15 * 24 * MS_PER_HOUR;
 
+/// A scrape this long before the start of a young process is not its previous one. That spares each new process the long search.
+const RESTART_GAP_MS_MAX: u64 = 30 * MS_PER_MINUTE;
+
 /// How far back a series is searched that the previous scrape lacks.
 pub const SERIES_GAP_MS_MAX: u64 = MS_PER_HOUR;
 
@@ -118,10 +121,16 @@ pub fn pair(scrapes: &[Scrape]) -> Vec<Pair> {
             scrape.time_ms <= *until_ms && other.target < scrape.target && other.belongs_with(scrape)
         };
         let is_masked = newest.values().any(masks);
-        let interval_ms = newest.get(&scrape.target).map_or(MASK_MS_MAX, |(last, _)| scrape.time_ms - last.time_ms);
+        let last = newest.get(&scrape.target).map(|(last, _)| *last);
+        let interval_ms = last.map_or(MASK_MS_MAX, |last| scrape.time_ms - last.time_ms);
         newest.insert(&scrape.target, (scrape, scrape.time_ms + (MASK_INTERVALS * interval_ms).min(MASK_MS_MAX)));
         if !is_masked {
-            let previous = newest_counted.values().copied().filter(|other| other.belongs_with(scrape)).max();
+            // After a restart, a target that was masked can scrape first. The old process has then counted under another target.
+            let is_related =
+                |other: &&Scrape| other.belongs_with(scrape) || last.is_some_and(|last| other.belongs_with(last));
+            let earliest_ms = scrape.recent_start_ms().unwrap_or(0).saturating_sub(RESTART_GAP_MS_MAX);
+            let previous =
+                newest_counted.values().copied().filter(is_related).max().filter(|other| other.time_ms >= earliest_ms);
             pairs.push(Pair { previous: previous.cloned(), scrape: scrape.clone() });
             newest_counted.insert(&scrape.target, scrape);
         }
@@ -151,7 +160,8 @@ impl Scrape {
 impl Pair {
     /// Returns whether scrapes before `known_from_ms` could not change it. Whether a scrape is masked depends on those before it.
     pub fn is_certain(&self, known_from_ms: u64) -> bool {
-        let first_ms = self.previous.as_ref().map(|previous| previous.time_ms).or(self.scrape.recent_start_ms());
+        let earliest_ms = self.scrape.recent_start_ms().map(|start_ms| start_ms.saturating_sub(RESTART_GAP_MS_MAX));
+        let first_ms = self.previous.as_ref().map(|previous| previous.time_ms).or(earliest_ms);
         first_ms.is_some_and(|first_ms| first_ms >= known_from_ms + 2 * MASK_MS_MAX)
     }
 }

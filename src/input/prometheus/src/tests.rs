@@ -85,8 +85,14 @@ fn each_request_counts_once() {
         ("an outage of Prometheus", "200*500 . outage 200*800 500*1 . 200*1 .", 1302, 1),
         ("a long one", "200*50 . day-off 200*10 .", 60, 0),
         ("a scrape that lacks a series", "200*5 500*300 . 500*1 partial 200*1 500*1 .", 308, 302),
-        ("a new label", "200*500 . targets:job=a,zone=eu 200*5 . 200*5 .", 510, 0),
+        ("a new label", "200*500 . targets:job=a,zone=eu 200*5 . 200*5 . . . . . . . .", 510, 0),
         ("a renamed job", "200*500 . targets:job=b 200*5 . 200*5 . 200*5 . 200*5 . . . . . .", 520, 0),
+        (
+            "a restart that the masked job sees first",
+            "targets:job=b;job=a 200*9 . 200*170 . . restart 200*11 . .",
+            190,
+            0,
+        ),
         ("two jobs", "targets:job=b;job=a 200*500 . 200*5 500*1 . 200*5 .", 511, 1),
         (
             "two replicas, of which one stops",

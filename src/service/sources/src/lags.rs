@@ -128,7 +128,7 @@ impl Lag {
         let state = match self.read_until {
             _ if !self.is_active => "is paused or has stopped".to_owned(),
             _ if !self.is_behind(now_ms) => return None,
-            Some(time) => format!("has read Prometheus only until {time}"),
+            Some(time) => format!("is behind, and has read Prometheus only until {time}"),
             None => "does not report how far it has read Prometheus".to_owned(),
         };
         Some(format!("source {} {state}; run `hourmark source list`", self.name))

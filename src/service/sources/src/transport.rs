@@ -53,13 +53,7 @@ impl Transport for Http {
         url.set_query(Some(query));
         // Most of a response is repeated labels, so it shrinks to less than a tenth.
         let request = Request { headers: vec![("accept-encoding", "gzip".to_owned())], json: None };
-        let response =
-            self.client.send(&url, request, TIMEOUT).await.map_err(|why| match why.contains("UnknownIssuer") {
-                true => {
-                    "the node does not trust the certificate of Prometheus; pass its CA with --prometheus-ca".to_owned()
-                }
-                false => format!("cannot reach Prometheus: {why}"),
-            })?;
+        let response = self.client.send(&url, request, TIMEOUT).await.map_err(explain)?;
         let body = match response.extensions().get() {
             Some(Unread::Interrupted) => return Err("the response of Prometheus was interrupted".to_owned()),
             Some(Unread::TooLarge) => None,
@@ -68,6 +62,15 @@ impl Transport for Http {
         let is_gzip = response.headers().get("content-encoding").is_some_and(|encoding| encoding == "gzip");
         Ok(Response { status: response.status().as_u16(), is_gzip, body })
     }
+}
+
+fn explain(why: String) -> String {
+    if why.contains("UnknownIssuer") {
+        return "the node does not trust the certificate of Prometheus; pass its CA with --prometheus-ca".to_owned();
+    }
+    let rejects_client = ["CertificateRequired", "BadCertificate", "UnknownCA"].iter().any(|alert| why.contains(alert));
+    let advice = if rejects_client { "; pass a client certificate that it trusts with --prometheus-cert" } else { "" };
+    format!("cannot reach Prometheus: {why}{advice}")
 }
 
 #[cfg(test)]

@@ -224,7 +224,7 @@ mod tests {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/operations/restore-and-recovery.md");
         let manual = std::fs::read_to_string(path).unwrap();
         for steps in [manual.split_once("### After a restore").unwrap().1, &next_steps(&["shop".to_owned()])] {
-            let places = ["source resume", "lag of 0", "erasure"].map(|step| steps.find(step).expect(step));
+            let places = ["source resume", "no lag", "erasure"].map(|step| steps.find(step).expect(step));
             assert!(places.is_sorted(), "{steps}");
         }
     }

@@ -38,6 +38,8 @@ pub struct Requests {
     pub exemplars: Vec<(u64, Vec<u8>)>,
     /// The size of its attributes and trace IDs. Unlike that of `shared`, it depends on no setting.
     pub text_bytes: usize,
+    /// Decides the times of its requests. By default, its place in the export does.
+    pub seed: Option<u64>,
 }
 
 /// What all events of a point have.
@@ -80,6 +82,7 @@ pub fn collect(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Collect
                         distribution,
                         exemplars: exemplars.collect(),
                         text_bytes: text_bytes(point),
+                        seed: None,
                     });
                 }
             })?;

@@ -145,7 +145,7 @@ impl Piece {
         self.rejected.lock().expect("nothing panics while it holds the lock")
     }
 
-    fn new(collected: &Arc<Collected>, places: Range<usize>, division: Division) -> Arc<Piece> {
+    pub fn new(collected: &Arc<Collected>, places: Range<usize>, division: Division) -> Arc<Piece> {
         let rows = division.rows(&collected.points[places.clone()]);
         Arc::new(Piece { collected: collected.clone(), places, division, rows, rejected: Mutex::default() })
     }

@@ -1,13 +1,14 @@
 //! The requests of a switched app either count, or their sender is named with a reason.
 
+use super::collected::collect;
 use super::point::{Flaw, Point};
 use super::protobuf::for_each_point;
 use super::survey::{Survey, survey};
 use super::tests::{events_of, switched};
 use crate::wire::{bytes_field, varint_field};
 use crate::{Encoding, Instance, RejectedSender, Rules, Unreported, read_traces};
-use hourmark_model::domain::Minute;
-use hourmark_model::format::BatchBuilder;
+use hourmark_model::domain::{HistogramPeriod, Minute, PeriodSource};
+use hourmark_model::format::{BatchBuilder, SourceId};
 use hourmark_readers::Sink;
 use serde_json::{Value, json};
 
@@ -148,5 +149,19 @@ fn a_sum_that_does_not_fit_the_buckets_is_marked_as_lacking() {
         let point =
             Point { start_ns: 1, end_ns: 2, count: 10, sum: Some(sum), max, counts, bounds, ..Point::default() };
         assert_eq!(point.distribution(1e6).unwrap().1.lacks_sum(), is_lacking, "{sum}");
+    }
+}
+
+#[test]
+fn an_export_does_not_count_while_a_source_counts_its_app() {
+    let body = export("shop", &[scope("x", NEW, &[point(10, "/a", "200")])]);
+    let minute = Minute((START_NS / 60_000_000_000) as u32);
+    for (to, expected) in [(None, 0), (Some(minute), 1)] {
+        let mut rules = rules();
+        let periods = &mut std::sync::Arc::make_mut(&mut rules.cluster).histograms;
+        let source = Some(PeriodSource { id: SourceId(1), name: "metrics".to_owned() });
+        periods.push(HistogramPeriod { to, source, ..periods[0].clone() });
+        periods[0].apps = "*".to_owned();
+        assert_eq!(collect(&body, Encoding::Json, &rules).unwrap().points.len(), expected);
     }
 }

@@ -1,6 +1,7 @@
 //! Turns the points that a source has read from Prometheus into events, by the rules for those of an export. Pure.
 
 use super::collected::{Collected, Requests, shared, text_bytes};
+use super::division::Division;
 use super::export::Piece;
 use super::point::{Flaw, Point};
 use super::resources::unit_ns;
@@ -44,7 +45,7 @@ pub struct Conversion<'r> {
 /// Events that fit into a batch.
 pub struct ScrapedEvents {
     collected: Arc<Collected>,
-    piece: Option<Arc<Piece>>,
+    piece: Arc<Piece>,
 }
 
 /// Returns the process with these resource attributes; `None` if the name of its app is invalid.
@@ -114,11 +115,13 @@ impl<'r> Conversion<'r> {
         Conversion { rules, source, periods: BTreeMap::new(), collected: Collected::default(), widened: Vec::new() }
     }
 
-    /// Adds the requests of a point within the times in which the source counts their app.
+    /// Adds the requests of a point within the times in which the source counts their app. `seed` tells it from the other points
+    /// of its scrape.
     pub fn add(
         &mut self,
         attributes: &[(&str, &str)],
         times_ms: Range<u64>,
+        seed: u64,
         point: &ScrapedPoint<'_>,
     ) -> Result<(), Flaw> {
         let Conversion { rules, source, .. } = *self;
@@ -144,6 +147,7 @@ impl<'r> Conversion<'r> {
             distribution,
             exemplars: Vec::new(),
             text_bytes: text_bytes(&decoded),
+            seed: Some(seed),
         });
         Ok(())
     }
@@ -151,15 +155,16 @@ impl<'r> Conversion<'r> {
     /// Returns the events, and the periods whose bounds must be stored before them; `None` if they do not fit into a batch.
     pub fn finish(self) -> Option<(ScrapedEvents, Vec<HistogramPeriod>)> {
         let collected = Arc::new(self.collected);
-        let mut pieces = Piece::all_of(&collected);
-        (pieces.len() <= 1).then(|| (ScrapedEvents { collected, piece: pieces.pop() }, self.widened))
+        let fits = Division::SCRAPED.pieces(&collected.points).len() <= 1;
+        let piece = Piece::new(&collected, 0..collected.points.len(), Division::SCRAPED);
+        fits.then_some((ScrapedEvents { collected, piece }, self.widened))
     }
 }
 
 impl ScrapedEvents {
     /// Gives `sink` the events. Returns the process and the requests of each point of which it has rejected any event.
     pub fn write(&self, sink: &mut Sink<'_>) -> Vec<(Instance, u64)> {
-        let rejected = self.piece.iter().flat_map(|piece| piece.write(sink)).map(|place| &self.collected.points[place]);
+        let rejected = self.piece.write(sink).into_iter().map(|place| &self.collected.points[place]);
         rejected.map(|point| (Instance::clone(&point.instance), point.distribution.count)).collect()
     }
 }
@@ -168,4 +173,41 @@ fn resource<'a>(attributes: &[(&str, &'a str)], rules: &Rules) -> Resource<'a> {
     let mut builder = ResourceBuilder::new(rules);
     attributes.iter().for_each(|(key, value)| builder.set(key.as_bytes(), (*value).into()));
     builder.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn point<'a>(route: &'a str, edges: &'a [(f64, f64)], counts: &'a [u64]) -> ScrapedPoint<'a> {
+        let labels = vec![("http_route", route), ("http_response_status_code", "200")];
+        ScrapedPoint { metric: "request_seconds_by_view", labels, edges, counts, sum: 3.0 }
+    }
+
+    #[test]
+    fn the_gaps_of_a_native_histogram_do_not_widen_its_bounds() {
+        let point = point("/a", &[(0.25, 0.5), (2.0, 4.0)], &[2, 1]);
+        let (distribution, bounds) = point.distribution(&point.decoded()).unwrap();
+        assert_eq!(
+            Vec::from_iter(distribution.buckets.iter().map(|bucket| bucket.high_ns)),
+            [500_000_000, 4_000_000_000]
+        );
+        assert_eq!(bounds.width(), 2.0);
+    }
+
+    #[test]
+    fn a_histogram_with_a_single_bucket_cannot_count() {
+        assert_eq!(point("/a", &[(f64::NEG_INFINITY, f64::INFINITY)], &[3]).flaw(), Some(Flaw::NoBuckets));
+    }
+
+    #[test]
+    fn of_two_instrumentations_with_the_same_requests_the_one_with_routes_counts() {
+        let repeated = |count: u64| {
+            let counts = [count];
+            repeated_scopes(
+                [("gin", point("/a", &[(0.5, 2.0)], &[3])), ("http", point("", &[(0.5, 2.0)], &counts))].into_iter(),
+            )
+        };
+        assert_eq!((repeated(3), repeated(9)), (["http"].into(), [].into()));
+    }
 }

@@ -171,7 +171,8 @@ async fn await_history(client: &Client, name: &str, timeout: Duration) -> Result
         let accepted = source.as_ref().and_then(|source| source.accepted);
         let problem = source.as_ref().and_then(source_view::problem);
         let is_paused = source.as_ref().is_some_and(|source| source.state == SourceState::Paused);
-        if let Some(source) = source.filter(|_| percent == Some(100)) {
+        // It runs once it has also read the newest scrapes.
+        if let Some(source) = source.filter(|source| percent == Some(100) && source.state == SourceState::Running) {
             return Ok(source);
         }
         if std::mem::replace(&mut last, (percent, accepted)) != last {
