@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot read the sources fails")]
 
 mod alerts;
+mod constants;
 mod dependencies;
 mod features;
 mod imports;
