@@ -194,6 +194,7 @@ class Run:
         self.receivers = stack.enter_context(Receivers(base_port + 59))
         run(self.plain, "notify", "add", "pager", "--webhook", self.receivers.url("pager"))
         self.has_backup = threading.Event()
+        self.outage_ended = threading.Event()
         self.unusual_statuses = itertools.count(202)
 
         scrapes = HISTORY_SECONDS // SCRAPE_SECONDS
@@ -344,6 +345,7 @@ class Run:
         time.sleep(max(end - time.monotonic(), 0))
         for server in self.fleet.servers:
             server.start()
+        self.outage_ended.set()
 
     def check_no_warning(self) -> None:
         assert not self.warned_commands()
@@ -438,6 +440,8 @@ class Run:
         return next((node for node in self.killed.nodes if f"node-{node.number}" in names), None)
 
     def check_pause(self) -> None:
+        # During the outage, a running source would read nothing either.
+        self.outage_ended.wait()
         run(self.killed, "source", "pause", SOURCE)
         try:
             assert source(self.killed)["state"] == "paused"
