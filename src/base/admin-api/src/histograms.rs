@@ -148,6 +148,7 @@ impl HistogramSwitch {
                 };
                 period.from = period.from.min(at);
                 period.to = None;
+                period.source.iter_mut().for_each(|source| source.released_at = None);
                 period.metric = self.metric.clone().or(period.metric.take());
                 Ok(added)
             }
@@ -224,7 +225,7 @@ mod tests {
     fn a_switch_to_another_owner_ends_the_period_of_the_app() {
         let mut periods = Vec::new();
         let mut switch = |enabled, owner: Option<u64>, at| {
-            let source = owner.map(|id| PeriodSource { id: hourmark_model::format::SourceId(id), name: String::new() });
+            let source = owner.map(|id| PeriodSource::new(hourmark_model::format::SourceId(id), ""));
             let switch = HistogramSwitch { enabled, from: None, metric: None, force: false, source: None };
             switch.apply("shop", Minute(at), source.as_ref(), &mut periods).unwrap();
             let owner = |period: &HistogramPeriod| period.source.as_ref().map(|source| source.id.0);

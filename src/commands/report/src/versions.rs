@@ -18,6 +18,12 @@ pub fn compare_versions(mut pair: VersionPair, conditions: &[Condition], format:
         SketchConfig::new(pair.relative_accuracy).ok_or_else(|| unreadable("unsupported relative accuracy"))?;
     let concurrent =
         pair.concurrent.map(|rollups| VersionRollups { windows_ms: pair.current.windows_ms.clone(), ..rollups });
+    let has_selected_hours = pair.selected.is_some();
+    let run_of = |app_id: &str, rollups: VersionRollups| {
+        // The hours that are left out are no pauses, however long the usual time between two events is.
+        let windows_ms = rollups.windows_ms.iter().map(|window| window.end - window.start).sum();
+        run_of(app_id, rollups).map(|run| if has_selected_hours { Run { active_ms: windows_ms, ..run } } else { run })
+    };
     let run = run_of(&pair.app_id, pair.current)?;
     let mut baseline = Baseline::new(vec![run_of(&pair.app_id, pair.baseline)?], &sketch);
     baseline.concurrent = concurrent.map(|rollups| run_of(&pair.app_id, rollups)).transpose()?;

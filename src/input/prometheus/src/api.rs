@@ -1,9 +1,8 @@
 //! The three kinds of queries that a source sends. None of them lets the server compute anything from the histograms.
 
-use crate::response::{self, Series};
+use crate::response::{self, Error, Response, Series};
 use crate::rules;
 use async_trait::async_trait;
-use bytes::Bytes;
 use cluster_base::environment::Tasks;
 use hourmark_model::domain::MS_PER_HOUR;
 use hourmark_model::format::PrometheusSelection;
@@ -13,12 +12,19 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
-/// The most JSON in a response. A page aims at a fifth of it.
-pub const RESPONSE_BYTES_MAX: usize = 48 << 20;
-
 /// The request histograms of the usual clients, the preferred one first.
-const METRICS: [&str; 3] =
-    ["http_server_request_duration_seconds", "http_server_requests_seconds", "http_request_duration_seconds"];
+const METRICS: [&str; 7] = [
+    "http_server_request_duration_seconds",
+    "http_server_requests_seconds",
+    "http_request_duration_seconds",
+    "http_server_request_duration",
+    "http_server_duration_milliseconds",
+    "flask_http_request_duration_seconds",
+    "starlette_request_duration_seconds",
+];
+
+/// The histograms with one of these words describe the monitoring itself or outgoing calls, or repeat a usual one.
+const UNSUGGESTED: [&str; 6] = ["prometheus_", "alertmanager_", "grafana_", "thanos_", "client", "highr"];
 
 /// The endings of the series that have buckets. A native histogram has none. Nor have the quantiles of a summary, which no query selects.
 pub const BUCKET_SUFFIXES: [&str; 2] = ["", "_bucket"];
@@ -38,26 +44,6 @@ const PARAMETERS: [(&str, &str); 4] =
 pub trait Transport: Send + Sync + 'static {
     /// Sends a GET for a path below `/api/v1/`. The error is a message without credentials.
     async fn get(&self, path: &str, query: &str) -> Result<Response, String>;
-}
-
-/// What a server has returned.
-pub struct Response {
-    /// The HTTP status.
-    pub status: u16,
-    /// Whether the body is compressed.
-    pub is_gzip: bool,
-    /// `None` if it exceeds [`RESPONSE_BYTES_MAX`].
-    pub body: Option<Bytes>,
-}
-
-/// Why a range cannot be read.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// A smaller one may work.
-    #[error("{0}")]
-    TooLarge(String),
-    #[error("{0}")]
-    Failed(String),
 }
 
 /// The values that some labels may have.
@@ -106,9 +92,13 @@ impl Api {
 
     /// Returns the classic histograms whose names suggest that they have requests.
     pub(crate) async fn other_metrics(&self, times_ms: &Range<u64>) -> Result<Vec<String>, Error> {
-        let names = self.label_values("__name__", r#"{__name__=~".*(http|request).*_bucket"}"#, times_ms).await?;
+        let matchers = self.selection.matchers.as_deref().map(|matchers| format!(",{matchers}")).unwrap_or_default();
+        let selector = format!(r#"{{__name__=~".*(http|request).*_bucket"{matchers}}}"#);
+        let names = self.label_values("__name__", &selector, times_ms).await?;
         let metrics = names.iter().filter_map(|name| name.strip_suffix("_bucket"));
-        Ok(metrics.filter(|name| unit_ns(name, "").is_some()).map(str::to_owned).collect())
+        let is_suggested =
+            |name: &&str| unit_ns(name, "").is_some() && !UNSUGGESTED.iter().any(|word| name.contains(word));
+        Ok(metrics.filter(is_suggested).map(str::to_owned).collect())
     }
 
     /// Returns the time before which all scrapes are visible; `None` if the server has no current target.
@@ -212,12 +202,6 @@ impl Api {
         matchers.push(r#"quantile="""#.to_owned());
         matchers.extend(self.selection.matchers.clone());
         format!("{{{}}}", matchers.join(","))
-    }
-}
-
-impl From<Error> for String {
-    fn from(error: Error) -> String {
-        error.to_string()
     }
 }
 

@@ -26,9 +26,10 @@ mod scrapes;
 #[cfg(test)]
 mod tests;
 
-pub use api::{Api, RESPONSE_BYTES_MAX, Response, Transport};
+pub use api::{Api, Transport};
 pub use ownership::{Host, Periods, release};
-pub use point::{offset_at, time_of};
+pub use point::{HISTORY, LIVE, offset_at, time_of};
 pub use preview::{Preview, preview};
 pub use progress::Progress;
-pub use reader::{HISTORY, LIVE, Reader};
+pub use reader::Reader;
+pub use response::{RESPONSE_BYTES_MAX, Response};

@@ -8,6 +8,11 @@ use crate::rules::{Difference, Scrape};
 use hourmark_model::domain::EventTime;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+/// The topic partition of the scrapes from the source's `live_from` on.
+pub const LIVE: i32 = 0;
+/// The topic partition of the earlier scrapes.
+pub const HISTORY: i32 = 1;
+
 const HASH_BITS: u32 = 16;
 
 /// What one series adds in one scrape.

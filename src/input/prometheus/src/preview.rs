@@ -1,9 +1,10 @@
 //! Shows what a source would count, and says why it cannot read some jobs. Stores nothing.
 
-use crate::api::{Api, BUCKET_SUFFIXES, Error};
+use crate::api::{Api, BUCKET_SUFFIXES};
 use crate::labels::{APP, Labels, is_plain, resource};
 use crate::ownership::{self, Host};
 use crate::range::{self, INSTANCES_MAX, LOOK_BACK_MS};
+use crate::response::Error;
 use crate::rules::{self, MASK_MS_MAX, Pair, Scrape};
 use crate::scrapes::{Scraped, Targets, as_point};
 use hourmark_admin_api::{PrometheusApp, left_out_warning};
@@ -13,9 +14,14 @@ use hourmark_otlp::Rules;
 use hourmark_otlp::histograms::{scraped_instance, unit_ns};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 
 /// One instance of each service is read, for at most this many services. The command must not take long for a large fleet.
 const SAMPLED_MAX: usize = 200;
+
+/// The sampling ends this long after the preview has begun, so that a slow server can still be added.
+const SAMPLING_TIME_MAX: Duration = Duration::from_secs(8);
 
 /// How far back jobs are looked for, at least and at most.
 const JOBS_AGE_MS: Range<u64> = MS_PER_HOUR..7 * 24 * MS_PER_HOUR;
@@ -28,6 +34,8 @@ const NAMED_MAX: usize = 10;
 pub struct Preview {
     /// The apps of the sampled instances.
     pub apps: Vec<PrometheusApp>,
+    /// Whether each service was sampled.
+    pub is_complete: bool,
     /// The jobs that only scrape the processes of other jobs, under other app names.
     pub repeated_jobs: BTreeSet<String>,
     /// What the source cannot count, and what to change.
@@ -52,6 +60,7 @@ pub async fn preview(
     source: &PrometheusSource,
     now: EventTime,
 ) -> Result<Preview, String> {
+    let deadline = Instant::now() + SAMPLING_TIME_MAX;
     let age_ms = now.0.saturating_sub(source.since.start().0).clamp(JOBS_AGE_MS.start, JOBS_AGE_MS.end);
     let warnings = check_jobs(api, &(now.0.saturating_sub(age_ms)..now.0)).await?;
     let mut preview = Preview { warnings, ..Preview::default() };
@@ -64,9 +73,16 @@ pub async fn preview(
     let services = preview.services(&targets, |target| app_of(target, &Labels::default()).unwrap_or_default());
     let mut seen: BTreeMap<String, Seen> = BTreeMap::new();
     let mut has_app_label = false;
+    let mut sampled = 0;
     for page in Vec::from_iter(services.values().take(SAMPLED_MAX)).chunks(INSTANCES_MAX / 5) {
         let scrapes = Vec::from_iter(page.iter().map(|pairs| &pairs[0].scrape));
-        let series = range::histogram_samples(api, &scrapes).await.or_else(ignore_size)?;
+        let series = match timeout_at(deadline, range::histogram_samples(api, &scrapes)).await {
+            Err(_) => break,
+            // The reader would divide such a query.
+            Ok(Err(Error::TooLarge(_))) => continue,
+            Ok(series) => series?,
+        };
+        sampled += page.len();
         let (known, metrics) = (targets.clone(), api.metrics.clone());
         let scraped = api.compute(move || Scraped::default().with(series, &known, &metrics)).await;
         for pairs in page {
@@ -92,7 +108,13 @@ pub async fn preview(
             }
         }
     }
-    if let Some(label) = app_label.filter(|_| !has_app_label && !seen.is_empty()) {
+    preview.is_complete = sampled == services.len();
+    if !preview.is_complete {
+        preview
+            .warnings
+            .push(format!("the preview has only {sampled} of {} services; the source reads all", services.len()));
+    }
+    if let Some(label) = app_label.filter(|_| preview.is_complete && !has_app_label && !seen.is_empty()) {
         return Err(format!(
             "no request histogram has the label {label:?}: give --app the name of a label, such as job"
         ));
@@ -140,17 +162,20 @@ pub fn explain_repeated(job: &str) -> String {
 async fn check_jobs(api: &Api, times_ms: &Range<u64>) -> Result<Vec<String>, String> {
     let (jobs, mut advice) = usable_jobs(api, times_ms).await?;
     let names = api.metrics.join(", ");
+    let mut others = api.other_metrics(times_ms).await.unwrap_or_default();
+    others.retain(|other| !api.metrics.contains(other));
+    others.truncate(NAMED_MAX);
+    if !others.is_empty() && (jobs.is_empty() || api.selection.metric.is_none()) {
+        advice.push(format!(
+            "these histograms are not read; if one has your requests, add a source with --metric: {}",
+            others.join(", ")
+        ));
+    }
     if !jobs.is_empty() {
         let has_unit = api.metrics.iter().all(|metric| unit_ns(metric, "").is_some());
         let no_unit =
             || format!("the unit of {names} is unknown: its name needs one, such as _seconds or _milliseconds");
         return has_unit.then_some(advice).ok_or_else(no_unit);
-    }
-    let mut others = api.other_metrics(times_ms).await.unwrap_or_default();
-    others.retain(|other| !api.metrics.contains(other));
-    others.truncate(NAMED_MAX);
-    if !others.is_empty() {
-        advice.push(format!("if one of these has your requests, name it with --metric: {}", others.join(", ")));
     }
     let selected = if api.selection.matchers.is_some() { " that --select matches" } else { "" };
     let advice = if advice.is_empty() { "name yours with --metric".to_owned() } else { advice.join("; ") };
@@ -205,12 +230,6 @@ impl Preview {
                 format!("{app:?} combines the namespaces {namespaces:?}. To read one of them, add --select 'namespace=\"NAME\"'")
             }));
         }
-        if services.len() > SAMPLED_MAX {
-            self.warnings.push(format!(
-                "the preview has only {SAMPLED_MAX} of {} services; the source reads all",
-                services.len()
-            ));
-        }
         services
     }
 
@@ -223,7 +242,7 @@ impl Preview {
     ) -> Result<(), String> {
         let free = ownership::free_apps(host, seen.keys().cloned().collect(), source.since).await?;
         let settings = host.rules().cluster;
-        if seen.is_empty() {
+        if seen.is_empty() && self.is_complete {
             self.warnings.push("no target has shown a request histogram in the last six minutes".to_owned());
         }
         for (app_id, Seen { metric, instances, routes, has_unknown_outcome, flaw }) in seen {
@@ -243,13 +262,5 @@ impl Preview {
         let left_out = Vec::from_iter(self.apps.iter().filter(|app| !app.counted).map(|app| app.app_id.clone()));
         self.warnings.extend(left_out_warning(name, &left_out));
         Ok(())
-    }
-}
-
-/// The reader would divide such a query, so it must not keep a source from being added.
-fn ignore_size<T>(error: Error) -> Result<Vec<T>, Error> {
-    match error {
-        Error::TooLarge(_) => Ok(Vec::new()),
-        failed => Err(failed),
     }
 }

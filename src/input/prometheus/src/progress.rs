@@ -1,8 +1,7 @@
 //! How far a reader is, and what it has not counted.
 
 use crate::events::Skipped;
-use crate::point::time_of;
-use crate::reader::{HISTORY, LIVE};
+use crate::point::{HISTORY, LIVE, time_of};
 use hourmark_admin_api::{PrometheusStatus, SkippedRequests};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::{PrometheusSource, TopicOffsets};

@@ -1,9 +1,9 @@
 //! Fetches what the rules need for the scrapes of a time range, page by page, and returns their points.
 
-use crate::api::{Api, Choices, Error, RANGE_MS_MIN};
+use crate::api::{Api, Choices, RANGE_MS_MIN};
 use crate::labels::{Labels, is_plain};
 use crate::point::Point;
-use crate::response::Series;
+use crate::response::{Error, Series};
 use crate::rules::{self, MASK_MS_MAX, Pair, SCRAPE_GAP_MS_MAX, SERIES_GAP_MS_MAX, Scrape, SeriesKey};
 use crate::scrapes::{SUFFIXES, Scraped, Targets};
 use hourmark_model::domain::MS_PER_MINUTE;

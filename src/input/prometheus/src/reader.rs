@@ -6,7 +6,7 @@
 use crate::api::Api;
 use crate::events::{Chunk, Converter};
 use crate::ownership::{self, Host};
-use crate::point::{Point, offset_at, time_of};
+use crate::point::{HISTORY, LIVE, Point, offset_at, time_of};
 use crate::preview::{explain_repeated, usable_jobs};
 use crate::progress::Progress;
 use crate::range::{self, Size};
@@ -23,11 +23,6 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-
-/// The topic partition of the scrapes from [`PrometheusSource::live_from`] on.
-pub const LIVE: i32 = 0;
-/// The topic partition of the earlier scrapes.
-pub const HISTORY: i32 = 1;
 
 /// A poll costs the server by series, and hardly by sample, so polling for each scrape would be wasteful.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
@@ -231,7 +226,7 @@ impl Reader {
             !ownership::has_claimed(&settings.histograms, id, app) && !lock(&self.progress).left_out.contains(app)
         });
         if !apps.is_empty() {
-            let source = PeriodSource { id, name: self.name.clone() };
+            let source = PeriodSource::new(id, &self.name);
             let left_out =
                 ownership::claim(&*self.host, &source, apps.into_iter().collect(), self.definition.since).await?;
             lock(&self.progress).left_out.extend(left_out);

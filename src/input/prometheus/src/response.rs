@@ -1,6 +1,5 @@
 //! Parses the responses of Prometheus's HTTP API. Pure.
 
-use crate::api::{Error, RESPONSE_BYTES_MAX, Response};
 use crate::histogram::{Edges, Histogram};
 use crate::labels::Labels;
 use bytes::Bytes;
@@ -11,11 +10,34 @@ use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::ops::Range;
 
+/// The most JSON in a response. A page aims at a fifth of it.
+pub const RESPONSE_BYTES_MAX: usize = 48 << 20;
+
 /// The most characters of a server's own text in an error.
 const QUOTED_CHARS_MAX: usize = 300;
 
 const WRONG_URL: &str = "give the address that /api/v1/query follows, such as http://prometheus:9090. For Mimir, it ends with \
                          /prometheus, and for a cluster of VictoriaMetrics with /select/0/prometheus";
+
+/// What a server has returned.
+pub struct Response {
+    /// The HTTP status.
+    pub status: u16,
+    /// Whether the body is compressed.
+    pub is_gzip: bool,
+    /// `None` if it exceeds [`RESPONSE_BYTES_MAX`].
+    pub body: Option<Bytes>,
+}
+
+/// Why a range cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A smaller one may work.
+    #[error("{0}")]
+    TooLarge(String),
+    #[error("{0}")]
+    Failed(String),
+}
 
 /// The samples of one series, ascending by time.
 pub struct Series {
@@ -104,6 +126,9 @@ pub fn body(response: Response) -> Result<Bytes, Error> {
              --prometheus-token-file. Mimir also needs --prometheus-header 'X-Scope-OrgID: TENANT'"
         )),
         300..400 | 404 | 405 => Error::Failed(format!("{failed}; {WRONG_URL}")),
+        400 if error.contains("parse error") => {
+            Error::Failed(format!("{failed}; check --select, whose values need quotes, as in --select 'job=\"shop\"'"))
+        }
         413 | 414 | 422 => Error::TooLarge(failed),
         // Other servers than Prometheus report some of their limits with other statuses.
         400 | 500 if error.contains("limit") || error.contains("too long") => Error::TooLarge(failed),
@@ -151,6 +176,12 @@ pub fn series(json: &[u8], times_ms: &Range<u64>) -> Result<Vec<Series>, Error> 
 pub fn as_ms(seconds: f64) -> u64 {
     // Sums of two times must not overflow, whatever a service reports.
     ((seconds * 1000.0).round() as u64).min(u64::MAX / 4)
+}
+
+impl From<Error> for String {
+    fn from(error: Error) -> String {
+        error.to_string()
+    }
 }
 
 impl Native<'_> {

@@ -1,7 +1,7 @@
 //! Loads the offsets of one source, and gives its ranges their identity.
 
 use crate::offsets::Offsets;
-use crate::writer::RangeWriter;
+use crate::writer::{Parts, RangeWriter};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
@@ -11,9 +11,6 @@ use hourmark_readers::Batches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-/// What each partition must get, in this order.
-pub type Parts = BTreeMap<PartitionId, Vec<Part>>;
 
 /// Reads the offsets that the Hourmark partitions have stored. `hourmark-sources` implements it.
 #[async_trait]

@@ -17,8 +17,8 @@ mod offsets;
 mod retries;
 mod writer;
 
-pub use cursor::{Cursor, Parts, StoredOffsets};
+pub use cursor::{Cursor, StoredOffsets};
 pub use destination::Destination;
 pub use offsets::Offsets;
 pub use retries::{Crashed, Health, Retries};
-pub use writer::{RangeWriter, requests_in};
+pub use writer::{Parts, RangeWriter, requests_in};

@@ -1,6 +1,5 @@
 //! Appends the ranges of sources to the log, with their events.
 
-use crate::cursor::Parts;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
@@ -19,6 +18,9 @@ use tokio::time::Instant;
 /// The bytes of a source's part in the header of an entry, rounded up.
 const PART_HEADER_BYTES: usize = 96;
 const _: () = assert!(ENTRY_BYTES_TARGET / PART_HEADER_BYTES < PARTS_MAX);
+
+/// What each partition must get, in this order.
+pub type Parts = BTreeMap<PartitionId, Vec<Part>>;
 
 /// Why a partition has not accepted all parts of an entry.
 #[derive(Debug, thiserror::Error)]

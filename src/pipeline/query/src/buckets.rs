@@ -2,18 +2,14 @@
 //!
 //! The node that has received a query marks each rollup as it arrives, by its app and its time. Merging keeps the mark.
 
-use crate::execute::Query;
+use crate::execute::{Query, ReadUntil};
 use crate::read::reader::HoursPage;
 use crate::scan::Scan;
 use crate::scan::accumulator::Accumulator;
 use hourmark_model::domain::{AppId, EventTime, HistogramPeriod, Minute, OtlpSettings, Rollup, is_companion};
-use hourmark_model::format::SourceId;
 use hourmark_scan::{AppFilter, AppKind, SeriesSelection};
 use std::ops::Range;
 use std::sync::Arc;
-
-/// Returns the time before which a source is known to have committed all its requests; `None` if the source does not exist.
-pub type ReadUntil = Arc<dyn Fn(SourceId) -> Option<EventTime> + Send + Sync>;
 
 impl Query {
     /// Returns a handle that does not take a lagging source for silent apps.

@@ -5,7 +5,6 @@ use super::limits::{Limits, Ticket};
 use super::request::Consistency;
 use super::settings::Settings;
 use super::state::HourRow;
-use crate::buckets::ReadUntil;
 use crate::cache::responses::ResponseCache;
 use crate::cache::rollups::RollupCache;
 use crate::cache::single_flight::SharedReads;
@@ -66,6 +65,10 @@ pub(crate) struct Inner {
     metrics: QueryMetrics,
     overload: Overload,
 }
+
+/// Returns the time before which a source is known to have committed all its requests; `None` if the source does not exist.
+pub type ReadUntil =
+    Arc<dyn Fn(hourmark_model::format::SourceId) -> Option<hourmark_model::domain::EventTime> + Send + Sync>;
 
 /// What a read of one hour has found.
 #[derive(Clone)]

@@ -166,7 +166,11 @@ mod tests {
             source: None,
         };
         let bounds = period.bounds.clone().with_edges_ns(Some([5_000_000, 10_000_000])).with_lack_of_min(false);
-        let source = Some(PeriodSource { id: format::SourceId(7), name: "shop".to_owned() });
+        let source = Some(PeriodSource {
+            first_offset: 5,
+            released_at: Some(300),
+            ..PeriodSource::new(format::SourceId(7), "shop")
+        });
         let with_edges = vec![HistogramPeriod { bounds, source, ..period.clone() }];
         let with_edges = Arc::new(OtlpSettings { histograms: with_edges, ..OtlpSettings::default() });
         let with_histograms = Arc::new(OtlpSettings { histograms: vec![period], ..(*with_targets).clone() });

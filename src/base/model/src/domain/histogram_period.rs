@@ -33,6 +33,17 @@ pub struct PeriodSource {
     pub id: SourceId,
     /// Its name, for people.
     pub name: String,
+    /// The scrapes before this offset do not count, because an earlier source has read them.
+    pub first_offset: u64,
+    /// The offset at which it has given the app up, so that another source can continue the period there.
+    pub released_at: Option<u64>,
+}
+
+impl PeriodSource {
+    /// Returns the owner of a new period.
+    pub fn new(id: SourceId, name: &str) -> PeriodSource {
+        PeriodSource { id, name: name.to_owned(), first_offset: 0, released_at: None }
+    }
 }
 
 impl HistogramPeriod {

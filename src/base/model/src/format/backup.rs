@@ -15,8 +15,9 @@
 
 use super::codec::{Error, Reader, put_varint};
 use super::rollup::{self, StoredRollup};
-use super::source::{SourceDefinitions, continue_at};
+use super::source::SourceDefinitions;
 use super::source_id::SourceId;
+use super::source_state::continue_at;
 use super::topic_positions::TopicOffsets;
 use crate::domain::{AppId, Coverage, Hour, MINUTES, ProducerId, Route, TimeLimits};
 use bytes::Bytes;

@@ -27,6 +27,7 @@ mod rollup;
 mod source;
 pub mod source_fields;
 mod source_id;
+mod source_state;
 mod token;
 pub mod topic_positions;
 mod write_id;
@@ -60,12 +61,10 @@ pub use restore::{
 };
 pub use retained::{RetainedEntry, RetentionMark};
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
-pub use source::{
-    Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceMode, continue_at,
-    next_offsets,
-};
+pub use source::{Brokers, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions};
 pub use source_fields::SourceFields;
 pub use source_id::SourceId;
+pub use source_state::{CountedOffsets, SourceMode, continue_at, next_offsets};
 pub use token::{Token, TokenError};
 pub use topic_positions::{RecordOrigin, TopicOffsets, TopicPosition, TopicPositions};
 pub use write_id::{Naming, PackedId, Parsing, RequestId, RequestKey, SourceRow, WriteId, WriteResult};

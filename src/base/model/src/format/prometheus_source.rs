@@ -1,8 +1,8 @@
 //! The definition of a source that reads Prometheus. It is stored with postcard, as a part of
 //! [`SourceDefinitions`](super::SourceDefinitions).
 
-use super::source::{CountedOffsets, SourceMode, revealed};
 use super::source_id::SourceId;
+use super::source_state::{CountedOffsets, SourceMode, revealed};
 use super::topic_positions::TopicOffsets;
 use crate::domain::{MS_PER_MINUTE, Minute};
 use cluster_base::Secret;

@@ -159,7 +159,7 @@ fn an_export_does_not_count_while_a_source_counts_its_app() {
     for (to, expected) in [(None, 0), (Some(minute), 1)] {
         let mut rules = rules();
         let periods = &mut std::sync::Arc::make_mut(&mut rules.cluster).histograms;
-        let source = Some(PeriodSource { id: SourceId(1), name: "metrics".to_owned() });
+        let source = Some(PeriodSource::new(SourceId(1), "metrics"));
         periods.push(HistogramPeriod { to, source, ..periods[0].clone() });
         periods[0].apps = "*".to_owned();
         assert_eq!(collect(&body, Encoding::Json, &rules).unwrap().points.len(), expected);

@@ -173,6 +173,10 @@ pub fn unit_ns(name: &str, unit: &str) -> Option<f64> {
     if !unit.is_empty() {
         return ns_of(unit);
     }
+    // OpenTelemetry's exporter for Node.js leaves the unit out, and the conventions prescribe it.
+    if name == "http_server_request_duration" {
+        return ns_of("s");
+    }
     let mut parts = name.rsplit(['_', '.']);
     ns_of(parts.next()?).or_else(|| parts.filter(|part| part.ends_with("seconds")).find_map(ns_of))
 }

@@ -11,7 +11,9 @@ use super::values::Distribution;
 use crate::rejected::Instance;
 use crate::resource::{Resource, ResourceBuilder};
 use crate::rules::Rules;
-use hourmark_model::domain::{AppId, BucketBounds, EventTime, HistogramPeriod, Minute, NS_PER_MS, Outcome};
+use hourmark_model::domain::{
+    AppId, BucketBounds, EventTime, HistogramPeriod, Minute, NS_PER_MS, Outcome, RouteTemplates,
+};
 use hourmark_model::format::SourceId;
 use hourmark_readers::Sink;
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +72,9 @@ impl<'a> ScrapedPoint<'a> {
     pub fn route(&self) -> Option<String> {
         let point = self.decoded();
         let series = point.series();
-        Some(series.route()).filter(|route| !route.is_empty()).map(|route| format!("{} {route}", series.method()))
+        let (request, mut name) = (series.attributes.request(series.span_name()), String::new());
+        RouteTemplates::default().write_name(request.route_kind, request.method, &series.route(), &mut name);
+        Some(name).filter(|name| !name.is_empty())
     }
 
     /// Returns whether it shows a success or a failure.
@@ -115,13 +119,12 @@ impl<'r> Conversion<'r> {
         Conversion { rules, source, periods: BTreeMap::new(), collected: Collected::default(), widened: Vec::new() }
     }
 
-    /// Adds the requests of a point within the times in which the source counts their app. `seed` tells it from the other points
-    /// of its scrape.
+    /// Adds the requests of a point within the times in which the source counts their app. `offset` is its place in the source.
     pub fn add(
         &mut self,
         attributes: &[(&str, &str)],
         times_ms: Range<u64>,
-        seed: u64,
+        offset: u64,
         point: &ScrapedPoint<'_>,
     ) -> Result<(), Flaw> {
         let Conversion { rules, source, .. } = *self;
@@ -131,7 +134,8 @@ impl<'r> Conversion<'r> {
         let own = || rules.cluster.histograms_of(&instance.app).filter(|period| period.is_of(Some(source))).collect();
         let periods = self.periods.entry(instance.app.clone()).or_insert_with(own);
         let minutes = Minute::at(EventTime(times_ms.start))..Minute(Minute::at(EventTime(times_ms.end)).0 + 1);
-        let periods = Vec::from_iter(periods.iter().filter(|period| period.overlaps(&minutes)));
+        let is_unread = |period: &HistogramPeriod| period.source.iter().all(|source| offset >= source.first_offset);
+        let periods = Vec::from_iter(periods.iter().filter(|period| period.overlaps(&minutes) && is_unread(period)));
         let decoded = point.decoded();
         if periods.is_empty() || !decoded.series().is_request() {
             return Ok(());
@@ -147,7 +151,7 @@ impl<'r> Conversion<'r> {
             distribution,
             exemplars: Vec::new(),
             text_bytes: text_bytes(&decoded),
-            seed: Some(seed),
+            seed: Some(offset),
         });
         Ok(())
     }

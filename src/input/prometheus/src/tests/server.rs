@@ -1,6 +1,7 @@
 //! A Prometheus in memory, and the processes that it scrapes.
 
-use crate::api::{Response, Transport};
+use crate::api::Transport;
+use crate::response::Response;
 use async_trait::async_trait;
 use hourmark_ingest::testing::NOON_MS;
 use serde_json::{Value, json};

@@ -98,7 +98,7 @@ impl Otlp {
 
     fn period_source(&self, name: &str) -> Result<PeriodSource, Problem> {
         let sources = SourceDefinitions::decode(&self.cluster.sources().1).unwrap_or_default();
-        let source = sources.prometheus.get(name).map(|source| PeriodSource { id: source.id, name: name.to_owned() });
+        let source = sources.prometheus.get(name).map(|source| PeriodSource::new(source.id, name));
         source.ok_or_else(|| {
             rejection(format!("no source that reads Prometheus is named {name:?}: run `hourmark source list`"))
         })

@@ -12,7 +12,7 @@ use hourmark_model::format::{
     ClientCertificate, Header, PrometheusSelection, PrometheusServer, PrometheusSource, SourceDefinitions, SourceId,
     SourceMode, TopicOffsets, next_offsets,
 };
-use hourmark_prometheus::{HISTORY, LIVE, Preview, Progress, offset_at, time_of};
+use hourmark_prometheus::{HISTORY, LIVE, Preview, Progress, offset_at};
 use hourmark_pull::Offsets;
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_server::admin::{SourceAction, SourceError};
@@ -44,12 +44,15 @@ impl Manager {
         let preview =
             timeout(super::LOOKUP_TIMEOUT, hourmark_prometheus::preview(&api, &*self.host, name, &new, now)).await;
         let slow = "Prometheus did not respond in time; if it is reachable, read fewer targets with --select";
-        let Preview { apps, repeated_jobs, warnings } =
+        let Preview { apps, is_complete, repeated_jobs, warnings } =
             preview.unwrap_or_else(|_| Err(slow.to_owned())).map_err(SourceError::Prometheus)?;
         new.selection.ignored_jobs = repeated_jobs;
         match known {
             _ if is_dry_run => {}
-            Some(known) => self.replace(name, known, &new).await?,
+            Some(known) => {
+                let names = Vec::from_iter(apps.iter().map(|app| app.app_id.as_str()));
+                self.replace(name, known, &new, is_complete.then_some(&names)).await?;
+            }
             None => self.definitions.change(|sources| add(sources, name, &new)).await?,
         }
         Ok(PrometheusChange { created: known.is_none() && !is_dry_run, apps, warnings })
@@ -69,16 +72,12 @@ impl Manager {
             SourceAction::Resume => {
                 let mut new = PrometheusSource { mode: SourceMode::Active, ..known.clone() };
                 new.selection.splits_environments = self.writer.ranges.log.splits_environments();
-                self.replace(name, &known, &new).await
+                self.replace(name, &known, &new, None).await
             }
             SourceAction::Remove => {
                 self.pause_any(name, known.id).await?;
                 let stored = self.final_offsets(name, known.id).await?;
-                let all =
-                    stored.iter().chain([&known.start]).chain(known.counted.iter().map(|counted| &counted.offsets));
-                let furthest = all.flat_map(TopicOffsets::values).max().copied().unwrap_or_default();
-                let end = Minute(Minute::at(time_of(furthest)).0 + 1);
-                hourmark_prometheus::release(&*self.host, known.id, end).await.map_err(SourceError::Unavailable)?;
+                self.release(&known, &stored, &[]).await?;
                 self.remove(name, known.id, &SourceMode::Paused).await
             }
             SourceAction::ResumeSkippingMissing | SourceAction::ResumeAt { .. } => {
@@ -172,8 +171,14 @@ impl Manager {
         })
     }
 
-    /// Lets a source continue at its offsets with another definition.
-    async fn replace(&self, name: &str, known: &PrometheusSource, new: &PrometheusSource) -> Result<(), SourceError> {
+    /// Lets a source continue at its offsets with another definition. `apps` are all that this definition has, if they are known.
+    async fn replace(
+        &self,
+        name: &str,
+        known: &PrometheusSource,
+        new: &PrometheusSource,
+        apps: Option<&[&str]>,
+    ) -> Result<(), SourceError> {
         let store = |source: PrometheusSource| {
             self.definitions.change(move |sources| {
                 mode_of(sources, name, known.id)?;
@@ -187,9 +192,9 @@ impl Manager {
         // Another selection may send a request to another partition, so no scrape may be in only some of them.
         if new.selection != known.selection {
             self.pause_any(name, known.id).await?;
-            let stored =
-                self.definitions.cluster.partitions().into_iter().zip(self.final_offsets(name, known.id).await?);
-            let offsets = Offsets::new(&known.start, &stored.collect(), &known.counted);
+            let stored = self.final_offsets(name, known.id).await?;
+            let by_partition = self.definitions.cluster.partitions().into_iter().zip(stored.clone()).collect();
+            let offsets = Offsets::new(&known.start, &by_partition, &known.counted);
             if !offsets.is_level(LIVE) || !offsets.is_level(HISTORY) {
                 store(PrometheusSource { server: new.server.clone(), mode: SourceMode::Active, ..known.clone() })
                     .await?;
@@ -197,8 +202,23 @@ impl Manager {
                     "source {name} must first complete a range; repeat the command"
                 )));
             }
+            if let Some(apps) = apps {
+                self.release(known, &stored, apps).await?;
+            }
         }
         store(new.clone()).await
+    }
+
+    /// Gives up the apps of a paused source, apart from the `kept` ones. `stored` has the offsets of each partition.
+    async fn release(
+        &self,
+        source: &PrometheusSource,
+        stored: &[TopicOffsets],
+        kept: &[&str],
+    ) -> Result<(), SourceError> {
+        let all = stored.iter().chain([&source.start]).chain(source.counted.iter().map(|counted| &counted.offsets));
+        let furthest = all.flat_map(TopicOffsets::values).max().copied().unwrap_or_default();
+        hourmark_prometheus::release(&*self.host, source.id, furthest, kept).await.map_err(SourceError::Unavailable)
     }
 
     async fn final_offsets(&self, name: &str, id: SourceId) -> Result<Vec<TopicOffsets>, SourceError> {

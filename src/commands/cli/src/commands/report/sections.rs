@@ -74,7 +74,8 @@ pub fn worse<'a>(rows: impl Iterator<Item = &'a Row>, stopped: impl Iterator<Ite
 
 /// Takes the place of [`worse`] if the earlier period says too little.
 pub fn not_compared() -> Section {
-    let note = "Nothing was compared, because the period before has no data, or data for less than half of its time.";
+    let note = "Nothing was compared, because the period before has no data, or data for less than half of its time. With --hours or --days, \
+                only the selected time counts.";
     Section { title: WORSE, items: Vec::new(), notes: vec![note.to_owned()] }
 }
 
