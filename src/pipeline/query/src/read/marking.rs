@@ -48,12 +48,22 @@ impl PartitionReader {
             return Ok(found);
         }
 
+        let needs_applying = |app: &AppId, marking: &Marking| {
+            *marking == Marking::OnlyFailures && self.may_mark(app, &selection.periods.0)
+        };
+
         // The store merges the apps of such a page, so they must be read again if one of them may mark only its failures.
         if *reduction == Reduction::Totals && selection.apps.is_prefix && selection.merges_totals() {
             // The failures of an app may be among the events that a filter leaves out.
             if !selection.is_filtered()
                 && rollups(&found.0.series).all(|rollup| rollup.count_of(OutcomeKind::Error) == 0)
             {
+                return Ok(found);
+            }
+            // The markings need few minutes, so they cost far less than each period of each app.
+            let last = found.0.through.as_ref().map(|end| &end.app);
+            let markings = Box::pin(self.markings(partition, selection, [None, last], deadline)).await?;
+            if !markings.iter().any(|(app, marking)| needs_applying(app, marking)) {
                 return Ok(found);
             }
             found = Box::pin(self.scan_as_sent(partition, selection, &Reduction::Apps, deadline)).await?;
@@ -70,10 +80,11 @@ impl PartitionReader {
                 undecided.push(app.clone());
             }
         }
-        if let Some((first, last)) = undecided.first().zip(undecided.last()) {
-            markings.extend(Box::pin(self.markings(partition, selection, [first, last], deadline)).await?);
+        if !undecided.is_empty() {
+            let ends = [undecided.first(), undecided.last()];
+            markings.extend(Box::pin(self.markings(partition, selection, ends, deadline)).await?);
         }
-        markings.retain(|app, marking| *marking == Marking::OnlyFailures && self.may_mark(app, &selection.periods.0));
+        markings.retain(|app, marking| needs_applying(app, marking));
         if markings.is_empty() {
             return Ok(found);
         }
@@ -98,24 +109,29 @@ impl PartitionReader {
         !settings.histograms_of(app.as_str()).any(|switched| periods.iter().any(|minutes| switched.overlaps(minutes)))
     }
 
-    /// Reads the markings of at least the selected apps from `first` to `last`.
+    /// Reads the markings of at least the selected apps from `first` to `last`. By default, these are the ends of the selection.
     async fn markings(
         &self,
         partition: PartitionId,
         selection: &SeriesSelection,
-        [first, last]: [&AppId; 2],
+        [first, last]: [Option<&AppId>; 2],
         deadline: Instant,
     ) -> Result<Vec<(AppId, Marking)>, ReadError> {
-        // A cursor cannot stand just before an app, so the first app is read by its name.
-        let named = AppFilter { text: first.to_string(), is_prefix: false, ..selection.apps.clone() };
-        let mut totals = SeriesSelection::new(named, joined(&selection.periods), selection.reads_max);
+        let mut totals = SeriesSelection::new(selection.apps.clone(), joined(&selection.periods), selection.reads_max);
         totals.times = selection.times.clone();
+        match first {
+            // A cursor cannot stand just before an app, so the first app is read by its name.
+            Some(first) => totals.apps = AppFilter { text: first.to_string(), is_prefix: false, ..totals.apps },
+            None => totals.after = selection.after.clone(),
+        }
         let mut markings = Vec::new();
         loop {
             let (page, ..) = self.scan_as_sent(partition, &totals, &Reduction::Apps, deadline).await?;
             markings.extend(page.series.chunks(1).map(|total| (total[0].app.clone(), Marking::of(rollups(total)))));
-            let through = if totals.apps.is_prefix { page.through.map(|end| end.app) } else { Some(first.clone()) };
-            let Some(through) = through.filter(|through| through < last) else { return Ok(markings) };
+            let through = if totals.apps.is_prefix { page.through.map(|end| end.app) } else { first.cloned() };
+            let Some(through) = through.filter(|through| last.is_none_or(|last| through < last)) else {
+                return Ok(markings);
+            };
             totals.apps = selection.apps.clone();
             totals.after = Some(Cursor::after_app(through));
         }

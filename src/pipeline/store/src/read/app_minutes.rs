@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::Xxh3;
 /// Caching the sum of fewer apps, or of a smaller segment, would not be worth the memory. Tests use lower values, because they have
 /// little data.
 const CACHED_APPS_MIN: usize = if cfg!(test) { 2 } else { 8 };
-const CACHED_SEGMENT_BYTES_MIN: u64 = if cfg!(test) { 1 } else { 64 << 10 };
+const CACHED_SEGMENT_BYTES_MIN: u64 = if cfg!(test) { 1 } else { 16 << 10 };
 
 /// An hour of an app, and which of its minutes are needed.
 pub type Wanted = (Hour, AppId, WindowSet);
