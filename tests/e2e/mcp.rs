@@ -68,7 +68,7 @@ fn a_malformed_request_gets_an_error_of_the_protocol() {
         Vec::from_iter(tools.as_array().unwrap().iter().map(|tool| &tool["name"])),
         Vec::from_iter(&TOOLS.map(Value::from))
     );
-    assert!(tools.to_string().len() < 5900, "{} bytes", tools.to_string().len());
+    assert!(tools.to_string().len() < 5600, "{} bytes", tools.to_string().len());
     assert_eq!(post(node, "", &[], r#"{"jsonrpc":"2.0","method":"notifications/initialized"}"#).status, 202);
     assert_eq!(node.get("/mcp").unwrap().status, 405);
     let early = post(node, "", &[], &message("initialize", json!({"protocolVersion": "2024-11-05"})));

@@ -22,15 +22,14 @@ pub struct Tool {
 /// A name, a type in JSON Schema, and a description.
 type Argument = (&'static str, &'static str, &'static str);
 
-const FROM: Argument = ("from", "string", "Start, such as -3h, 18:20, yesterday or 2026-11-22T20:15");
+const FROM: Argument = ("from", "string", "Such as -3h, 18:20, yesterday or 2026-11-22T20:15");
 const ROUTE: Argument = ("route", "string", "Such as GET /orders/{id}");
 const COMPARE: Argument =
     ("compare", "string", "hour, day, week or previous. Without a range: the last hour, day or week");
 const DATE: Argument = ("date", "string", "YYYY-MM-DD, today or yesterday, instead of from and to");
 const HOUR: Argument = ("hour", "integer", "One hour of the date");
-const HOURS: Argument = ("hours", "string", "Only these hours of each day, such as 9-17");
+const HOURS: Argument = ("hours", "string", "Hours of each day, such as 9-17");
 const DAYS: Argument = ("days", "string", "Such as mon-fri");
-const ZONE: Argument = ("tz", "string", "Such as Europe/Berlin");
 const PERCENTILES: Argument = ("percentiles", "string", "Besides p95 and p99, such as 90,99.9");
 const BELOW: Argument = ("below", "number", "Adds the share of requests faster than these ms");
 
@@ -136,7 +135,9 @@ impl Tool {
     }
 
     fn all_arguments(&self) -> impl Iterator<Item = Argument> {
-        [("app", "string", ""), FROM, ("to", "string", ""), ZONE].into_iter().chain(self.arguments.iter().copied())
+        [("app", "string", ""), FROM, ("to", "string", ""), ("tz", "string", "")]
+            .into_iter()
+            .chain(self.arguments.iter().copied())
     }
 
     fn describe(&self) -> Value {
