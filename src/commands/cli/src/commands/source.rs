@@ -257,13 +257,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
             };
             target.change(Method::Post, &suffix, "resumed").await
         }
-        Action::Remove(target) => {
-            target.change(Method::Delete, "", "removed").await?;
-            tell(
-                "its events stay; to read a Kafka topic again without counting them twice, erase them or use --from latest",
-            );
-            Ok(())
-        }
+        Action::Remove(target) => target.remove().await,
     }
 }
 
@@ -393,6 +387,22 @@ impl List {
 }
 
 impl Target {
+    async fn remove(&self) -> Outcome {
+        let client = self.cluster.connection.client_with(self.cluster.timeout)?;
+        let all: SourcesResponse = client.ask("/v1/sources", self.cluster.timeout.duration).await?;
+        self.change(Method::Delete, "", "removed").await?;
+        tell(
+            match all.sources.iter().any(|source| source.status.name == self.name && source.status.prometheus.is_some())
+            {
+                true => "its events stay; a new source continues its apps where it has stopped",
+                false => {
+                    "its events stay; to read the topic again without counting them twice, erase them or use --from latest"
+                }
+            },
+        );
+        Ok(())
+    }
+
     async fn change(&self, method: Method, suffix: &str, done: &str) -> Outcome {
         let path = format!("{}{suffix}", path_of(&self.name)?);
         let _: SourceChange = self
