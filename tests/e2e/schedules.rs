@@ -75,3 +75,18 @@ fn the_report_of_a_week_names_what_got_worse_and_what_it_cannot_know() {
         node.run(2, misuse);
     }
 }
+
+#[test]
+fn a_comparison_of_versions_divides_by_the_selected_time() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let event = |(day, hour, version)| {
+        let timestamp = format!("2026-03-{day:02}T{hour:02}:30:00Z");
+        json!({"app_id": "shop", "timestamp": timestamp, "response_time_ms": 5, "version": version}).to_string() + "\n"
+    };
+    let events = (9..16).flat_map(|day| (0..24).flat_map(move |hour| ["1", "2"].map(|version| (day, hour, version))));
+    node.post_surely("schedules", 1, &String::from_iter(events.map(event)));
+    let report = result(node, &format!("compare shop --version 2 --baseline 1 {WEEK} {BUSINESS_HOURS}"));
+    assert_eq!((&report["total"]["count"], &report["active_seconds"]), (&json!(40), &json!(40.0 * 3600.0)));
+}

@@ -42,7 +42,7 @@ use tokio::time::{sleep, timeout};
 /// Time between log lines of a node that waits.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The interval between writes of the file `incarnations`. A copy of another node that is stale by less than this time may go unnoticed.
+/// The interval between writes of the file `incarnations`. It adds to the age up to which a stale copy of another node may go unnoticed.
 const INCARNATIONS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The delay before a write is retried on a full disk.

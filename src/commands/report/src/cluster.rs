@@ -49,6 +49,8 @@ pub struct Ranked {
 pub struct Curves {
     /// The length of a step.
     pub step_ms: u64,
+    /// Whether some hours or days are left out.
+    pub has_selected_hours: bool,
     /// Those of the total, with histograms. There is at least one.
     pub total: Vec<Point>,
     /// Those of the first apps.
@@ -73,6 +75,7 @@ impl ClusterReport {
             report: self.document(),
             step_ms: curves.step_ms,
             baseline_step_ms: None,
+            has_selected_hours: curves.has_selected_hours,
             total: charts(&self.total, curves.total),
             apps: self.apps.rows.iter().map(|app| charts(app, of_apps.next().unwrap_or_default())).collect(),
         };

@@ -23,6 +23,8 @@ pub struct PageData<'a> {
     pub report: Document<'a>,
     pub step_ms: u64,
     pub baseline_step_ms: Option<u64>,
+    /// Whether a step without a point may have had requests.
+    pub has_selected_hours: bool,
     pub total: Charts,
     /// In the order of the report's apps.
     pub apps: Vec<Charts>,
@@ -65,7 +67,8 @@ pub fn json(
     measures.has_histogram = true;
     let total = Charts { histogram: buckets(&run.total, sketch), points: points(run, &measures, all), baseline_points };
     let baseline_step_ms = baseline.map(|baseline| baseline.steps.step_ms);
-    let page = PageData { report, step_ms: run.steps.step_ms, baseline_step_ms, total, apps };
+    let page =
+        PageData { report, step_ms: run.steps.step_ms, baseline_step_ms, has_selected_hours: false, total, apps };
     serde_json::to_string(&page).expect("a report is valid JSON")
 }
 

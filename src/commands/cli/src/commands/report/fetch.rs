@@ -147,7 +147,7 @@ impl<'a> Request<'a> {
                 self.points([shared.clone(), vec![("app_id", Some(app.context.app_id.clone()))]].concat()).await?,
             );
         }
-        Ok(Curves { step_ms, total, apps })
+        Ok(Curves { step_ms, has_selected_hours: !self.schedule.is_empty(), total, apps })
     }
 
     async fn ranking(&self, group_by: Option<&str>, by: &str, histogram: Option<String>) -> Result<Top, Failure> {

@@ -45,7 +45,10 @@ function reportLink(changes) {
 /** All timelines cover the whole run. @param {Point[]} points */
 function runTimeline(points) {
   const all = DATA.total.points;
-  return timelineOf({ from: all[0].from, to: all[all.length - 1].to, points }, DATA.step_ms);
+  const timeline = timelineOf({ from: all[0].from, to: all[all.length - 1].to, points }, DATA.step_ms);
+  // The hours that are left out are gaps, because their rate is not zero.
+  const steps = timeline.steps.map(step => (DATA.has_selected_hours && !step.point ? { ...step, rate: null } : step));
+  return { ...timeline, steps };
 }
 
 /** Aligns the start of the baseline with that of the run. @param {Point[]} points @returns {Usual | undefined} */

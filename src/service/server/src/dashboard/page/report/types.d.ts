@@ -51,6 +51,7 @@ interface ReportData {
   report: RunReport;
   step_ms: number;
   baseline_step_ms: number | null;
+  has_selected_hours: boolean;
   total: ReportCharts;
   apps: ReportCharts[];
 }
