@@ -9,11 +9,13 @@ pub(super) fn backup_and_restore(seed: u64) -> Plan {
     let mut plan = Plan::new("backup-and-restore", seed, 12_000);
     plan.partitions = 3;
     plan.load = Load {
-        producers: 5,
+        producers: 8,
         deduplicates: true,
         exporters: 1,
         source: seed.is_multiple_of(2),
         readers: 0,
+        pause_ms: 60,
+        events_max: 16,
         apps: 6,
         ..Load::default()
     };
@@ -21,9 +23,10 @@ pub(super) fn backup_and_restore(seed: u64) -> Plan {
     plan.world.disk_ms = (10, 80);
     let from = [BackupFrom::OneDisk, BackupFrom::Cluster, BackupFrom::AllDisks][(seed % 3) as usize];
     plan.backup = Some(Backup { from, before_end_ms: 3000, ..swarm::backup(&mut random, 3, 5) });
-    // The backups begin at 4500 and 9000 ms.
+    // The backups begin at 4500 and 9000 ms. A copy of disks takes no time, so only an earlier fault can cut a request in two.
+    let power_cut_ms = if from == BackupFrom::Cluster { 9000..10_000 } else { 8700..8900 };
     plan.at(random.random_range(4500..5000), Fault::Kill { who: leader(&mut random), down_ms: 1000 })
-        .at(random.random_range(9000..10_000), Fault::PowerCut { who: leader(&mut random), down_ms: 1000 })
+        .at(random.random_range(power_cut_ms), Fault::PowerCut { who: leader(&mut random), down_ms: 1000 })
 }
 
 pub(super) fn upgrade_and_restore(seed: u64) -> Plan {
