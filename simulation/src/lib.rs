@@ -44,6 +44,7 @@ mod invariants;
 mod kafka;
 mod kernel;
 mod lasting;
+mod listener;
 mod logging;
 mod node_start;
 mod observe;

@@ -5,9 +5,8 @@ use super::wire::{
     API_VERSIONS, FETCH, LIST_OFFSETS, METADATA, TOPIC, put_sized, put_string, put_topic, read_frame, take_string,
     take_topic, write_frame,
 };
+use crate::listener::listen;
 use bytes::{Buf, BufMut, Bytes};
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
@@ -16,7 +15,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use turmoil::net::{TcpListener, TcpStream};
+use turmoil::net::TcpStream;
 
 const HOST: &str = "clients";
 const PORTS: [u16; 2] = [9092, 9093];
@@ -56,18 +55,7 @@ pub async fn serve(topic: Rc<RefCell<Topic>>, seed: u64) -> Infallible {
 
 impl Broker {
     async fn listen(&self) -> Infallible {
-        let listener = TcpListener::bind(("0.0.0.0", PORTS[self.id])).await.expect("nothing else uses the port");
-        let mut connections = FuturesUnordered::new();
-        loop {
-            tokio::select! {
-                biased;
-                Some(_) = connections.next() => {}
-                accepted = listener.accept() => {
-                    let (stream, _) = accepted.expect("a simulated listener does not fail");
-                    connections.push(self.respond_to_all(stream));
-                }
-            }
-        }
+        listen(PORTS[self.id], |stream| self.respond_to_all(stream)).await
     }
 
     async fn respond_to_all(&self, mut stream: TcpStream) -> io::Result<()> {

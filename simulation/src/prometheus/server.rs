@@ -4,11 +4,10 @@
 use super::scrapes::{Labels, Sample, Scrapes};
 use super::selector::Selector;
 use crate::kernel::time;
+use crate::listener::listen;
 use crate::schedule::Plan;
 use crate::{coverage, trace};
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use http_body_util::Full;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -24,7 +23,6 @@ use std::ops::{Range, RangeInclusive};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
-use turmoil::net::TcpListener;
 
 const PORT: u16 = 9090;
 
@@ -64,22 +62,11 @@ pub async fn serve(scrapes: Rc<Scrapes>, plan: Plan) -> Infallible {
         samples_max: random.random_range(SAMPLES_MAX),
         random: RefCell::new(random),
     };
-    let listener = TcpListener::bind(("0.0.0.0", PORT)).await.expect("nothing else uses the port");
     let mut builder = http1::Builder::new();
     // The date would come from the real clock.
     builder.auto_date_header(false).keep_alive(false);
-    let mut connections = FuturesUnordered::new();
-    loop {
-        tokio::select! {
-            biased;
-            Some(_) = connections.next() => {}
-            accepted = listener.accept() => {
-                let (stream, _) = accepted.expect("a simulated listener does not fail");
-                let service = service_fn(|request| server.respond(request.uri().clone()));
-                connections.push(builder.serve_connection(TokioIo::new(stream), service));
-            }
-        }
-    }
+    let service = || service_fn(|request| server.respond(request.uri().clone()));
+    listen(PORT, |stream| builder.serve_connection(TokioIo::new(stream), service())).await
 }
 
 impl Server {

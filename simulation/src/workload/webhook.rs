@@ -3,10 +3,9 @@
 
 use super::shared::Shared;
 use crate::invariants::Notification;
+use crate::listener::listen;
 use crate::{coverage, trace};
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -23,7 +22,7 @@ use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
-use turmoil::net::{TcpListener, TcpStream};
+use turmoil::net::TcpStream;
 
 const PORT: u16 = 8080;
 
@@ -88,18 +87,7 @@ impl Webhook {
     /// Serves until it is dropped.
     pub(super) async fn serve(&self) -> Infallible {
         let mut random = StdRng::seed_from_u64(self.shared.plan.seed ^ u64::from(PORT));
-        let listener = TcpListener::bind(("0.0.0.0", PORT)).await.expect("nothing else uses the port");
-        let mut connections = FuturesUnordered::new();
-        loop {
-            tokio::select! {
-                biased;
-                Some(_) = connections.next() => {}
-                accepted = listener.accept() => {
-                    let (stream, _) = accepted.expect("a simulated listener does not fail");
-                    connections.push(self.serve_connection(stream, self.draw_behavior(&mut random)));
-                }
-            }
-        }
+        listen(PORT, |stream| self.serve_connection(stream, self.draw_behavior(&mut random))).await
     }
 
     fn draw_behavior(&self, random: &mut StdRng) -> Behavior {
