@@ -60,11 +60,13 @@ impl PartitionReader {
             {
                 return Ok(found);
             }
-            // The markings need few minutes, so they cost far less than each period of each app.
-            let last = found.0.through.as_ref().map(|end| &end.app);
-            let markings = Box::pin(self.markings(partition, selection, [None, last], deadline)).await?;
-            if !markings.iter().any(|(app, marking)| needs_applying(app, marking)) {
-                return Ok(found);
+            // If consecutive periods show that an app marks only its failures, so does their total, which is far cheaper to read.
+            if selection.periods.0.array_windows().all(|[one, next]| one.end == next.start) {
+                let last = found.0.through.as_ref().map(|end| &end.app);
+                let markings = Box::pin(self.markings(partition, selection, [None, last], deadline)).await?;
+                if !markings.iter().any(|(app, marking)| needs_applying(app, marking)) {
+                    return Ok(found);
+                }
             }
             found = Box::pin(self.scan_as_sent(partition, selection, &Reduction::Apps, deadline)).await?;
         }
