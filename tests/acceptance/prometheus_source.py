@@ -267,8 +267,11 @@ class Run:
     def check_preview(self, text: str) -> None:
         missing = [name for name in self.cases if name not in text]
         assert not missing, f"the preview lacks {missing}"
+        # The pods of the history vanish without a stale marker. For two minutes they may just be late, so their last scrapes wait.
+        scrapes = HISTORY_SECONDS // SCRAPE_SECONDS
         for app in APPS_WITH_HISTORY:
-            assert summary(self.plain, self.cases[app])["count"] >= self.cases[app].history.total(), app
+            count = summary(self.plain, self.cases[app])["count"]
+            assert count >= self.cases[app].history.total() * (scrapes - 2) // scrapes, (app, count)
         say("ok: the bare command has previewed every app, and returned with the history")
 
     def secured_flags(self) -> dict[str, object]:
