@@ -83,7 +83,9 @@ fn a_comparison_of_versions_divides_by_the_selected_time() {
     node.wait_for_breakdowns();
     let event = |(day, hour, version)| {
         let timestamp = format!("2026-03-{day:02}T{hour:02}:30:00Z");
-        json!({"app_id": "shop", "timestamp": timestamp, "response_time_ms": 5, "version": version}).to_string() + "\n"
+        json!({"app_id": "shop", "timestamp": timestamp, "response_time_ms": 5, "labels": {"version": version}})
+            .to_string()
+            + "\n"
     };
     let events = (9..16).flat_map(|day| (0..24).flat_map(move |hour| ["1", "2"].map(|version| (day, hour, version))));
     node.post_surely("schedules", 1, &String::from_iter(events.map(event)));

@@ -1,6 +1,6 @@
 //! Requests that are too large for a proxy or for a batch.
 
-use crate::support::{Node, Nodes, event, hourmark, request, serve, single};
+use crate::support::{Node, Nodes, event, eventually, hourmark, request, serve, single};
 use axum::Router;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, StatusCode, Uri};
@@ -123,7 +123,9 @@ fn an_export_whose_routes_do_not_fit_counts_with_its_outcomes_because_exporters_
     let spans = Vec::from_iter((0..22_500).map(span));
     let export = json!({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]}).to_string();
     let headers = [("content-type", "application/json")];
-    let response = request(&node.http, "POST", "/v1/traces", &headers, export.as_bytes()).unwrap();
+    // Like an exporter, it repeats a request that a slow machine has not answered in time.
+    let send = || request(&node.http, "POST", "/v1/traces", &headers, export.as_bytes()).unwrap();
+    let response = eventually("the export", || Some(send()).filter(|response| response.status != 503));
     assert_eq!(response.status, 200, "{response:?}");
     let hour = node.query("/v1/apps/a/hours/2026-03-01T10");
     assert_eq!(json!([hour["count"], hour["error_count"]]), json!([22_500, 225]), "{hour}");

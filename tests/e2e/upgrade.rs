@@ -279,12 +279,26 @@ fn check_responses(node: &Node, directory: &Path) {
                 entry["state"] = expected["hours"][index]["state"].clone();
             }
         }
+        remove_new_mutes(&mut response, expected);
         undo_corrections(&mut response, expected);
         assert_eq!(without_placement(response), *expected, "{path}");
     }
     assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
     let verified = hourmark(&["verify", "--server", &node.http, "--timeout", "120s"]);
     assert!(verified.status.success(), "{verified:?}");
+}
+
+/// A node notes the fixture's mute in its incidents when it first evaluates them, which may be before or after a query.
+fn remove_new_mutes(response: &mut Value, expected: &Value) {
+    for (index, entry) in response.get_mut("incidents").and_then(Value::as_array_mut).into_iter().flatten().enumerate()
+    {
+        let Some(actions) = entry.get_mut("actions").and_then(Value::as_array_mut) else { continue };
+        let stored = expected["incidents"][index]["actions"].as_array();
+        actions.retain(|action| action["action"] != "muted" || stored.is_some_and(|stored| stored.contains(action)));
+        if actions.is_empty() && stored.is_none() {
+            entry.as_object_mut().unwrap().remove("actions");
+        }
+    }
 }
 
 /// Undoes what 0.8.0 has corrected: what a histogram may lack is marked, and calls are divided only by the requests of their time.
