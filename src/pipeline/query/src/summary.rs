@@ -13,7 +13,7 @@ use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{EventFilter, Scan};
-use hourmark_model::domain::{AppId, Hour, MINUTES, Marking, Minute, OutcomeKind};
+use hourmark_model::domain::{AppId, Hour, MINUTES, Marking, Minute, OutcomeKind, Rollup};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{AppFilter, Spans, TimeFilter};
 use std::ops::Range;
@@ -91,8 +91,11 @@ impl Query {
             let scan = Scan::new(vec![AppFilter::named(app)], periods, Reduction::Totals);
             let (ends, _) = Box::pin(self.run_scan(scan, consistency)).await?;
             ends.totals.iter().for_each(|(_, rollup)| summary.add(rollup, &self.settings().sketch));
-            // The ends have their own marking, but the whole period must decide.
-            if summary.rollup.has_unknown_outcomes() && summary.rollup.count_of(OutcomeKind::Error) > 0 {
+            // The ends have their own marking, but the whole period must decide. Marked ends have failures and no unknown outcomes.
+            let ends = || ends.totals.iter().map(|(_, rollup)| rollup);
+            let may_be_marked =
+                ends().any(|end| end.count_of(OutcomeKind::Error) > 0) && !ends().any(Rollup::has_unknown_outcomes);
+            if may_be_marked && summary.rollup.has_unknown_outcomes() {
                 let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period.clone()]), Reduction::Totals);
                 let (mut whole, _) = Box::pin(self.run_scan(scan, consistency)).await?;
                 summary.rollup = whole.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();
