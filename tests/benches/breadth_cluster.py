@@ -155,6 +155,7 @@ def measure(options: argparse.Namespace, names: set[str]) -> Iterator[Row]:
         histories = [History(options.seed, events, int(time.time())) for events in (options.events // 10, options.events)]
         for history, nodes in zip(histories, both, strict=True):
             history.load(nodes)
+        together(Nodes.wait_for_detection, both)
         together(settle, both)
         yield from measure_queries(both, histories, names)
         yield from measure_commands(both, names, options.base_port + 2 * CLUSTER_PORTS)

@@ -46,6 +46,10 @@ def process_cpu_seconds(node: harness.Node) -> float:
     return time.clock_gettime(~node.process.pid << 3 | 2)
 
 
+def metric_sum(page: bytes, name: bytes) -> float:
+    return sum(float(line.split()[-1]) for line in page.splitlines() if line.startswith(name))
+
+
 def command_ms(directory: str, *arguments: object) -> float:
     """Runs a command of the binary, which keeps its state in the directory. Returns its CPU time."""
     before = children_cpu_seconds()
@@ -90,10 +94,11 @@ class Nodes(harness.Cluster):
         status, body = self.exchange(Request(path))
         return status, json.loads(body)
 
-    def connect(self) -> http.client.HTTPConnection:
+    def connect(self, node: harness.Node | None = None) -> http.client.HTTPConnection:
+        port = (node or self.nodes[0]).http
         if self.tls:
-            return http.client.HTTPSConnection(harness.HOST, self.nodes[0].http, timeout=HANG_GUARD_SECONDS, context=self.tls)
-        return http.client.HTTPConnection(harness.HOST, self.nodes[0].http, timeout=HANG_GUARD_SECONDS)
+            return http.client.HTTPSConnection(harness.HOST, port, timeout=HANG_GUARD_SECONDS, context=self.tls)
+        return http.client.HTTPConnection(harness.HOST, port, timeout=HANG_GUARD_SECONDS)
 
     def exchange(self, request: Request, connection: http.client.HTTPConnection | None = None) -> tuple[int, bytes]:
         with contextlib.nullcontext(connection) if connection else contextlib.closing(self.connect()) as used:
@@ -122,12 +127,25 @@ class Nodes(harness.Cluster):
         """Returns how many bytes an average node has written to its disk."""
         return sum(written_bytes(node.process.pid) for node in self.nodes) / len(self.nodes)
 
+    def metrics(self, node: harness.Node) -> bytes:
+        with contextlib.closing(self.connect(node)) as connection:
+            return self.call(Request("/metrics"), connection)
+
     def wait_for_lag(self) -> None:
         def lag_events() -> float:
-            lines = self.call(Request("/metrics")).splitlines()
-            return sum(float(line.split()[-1]) for line in lines if line.startswith(b"hourmark_partition_lag_events"))
+            return metric_sum(self.metrics(self.nodes[0]), b"hourmark_partition_lag_events")
 
         wait_until("the partitions to catch up", lag_events, lambda lag: lag == 0, pause_seconds=0.3)
+
+    def wait_for_detection(self) -> None:
+        """Waits until incident detection has read the history of a load, which would otherwise count in the first queries."""
+
+        def rounds() -> float:
+            return sum(metric_sum(self.metrics(node), b"hourmark_node_evaluator_rounds_total") for node in self.nodes)
+
+        # The round that is running may have begun before the load ended.
+        wanted = rounds() + 2
+        wait_until("two rounds of detection", rounds, lambda count: count >= wanted, seconds=HANG_GUARD_SECONDS, pause_seconds=1)
 
     def settle(self, seconds_max: int = 20) -> None:
         """Waits until the nodes have been idle for two seconds, and notes the least CPU use that they have had so far."""
