@@ -46,10 +46,6 @@ def process_cpu_seconds(node: harness.Node) -> float:
     return time.clock_gettime(~node.process.pid << 3 | 2)
 
 
-def metric_sum(page: bytes, name: bytes) -> float:
-    return sum(float(line.split()[-1]) for line in page.splitlines() if line.startswith(name))
-
-
 def command_ms(directory: str, *arguments: object) -> float:
     """Runs a command of the binary, which keeps its state in the directory. Returns its CPU time."""
     before = children_cpu_seconds()
@@ -127,13 +123,18 @@ class Nodes(harness.Cluster):
         """Returns how many bytes an average node has written to its disk."""
         return sum(written_bytes(node.process.pid) for node in self.nodes) / len(self.nodes)
 
-    def metrics(self, node: harness.Node) -> bytes:
+    def metric(self, node: harness.Node, name: str) -> float:
+        """Returns the sum of a metric's series. A missing metric is an error, because it must not pass for 0."""
         with contextlib.closing(self.connect(node)) as connection:
-            return self.call(Request("/metrics"), connection)
+            lines = self.call(Request("/metrics"), connection).decode().splitlines()
+        values = [float(line.split()[-1]) for line in lines if line.startswith(name)]
+        if not values:
+            raise SystemExit(f"node {node.number} has no metric {name}")
+        return sum(values)
 
     def wait_for_lag(self) -> None:
         def lag_events() -> float:
-            return metric_sum(self.metrics(self.nodes[0]), b"hourmark_partition_lag_events")
+            return self.metric(self.nodes[0], "hourmark_partition_lag_events")
 
         wait_until("the partitions to catch up", lag_events, lambda lag: lag == 0, pause_seconds=0.3)
 
@@ -141,7 +142,7 @@ class Nodes(harness.Cluster):
         """Waits until incident detection has read the history of a load, which would otherwise count in the first queries."""
 
         def rounds() -> float:
-            return sum(metric_sum(self.metrics(node), b"hourmark_node_evaluator_rounds_total") for node in self.nodes)
+            return sum(self.metric(node, "hourmark_node_evaluator_rounds_total") for node in self.nodes)
 
         # The round that is running may have begun before the load ended.
         wanted = rounds() + 2
