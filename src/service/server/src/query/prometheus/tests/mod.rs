@@ -332,8 +332,8 @@ async fn metrics_of_apps_that_the_documentation_names_exist() {
         words.filter(|word| word.starts_with("hourmark_") && *word != DISTRIBUTION).map(String::from).collect()
     };
     let pages = [
-        include_str!("../../../../../../docs/guides/grafana.md"),
-        include_str!("../../../../../../docs/guides/alerting.md"),
+        include_str!("../../../../../../../docs/guides/grafana.md"),
+        include_str!("../../../../../../../docs/guides/alerting.md"),
     ];
     let (scraped, named) = (names(&fake().query().scrape("", 2).await), names(&pages.concat()));
     assert!(!named.is_empty());
