@@ -1,6 +1,6 @@
 """Sends the same requests to the app of each framework, receives its exports, and compares a node's numbers with the responses.
 
-tests/spans/frameworks/README.md describes the contract and the facts. No fact comes from a span.
+tests/data/spans/frameworks/README.md describes the contract and the facts. No fact comes from a span.
 """
 
 import base64

@@ -1,4 +1,4 @@
-"""Records the request histograms of real senders as the fixtures in tests/histograms (see the README there).
+"""Records the request histograms of real senders as the fixtures in tests/data/histograms (see the README there).
 
     tests/clients/run install
     ~/.cache/hourmark/clients/python/bin/python tests/clients/record_histograms.py [NAME...]
@@ -29,7 +29,7 @@ from support import collector, histogram_shop
 from support.histogram_shop import GUARD_SECONDS, INSTRUMENTED_PYTHON, PYTHON, SOURCES, TOOLS
 from support.waiting import wait_until
 
-FIXTURES = Path(__file__).resolve().parents[1] / "histograms"
+FIXTURES = Path(__file__).resolve().parents[1] / "data" / "histograms"
 PORT = 32100
 METRICS = {"http.server.request.duration", "http.server.requests", "http_request_duration_seconds"}
 FREQUENT_EXPORTS = {"OTEL_METRIC_EXPORT_INTERVAL": 2000, "OTEL_METRIC_EXPORT_TIMEOUT": 2000}

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Records the spans of real instrumented libraries and web frameworks as the fixtures in tests/spans (see the README there).
+"""Records the spans of real instrumented libraries and web frameworks as the fixtures in tests/data/spans (see the README there).
 
     tests/clients/record_spans.py [NAME...]              replaces the fixtures
     tests/clients/record_spans.py --check [NAME...]      records into a temporary directory, and fails if the shape or the facts differ
@@ -29,7 +29,7 @@ import span_fixtures
 from span_runs import PROGRAMS, PYTHON, TOOLS, Run
 from support import harness, kafka_cluster
 
-FIXTURES = Path(__file__).resolve().parents[1] / "spans"
+FIXTURES = Path(__file__).resolve().parents[1] / "data" / "spans"
 # From conda-forge, because Debian's packages would start services.
 SERVERS = ["rabbitmq-server=4.2.5", "redis-server=8.8.0"]
 BUNDLE = {"BUNDLE_GEMFILE": str(TOOLS / "Gemfile"), "GEM_HOME": str(TOOLS / "gems")}

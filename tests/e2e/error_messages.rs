@@ -4,7 +4,7 @@ use crate::support::{hourmark, request, single};
 use serde_json::Value;
 
 fn path(case: &str) -> String {
-    format!("{}/tests/formats/messages/{case}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/tests/data/formats/messages/{case}", env!("CARGO_MANIFEST_DIR"))
 }
 
 /// Returns the count and the message of each kind of error.

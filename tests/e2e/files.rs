@@ -64,7 +64,7 @@ fn both_ways(node: &Node, path: &Path, zone: Option<&str>) -> (Vec<String>, Stri
 #[test]
 fn what_real_tools_wrote_counts_once_and_can_be_taken_back() {
     let cluster = single(&QUICK);
-    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/samples");
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats/samples");
     let expected = std::fs::read_to_string(samples.join("expected.txt")).unwrap();
     for line in expected.lines().filter(|line| !line.starts_with('#')) {
         let &[name, zone, tool, ref hours @ ..] = &line.split(" | ").collect::<Vec<_>>()[..] else { panic!("{line}") };
@@ -76,7 +76,7 @@ fn what_real_tools_wrote_counts_once_and_can_be_taken_back() {
 
 #[test]
 fn common_variants_of_input_give_the_expected_rollups() {
-    let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/cases");
+    let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats/cases");
     let table = std::fs::read_to_string(cases.join("expected.txt")).unwrap();
     let lines: Vec<&str> = table.lines().filter(|line| !line.starts_with('#')).collect();
     assert!(!lines.is_empty());
@@ -272,7 +272,7 @@ fn the_scope_of_a_key_comes_before_strictness_and_keeps_other_apps_out_of_the_me
 }
 
 fn archive() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/cases/132-archive-with-weights.ndjson");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats/cases/132-archive-with-weights.ndjson");
     std::fs::read_to_string(path).unwrap()
 }
 
@@ -377,7 +377,7 @@ fn a_damaged_log_gives_its_whole_lines() {
 #[test]
 fn a_request_for_the_server_as_a_whole_is_not_taken_for_a_gateways_rule() {
     let file =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/cases/184-asterisk-is-taken-for-a-gateway.log");
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats/cases/184-asterisk-is-taken-for-a-gateway.log");
     let output = hourmark(&["report", file.to_str().unwrap()]);
     assert!(output.status.success() && !format!("{output:?}").contains("gateway. "), "{output:?}");
 }

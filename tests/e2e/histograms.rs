@@ -1,4 +1,4 @@
-//! Apps that are counted from their request histograms. `tests/histograms` has the recordings of real senders.
+//! Apps that are counted from their request histograms. `tests/data/histograms` has the recordings of real senders.
 
 use crate::support::{Answer, Node, eventually, hourmark, request, single, three_with};
 use base64::Engine as _;
@@ -22,7 +22,7 @@ const COUNTED: [(&str, [bool; 2], f64); 4] = [
 ];
 
 fn lines(file: &str) -> Option<Vec<String>> {
-    let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histograms").join(file));
+    let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/histograms").join(file));
     Some(text.ok()?.lines().map(str::to_owned).collect())
 }
 

@@ -34,7 +34,7 @@ fn left_out_records_and_chosen_failures_are_the_same_everywhere() {
         ("75-messages-between-requests.log", "error-status", "2xx", [3, 3]),
         ("81-timed-lines-that-are-not-requests.log", "where", "status=*", [4, 1]),
     ] {
-        let path = format!("{}/tests/formats/cases/{name}", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/tests/data/formats/cases/{name}", env!("CARGO_MANIFEST_DIR"));
         let flags = [&format!("--{flag}"), value];
         run(&[&["send", &path, "--fixed-app", name, "--server", &node.http], &flags]);
         let url = format!("/v1/events?deduplicate=true&fixed_app=http-{name}&{}={value}", flag.replace('-', "_"));

@@ -1,4 +1,4 @@
-//! Route names and sampling weights are the same in `report`, `send`, the HTTP API and OTLP. The inputs are in `tests/formats/routes`.
+//! Route names and sampling weights are the same in `report`, `send`, the HTTP API and OTLP. The inputs are in `tests/data/formats/routes`.
 
 use crate::support::{Node, Nodes, eventually, hourmark, request, single, three};
 use hourmark_client::encode;
@@ -10,7 +10,7 @@ const RANGE: &str = "from=2026-12-22&to=2026-12-23";
 type Counts = BTreeMap<String, u64>;
 
 fn file(name: &str) -> String {
-    format!("{}/tests/formats/routes/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/tests/data/formats/routes/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 fn start(flags: &[&str]) -> Nodes {

@@ -10,7 +10,7 @@ const APPS: usize = 12;
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
 
-/// The present of the fixtures in `tests/golden`.
+/// The present of the fixtures in `tests/data/golden`.
 const FIXTURE_TIME: &str = "2200-01-02T05:30:00Z";
 
 pub fn set_clock_ahead(node: &mut Node, seconds: i64) {

@@ -1,4 +1,4 @@
-"""A Flask service without any instrumentation. Its argument is its port. tests/histograms/README.md has its contract."""
+"""A Flask service without any instrumentation. Its argument is its port. tests/data/histograms/README.md has its contract."""
 
 import sys
 import time

@@ -26,7 +26,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 
 
 class Tally:
-    """What one service did. tests/spans/README.md describes the fields."""
+    """What one service did. tests/data/spans/README.md describes the fields."""
 
     def __init__(self) -> None:
         self.facts: dict[str, dict[str, Any]] = {"work": {}, "calls": {}, "consumed": {}, "overhead": {}}

@@ -192,7 +192,7 @@ fn the_saved_runs_pass_or_fail_for_the_right_reason() {
         ("only-health-checks", "", "log", "errors>+1%", "cannot be checked"),
     ] {
         let file = |variant: &str| {
-            format!("{}/tests/formats/comparisons/{name}{variant}.{format}.gz", env!("CARGO_MANIFEST_DIR"))
+            format!("{}/tests/data/formats/comparisons/{name}{variant}.{format}.gz", env!("CARGO_MANIFEST_DIR"))
         };
         let output = hourmark(&["report", &file(variant), "--baseline", &file(".baseline"), "--fail-if", condition]);
         let told = String::from_utf8_lossy(&output.stderr);

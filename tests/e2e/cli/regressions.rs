@@ -28,7 +28,7 @@ fn compare(before: &str, now: &str, condition: &str) -> (i32, String, String) {
 }
 
 fn case(name: &str) -> String {
-    format!("{}/tests/formats/cases/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/tests/data/formats/cases/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 #[test]

@@ -321,7 +321,7 @@ impl Drop for Node {
 /// Unpacks the fixture of a release. The directory has `data`, `answers.json` and `request-0.ndjson`, and from 0.2.0 on also `backup`.
 pub fn unpack(version: &str) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
-    let archive = format!("{}/tests/golden/data-{version}.tar.zst", env!("CARGO_MANIFEST_DIR"));
+    let archive = format!("{}/tests/data/golden/data-{version}.tar.zst", env!("CARGO_MANIFEST_DIR"));
     let mut tar = Command::new("tar").arg("-xC").arg(directory.path()).stdin(Stdio::piped()).spawn().unwrap();
     zstd::stream::copy_decode(std::fs::File::open(archive).unwrap(), tar.stdin.take().unwrap()).unwrap();
     assert!(tar.wait().unwrap().success());

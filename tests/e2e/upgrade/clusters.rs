@@ -1,4 +1,4 @@
-//! Stopped clusters of three nodes, from releases that cannot be upgraded node by node. `tests/golden/cluster_directories.py` made them.
+//! Stopped clusters of three nodes, from releases that cannot be upgraded node by node. `tests/data/golden/cluster_directories.py` made them.
 
 use super::release_0_6::read;
 use super::{without_errors, without_quantiles};

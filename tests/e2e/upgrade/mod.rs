@@ -1,4 +1,4 @@
-//! Data directories of earlier releases, with their responses. The scripts in `tests/golden` made them.
+//! Data directories of earlier releases, with their responses. The scripts in `tests/data/golden` made them.
 
 mod clusters;
 mod release_0_6;
@@ -18,12 +18,12 @@ const ERROR_FIELDS: [&str; 4] = ["error_count", "error_rate", "outcome_count", "
 /// The last release that stored routes and minutes in sled. Its events are in the year 2200, so their minutes do not expire.
 const BEFORE_SEGMENTS: &str = "3dcaa15a";
 
-/// The first release with segments, labels and incidents. `tests/golden/incidents_directory.py` explains why its incident stays open,
+/// The first release with segments, labels and incidents. `tests/data/golden/incidents_directory.py` explains why its incident stays open,
 /// and why its pending notification is never sent. A test must not unmute this fixture.
 const WITH_INCIDENTS: &str = "46bea7d3";
 
 /// The first release with exemplars, calls, retained events, zones and acknowledgements. Its events arrived in the year 2200, so they
-/// stay retained. `tests/golden/events_directory.py` lists its further files.
+/// stay retained. `tests/data/golden/events_directory.py` lists its further files.
 const WITH_EVENTS: &str = "0.3.0";
 
 /// The first release with the operations of calls and with shared pages. Its fixture also has many producers.

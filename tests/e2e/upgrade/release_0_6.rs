@@ -6,13 +6,13 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Its responses include the tiers, and an incident with a contrast. `tests/golden/tiers_directory.py` made it.
+/// Its responses include the tiers, and an incident with a contrast. `tests/data/golden/tiers_directory.py` made it.
 const WITH_TIERS: &str = "0.6.0";
 
-/// The app `pods` has used up its share of the reserve. `tests/golden/reserve_directory.py` made it.
+/// The app `pods` has used up its share of the reserve. `tests/data/golden/reserve_directory.py` made it.
 const WITH_RESERVE: &str = "0.6.0-reserve";
 
-/// The log's clock was a year ahead while events were retained, and was then corrected. `tests/golden/corrected_directory.py` made it.
+/// The log's clock was a year ahead while events were retained, and was then corrected. `tests/data/golden/corrected_directory.py` made it.
 const WITH_CORRECTION: &str = "0.6.0-corrected";
 
 #[test]

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Its responses include an app that is counted from histograms, and that app's incident. `tests/golden/histograms_directory.py` made it.
+/// Its responses include an app that is counted from histograms, and that app's incident. `tests/data/golden/histograms_directory.py` made it.
 const WITH_HISTOGRAMS: &str = "0.7.0";
 
-/// The log's clock was set back twice, and the second correction was undone. `tests/golden/repaired_directory.py` made it.
+/// The log's clock was set back twice, and the second correction was undone. `tests/data/golden/repaired_directory.py` made it.
 const WITH_REPAIR: &str = "0.7.0-repaired";
 
 #[test]

@@ -8,7 +8,7 @@ use crate::support::Node;
 use serde_json::{Value, json};
 use std::path::Path;
 
-/// `tests/golden/scraped_directory.py` made it.
+/// `tests/data/golden/scraped_directory.py` made it.
 const WITH_PROMETHEUS: &str = "0.8.0";
 
 #[test]

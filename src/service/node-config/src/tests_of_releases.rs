@@ -1,4 +1,4 @@
-//! The configuration files of earlier releases, in `tests/golden/configuration`, still mean what they state.
+//! The configuration files of earlier releases, in `tests/data/golden/configuration`, still mean what they state.
 //!
 //! A file is named after a release that had it. `package-*` came with the packages, and `manual-*` has the examples of the
 //! installation guide. `defaults-*` and `optional-*` follow the reference, and together have every setting of their release.
@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 fn read(name: &str) -> String {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/golden/configuration");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/golden/configuration");
     std::fs::read_to_string(directory.join(format!("{name}.toml"))).unwrap()
 }
 

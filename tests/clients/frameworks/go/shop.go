@@ -1,4 +1,4 @@
-// The shop with net/http or Gin, as the argument selects. The contract is in tests/spans/frameworks/README.md.
+// The shop with net/http or Gin, as the argument selects. The contract is in tests/data/spans/frameworks/README.md.
 package main
 
 import (

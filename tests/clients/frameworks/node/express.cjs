@@ -1,4 +1,4 @@
-// The shop with Express. The contract is in tests/spans/frameworks/README.md.
+// The shop with Express. The contract is in tests/data/spans/frameworks/README.md.
 const { setTimeout: sleep } = require("node:timers/promises");
 const express = require("express");
 const { queryStock } = require("./stock.cjs");

@@ -1,4 +1,4 @@
-// The shop with Fastify. The contract is in tests/spans/frameworks/README.md.
+// The shop with Fastify. The contract is in tests/data/spans/frameworks/README.md.
 const { setTimeout: sleep } = require("node:timers/promises");
 const { FastifyOtelInstrumentation } = require("@fastify/otel");
 const fastify = require("fastify");

@@ -1,4 +1,4 @@
-// The shop with NestJS. The contract is in tests/spans/frameworks/README.md.
+// The shop with NestJS. The contract is in tests/data/spans/frameworks/README.md.
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Controller, Get, HttpCode, Post } = require("@nestjs/common");
 const { NestFactory } = require("@nestjs/core");

@@ -1,4 +1,4 @@
-"""The shop with Django. The contract is in tests/spans/frameworks/README.md."""
+"""The shop with Django. The contract is in tests/data/spans/frameworks/README.md."""
 
 import time
 

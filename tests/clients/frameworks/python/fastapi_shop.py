@@ -1,4 +1,4 @@
-"""The shop with FastAPI and SQLAlchemy. The contract is in tests/spans/frameworks/README.md."""
+"""The shop with FastAPI and SQLAlchemy. The contract is in tests/data/spans/frameworks/README.md."""
 
 import os
 import time

@@ -8,7 +8,7 @@ import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RestController;
 
-/** The shop with Spring Boot. The contract is in tests/spans/frameworks/README.md. */
+/** The shop with Spring Boot. The contract is in tests/data/spans/frameworks/README.md. */
 @SpringBootApplication
 @RestController
 public class Shop {

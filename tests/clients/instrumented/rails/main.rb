@@ -22,7 +22,7 @@ REQUESTS = {
 # Each accepted request enqueues a job, and SyncJob runs twice.
 JOBS = REQUESTS.values.count(204) + 1
 
-# What one service did. tests/spans/README.md describes the fields.
+# What one service did. tests/data/spans/README.md describes the fields.
 class Tally
   attr_reader :facts
 

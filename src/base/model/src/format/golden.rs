@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 fn path(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../tests/golden").join(name)
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/golden").join(name)
 }
 
 /// Checks that `bytes` are the committed image. With `UPDATE_GOLDEN` set, writes them there first.

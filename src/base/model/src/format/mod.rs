@@ -1,7 +1,7 @@
 //! Byte layouts that several modules share, one file each. A layout that only one module uses is in that module.
 //!
 //! To change a layout, give it a new version number, and keep the decoder of the old version and its golden bytes under
-//! `tests/golden`.
+//! `tests/data/golden`.
 
 mod backup;
 mod batch;

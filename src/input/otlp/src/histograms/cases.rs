@@ -1,4 +1,4 @@
-//! What the exports in `tests/histograms/cases` mean, and variations of them.
+//! What the exports in `tests/data/histograms/cases` mean, and variations of them.
 
 use super::attributes::Shown;
 use super::point::{Exponential, Flaw, Point};
@@ -14,7 +14,7 @@ const FOUR_REQUESTS: &str = "3 GET /cart/{id}|200|Ok, 1 POST /pay|502|Error";
 const SCOPES: &str = "/resourceMetrics/0/scopeMetrics";
 
 fn case(name: &str) -> String {
-    let path = format!("{}/../../../tests/histograms/cases/{name}.json", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/../../../tests/data/histograms/cases/{name}.json", env!("CARGO_MANIFEST_DIR"));
     // Without spaces, the tests can replace parts of the text.
     serde_json::from_str::<Value>(&std::fs::read_to_string(path).unwrap()).unwrap().to_string()
 }

@@ -80,7 +80,7 @@ fn the_requests_of_one_trace_keep_their_own_outcomes() {
 #[test]
 fn the_recorded_requests_of_next_count_once_wherever_an_export_is_cut() {
     for (name, exceptions) in [("nextjs", 0), ("nextjs-node-sdk", 9)] {
-        let path = format!("{}/../../../tests/spans/frameworks/{name}.json", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/../../../tests/data/spans/frameworks/{name}.json", env!("CARGO_MANIFEST_DIR"));
         let export: Value = serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
         let list = |value: &Value, name: &str| value[name].as_array().unwrap().clone();
         let scopes = list(&export, "resourceSpans").into_iter().flat_map(|resource| list(&resource, "scopeSpans"));

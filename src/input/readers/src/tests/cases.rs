@@ -1,4 +1,4 @@
-//! The files in `tests/formats`, with the results in `cases/expected-requests.txt`.
+//! The files in `tests/data/formats`, with the results in `cases/expected-requests.txt`.
 
 use super::*;
 use hourmark_model::domain::{OutcomeKind, ResponseTime};
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 pub fn path(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../tests/formats").join(name)
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/formats").join(name)
 }
 
 /// What an input gives, in the words of the table.

@@ -1,4 +1,4 @@
-//! Which records are requests and which requests have failed, beyond the files in `tests/formats`.
+//! Which records are requests and which requests have failed, beyond the files in `tests/data/formats`.
 
 use super::cases::{Results, path, results};
 use super::*;

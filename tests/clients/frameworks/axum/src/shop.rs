@@ -1,4 +1,4 @@
-//! The handlers of the contract in tests/spans/frameworks/README.md.
+//! The handlers of the contract in tests/data/spans/frameworks/README.md.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-// The shop with Next.js. The contract is in tests/spans/frameworks/README.md.
+// The shop with Next.js. The contract is in tests/data/spans/frameworks/README.md.
 export default {
   // An instrumentation cannot patch a library that is bundled.
   serverExternalPackages: ["mysql2"],

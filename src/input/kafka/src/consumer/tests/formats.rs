@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 const SHOP: &str = "app=service time=ts value=duration_ms route_field=path";
 
 fn path(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/formats").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/formats").join(name)
 }
 
 fn records(path: &Path) -> Vec<Vec<u8>> {

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a data directory with histograms, regions, compressed exemplars and a narrow mute, and a backup, for `tests/e2e/upgrade/mod.rs`.
 
-    HOURMARK_BINARY=RELEASE tests/golden/histograms_directory.py | zstd -19 > tests/golden/data-VERSION.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/histograms_directory.py | zstd -19 > tests/data/golden/data-VERSION.tar.zst
 
 Needs 0.7.0 or later, and libfaketime. As in `routes_directory.py`, the node runs in the year 2200, and the events are in the store, in
 checkpoints, and only in the log.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes the data directories of a stopped cluster of three nodes, for `tests/e2e/upgrade/clusters.rs`, with the release's responses.
 
-    HOURMARK_BINARY=RELEASE tests/golden/cluster_directories.py | zstd -19 --long > tests/golden/data-VERSION-cluster.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/cluster_directories.py | zstd -19 --long > tests/data/golden/data-VERSION-cluster.tar.zst
 
 Works with every release. Each partition has events in three places: flushed to the store (`request-0.ndjson`), in checkpoints that are only
 in the log (`request-1.ndjson`), and in the log without a checkpoint (`request-2.ndjson`). All come from the producer `golden`. The first

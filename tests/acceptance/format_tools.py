@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Has real tools write their files, sends each to a node, and holds the counts against what the tool was told to do.
 
-    HOURMARK_BINARY=target/release/hourmark tests/formats/tools.py [--keep DIRECTORY] [TOOL…]
+    HOURMARK_BINARY=target/release/hourmark tests/acceptance/format_tools.py [--keep DIRECTORY] [TOOL…]
 
 Load testers ask a small server of this script, and servers are asked by it, all on 127.0.0.1. Each makes REQUESTS requests, of which
 one takes SLOW_MS longer: so a wrong count, a wrong unit and a wrong zone all show. Tools that are missing are named and skipped:
 k6, jmeter, nginx, haproxy, traefik, locust and apache2 on the PATH; GATLING_LIB a directory with the jars of io.gatling:gatling-app;
 APACHE_MODULES that of Apache's modules; the Python packages pyarrow, duckdb and opentelemetry-exporter-otlp-proto-common.
---keep leaves the files in a directory: those in tests/formats/samples were made so.
+--keep leaves the files in a directory: those in tests/data/formats/samples were made so.
 """
 import argparse
 import contextlib

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes the data directory of a release that `tests/e2e/upgrade/mod.rs` opens, with that release's answers.
 
-    HOURMARK_BINARY=RELEASE tests/golden/data_directory.py [--settings] | zstd -19 > tests/golden/data-VERSION.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/data_directory.py [--settings] | zstd -19 > tests/data/golden/data-VERSION.tar.zst
 
 Half of the events are in the store. The other half, late ones among them, are only in the log, because the node is killed.
 With --settings (7cac122 and later), the directory also has 15-minute windows, a retention, erasures, and events without a checkpoint.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a data directory in which an app has used up its share of the reserve for producers, and a backup, for `tests/e2e/upgrade/mod.rs`.
 
-    HOURMARK_BINARY=RELEASE tests/golden/reserve_directory.py | zstd -19 > tests/golden/data-VERSION-reserve.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/reserve_directory.py | zstd -19 > tests/data/golden/data-VERSION-reserve.tar.zst
 
 Needs 0.6.0 or later, and libfaketime. The only partition remembers the producers `w000000` to `w163799`, which leave 39 places of the
 reserve. The producers `pod-0` to `pod-18` of the app `pods` have then taken 19 of them, each with the body in `request-0.ndjson`.

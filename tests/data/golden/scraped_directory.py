@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a data directory with a Prometheus source, service hours and repetitions, and a backup, for `tests/e2e/upgrade/mod.rs`.
 
-    HOURMARK_BINARY=RELEASE tests/golden/scraped_directory.py | zstd -19 > tests/golden/data-VERSION.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/scraped_directory.py | zstd -19 > tests/data/golden/data-VERSION.tar.zst
 
 Needs 0.8.0 or later, libfaketime and Prometheus. It has everything that `histograms_directory.py` makes, and these things:
 

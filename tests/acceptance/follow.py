@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Follows a growing access log while it is rotated in every way, and `send` and nodes are killed: each line must count exactly once.
 
-    HOURMARK_BINARY=target/release/hourmark tests/formats/follow.py [--minutes 10] [--haste 1] [--seed 1]
+    HOURMARK_BINARY=target/release/hourmark tests/acceptance/follow.py [--minutes 10] [--haste 1] [--seed 1]
 
 The response time of a line is its number, so that count and sum together tell a lost line with a doubled one from neither. First it
 measures how long a line takes from the log, and from a pipe, to an answer.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a data directory whose log's clock has a lead and a correction that was undone, and a backup, for `tests/e2e/upgrade/mod.rs`.
 
-    HOURMARK_BINARY=RELEASE tests/golden/repaired_directory.py | zstd -19 > tests/golden/data-VERSION-repaired.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/repaired_directory.py | zstd -19 > tests/data/golden/data-VERSION-repaired.tar.zst
 
 Needs 0.7.0 or later, and libfaketime. It has everything that `corrected_directory.py` makes. The node then runs with a clock that is two
 days behind, and once more with that clock repaired. So the partition's state has every kind of correction.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a data directory with clock marks, the tiers of environments and a contrast, and a backup, for `tests/e2e/upgrade/mod.rs`.
 
-    HOURMARK_BINARY=RELEASE tests/golden/tiers_directory.py | zstd -19 > tests/golden/data-VERSION.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/tiers_directory.py | zstd -19 > tests/data/golden/data-VERSION.tar.zst
 
 Needs 0.6.0 or later, and libfaketime. It has everything that `sites_directory.py` makes, except for the workers, which are in
 `reserve_directory.py`. The first clock mark of each partition is in its stored state, and the last one is only in the log.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a data directory whose log's clock was corrected while events were retained, and a backup, for `tests/e2e/upgrade/mod.rs`.
 
-    HOURMARK_BINARY=RELEASE tests/golden/corrected_directory.py | zstd -19 > tests/golden/data-VERSION-corrected.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/corrected_directory.py | zstd -19 > tests/data/golden/data-VERSION-corrected.tar.zst
 
 Needs 0.6.0 or later, and libfaketime. The node first runs in the year 2201, where it receives 100 events and a request that is
 deduplicated by its body, which is `body.ndjson`. It then runs in 2200 like those of the other fixtures, corrects its log, and receives one

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a data directory with segments, labels and incidents and a backup of it, for `tests/e2e/upgrade/mod.rs`, with the release's responses.
 
-    HOURMARK_BINARY=RELEASE tests/golden/incidents_directory.py | zstd -19 > tests/golden/data-VERSION.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/incidents_directory.py | zstd -19 > tests/data/golden/data-VERSION.tar.zst
 
 Needs 46bea7d3 or later, and libfaketime. As in `routes_directory.py`, the node runs in the year 2200, and the events are in the store,
 in checkpoints, and only in the log. With any earlier clock:

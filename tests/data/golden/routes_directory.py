@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a data directory with routes and minutes and a backup of it, for `tests/e2e/upgrade/mod.rs`, with the release's responses.
 
-    HOURMARK_BINARY=RELEASE tests/golden/routes_directory.py | zstd -19 > tests/golden/data-VERSION.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/routes_directory.py | zstd -19 > tests/data/golden/data-VERSION.tar.zst
 
 Needs 3dcaa15a or later, libfaketime (`apt-get install faketime`), and Java and Maven for a Kafka broker.
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a data directory whose log's clock is a year ahead of its node's clock, and a backup, for `tests/privileged/clocks.rs`.
 
-    HOURMARK_BINARY=RELEASE tests/golden/future_directory.py | zstd -19 > tests/golden/data-VERSION-future.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/future_directory.py | zstd -19 > tests/data/golden/data-VERSION-future.tar.zst
 
 Needs 0.5.0, and libfaketime. The node starts once in the year 2201, and then runs in 2200 like those of the other fixtures. It then
 receives 100 events, which are retained for an hour, and a request that is deduplicated by its body, which is `body.ndjson`.

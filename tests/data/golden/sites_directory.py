@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a data directory with the sites of calls, severities and a capacity for producers, and a backup, for `tests/e2e/upgrade/mod.rs`.
 
-    HOURMARK_BINARY=RELEASE tests/golden/sites_directory.py | zstd -19 > tests/golden/data-VERSION.tar.zst
+    HOURMARK_BINARY=RELEASE tests/data/golden/sites_directory.py | zstd -19 > tests/data/golden/data-VERSION.tar.zst
 
 Needs 0.5.0 or later, and libfaketime. It has everything that `operations_directory.py` makes.
 """
