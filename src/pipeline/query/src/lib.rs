@@ -1,4 +1,4 @@
-//! The read path: runs queries over rollups on any node. The HTTP routes are in `hourmark-server`.
+//! The read path: runs queries over rollups on any node. The HTTP routes are in `hourmark-routes`.
 //!
 //! ```text
 //!   node that receives the query                   leader of the partition

@@ -14,7 +14,7 @@ use hourmark_model::format::{
     Command, CommandEntry, ENTRY_BYTES_MAX, Envelope, Parsing, RESTORING_MESSAGE, RESTORING_RESPONSE, RequestId,
     RequestKey, Token, WriteId, WriteResult,
 };
-use hourmark_server::admin::{CommandError, CommandSender, Outcome};
+use hourmark_routes::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
 use hourmark_store::Store;
 use std::collections::{BTreeMap, BTreeSet};

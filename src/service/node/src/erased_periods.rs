@@ -4,7 +4,7 @@ use cluster::Cluster;
 use hourmark_cluster_settings::{CurrentSettings, Revision, Settings, stored};
 use hourmark_model::domain::{HistogramPeriod, Hour, Minute, Selection};
 use hourmark_query::Conditions as _;
-use hourmark_server::admin::CommandError;
+use hourmark_routes::admin::CommandError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -74,8 +74,8 @@ use hourmark_model::format::ProducerCapacity;
 use hourmark_node_config::Config;
 use hourmark_pull::RangeWriter;
 use hourmark_query::{PartitionReader, Query};
+use hourmark_routes::admin::{CommandSender, Starting};
 use hourmark_server::access::{KeyGate, Policy};
-use hourmark_server::admin::{CommandSender, Starting};
 use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
 use hourmark_sources::Lags;
@@ -287,15 +287,15 @@ impl Node {
             notices,
             environment: environment.clone(),
         };
-        let admin = hourmark_server::admin::endpoints(Arc::new(source), metrics);
+        let admin = hourmark_routes::admin::endpoints(Arc::new(source), metrics);
         let stored_settings = Arc::new(StoredSettings { cluster: cluster.clone(), current: current.clone() });
 
-        let queries = hourmark_server::query::endpoints(query.clone());
-        let queries = hourmark_server::query::warn_of_discards(queries, otlp.clone());
-        let incidents = hourmark_server::incidents::endpoints(incidents, query.clone());
-        let otlp_admin = hourmark_server::admin::otlp_endpoints(otlp.clone());
+        let queries = hourmark_routes::query::endpoints(query.clone());
+        let queries = hourmark_routes::query::warn_of_discards(queries, otlp.clone());
+        let incidents = hourmark_routes::incidents::endpoints(incidents, query.clone());
+        let otlp_admin = hourmark_routes::admin::otlp_endpoints(otlp.clone());
         let read_by_tools = queries.routes.clone().merge(incidents.routes.clone()).merge(otlp_admin.routes.clone());
-        let mcp = hourmark_server::mcp::endpoints(read_by_tools, query);
+        let mcp = hourmark_routes::mcp::endpoints(read_by_tools, query);
 
         // Clients are let in last, when the gate knows the cluster's keys and every part runs.
         gate.enter(&cluster);
@@ -309,10 +309,10 @@ impl Node {
             incidents,
             mcp,
             admin,
-            hourmark_server::admin::warning_endpoints(warnings),
-            hourmark_server::admin::replica_endpoints(Arc::new(positions::Positions(cluster.clone()))),
-            hourmark_server::admin::startup_endpoints(cluster.clone()),
-            hourmark_server::admin::command_endpoints(commands, stored_settings),
+            hourmark_routes::admin::warning_endpoints(warnings),
+            hourmark_routes::admin::replica_endpoints(Arc::new(positions::Positions(cluster.clone()))),
+            hourmark_routes::admin::startup_endpoints(cluster.clone()),
+            hourmark_routes::admin::command_endpoints(commands, stored_settings),
             templates::endpoints(&cluster, &current),
             sources,
             corrections,

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cluster::{Cluster, GroupId};
 use hourmark_admin_api::{ReplicaPosition, ReplicaPositions};
 use hourmark_model::format::{NodeRequest, codec};
-use hourmark_server::admin::PositionSource;
+use hourmark_routes::admin::PositionSource;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -8,7 +8,7 @@ use hourmark_cluster_settings::{CurrentSettings, Revision, Settings, stored};
 use hourmark_model::domain::{EventTime, Expiry};
 use hourmark_model::format::RetentionMark;
 use hourmark_query::Conditions as _;
-use hourmark_server::admin::{CommandError, SettingsEdit, SettingsStore, SettingsView};
+use hourmark_routes::admin::{CommandError, SettingsEdit, SettingsStore, SettingsView};
 use hourmark_server::http::Problem;
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use cluster::Cluster;
 use hourmark_admin_api::{TemplatesChange, TemplatesResponse};
 use hourmark_cluster_settings::{CurrentSettings, Settings};
 use hourmark_model::domain::RouteTemplates;
-use hourmark_server::admin::{TemplateStore, template_endpoints};
+use hourmark_routes::admin::{TemplateStore, template_endpoints};
 use hourmark_server::http::{Endpoints, Problem};
 use std::sync::Arc;
 

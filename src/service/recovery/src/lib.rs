@@ -39,5 +39,5 @@ pub fn endpoints(environment: &Environment, cluster: &Cluster, settings: Cluster
     let source =
         OnlineSource { cluster: cluster.clone(), environment: environment.clone(), settings, gate: gate.clone() };
     let destination = ClusterDestination { cluster: cluster.clone(), settings, gate: gate.clone() };
-    hourmark_server::backup::endpoints(Arc::new(source), Arc::new(destination))
+    hourmark_routes::backup::endpoints(Arc::new(source), Arc::new(destination))
 }

@@ -10,7 +10,7 @@ use hourmark_cluster_settings::feature_level;
 use hourmark_model::format::codec::{self, Reader};
 use hourmark_model::format::{NodeRequest, RecordTotals, RestorePhase};
 use hourmark_model::segment::PeriodSummary;
-use hourmark_server::admin::CommandError;
+use hourmark_routes::admin::CommandError;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

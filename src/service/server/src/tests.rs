@@ -18,7 +18,8 @@ const INDIRECT_CODES: [(&str, &str); 8] = [
 #[test]
 fn reference_lists_exactly_the_http_error_codes() {
     let mut used = BTreeSet::new();
-    for path in source_files(&in_repository("src/service/server/src")) {
+    let crates = ["src/service/server/src", "src/service/routes/src"];
+    for path in crates.into_iter().flat_map(|folder| source_files(&in_repository(folder))) {
         let text = std::fs::read_to_string(&path).unwrap();
         let source = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
         let markers: Vec<_> = INDIRECT_CODES.iter().filter(|(file, _)| path.ends_with(file)).collect();

@@ -3,7 +3,7 @@
 use cluster::environment::Environment;
 use cluster::{Cluster, PartitionId};
 use hourmark_model::format::{SourceDefinitions, SourceId};
-use hourmark_server::admin::SourceError;
+use hourmark_routes::admin::SourceError;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

@@ -28,7 +28,7 @@ use definitions::Definitions;
 use hourmark_kafka::consumer::Writer;
 use hourmark_metrics::GaugeCollector;
 use hourmark_prometheus::Host;
-use hourmark_server::admin::{correction_endpoints, source_endpoints};
+use hourmark_routes::admin::{correction_endpoints, source_endpoints};
 use hourmark_server::http::Endpoints;
 use hourmark_store::Store;
 use manager::Manager;

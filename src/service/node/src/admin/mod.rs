@@ -18,7 +18,7 @@ use hourmark_ingest::Confirmation;
 use hourmark_metrics::{Gauges, HealthGauges, MemberGauges, MinuteGauges, PartitionGauges, ReplicationGauges};
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
-use hourmark_server::admin::{Progress, Release, ReleaseError, Source};
+use hourmark_routes::admin::{Progress, Release, ReleaseError, Source};
 use hourmark_store::{Account, PartitionState, Store, events};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use crate::commands::{APPEND_TIMEOUT, not_appended};
 use cluster::environment::Tasks;
 use cluster::{Cluster, Offset};
 use hourmark_model::format::{Batch, Error, EventsEntry, Quarantined, ReplayEntry, ReplayResult};
-use hourmark_server::admin::{CommandError, Release, ReleaseError};
+use hourmark_routes::admin::{CommandError, Release, ReleaseError};
 use hourmark_store::PartitionState;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};

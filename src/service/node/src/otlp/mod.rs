@@ -18,7 +18,7 @@ use hourmark_kafka::values::SpanRules;
 use hourmark_model::domain::{HistogramPeriod, Minute};
 use hourmark_node_config::OtlpConfig;
 use hourmark_query::{Conditions as _, Query};
-use hourmark_server::admin::OtlpAdmin;
+use hourmark_routes::admin::OtlpAdmin;
 use hourmark_server::http::Problem;
 use hourmark_server::ingest::otlp::{Flaw, Host, RejectedSender, Reporter, Rules, Shown, Unreported};
 use hourmark_sources::Lags;

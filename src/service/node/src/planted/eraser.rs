@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use cluster::planted::has;
 use hourmark_model::domain::{ErasedDetails, ErasedSeries, Expiry, ProducerId, Retention, Selection};
 use hourmark_model::format::{Command, Token};
-use hourmark_server::admin::{CommandError, CommandSender, Outcome};
+use hourmark_routes::admin::{CommandError, CommandSender, Outcome};
 use std::sync::Arc;
 
 /// Adds the planted bug, if there is one here.

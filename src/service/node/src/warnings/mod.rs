@@ -23,7 +23,7 @@ use hourmark_metrics::Metrics;
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::{NodeRequest, codec};
 use hourmark_query::Query;
-use hourmark_server::admin::WarningSource;
+use hourmark_routes::admin::WarningSource;
 use hourmark_store::Store;
 use limits::NearLimit;
 use serde::{Deserialize, Serialize};

@@ -145,12 +145,12 @@ impl<S: Sync> FromRequestParts<S> for Audit {
 }
 
 /// Returns how a record refers to a name that can be erased. The audit log outlives erasures, so it must not have the name itself.
-pub(crate) fn hashed_name(name: &str) -> String {
+pub fn hashed_name(name: &str) -> String {
     format!("sha256:{}", SecretHash::of(name.as_bytes()).short())
 }
 
 /// Names the sender of a request. Anybody can claim to be any user, so the key is named too.
-pub(crate) fn who(headers: &HeaderMap, key_name: Option<&str>) -> String {
+pub fn who(headers: &HeaderMap, key_name: Option<&str>) -> String {
     let claimed = headers.get("hourmark-user").map(|user| String::from_utf8_lossy(user.as_bytes())).unwrap_or_default();
     let is_shown = |letter: &char| !letter.is_control() && !"()".contains(*letter);
     let user: String = claimed.chars().filter(is_shown).take(USER_MAX).collect();

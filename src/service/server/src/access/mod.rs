@@ -19,7 +19,7 @@ mod rules;
 mod tokens;
 
 pub use audit::Audit;
-pub(crate) use audit::{hashed_name, who};
+pub use audit::{hashed_name, who};
 pub use caller::{Caller, presented_secret};
 pub use gate::KeyGate;
 pub use policy::Policy;

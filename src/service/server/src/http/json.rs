@@ -14,7 +14,7 @@ pub async fn read_json<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> 
 }
 
 /// Like [`read_json`] with another limit, which must be whole KiB.
-pub(crate) async fn read_json_within<T: DeserializeOwned>(
+pub async fn read_json_within<T: DeserializeOwned>(
     headers: &HeaderMap,
     body: Body,
     bytes_max: usize,

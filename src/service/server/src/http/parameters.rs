@@ -8,7 +8,7 @@ use serde::de::value::MapDeserializer;
 use serde::de::{self, DeserializeOwned, Deserializer, IntoDeserializer, Visitor};
 
 /// Why [`decode`] rejects a parameter.
-pub(crate) const NOT_UTF8: &str = "is not percent-encoded UTF-8";
+pub const NOT_UTF8: &str = "is not percent-encoded UTF-8";
 
 /// Reads the parameters of a URL into a struct of optional strings. A parameter without a value counts as not given.
 ///
@@ -18,15 +18,15 @@ pub fn read_parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
 }
 
 /// The name of a parameter, and its value unless that is empty.
-pub(crate) type Pair = (String, Option<String>);
+pub type Pair = (String, Option<String>);
 
 /// Decodes the parameters of a URL, in their order.
-pub(crate) fn pairs(uri: &Uri) -> Result<Vec<Pair>, Problem> {
+pub fn pairs(uri: &Uri) -> Result<Vec<Pair>, Problem> {
     decode(uri.query().unwrap_or_default().as_bytes()).map_err(|name| Problem::bad_parameter(&name, NOT_UTF8))
 }
 
 /// Decodes a query string or a posted form. The error is the name of a parameter that is not UTF-8.
-pub(crate) fn decode(text: &[u8]) -> Result<Vec<Pair>, String> {
+pub fn decode(text: &[u8]) -> Result<Vec<Pair>, String> {
     let mut pairs = form_urlencoded::parse(text);
     // The library replaces invalid bytes, which would turn different names into the same one.
     if percent_decode(text).decode_utf8().is_err() {
@@ -38,7 +38,7 @@ pub(crate) fn decode(text: &[u8]) -> Result<Vec<Pair>, String> {
 }
 
 /// Removes a parameter that may be repeated, and returns its values. It may be given up to `count_max` times.
-pub(crate) fn take_all(pairs: &mut Vec<Pair>, name: &str, count_max: usize) -> Result<Vec<String>, Problem> {
+pub fn take_all(pairs: &mut Vec<Pair>, name: &str, count_max: usize) -> Result<Vec<String>, Problem> {
     let taken = Vec::from_iter(pairs.extract_if(.., |(other, _)| other == name));
     if taken.len() > count_max {
         return Err(Problem::bad_parameter(name, format!("can be given at most {count_max} times")));
@@ -47,7 +47,7 @@ pub(crate) fn take_all(pairs: &mut Vec<Pair>, name: &str, count_max: usize) -> R
 }
 
 /// Like [`read_parameters`], for a route that also accepts `other_names`, which the caller has removed.
-pub(crate) fn deserialize<T: DeserializeOwned>(pairs: Vec<Pair>, other_names: &[&str]) -> Result<T, Problem> {
+pub fn deserialize<T: DeserializeOwned>(pairs: Vec<Pair>, other_names: &[&str]) -> Result<T, Problem> {
     let map = MapDeserializer::new(pairs.into_iter().map(|(name, value)| (name, Value(value))));
     T::deserialize(map).map_err(|error| match error {
         Error::Unknown(name, valid) => unknown(&name, [valid, other_names].concat()),
@@ -56,7 +56,7 @@ pub(crate) fn deserialize<T: DeserializeOwned>(pairs: Vec<Pair>, other_names: &[
 }
 
 /// Returns the error for a parameter that is given twice.
-pub(crate) fn repeated(name: &str) -> Problem {
+pub fn repeated(name: &str) -> Problem {
     Problem::bad_parameter(name, "must not be repeated")
 }
 

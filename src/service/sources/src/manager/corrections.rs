@@ -9,7 +9,7 @@ use futures::future::join_all;
 use hourmark_admin_api::{SourcePreview, SourceRecords, SourceRequest, SourceStart};
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Preview, Reader};
 use hourmark_model::format::{SourceDefinition, SourceId, SourceMode, continue_at, source_fields};
-use hourmark_server::admin::SourceError;
+use hourmark_routes::admin::SourceError;
 use std::fmt::Display;
 use std::sync::Arc;
 

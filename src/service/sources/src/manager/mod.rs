@@ -21,7 +21,7 @@ use hourmark_model::format::{
     topic_positions,
 };
 use hourmark_prometheus::Host;
-use hourmark_server::admin::{SourceAction, SourceError, SourceManager, TopicSharing};
+use hourmark_routes::admin::{SourceAction, SourceError, SourceManager, TopicSharing};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;

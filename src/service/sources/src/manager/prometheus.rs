@@ -13,7 +13,7 @@ use hourmark_model::format::{
 use hourmark_prometheus::{HISTORY, LIVE, Preview, Progress, offset_at};
 use hourmark_pull::Offsets;
 use hourmark_query::request::time_range::TimeRange;
-use hourmark_server::admin::{SourceAction, SourceError};
+use hourmark_routes::admin::{SourceAction, SourceError};
 use tokio::time::timeout;
 
 /// Enough to compare today with yesterday.

@@ -1,4 +1,4 @@
-//! Properties of all queries and selectors. Results are tested in `query::prometheus` of `hourmark-server`, and against Prometheus in
+//! Properties of all queries and selectors. Results are tested in `query::prometheus` of `hourmark-routes`, and against Prometheus in
 //! `tests/clients`.
 
 mod labels;

@@ -1,0 +1,74 @@
+//! What the routes that give commands share: how requests are read, and outcomes answered.
+
+use super::state::RETRY_AFTER;
+use crate::admin::commands::Outcome;
+use axum::http::{HeaderMap, StatusCode, Uri};
+use hourmark_admin_api::CommandError;
+use hourmark_admin_api::EraseResponse;
+use hourmark_model::domain::{Erased, ProducerId, Selection};
+use hourmark_model::format::Command;
+use hourmark_server::http::parameters::pairs;
+use hourmark_server::http::{Problem, read_parameters};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+/// The parameters of routes that have a body.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DryRun {
+    pub dry_run: Option<String>,
+}
+
+/// Reads the query string. An empty value is refused: a variable that a script has not set must not widen what is erased.
+pub fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
+    match pairs(uri)?.iter().find(|(_, value)| value.is_none()) {
+        Some((name, _)) => Err(Problem::bad_parameter(name, "must not be empty")),
+        None => read_parameters(uri),
+    }
+}
+
+/// The request's `Idempotency-Key`, as the producer that partitions remember it by.
+pub fn key(headers: &HeaderMap) -> Result<Option<ProducerId>, Problem> {
+    let Some(key) = headers.get("idempotency-key") else { return Ok(None) };
+    let key = key.to_str().ok().filter(|key| (1..=200).contains(&key.len()));
+    // No producer of events has such a name, because a valid header value does not start with a space. HTTP/2 does not strip them.
+    let producer = key.and_then(|key| ProducerId::new(&format!(" {key}"))).filter(|producer| !producer.is_reserved());
+    producer
+        .map(Some)
+        .ok_or_else(|| Problem::bad_parameter("Idempotency-Key", "must have 1 to 200 printable ASCII characters"))
+}
+
+/// Returns the command that erases a selection, or only counts it.
+pub fn command(selection: Selection, dry_run: bool) -> Command {
+    if dry_run { Command::Count(selection) } else { Command::Erase(selection) }
+}
+
+/// Describes the outcome of that command.
+pub fn response(outcome: Outcome, dry_run: bool) -> EraseResponse {
+    let Erased { apps, hours, events } = outcome.erased;
+    let pending_nodes = outcome.pending_nodes.into_iter().map(|node| node.0).collect();
+    EraseResponse {
+        apps,
+        hours,
+        events,
+        dry_run,
+        repeated: outcome.is_repeat,
+        token: outcome.token.to_string(),
+        pending_nodes,
+        incidents: None,
+        details: None,
+    }
+}
+
+impl From<CommandError> for Problem {
+    fn from(error: CommandError) -> Problem {
+        let conflict = |code| Problem::new(StatusCode::CONFLICT, code, error.to_string());
+        match error {
+            CommandError::OldNodes(_) => conflict("feature_level"),
+            CommandError::Conflict => conflict("settings_changed"),
+            CommandError::CannotCount => conflict("cannot_count"),
+            CommandError::TooLarge => Problem::bad_parameter("body", error),
+            CommandError::Unavailable(_) => Problem::unavailable(error.to_string(), RETRY_AFTER),
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! `/v1/receivers` and `/v1/notifications`. Errors and audit records have no secret, and only the host of a URL.
+
+use super::input::{Invalid, check_page_url, receiver_apps};
+use axum::Json;
+use axum::body::Body;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use hourmark_admin_api::{CreatedReceiver, NewReceiver, NotificationHealth, ReceiverKind, ReceiverList, ReceiverTest};
+use hourmark_auth::check_name;
+use hourmark_incidents::{Incidents, Policy, Recipient};
+use hourmark_model::domain::parse_duration;
+use hourmark_notify::{Destination, Mail, PAGERDUTY_URL};
+use hourmark_server::access::Audit;
+use hourmark_server::http::{Problem, read_json};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// Reminders are added by the rounds, which are 20 seconds apart.
+const REMINDER_INTERVALS: RangeInclusive<Duration> = Duration::from_mins(1)..=Duration::from_hours(7 * 24);
+
+type Name = Result<Path<String>, PathRejection>;
+
+/// Returns whether notifications are being delivered.
+///
+/// Unlike the routes for receivers, this one needs no admin key.
+#[utoipa::path(get, path = "/v1/notifications", tag = "incidents", responses(
+    (status = 200, description = "The number of open incidents, and the failing receivers", body = NotificationHealth)
+))]
+pub async fn notification_health(State(incidents): State<Incidents>) -> Json<NotificationHealth> {
+    Json(incidents.state().health(incidents.now()))
+}
+
+/// Lists the receivers and the mutes, without URLs and secrets.
+#[utoipa::path(get, path = "/v1/receivers", tag = "incidents", responses(
+    (status = 200, description = "The receivers, sorted by name", body = ReceiverList)
+))]
+pub async fn list_receivers(State(incidents): State<Incidents>) -> Json<ReceiverList> {
+    Json(incidents.state().receivers(incidents.now()))
+}
+
+/// Adds a receiver.
+///
+/// It is also notified of the incidents that are already open. A receiver of the same name that comes from a backup is replaced.
+#[utoipa::path(post, path = "/v1/receivers", tag = "incidents", request_body = NewReceiver, responses(
+    (status = 201, description = "The receiver was added", body = CreatedReceiver),
+    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`receiver_exists`, `too_many_items`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
+))]
+pub async fn add_receiver(
+    State(incidents): State<Incidents>,
+    audit: Audit,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<(StatusCode, Json<CreatedReceiver>), Problem> {
+    let mut given: NewReceiver = read_json(&headers, body).await?;
+    let generated = (given.kind == ReceiverKind::Webhook && given.secret.is_none()).then(|| incidents.new_secret());
+    given.secret = given.secret.or(generated.clone());
+    let (name, recipient) = checked(given)?;
+    let quoting = if recipient.wants_exemplars { ", with error messages" } else { "" };
+    audit.begin(&format!("add receiver {name}: {} at {}{quoting}", recipient.kind, recipient.host), false).await?;
+    let receiver = incidents.add_receiver(&name, recipient).await?;
+    Ok((StatusCode::CREATED, Json(CreatedReceiver { receiver, secret: generated })))
+}
+
+/// Removes a receiver and its pending notifications.
+///
+/// The open alerts of a PagerDuty receiver are resolved.
+#[utoipa::path(delete, path = "/v1/receivers/{name}", tag = "incidents",
+    params(("name" = String, Path, description = "The receiver's name")),
+    responses(
+        (status = 200, description = "The remaining receivers", body = ReceiverList),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn remove_receiver(
+    State(incidents): State<Incidents>,
+    audit: Audit,
+    path: Name,
+) -> Result<Json<ReceiverList>, Problem> {
+    let name = checked_name(path)?;
+    audit.begin(&format!("remove receiver {name}"), false).await?;
+    let unresolved_alerts = Some(incidents.remove_receiver(&name).await? as u64).filter(|count| *count > 0);
+    Ok(Json(ReceiverList { unresolved_alerts, ..incidents.state().receivers(incidents.now()) }))
+}
+
+/// Sends a test notification from this node, regardless of mutes.
+#[utoipa::path(post, path = "/v1/receivers/{name}/test", tag = "incidents",
+    params(("name" = String, Path, description = "The receiver's name")),
+    responses(
+        (status = 200, description = "Whether the receiver accepted the notification", body = ReceiverTest),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: there is no majority", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn test_receiver(
+    State(incidents): State<Incidents>,
+    audit: Audit,
+    path: Name,
+) -> Result<Json<ReceiverTest>, Problem> {
+    let name = checked_name(path)?;
+    audit.begin(&format!("test receiver {name}"), false).await?;
+    Ok(Json(incidents.test_receiver(&name).await?))
+}
+
+fn checked_name(path: Name) -> Result<String, Problem> {
+    let Path(name) = path.map_err(|_| Problem::unreadable_path("name"))?;
+    check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
+    Ok(name)
+}
+
+/// Checks a new receiver, and returns it with its name.
+pub fn checked(given: NewReceiver) -> Result<(String, Recipient), Invalid> {
+    let NewReceiver { name, kind, prefix, apps, dashboard_url, exemplars, min_severity, remind_every, .. } =
+        given.clone();
+    check_name(&name).map_err(|why| Invalid::field("name", why))?;
+    let apps = receiver_apps(prefix, apps)?;
+    if let Some(url) = &dashboard_url {
+        check_page_url("dashboard_url", url)?;
+    }
+    let reminder_ms = remind_every.map(|text| reminder_ms(kind, &text)).transpose()?;
+    let policy = Policy { severity_min: min_severity, reminder_ms };
+    let destination = destination(given)?;
+    let host = destination.host();
+    Ok((
+        name,
+        Recipient {
+            kind,
+            host,
+            destination: Some(destination),
+            apps,
+            dashboard_url,
+            wants_exemplars: exemplars,
+            policy,
+        },
+    ))
+}
+
+fn reminder_ms(kind: ReceiverKind, text: &str) -> Result<u64, Invalid> {
+    if matches!(kind, ReceiverKind::PagerDuty | ReceiverKind::Alertmanager | ReceiverKind::Heartbeat) {
+        return Err(Invalid::field(
+            "remind_every",
+            format!("is not used by the kind {kind}; set up reminders in that service"),
+        ));
+    }
+    let interval = parse_duration(text).filter(|interval| REMINDER_INTERVALS.contains(interval));
+    interval
+        .map(|interval| interval.as_millis() as u64)
+        .ok_or_else(|| Invalid::field("remind_every", "must be a duration from 1m to 7d"))
+}
+
+fn destination(given: NewReceiver) -> Result<Destination, Invalid> {
+    let NewReceiver { kind, url, secret, from, to, .. } = given;
+    for (parameter, is_given) in [("from", from.is_some()), ("to", !to.is_empty())] {
+        if is_given != (kind == ReceiverKind::Email) {
+            return Err(Invalid::field(parameter, "is required for the kind email, and not used by the others"));
+        }
+    }
+    let url = url.or_else(|| (kind == ReceiverKind::PagerDuty).then(|| PAGERDUTY_URL.to_owned()));
+    let url = url.ok_or_else(|| Invalid::field("url", format!("is required for the kind {kind}")))?;
+    let destination = match (kind, secret) {
+        (ReceiverKind::Webhook, Some(secret)) => Destination::Webhook { url, secret },
+        (ReceiverKind::PagerDuty, Some(routing_key)) => Destination::PagerDuty { url, routing_key },
+        (ReceiverKind::Slack, None) => Destination::Slack { url },
+        (ReceiverKind::Alertmanager, None) => Destination::Alertmanager { url },
+        (ReceiverKind::Heartbeat, None) => Destination::Heartbeat { url },
+        (ReceiverKind::Teams, None) => Destination::Teams { url },
+        (ReceiverKind::Discord, None) => Destination::Discord { url },
+        (ReceiverKind::GoogleChat, None) => Destination::GoogleChat { url },
+        (ReceiverKind::Email, password) => {
+            Destination::Email(Mail { url, password, from: from.unwrap_or_default(), to })
+        }
+        (_, Some(_)) => return Err(Invalid::field("secret", format!("is not used by the kind {kind}"))),
+        (_, None) => return Err(Invalid::field("secret", format!("is required for the kind {kind}"))),
+    };
+    destination.validate().map_err(|why| Invalid::Item { why })?;
+    Ok(destination)
+}
