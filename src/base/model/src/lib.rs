@@ -12,6 +12,9 @@
 pub mod domain;
 pub mod features;
 pub mod format;
+mod invalid_parameter;
 pub mod schedule;
 pub mod segment;
 pub mod zone;
+
+pub use invalid_parameter::InvalidParameter;

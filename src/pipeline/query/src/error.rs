@@ -1,5 +1,7 @@
 //! The errors of queries.
 
+pub use hourmark_model::InvalidParameter;
+
 use crate::promql::PromqlError;
 use crate::read::replica::ReadError;
 use crate::response::as_of::AsOf;
@@ -51,22 +53,5 @@ impl From<ReadError> for Error {
             }
             other => Error::Unavailable(other.to_string()),
         }
-    }
-}
-
-/// A query parameter has a value that cannot be used.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("parameter {name}: {reason}")]
-pub struct InvalidParameter {
-    /// The name of the parameter.
-    pub name: &'static str,
-    /// What is wrong with its value.
-    pub reason: String,
-}
-
-impl InvalidParameter {
-    /// Reports that the parameter `name` is invalid for `reason`.
-    pub fn new(name: &'static str, reason: impl std::fmt::Display) -> InvalidParameter {
-        InvalidParameter { name, reason: reason.to_string() }
     }
 }

@@ -1,5 +1,6 @@
 //! `/v1/alerting`: sets receivers, objectives and links together. The node compares them, because no client can read the secrets.
 
+use super::failure;
 use super::input::Invalid;
 use super::{links, objectives, receivers};
 use axum::Json;
@@ -42,8 +43,8 @@ pub async fn apply_alerting(
         prunes: given.prune,
     };
     audit.begin(&described(&wanted), given.dry_run).await?;
-    let differences = incidents.state().differences(&wanted, incidents.now())?;
-    let unresolved_alerts = if given.dry_run { 0 } else { incidents.declare(&wanted).await? as u64 };
+    let differences = incidents.state().differences(&wanted, incidents.now()).map_err(failure)?;
+    let unresolved_alerts = if given.dry_run { 0 } else { incidents.declare(&wanted).await.map_err(failure)? as u64 };
     Ok(Json(AlertingResponse { differences, unresolved_alerts }))
 }
 

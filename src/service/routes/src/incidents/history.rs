@@ -1,5 +1,6 @@
 //! `/v1/incidents`: lists open and past incidents, and acknowledges or closes one.
 
+use super::failure;
 use crate::query::series::apps;
 use axum::Json;
 use axum::extract::rejection::PathRejection;
@@ -143,8 +144,8 @@ pub async fn close_incident(
 ) -> Result<Json<IncidentView>, Problem> {
     let id = parse_id(path)?;
     audit.begin(&format!("close incident {id}"), false).await?;
-    visible(&incidents.state(), &caller, id)?;
-    incidents.dismiss(id, &who(&headers, caller.0.key_name())).await?;
+    visible(&incidents.state(), &caller, id).map_err(failure)?;
+    incidents.dismiss(id, &who(&headers, caller.0.key_name())).await.map_err(failure)?;
     find(&incidents, &caller, id)
 }
 
@@ -171,11 +172,11 @@ pub async fn acknowledge_incident(
     let id = parse_id(path)?;
     audit.begin(&format!("acknowledge incident {id}"), false).await?;
     let state = incidents.state();
-    let page = visible(&state, &caller, id)?.page_id();
+    let page = visible(&state, &caller, id).map_err(failure)?.page_id();
     let members = state.incidents().filter(|incident| incident.page_id() == page && is_visible(incident, &caller));
     let ids: Vec<IncidentId> = members.map(|incident| incident.id).collect();
     let scope = caller.0.scope().map(|scope| KeyScope::of(&scope.texts())).unwrap_or_default();
-    incidents.acknowledge(&ids, who(&headers, caller.0.key_name()), scope).await?;
+    incidents.acknowledge(&ids, who(&headers, caller.0.key_name()), scope).await.map_err(failure)?;
     find(&incidents, &caller, id)
 }
 
@@ -190,7 +191,7 @@ fn checked_id(parameter: &str, text: &str) -> Result<IncidentId, Problem> {
 
 fn find(incidents: &Incidents, caller: &Caller, id: IncidentId) -> Result<Json<IncidentView>, Problem> {
     let state = incidents.state();
-    Ok(Json(view(&state, visible(&state, caller, id)?, caller, incidents.now())))
+    Ok(Json(view(&state, visible(&state, caller, id).map_err(failure)?, caller, incidents.now())))
 }
 
 /// An incident outside the key's scope is not found, because `app_not_allowed` would name its app.

@@ -1,5 +1,6 @@
 //! `/v1/links`: the dashboard's links to other tools. The node never requests their URLs.
 
+use super::failure;
 use super::input::{Invalid, check_page_url};
 use axum::Json;
 use axum::body::Body;
@@ -46,7 +47,7 @@ pub async fn set_link(
     let link: Link = read_json(&headers, body).await?;
     check(&link)?;
     audit.begin(&format!("set link {:?}", link.name), false).await?;
-    incidents.set_link(&link).await?;
+    incidents.set_link(&link).await.map_err(failure)?;
     Ok(Json(incidents.state().links()))
 }
 
@@ -68,7 +69,7 @@ pub async fn remove_link(
     let name = read_parameters::<Removal>(&uri)?.name.unwrap_or_default();
     check_name(&name)?;
     audit.begin(&format!("remove link {name:?}"), false).await?;
-    incidents.remove_link(&name).await?;
+    incidents.remove_link(&name).await.map_err(failure)?;
     Ok(Json(incidents.state().links()))
 }
 

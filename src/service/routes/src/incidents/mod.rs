@@ -76,16 +76,14 @@ impl FromRef<Shared> for Query {
     }
 }
 
-impl From<Error> for Problem {
-    fn from(error: Error) -> Problem {
-        let detail = error.to_string();
-        match error {
-            Error::NotFound(_) => Problem::new(StatusCode::NOT_FOUND, "no_such_item", detail),
-            Error::ReceiverExists(_) => Problem::new(StatusCode::CONFLICT, "receiver_exists", detail),
-            Error::TooMany(..) | Error::ShareUsed(_) => Problem::new(StatusCode::CONFLICT, "too_many_items", detail),
-            Error::Unavailable(_) => {
-                Problem::unavailable(detail + "; the change may or may not have been applied", Duration::from_secs(1))
-            }
+fn failure(error: Error) -> Problem {
+    let detail = error.to_string();
+    match error {
+        Error::NotFound(_) => Problem::new(StatusCode::NOT_FOUND, "no_such_item", detail),
+        Error::ReceiverExists(_) => Problem::new(StatusCode::CONFLICT, "receiver_exists", detail),
+        Error::TooMany(..) | Error::ShareUsed(_) => Problem::new(StatusCode::CONFLICT, "too_many_items", detail),
+        Error::Unavailable(_) => {
+            Problem::unavailable(detail + "; the change may or may not have been applied", Duration::from_secs(1))
         }
     }
 }

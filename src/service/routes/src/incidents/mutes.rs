@@ -1,5 +1,6 @@
 //! `/v1/mutes`: suspends the notifications about some apps, or about one of their problems or routes.
 
+use super::failure;
 use super::input::{apps, audited, check_scope, conceal, keep_empty};
 use axum::Json;
 use axum::body::Body;
@@ -72,7 +73,7 @@ pub async fn set_mute(
     let until = given.duration.map(|duration| end(&duration, incidents.now())).transpose()?;
     let limit = until.map(|until| format!(" until {until}")).unwrap_or_default();
     audit.begin(&format!("mute {}{limit}", audited_target(&target)), false).await?;
-    incidents.mute(&target, until).await?;
+    incidents.mute(&target, until).await.map_err(failure)?;
     Ok(list_mutes(State(incidents), caller).await)
 }
 
@@ -95,7 +96,7 @@ pub async fn remove_mute(
     let target = target(apps(given.app_id, given.prefix)?, given.problem, given.route)?;
     check_scope(&caller, &target.apps)?;
     audit.begin(&format!("unmute {}", audited_target(&target)), false).await?;
-    incidents.unmute(&target).await?;
+    incidents.unmute(&target).await.map_err(failure)?;
     Ok(list_mutes(State(incidents), caller).await)
 }
 

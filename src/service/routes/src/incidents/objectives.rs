@@ -1,6 +1,7 @@
 //! `/v1/objectives`: stores service level objectives, and reports their error budgets.
 
 use super::budgets::{Wanted, budgets};
+use super::failure;
 use super::input::{Invalid, apps, audited, check_scope, conceal, keep_empty};
 use crate::query::limited::Limited;
 use crate::query::respond::{json_response, to_problem};
@@ -161,9 +162,9 @@ pub async fn set_objective(
             true => scope.has_all_with(&target.app),
             false => scope.has(&target.app),
         };
-        incidents.set_scoped_objective(&objective, &is_in_scope).await?;
+        incidents.set_scoped_objective(&objective, &is_in_scope).await.map_err(failure)?;
     } else {
-        incidents.set_objective(&objective).await?;
+        incidents.set_objective(&objective).await.map_err(failure)?;
     }
     Ok(list(&incidents, &caller))
 }
@@ -185,7 +186,7 @@ pub async fn remove_objective(
     let apps = apps(given.app_id, given.prefix)?;
     let target = target(&apps, given.route.as_deref(), given.environment.as_deref())?;
     audit.begin(&format!("remove an objective of {}", audited(&apps)), false).await?;
-    incidents.remove_objective(&target).await?;
+    incidents.remove_objective(&target).await.map_err(failure)?;
     Ok(list(&incidents, &caller))
 }
 

@@ -1,5 +1,6 @@
 //! `/v1/receivers` and `/v1/notifications`. Errors and audit records have no secret, and only the host of a URL.
 
+use super::failure;
 use super::input::{Invalid, check_page_url, receiver_apps};
 use axum::Json;
 use axum::body::Body;
@@ -60,7 +61,7 @@ pub async fn add_receiver(
     let (name, recipient) = checked(given)?;
     let quoting = if recipient.wants_exemplars { ", with error messages" } else { "" };
     audit.begin(&format!("add receiver {name}: {} at {}{quoting}", recipient.kind, recipient.host), false).await?;
-    let receiver = incidents.add_receiver(&name, recipient).await?;
+    let receiver = incidents.add_receiver(&name, recipient).await.map_err(failure)?;
     Ok((StatusCode::CREATED, Json(CreatedReceiver { receiver, secret: generated })))
 }
 
@@ -83,7 +84,8 @@ pub async fn remove_receiver(
 ) -> Result<Json<ReceiverList>, Problem> {
     let name = checked_name(path)?;
     audit.begin(&format!("remove receiver {name}"), false).await?;
-    let unresolved_alerts = Some(incidents.remove_receiver(&name).await? as u64).filter(|count| *count > 0);
+    let unresolved_alerts =
+        Some(incidents.remove_receiver(&name).await.map_err(failure)? as u64).filter(|count| *count > 0);
     Ok(Json(ReceiverList { unresolved_alerts, ..incidents.state().receivers(incidents.now()) }))
 }
 
@@ -104,7 +106,7 @@ pub async fn test_receiver(
 ) -> Result<Json<ReceiverTest>, Problem> {
     let name = checked_name(path)?;
     audit.begin(&format!("test receiver {name}"), false).await?;
-    Ok(Json(incidents.test_receiver(&name).await?))
+    Ok(Json(incidents.test_receiver(&name).await.map_err(failure)?))
 }
 
 fn checked_name(path: Name) -> Result<String, Problem> {

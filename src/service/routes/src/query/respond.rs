@@ -8,7 +8,7 @@ use hourmark_admin_api::{LACKS_QUARANTINED, LACKS_QUARANTINED_HEADER};
 use hourmark_model::domain::{AppId, OutcomeKind, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::{HourKey, SerializedResponse};
-use hourmark_query::error::{Error, InvalidParameter};
+use hourmark_query::error::Error;
 use hourmark_query::gaps::LeftOut;
 use hourmark_query::promql::PromqlError;
 use hourmark_query::request::{Consistency, parse_quantiles};
@@ -312,12 +312,6 @@ pub fn to_problem(error: &Error) -> Problem {
                 "the query failed with an internal error: see the node's log for the cause",
             )
         }
-    }
-}
-
-impl From<InvalidParameter> for Problem {
-    fn from(invalid: InvalidParameter) -> Problem {
-        Problem::bad_parameter(invalid.name, invalid.reason)
     }
 }
 

@@ -5,7 +5,8 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use hourmark_admin_api::ErrorCause;
+use hourmark_admin_api::{CommandError, ErrorCause};
+use hourmark_model::InvalidParameter;
 use hourmark_model::format::RESTORING_MESSAGE;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -106,6 +107,25 @@ impl Problem {
         let seconds = after.as_secs() + u64::from(after.subsec_nanos() > 0);
         self.retry_after = Some(u32::try_from(seconds).unwrap_or(u32::MAX));
         self
+    }
+}
+
+impl From<InvalidParameter> for Problem {
+    fn from(invalid: InvalidParameter) -> Problem {
+        Problem::bad_parameter(invalid.name, invalid.reason)
+    }
+}
+
+impl From<CommandError> for Problem {
+    fn from(error: CommandError) -> Problem {
+        let conflict = |code| Problem::new(StatusCode::CONFLICT, code, error.to_string());
+        match error {
+            CommandError::OldNodes(_) => conflict("feature_level"),
+            CommandError::Conflict => conflict("settings_changed"),
+            CommandError::CannotCount => conflict("cannot_count"),
+            CommandError::TooLarge => Problem::bad_parameter("body", error),
+            CommandError::Unavailable(_) => Problem::unavailable(error.to_string(), Duration::from_secs(1)),
+        }
     }
 }
 

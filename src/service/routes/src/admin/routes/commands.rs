@@ -1,9 +1,7 @@
 //! What the routes that give commands share: how requests are read, and outcomes answered.
 
-use super::state::RETRY_AFTER;
 use crate::admin::commands::Outcome;
-use axum::http::{HeaderMap, StatusCode, Uri};
-use hourmark_admin_api::CommandError;
+use axum::http::{HeaderMap, Uri};
 use hourmark_admin_api::EraseResponse;
 use hourmark_model::domain::{Erased, ProducerId, Selection};
 use hourmark_model::format::Command;
@@ -57,18 +55,5 @@ pub fn response(outcome: Outcome, dry_run: bool) -> EraseResponse {
         pending_nodes,
         incidents: None,
         details: None,
-    }
-}
-
-impl From<CommandError> for Problem {
-    fn from(error: CommandError) -> Problem {
-        let conflict = |code| Problem::new(StatusCode::CONFLICT, code, error.to_string());
-        match error {
-            CommandError::OldNodes(_) => conflict("feature_level"),
-            CommandError::Conflict => conflict("settings_changed"),
-            CommandError::CannotCount => conflict("cannot_count"),
-            CommandError::TooLarge => Problem::bad_parameter("body", error),
-            CommandError::Unavailable(_) => Problem::unavailable(error.to_string(), RETRY_AFTER),
-        }
     }
 }
