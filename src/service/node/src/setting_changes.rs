@@ -4,11 +4,11 @@ use super::commands::{APPEND_TIMEOUT, REPLICAS_TIMEOUT, not_appended};
 use super::retained;
 use async_trait::async_trait;
 use cluster::Cluster;
-use hourmark_cluster_settings::{CurrentSettings, Revision, Settings, stored};
+use hourmark_cluster_settings::{CurrentSettings, Edit, Revision, Settings, stored};
 use hourmark_model::domain::{EventTime, Expiry};
 use hourmark_model::format::RetentionMark;
 use hourmark_query::Conditions as _;
-use hourmark_routes::admin::{CommandError, SettingsEdit, SettingsStore, SettingsView};
+use hourmark_routes::admin::{CommandError, SettingsStore};
 use hourmark_server::http::Problem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,14 +36,14 @@ pub struct StoredSettings {
 
 #[async_trait]
 impl SettingsStore for StoredSettings {
-    fn current(&self) -> SettingsView {
+    fn current(&self) -> Revision {
         let Revision { expiry, settings } = self.current.get().unwrap_or_default();
         // A dry run must also count what expires only once the clock is confirmed.
         self.view(expiry.revision, &settings, self.current.now())
     }
 
-    async fn change(&self, edit: &SettingsEdit, base: Option<u64>) -> Result<SettingsView, CommandError> {
-        let apply = |settings| Ok::<_, CommandError>(edited(settings, edit));
+    async fn change(&self, edit: &Edit<'_>, base: Option<u64>) -> Result<Revision, CommandError> {
+        let apply = |settings| Ok::<_, CommandError>(edit.applied_to(settings));
         let Changed { revision, before, after } = compare_and_set(&self.cluster, &self.current, base, apply).await?;
 
         // Partitions follow the marks in their logs, so that all replicas begin and stop to retain events at the same offset.
@@ -56,30 +56,15 @@ impl SettingsStore for StoredSettings {
 }
 
 impl StoredSettings {
-    fn view(&self, revision: u64, settings: &Settings, now: EventTime) -> SettingsView {
-        SettingsView {
-            expiry: Expiry { revision, retention: settings.retention.clone(), now: now.hour() },
-            window: settings.window,
-            minutes: Some(settings.minutes),
-            labels: Some(settings.labels),
-            events: Some(self.current.with_defaults(settings.events)),
+    /// Returns a revision with the cluster's defaults filled in.
+    fn view(&self, revision: u64, settings: &Settings, now: EventTime) -> Revision {
+        let expiry = Expiry { revision, retention: settings.retention.clone(), now: now.hour() };
+        let settings = Settings {
+            events: self.current.with_defaults(settings.events),
             severity_by_harm: Some(self.current.severity_by_harm(settings)),
-            environments: Some(settings.environments.clone()),
-        }
-    }
-}
-
-fn edited(settings: Settings, edit: &SettingsEdit) -> Settings {
-    let SettingsEdit { retention, window, minutes, labels, events, severity_by_harm, environments } = edit;
-    Settings {
-        retention: retention.clone(),
-        window: window.unwrap_or(settings.window),
-        minutes: minutes.applied_to(settings.minutes),
-        labels: labels.applied_to(settings.labels),
-        events: events.applied_to(settings.events),
-        severity_by_harm: severity_by_harm.or(settings.severity_by_harm),
-        environments: environments.clone().unwrap_or(settings.environments),
-        ..settings
+            ..settings.clone()
+        };
+        Revision { expiry: Arc::new(expiry), settings: Arc::new(settings) }
     }
 }
 

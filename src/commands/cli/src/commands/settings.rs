@@ -3,25 +3,21 @@
 use crate::alert_targets::warn_of_split;
 use crate::confirm::{Confirmation, amount, new_key, prompt_for, require_yes, tell_outcome, tell_pending_settings};
 use crate::{environments, replication, tiers};
-use clap::ArgGroup;
-use hourmark_admin_api::{Settings, SettingsChange, parse_retention};
+use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser as _};
+use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command};
 use hourmark_client::Method;
+use hourmark_cluster_settings::table::{
+    ENVIRONMENTS, ERROR_MESSAGES, MINUTE_RETENTION, SECTIONS, SETTINGS, SEVERITY_BY_HARM, SPLIT_ENVIRONMENTS,
+};
+use hourmark_cluster_settings::{Document, Kind, Setting, SettingsChange, Unit, Value, Values};
 use hourmark_console::connection::Connection;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::output::{Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_model::domain::{Window, parse_bytes, parse_duration};
+use hourmark_model::domain::Window;
 use std::io::IsTerminal as _;
-
-/// What lower limits for minutes do.
-const MINUTES_DELETED: &str = "permanently delete the minutes beyond the new limits (their events stay in the hours)";
-
-/// What lower limits for retained events do.
-const EVENTS_DELETED: &str = "permanently delete the retained events beyond the new limits (their statistics stay)";
-/// What a lower retention for instances does.
-const INSTANCES_MERGED: &str = "permanently merge the instances beyond the new retention into (other)";
 
 /// Show or change retention, time resolution and replication
 ///
@@ -66,45 +62,8 @@ pub struct Arguments {
     /// Apply the change only to apps with this name prefix
     #[arg(long, requires = "change")]
     prefix: Option<String>,
-    /// Time resolution for new data. 15m stores 15-minute windows in addition to hours, and uses more disk space. Hours
-    /// that already have events do not gain 15-minute windows
-    #[arg(long, value_parser = ["1h", "15m"], conflicts_with = "change")]
-    window: Option<String>,
-    /// How long minutes are kept: hours or days up to 31d, or off
-    #[arg(long, value_name = "DURATION", conflicts_with = "change")]
-    minute_retention: Option<String>,
-    /// Disk space that minutes may use on each node, such as 500MiB or 2GiB. The newest two hours may exceed it
-    #[arg(long, value_name = "SIZE", conflicts_with = "change")]
-    minute_disk_max: Option<String>,
-    /// How long the values of the label instance are kept before they are merged into (other): hours or days, or forever.
-    /// A new cluster keeps them for 90d
-    #[arg(long, value_name = "DURATION", conflicts_with = "change")]
-    instance_retention: Option<String>,
-    /// Count new events with the label environment for the app ENVIRONMENT/APP. Key scopes, quotas, the limit of apps and
-    /// retention apply to that name
-    #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
-    split_environments: Option<bool>,
-    /// Store the error messages of new events, for exemplars. This is on in a new cluster, and off in an upgraded one
-    #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
-    error_messages: Option<bool>,
-    /// Disk space that exemplars may use on each node, such as 1GiB, or off to delete them all. The newest hour may exceed it
-    #[arg(long, value_name = "SIZE", conflicts_with = "change")]
-    exemplar_disk_max: Option<String>,
-    /// Store the outgoing calls of apps. This is on in a new cluster, and off in an upgraded one
-    #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
-    calls: Option<bool>,
-    /// How long new events are kept whole, for `hourmark events`: a duration up to 31d, or off to delete them all. A new cluster keeps none
-    #[arg(long, value_name = "DURATION", conflicts_with = "change")]
-    event_retention: Option<String>,
-    /// Disk space that these events may use on each node, such as 4GiB
-    #[arg(long, value_name = "SIZE", conflicts_with = "change")]
-    event_disk_max: Option<String>,
-    /// Make new incidents critical by the harm that they do, instead of by their kind. This is on in a new cluster, and off in an upgraded one
-    #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
-    severity_by_harm: Option<bool>,
-    /// Set whether the incidents of an environment can page (production) or not (staging). With auto, its name decides. Repeat for several
-    #[arg(long, value_name = "NAME=production|staging|auto", value_parser = tiers::parse_rule, conflicts_with = "change")]
-    environment: Vec<tiers::Rule>,
+    #[command(flatten)]
+    flags: Flags,
     /// Number of nodes that keep a copy of each partition. The command waits for the copies. A lower number needs a confirmation, and all
     /// nodes that have copies must be running
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(cluster::REPLICATION_FACTOR_MAX)))]
@@ -117,6 +76,68 @@ pub struct Arguments {
     output: Output,
 }
 
+/// The flags that the table of settings generates.
+#[derive(Debug, Default)]
+struct Flags {
+    values: Values,
+    /// `--environment` edits single entries of its setting.
+    rules: Vec<tiers::Rule>,
+}
+
+impl clap::Args for Flags {
+    fn augment_args(command: Command) -> Command {
+        command.args(SETTINGS.iter().map(|setting| flag(setting)))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Flags::augment_args(command)
+    }
+}
+
+impl clap::FromArgMatches for Flags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Flags, clap::Error> {
+        let mut flags = Flags::default();
+        flags.update_from_arg_matches(matches)?;
+        Ok(flags)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        for setting in SETTINGS {
+            if matches!(setting.kind, Kind::Environments) {
+                self.rules.extend(matches.get_many(setting.name).into_iter().flatten().cloned());
+            } else if let Some(value) = matches.get_one::<Value>(setting.name) {
+                self.values.set(setting, value.clone());
+            }
+        }
+        Ok(())
+    }
+}
+
+fn flag(setting: &Setting) -> Arg {
+    let flag = Arg::new(setting.name).long(setting.name.replace('_', "-")).help(setting.help).conflicts_with("change");
+    match setting.kind {
+        Kind::Amount { unit, .. } => {
+            let value_name = match unit {
+                Unit::Duration => "DURATION",
+                Unit::Size => "SIZE",
+            };
+            flag.value_name(value_name).value_parser(StringValueParser::new().map(Value::Amount))
+        }
+        Kind::Switch { .. } => {
+            flag.value_name("on|off").value_parser(|text: &str| environments::on_or_off(text).map(Value::Switch))
+        }
+        Kind::Window => {
+            let window = |name: String| Value::Window(if name == "1h" { Window::Hour } else { Window::Quarter });
+            flag.value_name("WINDOW").value_parser(PossibleValuesParser::new(["1h", "15m"]).map(window))
+        }
+        Kind::Environments => flag
+            .long("environment")
+            .value_name("NAME=production|staging|auto")
+            .value_parser(tiers::parse_rule)
+            .action(ArgAction::Append),
+    }
+}
+
 /// Applies the requested changes, if any, and prints the settings.
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(execute(arguments))
@@ -125,12 +146,9 @@ pub fn run(arguments: &Arguments) -> Outcome {
 async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) =
         (arguments.connection.client_with(arguments.confirmation.timeout)?, &arguments.confirmation);
-    let current: Settings = client
-        .ask(
-            "/v1/settings?minutes=true&labels=true&exemplars=true&incidents=true&environments=true",
-            confirmation.timeout.duration,
-        )
-        .await?;
+    let sections = Vec::from_iter(SECTIONS.iter().map(|section| format!("{}=true", section.parameter)));
+    let path = format!("/v1/settings?{}", sections.join("&"));
+    let current: Document = client.ask(&path, confirmation.timeout.duration).await?;
     let settings = match (arguments.changed(current.clone())?, arguments.replication_factor) {
         (None, None) => return show(&current, arguments.output.format()),
         (None, Some(factor)) => {
@@ -153,8 +171,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
             )
             .await
     };
-    let may_disconnect = match arguments.split_environments {
-        Some(is_split) if current.split_environments != Some(is_split) => warn_of_split(&client, is_split).await,
+    let Flags { values, rules } = &arguments.flags;
+    let split = values.switch(&SPLIT_ENVIRONMENTS);
+    let may_disconnect = match split {
+        Some(is_split) if current.values.switch(&SPLIT_ENVIRONMENTS) != split => warn_of_split(&client, is_split).await,
         _ => false,
     };
     if !confirmation.yes && !confirmation.dry_run {
@@ -166,13 +186,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
         if preview.expired.events > 0 {
             confirmation.prompt(&amount(&preview.expired))?;
         }
-        if let Some(loss) = loss_of_detail(&preview.settings, &current) {
+        if let Some(loss) = preview.settings.values.loss_since(&current.values) {
             prompt_for(&loss)?;
         }
     }
     let change = put(confirmation.dry_run).await?;
     if confirmation.dry_run
-        && let Some(loss) = loss_of_detail(&change.settings, &current)
+        && let Some(loss) = change.settings.values.loss_since(&current.values)
     {
         tell(format_args!("would {loss}"));
     } else if change.expired.events > 0 || confirmation.dry_run {
@@ -180,19 +200,19 @@ async fn execute(arguments: &Arguments) -> Outcome {
     } else {
         tell_pending_settings(&client, &change.expired.pending_nodes).await;
     }
-    if arguments.minute_retention.as_deref() == Some("off") {
+    if values.is_off(&MINUTE_RETENTION) {
         tell("warning: without minutes, the cluster detects no incidents and sends no notifications about them");
     }
-    if !arguments.environment.is_empty() && change.settings.severity_by_harm == Some(false) {
+    if !rules.is_empty() && change.settings.values.switch(&SEVERITY_BY_HARM) == Some(false) {
         tell("warning: all environments page alike until you run `hourmark settings --severity-by-harm on`");
     }
-    if arguments.error_messages == Some(false) {
+    if values.switch(&ERROR_MESSAGES) == Some(false) {
         tell(
             "stored messages stay until they expire; to delete them now, pass --exemplar-disk-max off --event-retention off",
         );
     }
     show(&change.settings, arguments.output.format())?;
-    let Some(is_split) = arguments.split_environments else { return Ok(()) };
+    let Some(is_split) = split else { return Ok(()) };
     tell(environments::explain(is_split));
     if confirmation.dry_run {
         return Ok(());
@@ -202,43 +222,19 @@ async fn execute(arguments: &Arguments) -> Outcome {
 
 impl Arguments {
     /// Applies the flags to the settings; `None` if no flag changes a setting.
-    fn changed(&self, mut settings: Settings) -> Result<Option<Settings>, Failure> {
-        let has_minutes = self.minute_retention.is_some() || self.minute_disk_max.is_some();
-        let has_labels = self.instance_retention.is_some() || self.split_environments.is_some();
-        if !self.environment.is_empty() {
-            let current = settings.environments.get_or_insert_default();
-            self.environment.iter().for_each(|rule| rule.apply(current));
+    fn changed(&self, mut settings: Document) -> Result<Option<Document>, Failure> {
+        let Flags { values, rules } = &self.flags;
+        for (setting, value) in values.iter() {
+            settings.values.set(setting, value.clone());
         }
-        let has_exemplars = self.error_messages.is_some() || self.exemplar_disk_max.is_some();
-        let has_events = self.event_retention.is_some() || self.event_disk_max.is_some();
+        if !rules.is_empty() {
+            let mut tiers = tiers::assigned(&settings.values);
+            rules.iter().for_each(|rule| rule.apply(&mut tiers));
+            settings.values.set(&ENVIRONMENTS, Value::Environments(tiers));
+        }
         match (self.retention.clone(), self.prefix.clone()) {
-            (None, None)
-                if self.window.is_none()
-                    && self.calls.is_none()
-                    && self.severity_by_harm.is_none()
-                    && self.environment.is_empty()
-                    && !has_minutes
-                    && !has_labels
-                    && !has_exemplars
-                    && !has_events =>
-            {
-                return Ok(None);
-            }
-            (None, None) => {
-                let window =
-                    self.window.as_deref().map(|name| if name == "1h" { Window::Hour } else { Window::Quarter });
-                settings.window = window.or(settings.window);
-                settings.minute_retention = self.minute_retention.clone().or(settings.minute_retention);
-                settings.minute_disk_max = self.minute_disk_max.clone().or(settings.minute_disk_max);
-                settings.instance_retention = self.instance_retention.clone().or(settings.instance_retention);
-                settings.split_environments = self.split_environments.or(settings.split_environments);
-                settings.event_retention = self.event_retention.clone().or(settings.event_retention);
-                settings.event_disk_max = self.event_disk_max.clone().or(settings.event_disk_max);
-                settings.calls = self.calls.or(settings.calls);
-                settings.severity_by_harm = self.severity_by_harm.or(settings.severity_by_harm);
-                settings.error_messages = self.error_messages.or(settings.error_messages);
-                settings.exemplar_disk_max = self.exemplar_disk_max.clone().or(settings.exemplar_disk_max);
-            }
+            (None, None) if values.iter().next().is_none() && rules.is_empty() => return Ok(None),
+            (None, None) => {}
             (Some(retention), None) => settings.retention = retention,
             (Some(retention), Some(prefix)) => drop(settings.retention_by_prefix.insert(prefix, retention)),
             (None, Some(prefix)) => {
@@ -252,68 +248,56 @@ impl Arguments {
     }
 }
 
-/// Says what a change deletes besides events; `None` if nothing.
-fn loss_of_detail(new: &Settings, old: &Settings) -> Option<String> {
-    let instance_hours = |settings: &Settings| {
-        settings.instance_retention.as_deref().and_then(|text| parse_retention(text).ok()).flatten().unwrap_or(u32::MAX)
-    };
-    let minutes = keeps_less(new, old, |all| (&all.minute_retention, &all.minute_disk_max)).then_some(MINUTES_DELETED);
-    let events = keeps_less(new, old, |all| (&all.event_retention, &all.event_disk_max)).then_some(EVENTS_DELETED);
-    let instances = (instance_hours(new) < instance_hours(old)).then_some(INSTANCES_MERGED);
-    let exemplar_bytes = |settings: &Settings| settings.exemplar_disk_max.as_deref().and_then(parse_bytes);
-    let exemplars =
-        (exemplar_bytes(new) < exemplar_bytes(old)).then_some("permanently delete the exemplars beyond the new limit");
-    let losses: Vec<&str> = minutes.into_iter().chain(instances).chain(exemplars).chain(events).collect();
-    (!losses.is_empty()).then(|| losses.join(", and "))
-}
-
-/// Selects a retention and its disk space among the settings.
-type Limits = fn(&Settings) -> (&Option<String>, &Option<String>);
-
-/// Compares two responses of a node. `off` is not a duration, so it is less than every retention.
-fn keeps_less(new: &Settings, old: &Settings, limits: Limits) -> bool {
-    let retention = |settings| limits(settings).0.as_deref().and_then(parse_duration);
-    let bytes_max = |settings| limits(settings).1.as_deref().and_then(parse_bytes);
-    retention(old).is_some() && (retention(new) < retention(old) || bytes_max(new) < bytes_max(old))
-}
-
-fn show(settings: &Settings, format: Format) -> Outcome {
+fn show(settings: &Document, format: Format) -> Outcome {
     let mut table = Table::new(["prefix", "retention"]);
     table.rows.push(vec![if format == Format::Table { "(any)" } else { "" }.to_owned(), settings.retention.clone()]);
     table.rows.extend(settings.retention_by_prefix.iter().map(|(prefix, kept)| vec![prefix.clone(), kept.clone()]));
-    let minutes = match (&settings.minute_retention, &settings.minute_disk_max) {
-        (Some(retention), Some(size)) => format!("minute retention: {retention}\nminute disk max: {size}\n"),
-        _ => String::new(),
-    };
-    let events = match (&settings.event_retention, &settings.event_disk_max) {
-        (Some(retention), Some(size)) => format!("event retention: {retention}\nevent disk max: {size}\n"),
-        _ => String::new(),
-    };
-    let split = if settings.split_environments == Some(true) { "on" } else { "off" };
-    let labels = settings
-        .instance_retention
-        .as_ref()
-        .map_or(String::new(), |kept| format!("instance retention: {kept}\nsplit environments: {split}\n"));
-    let calls = settings.calls.map_or("", |is_on| if is_on { "calls: on\n" } else { "calls: off\n" });
-    let harm = settings
-        .severity_by_harm
-        .map_or("", |is_on| if is_on { "severity by harm: on\n" } else { "severity by harm: off\n" });
-    let tiers: String =
-        settings.environments.iter().flatten().map(|(name, tier)| format!("environment {name:?}: {tier}\n")).collect();
-    let messages = if settings.error_messages == Some(true) { "on" } else { "off" };
-    let exemplars = settings
-        .exemplar_disk_max
-        .as_ref()
-        .map_or(String::new(), |size| format!("error messages: {messages}\nexemplar disk max: {size}\n"));
     output::print(&match format {
-        Format::Table => {
-            format!(
-                "{}\nwindow: {}\n{minutes}{labels}{exemplars}{calls}{events}{harm}{tiers}",
-                table.to_text(),
-                settings.window.unwrap_or_default()
-            )
-        }
+        Format::Table => format!("{}\n{}", table.to_text(), lines(&settings.values)),
         Format::Csv => table.to_csv(),
         Format::Json => json(settings),
     })
+}
+
+/// Returns a line for each setting, and for each environment.
+fn lines(values: &Values) -> String {
+    let line = |(setting, value): (&Setting, &Value)| {
+        let label = setting.name.replace('_', " ");
+        match value {
+            Value::Amount(text) => format!("{label}: {text}\n"),
+            Value::Switch(is_on) => format!("{label}: {}\n", if *is_on { "on" } else { "off" }),
+            Value::Window(window) => format!("{label}: {window}\n"),
+            Value::Environments(tiers) => {
+                tiers.iter().map(|(name, tier)| format!("environment {name:?}: {tier}\n")).collect()
+            }
+        }
+    };
+    values.iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::{Args as _, FromArgMatches as _};
+
+    fn parse(line: &str) -> Result<Arguments, clap::Error> {
+        let matches = Arguments::augment_args(Command::new("settings")).try_get_matches_from(line.split(' '))?;
+        Arguments::from_arg_matches(&matches)
+    }
+
+    #[test]
+    fn flags_change_only_their_settings() {
+        let current = r#"{"retention":"1d","retention_by_prefix":{},"minute_retention":"8d","calls":true,
+            "environments":{"a":"staging","b":"staging"}}"#;
+        let changed = |line| parse(line).unwrap().changed(serde_json::from_str(current).unwrap()).ok().unwrap();
+        assert!(changed("settings").is_none());
+        let line =
+            "settings --window 15m --calls off --event-disk-max 1GiB --environment a=auto --environment c=production";
+        assert_eq!(
+            lines(&changed(line).unwrap().values),
+            "window: 15m\nminute retention: 8d\ncalls: off\nevent disk max: 1GiB\n\
+             environment \"b\": staging\nenvironment \"c\": production\n"
+        );
+        assert!(parse("settings --calls off --retention 1d").is_err());
+    }
 }

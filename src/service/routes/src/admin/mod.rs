@@ -26,7 +26,7 @@ pub use routes::sources::source_endpoints;
 pub use routes::starting::Starting;
 pub use routes::startup::startup_endpoints;
 pub use routes::templates::{TemplateStore, template_endpoints};
-pub use settings::{SettingsEdit, SettingsStore, SettingsView};
+pub use settings::SettingsStore;
 pub use source::{Progress, Release, ReleaseError, Source};
 pub use sources::{SourceAction, SourceError, SourceManager, TopicSharing};
 pub use warnings::{WarningSource, warning_endpoints};
