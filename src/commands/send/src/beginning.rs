@@ -1,8 +1,9 @@
 //! Reads the [`Beginning`] of a file on this host, and claims it over HTTP.
 
+use super::arguments::{Arguments, BODY_BYTES};
 use super::fields::Fields;
 use super::input::Input;
-use super::{Arguments, BODY_BYTES, users};
+use super::users;
 use bytes::Bytes;
 use hourmark_client::{Client, Error};
 use hourmark_console::body_format::BodyFormat;

@@ -1,5 +1,6 @@
 //! Sends one whole input: cuts it, keeps several requests in flight, and says how to go on after a failure.
 
+use super::arguments::{Arguments, LARGE_FILE_BYTES};
 use super::chunk::{Body, Chunker, LARGE_BODY_BYTES, Piece};
 use super::contents::Contents;
 use super::halves;
@@ -8,7 +9,6 @@ use super::ledger::Ledger;
 use super::pipe::Stop;
 use super::report::Report;
 use super::sender::Sender;
-use super::{Arguments, InputFacts, LARGE_FILE_BYTES};
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hourmark_client::{Error, LineError, Receipt};
@@ -19,6 +19,7 @@ use hourmark_console::signals::Signals;
 use hourmark_readers::Layout;
 use std::collections::BTreeSet;
 use std::io::{self, Read};
+use std::path::Path;
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -73,6 +74,18 @@ struct Done {
 struct Turn {
     last_piece: u64,
     has_failed: bool,
+}
+
+/// What is known about an input before it is sent.
+#[derive(Clone, Copy)]
+pub struct InputFacts<'a> {
+    pub path: &'a Path,
+    /// The same path if it is a regular file, which can be read again.
+    pub file: Option<&'a Path>,
+    /// What messages call the input.
+    pub name: &'a str,
+    /// Whether the producer comes from the file's content.
+    pub is_of_content: bool,
 }
 
 /// Sends a whole input.

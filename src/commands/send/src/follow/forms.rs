@@ -5,7 +5,7 @@
 
 use super::log_file::LogFile;
 use super::state::Sample;
-use crate::Arguments;
+use crate::arguments::Arguments;
 use crate::input::{LINES_WITHOUT_EVENT_MAX, plan_or_failure, waiting};
 use bytes::Bytes;
 use hourmark_console::failure::{Exit, Failure};

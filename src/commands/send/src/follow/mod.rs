@@ -16,7 +16,7 @@ mod track;
 
 pub use split::first_event_of_each_app;
 
-use super::Arguments;
+use super::arguments::Arguments;
 use super::beginning::{self, Claims, was_sent_before};
 use super::chunk::{Body, LINES_MAX};
 use super::ledger::Ledger;

@@ -1,14 +1,16 @@
 //! Chooses the producer by which a cluster recognizes a file that is sent again, whichever version has sent it first.
 
-use super::beginning::{self, Claims, was_sent_before};
-use super::chunk::{Body, Chunker, Piece};
-use super::encode::encode;
-use super::fields::Fields;
-use super::flow::Flow;
-use super::follow::first_event_of_each_app;
-use super::input::Input;
-use super::ledger::Ledger;
-use super::{BODY_BYTES, InputFacts, Run, source, tasks, users};
+use super::Run;
+use crate::arguments::BODY_BYTES;
+use crate::beginning::{self, Claims, was_sent_before};
+use crate::chunk::{Body, Chunker, Piece};
+use crate::encode::encode;
+use crate::fields::Fields;
+use crate::flow::{Flow, InputFacts};
+use crate::follow::first_event_of_each_app;
+use crate::input::Input;
+use crate::ledger::Ledger;
+use crate::{source, tasks, users};
 use bytes::Bytes;
 use hourmark_client::Error;
 use hourmark_console::body_format::BodyFormat;
