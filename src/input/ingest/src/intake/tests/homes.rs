@@ -18,13 +18,7 @@ enum Homes {
 
 async fn send_body(site: &Site, homes: Homes, body: &str) -> Result<Receipt, Error> {
     site.log.needs_handover.store(homes == Upgraded, Ordering::Relaxed);
-    let sent = Sent {
-        declared: Declared::Nothing,
-        encoding: Encoding::Identity,
-        bytes: body.to_owned().into(),
-        is_strict: false,
-        is_periodic: false,
-    };
+    let sent = undeclared(body);
     if homes == Shared {
         let (sent, permit, key) = site.intake.identify_by_body(sent, "", usize::MAX, permit(), |_| None).await?;
         let RequestKey::HomedBody { hash, .. } = key else { panic!("{key:?} is not of a body") };

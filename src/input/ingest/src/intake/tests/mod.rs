@@ -80,6 +80,17 @@ impl Site {
     }
 }
 
+/// A body that is sent without headers.
+fn undeclared(body: &str) -> Sent {
+    Sent {
+        declared: Declared::Nothing,
+        encoding: Encoding::Identity,
+        bytes: body.to_owned().into(),
+        is_strict: false,
+        is_periodic: false,
+    }
+}
+
 /// One event each of `apps` apps.
 fn lines(apps: u64) -> String {
     (0..apps).map(|app| line(&format!("app-{app}"), NOON_MS + app)).collect()

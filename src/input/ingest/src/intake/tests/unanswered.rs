@@ -3,13 +3,7 @@
 use super::*;
 
 async fn post(site: &Site, body: &str) -> Result<Receipt, Error> {
-    let sent = Sent {
-        declared: Declared::Nothing,
-        encoding: Encoding::Identity,
-        bytes: body.to_owned().into(),
-        is_strict: false,
-        is_periodic: false,
-    };
+    let sent = undeclared(body);
     let plain = Deduplication::ByDistinctiveBody("".into());
     Ok(site.intake.detect_and_submit(RouteKind::Raw, sent, None, None, plain, permit()).await?.0)
 }
