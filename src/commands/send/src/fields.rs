@@ -1,10 +1,11 @@
 //! The flags that select the fields of an input. `send` and `erase --file` must be given the same flags.
 
+use clap::{Arg, ArgMatches};
 use cluster_base::environment::{Clock as _, SystemClock};
 use hourmark_console::failure::Failure;
 use hourmark_console::openapi;
 use hourmark_console::process::quoted;
-use hourmark_model::domain::{AppId, EventTime, Hour, RouteKind};
+use hourmark_model::domain::{EventTime, RouteKind};
 use hourmark_model::zone::Zone;
 use hourmark_readers::{
     Archive, Clock, DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, NamedField, OptionStyle,
@@ -28,27 +29,8 @@ pub struct Fields {
     /// Field with the response time
     #[arg(long, value_name = "FIELD")]
     value: Option<String>,
-    /// Field with the route, path or URL
-    #[arg(long, value_name = "FIELD")]
-    route_field: Option<String>,
-    /// Field with the status
-    #[arg(long, value_name = "FIELD")]
-    status_field: Option<String>,
-    /// Field with the method
-    #[arg(long, value_name = "FIELD")]
-    method_field: Option<String>,
-    /// Field that is true, or has a message, if a request has failed
-    #[arg(long, value_name = "FIELD")]
-    error_field: Option<String>,
-    /// Field that is false if a request has failed
-    #[arg(long, value_name = "FIELD")]
-    success_field: Option<String>,
-    /// Field with the trace ID
-    #[arg(long, value_name = "FIELD")]
-    trace_id_field: Option<String>,
-    /// Field with the message of a failure
-    #[arg(long, value_name = "FIELD")]
-    error_message_field: Option<String>,
+    #[command(flatten)]
+    named: NamedFlags,
     /// Read a field as a label, such as version=release or instance=kubernetes.pod_name. Can be repeated
     #[arg(long = "label", value_name = "NAME=FIELD")]
     label_fields: Vec<LabelField>,
@@ -101,18 +83,59 @@ pub struct Fields {
     pub keep_going: bool,
 }
 
-fn app(text: &str) -> Result<String, String> {
-    AppId::check(text).map(|()| text.to_owned()).map_err(|error| error.to_string())
+/// The flag of each [`NamedField`], and the options that these flags set.
+#[derive(Debug, Clone, Default)]
+struct NamedFlags(Options);
+
+impl clap::Args for NamedFlags {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        let flag =
+            |field: NamedField| Arg::new(field.parameter()).long(field.flag()).value_name("FIELD").help(field.help());
+        command.args(NamedField::ALL.map(flag))
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        Self::augment_args(command)
+    }
 }
 
-fn start(text: &str) -> Result<EventTime, &'static str> {
-    Hour::parse_border(text).ok_or("expected a time with an offset, such as 2026-11-22T20:15:00Z")
+impl clap::FromArgMatches for NamedFlags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<NamedFlags, clap::Error> {
+        let mut flags = NamedFlags::default();
+        flags.update_from_arg_matches(matches)?;
+        Ok(flags)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        for field in NamedField::ALL {
+            if let Some(name) = matches.get_one::<String>(field.parameter()) {
+                self.0[field] = Some(name.clone());
+            }
+        }
+        Ok(())
+    }
+}
+
+fn app(text: &str) -> Result<String, String> {
+    parsed("fixed_app", text).map(|_| text.to_owned())
+}
+
+fn start(text: &str) -> Result<EventTime, String> {
+    Ok(parsed("start", text)?.start.expect("the option has been set"))
+}
+
+/// Reads an option whose type has no parser of its own.
+fn parsed(name: &str, text: &str) -> Result<Options, String> {
+    let mut options = Options::new(OptionStyle::Flags);
+    options.set(name, text)?;
+    Ok(options)
 }
 
 impl Fields {
     /// Converts the flags to reader options. Error messages of the readers then name flags, not HTTP parameters.
     pub fn options(&self) -> Options {
-        let mut options = Options::new(OptionStyle::Flags);
+        let mut options = self.named.0.clone();
+        options.voice = OptionStyle::Flags;
         options.app.clone_from(&self.app_field);
         options.fixed_app.clone_from(&self.fixed_app);
         options.time.clone_from(&self.time);
@@ -126,24 +149,9 @@ impl Fields {
         options.clock = Some(Clock::new(|| EventTime(SystemClock.since_epoch().as_millis() as u64)));
         options.filter.clone_from(&self.filter);
         options.error_statuses = self.error_status.clone().unwrap_or_default();
-        for field in NamedField::ALL {
-            options[field].clone_from(self.name_of(field));
-        }
         options.exclude.clone_from(&self.exclude);
         options.labels.clone_from(&self.label_fields);
         options
-    }
-
-    fn name_of(&self, field: NamedField) -> &Option<String> {
-        match field {
-            NamedField::Route => &self.route_field,
-            NamedField::Status => &self.status_field,
-            NamedField::Method => &self.method_field,
-            NamedField::Error => &self.error_field,
-            NamedField::Success => &self.success_field,
-            NamedField::TraceId => &self.trace_id_field,
-            NamedField::ErrorMessage => &self.error_message_field,
-        }
     }
 
     /// Adds a value of `--label`.
@@ -213,7 +221,7 @@ impl Fields {
             ("date-order", self.date_order.map(|order| order.to_string())),
             ("decimal", self.decimal.map(|mark| mark.to_string())),
         ];
-        let named = NamedField::ALL.map(|field| (field.flag(), self.name_of(field).clone()));
+        let named = NamedField::ALL.map(|field| (field.flag(), self.named.0[field].clone()));
         let others = [
             ("log-format", self.log_format.clone()),
             ("start", self.start.map(|time| time.to_string())),
@@ -245,5 +253,6 @@ mod tests {
         let fields = Command::parse_from(flags.split(' ')).fields;
         assert_eq!(fields.flags(), flags);
         assert_eq!(fields.options().exclude.len(), 2);
+        assert_eq!(fields.options()[NamedField::Status].as_deref(), Some("s"));
     }
 }

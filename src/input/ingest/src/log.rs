@@ -5,7 +5,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_auth::KnownApps;
-use hourmark_model::domain::{AnnotationPolicy, CLOCK_AHEAD_MAX_MS, Expiry, RouteTemplates};
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, Expiry, RouteTemplates};
+use hourmark_readers::KeptFields;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -36,11 +37,8 @@ pub trait EventLog: Send + Sync + 'static {
     /// Records for all nodes that no request uses the shared home any more.
     fn end_handover(&self);
 
-    /// Returns which parts of annotations the cluster keeps.
-    fn annotation_policy(&self) -> AnnotationPolicy;
-
-    /// Returns whether the cluster keeps events whole.
-    fn retains_events(&self) -> bool;
+    /// Returns how much of each event the cluster keeps.
+    fn kept_fields(&self) -> KeptFields;
 
     /// Returns whether the cluster stores outgoing calls.
     fn stores_calls(&self) -> bool;

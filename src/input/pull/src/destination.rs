@@ -2,9 +2,9 @@
 
 use crate::writer::RangeWriter;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates, TimeLimits, slot_of};
+use hourmark_model::domain::{Expiry, RouteTemplates, TimeLimits, slot_of};
 use hourmark_model::format::{BatchBuilder, CountedOffsets};
-use hourmark_readers::{Batches, Expired, Rejections, Sink};
+use hourmark_readers::{Batches, Expired, KeptFields, Rejections, Sink};
 use std::sync::Arc;
 
 /// Takes the place of the partition for events that a restored backup already has.
@@ -16,9 +16,7 @@ pub struct Destination {
     pub limits: TimeLimits,
     expiry: Option<Arc<Expiry>>,
     templates: RouteTemplates,
-    annotations: AnnotationPolicy,
-    /// Whether the cluster keeps events whole.
-    is_retained: bool,
+    kept: KeptFields,
     /// The Hourmark partition of each slot.
     slots: Arc<[PartitionId]>,
     counted: Vec<CountedOffsets>,
@@ -32,8 +30,7 @@ impl Destination {
             limits: intake.time_limits(),
             expiry: log.expiry(),
             templates: log.route_templates(),
-            annotations: log.annotation_policy(),
-            is_retained: log.retains_events(),
+            kept: log.kept_fields(),
             slots: log.slots(),
             counted,
         }
@@ -56,10 +53,9 @@ impl Destination {
         limits: TimeLimits,
         partition_of: &'s dyn Fn(&str) -> u16,
     ) -> Sink<'s> {
-        builder.set_retained(self.is_retained);
         let mut sink = Sink::new(builder, limits, Expired::by(self.expiry.as_deref()), partition_of);
         sink.use_templates(self.templates.clone());
-        sink.restrict_annotations(self.annotations);
+        sink.keep_only(self.kept);
         sink
     }
 

@@ -1,5 +1,6 @@
 //! The optional fields of an event whose place in the input a user can name, and the options that name them.
 
+use crate::annotation::{MESSAGE_FIELD, TRACE_ID_FIELD};
 use crate::optional::OptionalField;
 
 /// An optional field that has an option. `options[field]` is the name that the user has given.
@@ -24,10 +25,20 @@ pub enum NamedField {
 /// The description of a [`NamedField`].
 struct Row {
     flag: &'static str,
+    help: &'static str,
     parameter: &'static str,
+    description: &'static str,
     optional: OptionalField,
-    /// Whether only the records of failures have the field, so that the first records may lack it.
     is_of_failures: bool,
+    annotation_names: Option<Names>,
+}
+
+/// The names under which a field is found without its option.
+pub(crate) struct Names {
+    /// The name in the native format.
+    pub native: &'static str,
+    /// Common names without case and separators, the likeliest first.
+    pub common: &'static [&'static str],
 }
 
 impl NamedField {
@@ -35,19 +46,86 @@ impl NamedField {
     pub const ALL: [NamedField; 7] =
         [Self::Route, Self::Status, Self::Method, Self::Error, Self::Success, Self::TraceId, Self::ErrorMessage];
 
-    #[rustfmt::skip]
-    fn row(self) -> Row {
-        use OptionalField::{Error, ErrorMessage, Method, Route, Status, Success, TraceId};
-        let (flag, parameter, optional, is_of_failures) = match self {
-            Self::Route        => ("route-field",         "route_field",         Route,        false),
-            Self::Status       => ("status-field",        "status_field",        Status,       false),
-            Self::Method       => ("method-field",        "method_field",        Method,       false),
-            Self::Error        => ("error-field",         "error_field",         Error,        true),
-            Self::Success      => ("success-field",       "success_field",       Success,      false),
-            Self::TraceId      => ("trace-id-field",      "trace_id_field",      TraceId,      false),
-            Self::ErrorMessage => ("error-message-field", "error_message_field", ErrorMessage, true),
-        };
-        Row { flag, parameter, optional, is_of_failures }
+    const fn row(self) -> Row {
+        match self {
+            Self::Route => Row {
+                flag: "route-field",
+                help: "Field with the route, path or URL",
+                parameter: "route_field",
+                description: "The field that contains the route, path or URL",
+                optional: OptionalField::Route,
+                is_of_failures: false,
+                annotation_names: None,
+            },
+            Self::Status => Row {
+                flag: "status-field",
+                help: "Field with the status",
+                parameter: "status_field",
+                description: "The field that contains the status",
+                optional: OptionalField::Status,
+                is_of_failures: false,
+                annotation_names: None,
+            },
+            Self::Method => Row {
+                flag: "method-field",
+                help: "Field with the method",
+                parameter: "method_field",
+                description: "The field that holds the method",
+                optional: OptionalField::Method,
+                is_of_failures: false,
+                annotation_names: None,
+            },
+            Self::Error => Row {
+                flag: "error-field",
+                help: "Field that is true, or has a message, if a request has failed",
+                parameter: "error_field",
+                description: "The field that is true, or has a message, if a request has failed",
+                optional: OptionalField::Error,
+                is_of_failures: true,
+                annotation_names: None,
+            },
+            Self::Success => Row {
+                flag: "success-field",
+                help: "Field that is false if a request has failed",
+                parameter: "success_field",
+                description: "The field that is false if a request has failed",
+                optional: OptionalField::Success,
+                is_of_failures: false,
+                annotation_names: None,
+            },
+            Self::TraceId => Row {
+                flag: "trace-id-field",
+                help: "Field with the trace ID",
+                parameter: "trace_id_field",
+                description: "The field that contains the trace ID",
+                optional: OptionalField::TraceId,
+                is_of_failures: false,
+                annotation_names: Some(Names {
+                    native: TRACE_ID_FIELD,
+                    common: &[
+                        "traceid",
+                        "oteltraceid",
+                        "ddtraceid",
+                        "traceparent",
+                        "xb3traceid",
+                        "xamzntraceid",
+                        "logginggoogleapiscomtrace",
+                    ],
+                }),
+            },
+            Self::ErrorMessage => Row {
+                flag: "error-message-field",
+                help: "Field with the message of a failure",
+                parameter: "error_message_field",
+                description: "The field that contains the message of a failure",
+                optional: OptionalField::ErrorMessage,
+                is_of_failures: true,
+                annotation_names: Some(Names {
+                    native: MESSAGE_FIELD,
+                    common: &["errormessage", "failuremessage", "exceptionmessage", "errormsg", "statusmessage"],
+                }),
+            },
+        }
     }
 
     /// Returns the option's flag, without its leading dashes.
@@ -55,17 +133,38 @@ impl NamedField {
         self.row().flag
     }
 
+    /// Returns the help text of the flag.
+    pub fn help(self) -> &'static str {
+        self.row().help
+    }
+
     /// Returns the option's name in a query string, and in the fields of a Kafka source.
-    pub fn parameter(self) -> &'static str {
+    pub const fn parameter(self) -> &'static str {
         self.row().parameter
+    }
+
+    /// Returns whether only the records of failures have the field, so that the first records may lack it.
+    pub fn is_of_failures(self) -> bool {
+        self.row().is_of_failures
+    }
+
+    /// Returns whether no statistic depends on the field.
+    pub fn only_annotates(self) -> bool {
+        self.optional().only_annotates()
+    }
+
+    /// Returns the description of the parameter in the API reference.
+    pub(crate) const fn description(self) -> &'static str {
+        self.row().description
     }
 
     pub(crate) fn optional(self) -> OptionalField {
         self.row().optional
     }
 
-    pub(crate) fn is_of_failures(self) -> bool {
-        self.row().is_of_failures
+    /// Returns the names of a field that only annotates. The other fields are chosen by their values too.
+    pub(crate) fn annotation_names(self) -> Option<Names> {
+        self.row().annotation_names
     }
 }
 
@@ -78,9 +177,10 @@ mod tests {
     fn each_field_has_its_own_option_under_one_name() {
         for field in NamedField::ALL {
             let mut options = Options::default();
-            options[field] = Some("name".to_owned());
+            options.set(field.parameter(), "name").unwrap();
             assert!(options.named_fields().map(|(named, _)| named).eq([field]) && !options.is_empty());
             assert_eq!(field.flag().replace('-', "_"), field.parameter());
+            assert_eq!(field.annotation_names().is_some(), field.only_annotates());
         }
     }
 }

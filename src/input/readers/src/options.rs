@@ -25,6 +25,9 @@ pub struct Options {
     pub time: Option<String>,
     /// The field that has the response time.
     pub value: Option<String>,
+    /// The field that has the weight. Detection ignores it, because the native format can have weights too. The caller passes it to
+    /// [`Layout::with_weights`](crate::Layout::with_weights).
+    pub weight_field: Option<String>,
     /// The unit of response times that have no unit of their own.
     pub unit: Option<Unit>,
     /// The zone of times that have no zone of their own.
@@ -75,7 +78,7 @@ impl Options {
         Options { voice, ..Options::default() }
     }
 
-    /// Whether no option is given.
+    /// Whether no option is given that needs detection.
     pub fn is_empty(&self) -> bool {
         !self.describes_required_fields()
             && self.log_format.is_none()

@@ -1,11 +1,10 @@
 //! What the reference reader makes of a valid line, in any format.
 
-use crate::charset::text;
 use crate::doubts::Profile;
 use crate::left_out::LeftOut;
 use crate::optional::Optional;
 use crate::sink::Sink;
-use hourmark_model::domain::{Annotation, Event};
+use hourmark_model::domain::Event;
 
 /// A line that is not rejected.
 pub struct Record<'a> {
@@ -37,16 +36,7 @@ impl Record<'_> {
     pub fn push_to(&self, sink: &mut Sink<'_>) {
         if let Ok(event) = &self.event {
             sink.set_route_kind(self.optional.route_kind);
-            push_event(sink, self.number, event, self.optional);
+            sink.push_parsed(self.number, event, self.optional);
         }
     }
-}
-
-/// Gives the sink an event with its labels and its annotation.
-#[inline]
-pub fn push_event(sink: &mut Sink<'_>, number: u64, event: &Event<'_>, optional: &Optional<'_>) {
-    let labels = sink.label_set(&optional.labels);
-    let raw = &optional.annotation;
-    let annotation = Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) };
-    sink.push(number, &Event { labels, annotation, ..*event });
 }

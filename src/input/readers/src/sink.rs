@@ -9,6 +9,7 @@ use crate::labels::RawLabels;
 use crate::left_out::{LeftOut, LeftOutSummary};
 use crate::ndjson::check_time;
 use crate::option_values::NeededOption;
+use crate::optional::Optional;
 use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
@@ -22,6 +23,15 @@ use std::collections::BTreeMap;
 
 /// The partition, the number of events and the batch of each partition that has events, ascending by partition.
 pub type Batches = Vec<(u16, u32, Bytes)>;
+
+/// How much of each event a cluster keeps.
+#[derive(Clone, Copy)]
+pub struct KeptFields {
+    /// The parts of annotations that are kept.
+    pub annotations: AnnotationPolicy,
+    /// Whether events are retained, so that every annotation has a use.
+    pub is_retained: bool,
+}
 
 /// Receives the records of one request in ascending order. They are numbered from 1, as the client would count them.
 pub struct Sink<'s> {
@@ -110,9 +120,10 @@ impl<'s> Sink<'s> {
         self.annotations = AnnotationPolicy::Nothing;
     }
 
-    /// Keeps only these parts of annotations. The sink must not have events yet.
-    pub fn restrict_annotations(&mut self, policy: AnnotationPolicy) {
-        self.annotations = policy;
+    /// Drops what a cluster does not keep, from single events and from encoded batches. The sink must not have events yet.
+    pub fn keep_only(&mut self, kept: KeptFields) {
+        self.annotations = kept.annotations;
+        self.builder.set_retained(kept.is_retained);
     }
 
     /// Names apps `ENVIRONMENT/APP`. The sink must not have events yet.
@@ -154,6 +165,15 @@ impl<'s> Sink<'s> {
         }
         self.link_last(link);
         Some(self.builder.details().get(index).map_or(0, |detail| detail.route))
+    }
+
+    /// Like [`Sink::push`] for an event whose labels and annotation are still text in `optional`.
+    #[inline]
+    pub(crate) fn push_parsed(&mut self, record: u64, event: &Event<'_>, optional: &Optional<'_>) {
+        let labels = self.label_set(&optional.labels);
+        let raw = &optional.annotation;
+        let annotation = Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) };
+        self.push(record, &Event { labels, annotation, ..*event });
     }
 
     /// Like [`Sink::push`] for equal events, whose route has a number from [`Sink::route_number`]. Returns whether they were accepted.

@@ -9,7 +9,6 @@ use super::reference::Syntax;
 use super::sink::Sink;
 use super::syntax::BYTE_ORDER_MARK;
 use crate::Reason;
-use crate::record::push_event;
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::fmt;
@@ -65,7 +64,7 @@ impl<'r, 's> TextReader<'r, 's> {
             Ok(Some(record)) => {
                 warn_of_lookalikes(record, object, &mut self.sink.rejections);
                 neighbors.complete(&mut record.optional, object, &mut self.sink.rejections);
-                push_event(self.sink, number, &record.event(number), &record.optional);
+                self.sink.push_parsed(number, &record.event(number), &record.optional);
             }
             Ok(None) => {}
             Err(reason) => self.sink.rejections.add_text(number, *reason, what, text),

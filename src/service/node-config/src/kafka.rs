@@ -1,9 +1,7 @@
 //! The settings for Kafka producers.
 
-use hourmark_readers::{LabelField, NamedField, OptionStyle, Options};
+use hourmark_readers::{LabelField, OptionStyle, Options};
 use std::collections::BTreeMap;
-use std::fmt::Display;
-use std::str::FromStr;
 
 /// The settings whose names contain `kafka_`. An empty text means that the setting is not given.
 #[derive(Debug, Clone, PartialEq)]
@@ -62,41 +60,33 @@ impl KafkaConfig {
         let mut topics = self.topics.clone();
         topics.sort();
         let labels: Vec<String> = self.labels.iter().map(LabelField::to_string).collect();
-        let settings = [
-            ("kafka_topics", &topics.join(",")),
-            ("kafka_app", &self.app),
-            ("kafka_time", &self.time),
-            ("kafka_value", &self.value),
-            ("kafka_unit", &self.unit),
-            ("kafka_timezone", &self.timezone),
-            ("kafka_route_field", &self.route_field),
-            ("kafka_status_field", &self.status_field),
-            ("kafka_error_status", &self.error_status),
-            ("kafka_labels", &labels.join(",")),
-        ];
-        let given = settings.into_iter().filter(|(_, value)| !value.is_empty() && !self.address.is_empty());
-        given.map(|(name, value)| (name.to_owned(), value.clone())).collect()
+        let (topics, labels) = (topics.join(","), labels.join(","));
+        let settings = self.option_texts().into_iter().chain([("topics", &topics), ("labels", &labels)]);
+        let given = settings.filter(|(_, text)| !text.is_empty() && !self.address.is_empty());
+        given.map(|(name, text)| (format!("kafka_{name}"), text.clone())).collect()
     }
 
     /// Returns the field mapping for the values of records. The error names the invalid setting.
     pub fn options(&self) -> Result<Options, String> {
-        let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
-        let mut options = Options::default();
-        options[NamedField::Route] = given(&self.route_field);
-        options[NamedField::Status] = given(&self.status_field);
-        options.error_statuses = parse("kafka_error_status", &self.error_status)?.unwrap_or_default();
+        let mut options = Options::new(OptionStyle::Flags);
         options.labels.clone_from(&self.labels);
-        options.voice = OptionStyle::Flags;
-        options.app = given(&self.app);
-        options.time = given(&self.time);
-        options.value = given(&self.value);
-        options.unit = parse("kafka_unit", &self.unit)?;
-        options.timezone = parse("kafka_timezone", &self.timezone)?;
+        for (name, text) in self.option_texts().into_iter().filter(|(_, text)| !text.is_empty()) {
+            options.set(name, text).map_err(|why| format!("kafka_{name} = {text:?}: {why}"))?;
+        }
         Ok(options)
     }
-}
 
-/// Reads the text of a setting that is empty if it is not given.
-pub(crate) fn parse<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<Option<T>, String> {
-    (!text.is_empty()).then(|| text.parse::<T>().map_err(|why| format!("{name} = {text:?}: {why}"))).transpose()
+    /// Returns the settings that are options of the readers, under the names of those options.
+    fn option_texts(&self) -> [(&'static str, &String); 8] {
+        [
+            ("app", &self.app),
+            ("time", &self.time),
+            ("value", &self.value),
+            ("route_field", &self.route_field),
+            ("status_field", &self.status_field),
+            ("error_status", &self.error_status),
+            ("unit", &self.unit),
+            ("timezone", &self.timezone),
+        ]
+    }
 }

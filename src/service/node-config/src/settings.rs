@@ -1,8 +1,8 @@
 //! The settings: their fields and their defaults.
 //!
 //! To add a setting: add a field to [`Config`], its default to `Config::default`, and a row to a file in `table`; pass it on in
-//! `src/service/node/src/lib.rs`. If it has to fit together with others, check that in [`Config::validate`]. `UPDATE=1 cargo test` then
-//! prints it into `docs/reference/configuration.md` and the help texts.
+//! `src/service/node/src/assembly.rs`. If it has to fit together with others, check that in [`Config::validate`]. `UPDATE=1 cargo test`
+//! then prints it into `docs/reference/configuration.md` and the help texts.
 
 use crate::kafka::KafkaConfig;
 use crate::telemetry::LogFormat;
@@ -132,7 +132,10 @@ pub struct OtlpConfig {
 impl OtlpConfig {
     /// Reads [`OtlpConfig::error_status`]. The error names the setting.
     pub fn error_statuses(&self) -> Result<hourmark_readers::ErrorStatuses, String> {
-        crate::kafka::parse("otlp_error_status", &self.error_status).map(Option::unwrap_or_default)
+        match self.error_status.as_str() {
+            "" => Ok(hourmark_readers::ErrorStatuses::default()),
+            text => text.parse().map_err(|why| format!("otlp_error_status = {text:?}: {why}")),
+        }
     }
 }
 

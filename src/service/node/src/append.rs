@@ -8,7 +8,7 @@ use cluster::environment::{Environment, Tasks};
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_cluster_settings::{CurrentSettings, Settings};
-use hourmark_ingest::{AppendError, Confirmation, EventLog, Lane};
+use hourmark_ingest::{AppendError, Confirmation, EventLog, KeptFields, Lane};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use hourmark_model::format::{RESTORING_MESSAGE, RESTORING_RESPONSE};
 use std::sync::Arc;
@@ -63,16 +63,14 @@ impl EventLog for ClusterAppend {
         hourmark_query::Conditions::splits_environments(&self.settings)
     }
 
-    fn annotation_policy(&self) -> AnnotationPolicy {
-        match self.settings.events() {
+    fn kept_fields(&self) -> KeptFields {
+        let annotations = match self.settings.events() {
             events if events.exemplar_bytes_max == 0 => AnnotationPolicy::Nothing,
             events if events.error_messages == Some(true) => AnnotationPolicy::All,
             _ => AnnotationPolicy::TraceIds,
-        }
-    }
-
-    fn retains_events(&self) -> bool {
-        self.settings.get().is_some_and(|current| current.settings.events.retains_events())
+        };
+        let is_retained = self.settings.get().is_some_and(|current| current.settings.events.retains_events());
+        KeptFields { annotations, is_retained }
     }
 
     fn stores_calls(&self) -> bool {

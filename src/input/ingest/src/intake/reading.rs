@@ -76,14 +76,13 @@ impl Reading<'_> {
         let admits_caller = |app: &str| self.admits_caller(app);
         let has_requests = |app: &str| self.shared.has_requests(app);
         self.shared.builders.with(|builder| {
-            builder.set_retained(log.retains_events());
             let mut sink = Sink::new(builder, self.parsing.limits, Expired::by(expiry.as_deref()), &partition_of);
             sink.use_templates(log.route_templates());
             sink.set_overflow(self.source.overflow());
             if calls == Calls::Kept {
                 sink.keep_calls(&admits_caller, &has_requests);
             }
-            sink.restrict_annotations(log.annotation_policy());
+            sink.keep_only(log.kept_fields());
             if self.parsing.naming == Naming::ByEnvironment {
                 sink.split_environments();
             }

@@ -1,24 +1,13 @@
 //! The keys that the field mapping of a source may have.
 
 use hourmark_model::format::source_fields::{DETECTED, LABEL_PREFIX, REGISTRY, SPLIT_ENVIRONMENTS};
-use hourmark_readers::NamedField;
+use hourmark_readers::ReaderOption;
 
 /// A key of a source's fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldKey<'a> {
-    App,
-    FixedApp,
-    Time,
-    Value,
-    Unit,
-    Timezone,
-    DateOrder,
-    Decimal,
-    Named(NamedField),
-    Weight,
-    LogFormat,
-    ErrorStatus,
-    Where,
+    /// An option of the readers.
+    Reader,
     Since,
     /// The field of the label with this name.
     Label(&'a str),
@@ -32,26 +21,14 @@ pub enum FieldKey<'a> {
 impl FieldKey<'_> {
     pub fn parse(key: &str) -> Option<FieldKey<'_>> {
         Some(match key {
-            "app" => FieldKey::App,
-            "fixed_app" => FieldKey::FixedApp,
-            "time" => FieldKey::Time,
-            "value" => FieldKey::Value,
-            "unit" => FieldKey::Unit,
-            "timezone" => FieldKey::Timezone,
-            "date_order" => FieldKey::DateOrder,
-            "decimal" => FieldKey::Decimal,
-            "weight_field" => FieldKey::Weight,
-            "log_format" => FieldKey::LogFormat,
-            "error_status" => FieldKey::ErrorStatus,
-            "where" => FieldKey::Where,
+            // Labels and exclusions have their own places in a source, and a topic has no start.
+            "label" | "exclude" | "start" => return None,
             "since" => FieldKey::Since,
             SPLIT_ENVIRONMENTS => FieldKey::SplitEnvironments,
             REGISTRY => FieldKey::Registry,
             _ if DETECTED.contains(&key) => FieldKey::Detected,
-            _ => match key.strip_prefix(LABEL_PREFIX) {
-                Some(label) => FieldKey::Label(label),
-                None => FieldKey::Named(NamedField::ALL.into_iter().find(|field| field.parameter() == key)?),
-            },
+            _ if ReaderOption::find(key).is_some() => FieldKey::Reader,
+            _ => FieldKey::Label(key.strip_prefix(LABEL_PREFIX)?),
         })
     }
 }

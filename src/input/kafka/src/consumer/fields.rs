@@ -3,26 +3,24 @@
 use super::field_keys::FieldKey;
 use super::writer::Writer;
 use crate::values::{Mapper, Schemas, SpanRules};
-use hourmark_model::domain::{AppId, EventTime, Hour};
+use hourmark_model::domain::{EventTime, Hour};
 use hourmark_model::format::SourceFields;
 use hourmark_model::format::source_fields::{self, LAYOUT, LAYOUT_EXAMPLE, REGISTRY};
 use hourmark_otlp::AppTemplate;
-use hourmark_readers::{Clock, LABEL_FIELDS_MAX, LabelField, Options};
+use hourmark_readers::{Clock, EXCLUDES_MAX, LABEL_FIELDS_MAX, LabelField, Options};
 use std::fmt::Display;
 use std::panic::AssertUnwindSafe;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// The limits of `POST /v1/events`.
+/// The limit of `POST /v1/events`.
 const VALUE_CHARACTERS_MAX: usize = 256;
-const EXCLUDES_MAX: usize = 32;
 /// For certificates, examples and the formats of logs.
 const TEXT_CHARACTERS_MAX: usize = 64 << 10;
 
 /// What the user has said about the values of a topic.
 pub struct Settings {
     pub options: Options,
-    weight_field: Option<String>,
     since: Option<EventTime>,
     splits_environments: bool,
     schemas: Option<Schemas>,
@@ -62,7 +60,7 @@ impl Settings {
 
     /// Completes the mapper of a source that is older than detection.
     fn for_objects(&self, mapper: Mapper) -> Mapper {
-        let mut mapper = mapper.with_weights(self.weight_field.as_deref());
+        let mut mapper = mapper.with_weights(self.options.weight_field.as_deref());
         mapper.since = self.since;
         mapper.splits_environments = self.splits_environments;
         mapper.opens_arrays = false;
@@ -74,7 +72,6 @@ pub fn settings(writer: &Writer, fields: &SourceFields, exclude: &[String]) -> R
     let mut options = Options::default();
     let clock = AssertUnwindSafe(writer.ranges.environment.clock.clone());
     options.clock = Some(Clock::new(move || EventTime(clock.now_ms())));
-    let mut weight_field = None;
     let mut since = None;
     for (name, characters) in fields.credentials.lengths() {
         check_length(name, characters, TEXT_CHARACTERS_MAX)?;
@@ -85,30 +82,15 @@ pub fn settings(writer: &Writer, fields: &SourceFields, exclude: &[String]) -> R
             None if name == "label" => return Err(r#"write each label as "label.NAME": "FIELD""#.to_owned()),
             None => return Err(format!("{name:?} is not an option for the values of a topic")),
         };
-        let is_text = matches!(key, FieldKey::Registry | FieldKey::Detected | FieldKey::LogFormat);
+        let is_text = matches!(key, FieldKey::Registry | FieldKey::Detected) || name == "log_format";
         let characters_max = if is_text { TEXT_CHARACTERS_MAX } else { VALUE_CHARACTERS_MAX };
         check_length(name, value.chars().count(), characters_max)?;
         match key {
-            FieldKey::App if fields.mapping.contains_key("fixed_app") => {
+            FieldKey::Reader if name == "app" && fields.mapping.contains_key("fixed_app") => {
                 return Err("app cannot be combined with fixed_app".to_owned());
             }
-            FieldKey::App => options.app = Some(value.clone()),
-            FieldKey::FixedApp => {
-                AppId::check(value).map_err(|error| format!("invalid {name}: {error}"))?;
-                options.fixed_app = Some(value.clone());
-            }
-            FieldKey::Time => options.time = Some(value.clone()),
-            FieldKey::Value => options.value = Some(value.clone()),
-            FieldKey::Unit => options.unit = Some(parse(name, value)?),
-            FieldKey::Timezone => options.timezone = Some(parse(name, value)?),
-            FieldKey::DateOrder => options.date_order = Some(parse(name, value)?),
-            FieldKey::Decimal => options.decimal = Some(parse(name, value)?),
-            FieldKey::Named(field) => options[field] = Some(value.clone()),
-            FieldKey::LogFormat => options.log_format = Some(value.clone()),
-            FieldKey::ErrorStatus => options.error_statuses = parse(name, value)?,
-            FieldKey::Where => options.filter = Some(parse(name, value)?),
+            FieldKey::Reader => set(&mut options, name, value)?,
             FieldKey::Since => since = Some(start_of_hour(value)?),
-            FieldKey::Weight => weight_field = Some(value.clone()),
             FieldKey::Label(label) => {
                 options.labels.push(LabelField { name: parse("label", label)?, field: value.clone() })
             }
@@ -122,12 +104,16 @@ pub fn settings(writer: &Writer, fields: &SourceFields, exclude: &[String]) -> R
         return Err(format!("exclude can have at most {EXCLUDES_MAX} patterns"));
     }
     for pattern in exclude {
-        options.exclude.push(parse("exclude", pattern)?);
+        set(&mut options, "exclude", pattern)?;
     }
     let splits_environments = fields.mapping.contains_key(source_fields::SPLIT_ENVIRONMENTS);
     let schemas = fields.mapping.contains_key(REGISTRY).then(Schemas::default);
     let span_rules = span_rules(writer.span_rules.clone(), options.clone(), splits_environments);
-    Ok(Settings { options, weight_field, since, splits_environments, schemas, span_rules })
+    Ok(Settings { options, since, splits_environments, schemas, span_rules })
+}
+
+fn set(options: &mut Options, name: &str, text: &str) -> Result<(), String> {
+    options.set(name, text).map_err(|why| format!("invalid {name}: {why}"))
 }
 
 fn check_length(name: &str, characters: usize, characters_max: usize) -> Result<(), String> {

@@ -93,9 +93,11 @@ impl Mapper {
 
         // The readers make a layout from an input. Real records would make it depend on which of them come first.
         let (date, clock) = time.split_once('+').map_or((time.as_str(), None), |(date, clock)| (date, Some(clock)));
+        let annotating = NamedField::ALL.into_iter().filter(|field| field.only_annotates() && !field.is_of_failures());
+        let annotating = annotating.map(|field| options[field].as_deref());
+        let filtered = options.filter.as_ref().map(FieldFilter::field);
+        let empty = [filtered].into_iter().chain(annotating).map(|name| (name, ""));
         let fields = [
-            (options.filter.as_ref().map(FieldFilter::field), ""),
-            (options[NamedField::TraceId].as_deref(), ""),
             (app.as_deref(), "app"),
             (Some(date), if clock.is_some() { "2026-01-01" } else { "2026-01-01T00:00:00Z" }),
             (clock, "00:00:00Z"),
@@ -108,7 +110,7 @@ impl Mapper {
             (options[NamedField::Status].as_deref(), "0"),
         ];
         let example: Map<String, Value> =
-            fields.into_iter().filter_map(|(name, text)| Some((name?.to_owned(), Value::from(text)))).collect();
+            empty.chain(fields).filter_map(|(name, text)| Some((name?.to_owned(), Value::from(text)))).collect();
         let example = format!("{}\n", Value::Object(example));
         let plan = options.recognise_lines(example.as_bytes(), true).map_err(|error| {
             // The start of the message describes the example, which the user has never seen.

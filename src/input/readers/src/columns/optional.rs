@@ -1,13 +1,12 @@
 //! Chooses the optional fields of an event, and the fields that distinguish requests from other records.
 
 use super::{Choice, Chosen, Fields, fit_name};
-use crate::annotation::{MESSAGE_FIELD, TRACE_ID_FIELD};
 use crate::cells::record::{KindField, VALUE};
 use crate::columns::tools::{
     GRPC_NAMES, LEVEL_NAMES, LOGGER_NAMES, MESSAGE_NAMES, METHOD_NAMES, ROUTE_NAMES, STATUS_NAMES, TEMPLATE_NAMES,
     Tool, WEIGHT_NAMES,
 };
-use crate::named_field::NamedField;
+use crate::named_field::{NamedField, Names};
 use crate::optional::OptionalField::{
     self, ContentType, Error, Exception, GrpcStatus, Method, Operation, OtherApp, OtherError, Parent, Request,
     ResponseFlags, Route, Samples, SpanStatus, Status, Success, Upgrade, Weight,
@@ -29,12 +28,6 @@ pub const EXACT_NAMES: [(OptionalField, &str); 9] = [
     (OtherError, "exception"),
     (GrpcStatus, "grpc_status"),
 ];
-
-/// Common names without case and separators, the likeliest first.
-const TRACE_ID_NAMES: &[&str] =
-    &["traceid", "oteltraceid", "ddtraceid", "traceparent", "xb3traceid", "xamzntraceid", "logginggoogleapiscomtrace"];
-const ERROR_MESSAGE_NAMES: &[&str] =
-    &["errormessage", "failuremessage", "exceptionmessage", "errormsg", "statusmessage"];
 
 const CONTENT_TYPE_NAMES: &[&str] = &[
     "senthttpcontenttype",
@@ -93,15 +86,12 @@ impl Fields<'_> {
         self.choose_annotations(choice, options)
     }
 
-    /// Chooses the fields of the trace ID and the error message. They come last, so that they never take a column on which a statistic
-    /// depends.
+    /// Chooses the fields that only annotate an event. They come last, so that they never take a column on which a statistic depends.
     fn choose_annotations(&self, choice: &mut Choice, options: &Options) -> Result<(), String> {
-        for (named, native, names) in [
-            (NamedField::TraceId, TRACE_ID_FIELD, TRACE_ID_NAMES),
-            (NamedField::ErrorMessage, MESSAGE_FIELD, ERROR_MESSAGE_NAMES),
-        ] {
+        for named in NamedField::ALL {
+            let Some(Names { native, common }) = named.annotation_names() else { continue };
             let (field, given) = (named.optional(), self.named(&options[named], named.flag())?);
-            match given.or_else(|| self.exactly(native)).or_else(|| self.common(&choice.columns, names, |_| true)) {
+            match given.or_else(|| self.exactly(native)).or_else(|| self.common(&choice.columns, common, |_| true)) {
                 Some(column) if choice.optional.iter().any(|(_, other)| *other == column) => {}
                 Some(column) => choice.optional.push((field, column)),
                 None => choice.unseen.push((field, native.to_owned())),
@@ -122,7 +112,7 @@ impl Fields<'_> {
     }
 
     fn given(&self, chosen: &Chosen, options: &Options) -> Result<Vec<(OptionalField, Option<usize>)>, String> {
-        let counted = NamedField::ALL.into_iter().filter(|named| !named.optional().only_annotates());
+        let counted = NamedField::ALL.into_iter().filter(|named| !named.only_annotates());
         let given = |named: NamedField| {
             let column = self.named(&options[named], named.flag())?;
             let field = match (named.optional(), column) {

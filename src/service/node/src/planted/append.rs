@@ -7,8 +7,8 @@ use cluster::PartitionId;
 use cluster::environment::Tasks;
 use cluster::planted::has;
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{AppendError, Confirmation, EventLog, Lane};
-use hourmark_model::domain::{AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, RouteTemplates};
+use hourmark_ingest::{AppendError, Confirmation, EventLog, KeptFields, Lane};
+use hourmark_model::domain::{Coverage, DedupResult, DedupResults, Expiry, RouteTemplates};
 use hourmark_model::format::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -76,12 +76,8 @@ impl EventLog for Faulty {
         self.append.end_handover();
     }
 
-    fn annotation_policy(&self) -> AnnotationPolicy {
-        self.append.annotation_policy()
-    }
-
-    fn retains_events(&self) -> bool {
-        self.append.retains_events()
+    fn kept_fields(&self) -> KeptFields {
+        self.append.kept_fields()
     }
 
     fn confirmation(&self) -> Confirmation {

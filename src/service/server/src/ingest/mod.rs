@@ -21,7 +21,7 @@ use axum::http::Method;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Router};
-use description::{BadRequest, Event};
+use description::{BadRequest, Event, OptionParameters};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use headers::Headers;
@@ -77,28 +77,7 @@ struct Api;
         ("deduplicate" = Option<bool>, Query, description = "By default, a repeated body counts once only if it could hardly occur twice by chance. With `true`, every repeated body counts once. With `false`, each one counts. A body is remembered with its URL and content type for two hours, unless its partition has received 630,000 such requests since"),
         ("file" = Option<bool>, Query, description = "The body is a whole file, which is recognized as `hourmark send` does it. The same file counts once, and one that has since grown or been corrected gets `sequence_reused`. The format is detected from the content, and the headers for retries are ignored"),
         ("strict" = Option<bool>, Query, description = "Reject the whole request with status 400 if any line is invalid"),
-        ("app" = Option<String>, Query, max_length = 256, description = "The field that contains the app name. Use a.b for a nested field"),
-        ("fixed_app" = Option<String>, Query, max_length = 256, description = "The app name for all events. Use this instead of `app`"),
-        ("time" = Option<String>, Query, max_length = 256, description = "The field that contains the timestamp"),
-        ("value" = Option<String>, Query, max_length = 256, description = "The field that contains the response time"),
-        ("route_field" = Option<String>, Query, max_length = 256, description = "The field that contains the route, path or URL"),
-        ("status_field" = Option<String>, Query, max_length = 256, description = "The field that contains the status"),
-        ("label" = Option<String>, Query, description = "Read a field as a label: `NAME=FIELD` or `NAME:FIELD`, such as `instance=host`. Can be repeated up to 12 times"),
-        ("error_status" = Option<String>, Query, pattern = "^([0-9]{1,3}|[1-9]xx)(,([0-9]{1,3}|[1-9]xx)){0,63}$", description = "Further statuses that are failures, such as `429,499` or `4xx`"),
-        ("where" = Option<String>, Query, max_length = 256, description = "Read only the records that match `FIELD=VALUE` or `FIELD!=VALUE`"),
-        ("weight_field" = Option<String>, Query, max_length = 256, description = "For sampled events, the field that contains the number of requests that each event stands for. A missing weight counts as 1"),
-        ("unit" = Option<String>, Query, pattern = "^(s|ms|us|ns)$", description = "The unit of response times: s, ms, us or ns"),
-        ("timezone" = Option<String>, Query, description = "The time zone of timestamps without an offset, such as UTC, +01:00 or Europe/Berlin"),
-        ("date_order" = Option<String>, Query, pattern = "^(dmy|mdy)$", description = "The order of day and month in dates such as 01/02/2026: dmy or mdy"),
-        ("decimal" = Option<String>, Query, pattern = "^(point|comma)$", description = "The decimal separator in numbers such as 1,234 and 1.234: point or comma"),
-        ("log_format" = Option<String>, Query, max_length = 2048, description = "The log_format of nginx or the LogFormat of Apache with which the log was written"),
-        ("start" = Option<String>, Query, description = "The start of a load test whose results have only offsets, in RFC 3339"),
-        ("exclude" = Option<String>, Query, max_length = 256, description = "Leave out the routes that match this pattern, in which * matches any text. Can be repeated up to 32 times"),
-        ("method_field" = Option<String>, Query, max_length = 256, description = "The field that holds the method"),
-        ("error_field" = Option<String>, Query, max_length = 256, description = "The field that is true, or has a message, if a request has failed"),
-        ("success_field" = Option<String>, Query, max_length = 256, description = "The field that is false if a request has failed"),
-        ("trace_id_field" = Option<String>, Query, max_length = 256, description = "The field that contains the trace ID"),
-        ("error_message_field" = Option<String>, Query, max_length = 256, description = "The field that contains the message of a failure"),
+        OptionParameters,
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, description = "Any text that is new for each request, such as a UUID. Identical requests with the same key count once"),
         ("Hourmark-Producer" = Option<String>, Header, min_length = 1, max_length = 256, example = "web-1", description = "An ID for the sender, 1 to 256 bytes"),
         ("Hourmark-Sequence" = Option<u64>, Header, format = "uint64", example = 1, description = "The request's sequence number. Never reuse a number for a different body, even after a restart"),

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{AppendError, Confirmation, EventLog, Lane};
+use hourmark_ingest::{AppendError, Confirmation, EventLog, KeptFields, Lane};
 use hourmark_model::domain::{AnnotationPolicy, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS};
 use hourmark_model::format::{
     Batch, EventsEntry, Part, SourceId, TopicOffsets, TopicPosition, WriteId, topic_positions,
@@ -84,12 +84,8 @@ impl EventLog for Log {
 
     fn end_handover(&self) {}
 
-    fn annotation_policy(&self) -> AnnotationPolicy {
-        AnnotationPolicy::Nothing
-    }
-
-    fn retains_events(&self) -> bool {
-        false
+    fn kept_fields(&self) -> KeptFields {
+        KeptFields { annotations: AnnotationPolicy::Nothing, is_retained: false }
     }
 
     fn confirmation(&self) -> Confirmation {
