@@ -5,13 +5,13 @@
 
 use super::source::Scans;
 use super::{AttentionResponse, list, unless_failed};
-use crate::execute::Query;
-use crate::request::Consistency;
+use crate::handle::Attention;
 use bytes::Bytes;
 use hourmark_auth::Scope;
 use hourmark_detect::LatestRound;
 use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec::{self, Reader};
+use hourmark_query::request::Consistency;
 use hourmark_scan::AppFilter;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -32,31 +32,27 @@ struct Request {
     limit: usize,
 }
 
-impl Query {
-    /// Like [`Query::attention`] for the time of the latest round. Returns `None` if the caller should run a check instead.
-    pub async fn latest_attention(
-        &self,
-        apps: &[AppFilter],
-        scope: Option<&Scope>,
-        limit: usize,
-    ) -> Option<AttentionResponse> {
+impl Attention {
+    /// Like [`Attention::check`] for the time of the latest round. Returns `None` if the caller should run a check instead.
+    pub async fn latest(&self, apps: &[AppFilter], scope: Option<&Scope>, limit: usize) -> Option<AttentionResponse> {
         let request = Request { apps: apps.to_vec(), scope: scope.cloned(), limit };
         let response = self.evaluator.as_ref()?(codec::seal_value(VERSION, &request)).await?;
         let json: String = codec::open(LAYOUT, VERSION, &response).and_then(Reader::last_value).ok()?;
-        self.compute(move || serde_json::from_str(&json).ok()).await
+        self.query.compute(move || serde_json::from_str(&json).ok()).await
     }
 
-    /// Responds to another node's [`Query::latest_attention`] with the last round that this node has recorded.
-    pub async fn serve_latest_attention(&self, round: Option<Arc<LatestRound>>, request: &[u8]) -> Bytes {
+    /// Responds to another node's [`Attention::latest`] with the last round that this node has recorded.
+    pub async fn serve_latest(&self, round: Option<Arc<LatestRound>>, request: &[u8]) -> Bytes {
         let request = codec::open(LAYOUT, VERSION, request).and_then(Reader::last_value);
         let (Some(round), Ok(Request { apps, scope, limit })) = (round, request) else { return Bytes::new() };
         let known = (self.known)();
-        let is_current = round.at.0.abs_diff(self.conditions().now().0) <= AGE_MS_MAX && round.is_reportable(&known);
+        let is_current =
+            round.at.0.abs_diff(self.query.conditions().now().0) <= AGE_MS_MAX && round.is_reportable(&known);
         if !is_current || round.work < ROUND_WORK_MIN {
             return Bytes::new();
         }
 
-        let source = Scans::new(self, Consistency::Linearizable);
+        let source = Scans::new(&self.query, Consistency::Linearizable);
         let respond = move || {
             // A partition that the round has missed may be back, and a check explains a lack of minutes.
             let report = unless_failed(round.report(&source, &apps, &known), &Consistency::Linearizable).ok()?;
@@ -66,6 +62,6 @@ impl Query {
             let list = AttentionResponse { latest_round: true, ..list(report, scope.as_ref(), round.at, limit) };
             Some(codec::seal_value(VERSION, &serde_json::to_string(&list).ok()?))
         };
-        self.compute(respond).await.unwrap_or_default()
+        self.query.compute(respond).await.unwrap_or_default()
     }
 }

@@ -4,7 +4,12 @@
 //! imported. In a large cluster, that takes seconds, so the current list comes from the evaluator's latest round (`latest`).
 //!
 //! If the latest round was cheap, has failed, is over a minute old or began before an erasure, the request runs its own check.
+//!
+//! This is the only crate that knows both queries and the detector. It also gives the evaluator its rollups (`source`), and says what a
+//! list of past incidents may lack (`history`).
 
+mod handle;
+mod history;
 mod latest;
 mod records;
 mod response;
@@ -12,16 +17,17 @@ mod source;
 #[cfg(test)]
 mod tests;
 
+pub use handle::{AskEvaluator, Attention, DetectionPause};
+pub use history::IncidentList;
 pub use response::{AttentionApp, AttentionResponse, UncheckedApps};
 
-use crate::error::Error;
-use crate::execute::Query;
-use crate::request::Consistency;
-use crate::response::AsOf;
-use crate::scan::SCAN_TIME_MAX;
 use hourmark_auth::Scope;
 use hourmark_detect::{Finding, FindingView, IncidentId, Problem, RECENT_MINUTES, Report, check, rank};
 use hourmark_model::domain::{EventTime, Minute};
+use hourmark_query::error::Error;
+use hourmark_query::request::Consistency;
+use hourmark_query::response::AsOf;
+use hourmark_query::scan::SCAN_TIME_MAX;
 use hourmark_scan::AppFilter;
 use jiff::Timestamp;
 use source::Scans;
@@ -30,11 +36,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most apps in a response.
 pub const APPS_MAX: usize = 1000;
 
-impl Query {
+impl Attention {
     /// Runs a check. Returns at most `limit` of these apps that need attention at a time, and how current the replicas were if they were read.
     ///
     /// An origin can be any app in `scope`.
-    pub async fn attention(
+    pub async fn check(
         &self,
         apps: Vec<AppFilter>,
         scope: Option<&Scope>,
@@ -49,7 +55,7 @@ impl Query {
         if let Some(reason) = self.detection_pause() {
             return Ok(unavailable(&format!("{reason}. Apps are checked for problems afterwards.")));
         }
-        let Some(minutes_from) = self.conditions().minutes_from() else {
+        let Some(minutes_from) = self.query.conditions().minutes_from() else {
             return Ok(unavailable(
                 "Apps cannot be checked because minutes are not enabled: run `hourmark settings \
                  --minute-retention 8d`.",
@@ -60,7 +66,7 @@ impl Query {
         if Minute::at(at).0 < Minute::of(minutes_from).0 + RECENT_MINUTES {
             return Ok(unavailable(no_minutes));
         }
-        let scans = Scans::new(self, consistency.clone());
+        let scans = Scans::new(&self.query, consistency.clone());
         let known = (self.known)().at(at);
         let checked = tokio::time::timeout(SCAN_TIME_MAX, Box::pin(check(&scans, &apps, at, &known))).await;
         match checked.map(|report| unless_failed(report?, consistency)) {

@@ -1,15 +1,15 @@
 //! Completes a list of problems from this node's records. A check reports only the worst problem of each app, and knows no notices.
 
 use super::{APPS_MAX, AttentionApp, AttentionResponse};
-use crate::execute::Query;
-use crate::gaps::grace_gap;
+use crate::handle::Attention;
 use hourmark_auth::Scope;
-use hourmark_detect::{Incident, IncidentView};
-use hourmark_model::domain::EventTime;
+use hourmark_detect::{Incident, IncidentView, Known};
+use hourmark_model::domain::{EventTime, Minute};
+use hourmark_result_rows::{Gap, GapReason};
 use hourmark_scan::AppFilter;
 use std::collections::{BTreeMap, BTreeSet};
 
-impl Query {
+impl Attention {
     /// Adds the severities, the other incidents of these apps that were open at a time, and the gap of an outage.
     pub fn with_records(
         &self,
@@ -19,7 +19,7 @@ impl Query {
         at: EventTime,
     ) -> AttentionResponse {
         let known = (self.known)().at(at);
-        list.gaps.extend(grace_gap(&known, at));
+        list.caveats.gaps.extend(grace_gap(&known, at));
         // A notice can name any app.
         let is_selected = |incident: &Incident| {
             incident.closure.is_none()
@@ -41,6 +41,18 @@ impl Query {
         others.truncate(APPS_MAX);
         AttentionResponse { others, ..list }
     }
+}
+
+/// Returns the gap of a check at a time, if an outage excuses missing traffic then.
+fn grace_gap(known: &Known, at: EventTime) -> Option<Gap> {
+    let (outages, until) = known.watch.outages.zip(known.watch.excused_until())?;
+    let detail = || {
+        format!(
+            "After an outage of the cluster, missing traffic may go unreported until {}.",
+            Minute(Minute::at(until).0 + 1)
+        )
+    };
+    (outages.first..until).contains(&at).then(|| Gap::new(GapReason::Outage, detail()))
 }
 
 fn entry(mut incident: Incident, scope: Option<&Scope>) -> AttentionApp {

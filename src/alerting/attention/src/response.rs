@@ -1,9 +1,9 @@
 //! The JSON response of `/v1/attention`.
 
-use crate::response::AsOf;
-use crate::response::body::{Csv, Tabular};
 use hourmark_detect::{Acknowledgement, CRITICAL, FindingView, Notice, Numbers, Unchecked};
-use hourmark_result_rows::{Cell, Gap, Milliseconds, Row, Value, with_reference};
+use hourmark_query::response::AsOf;
+use hourmark_query::response::body::{Csv, Tabular};
+use hourmark_result_rows::{Caveats, Cell, Milliseconds, Row, Value, with_reference};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -41,9 +41,10 @@ pub struct AttentionResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub unavailable: Option<String>,
-    /// Why something may be missing from the result. Present only if there is a reason.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub gaps: Vec<Gap>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -1,22 +1,21 @@
 //! Lets the detector read through scans.
 
-use crate::error::Error;
-use crate::execute::Query;
-use crate::leader::mismatch;
-use crate::read::message::{LeaderRequest, LeaderResponse};
-use crate::request::Consistency;
-use crate::response::AsOf;
-use crate::scan::accumulator::Reduction;
-use crate::scan::{PartialPage, Scan};
+use crate::handle::Attention;
 use async_trait::async_trait;
 use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
-use hourmark_detect::{Edge, Forgotten, RollupPage, RollupPages, RollupSource, Selection};
+use hourmark_detect::{Edge, RollupPage, RollupPages, RollupSource, Selection};
 use hourmark_model::domain::{AppId, EventTime, Hour, Minute, SketchConfig, slot_of};
+use hourmark_query::Query;
+use hourmark_query::error::Error;
+use hourmark_query::request::Consistency;
+use hourmark_query::response::AsOf;
+use hourmark_query::scan::accumulator::Reduction;
+use hourmark_query::scan::{PartialPage, Scan};
+use hourmark_scan::Forgotten;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
-use tokio::time::Instant;
 
 /// The scans of one check.
 pub struct Scans {
@@ -26,10 +25,10 @@ pub struct Scans {
     as_of: Arc<Mutex<Vec<AsOf>>>,
 }
 
-impl Query {
+impl Attention {
     /// Returns linearizable scans for the evaluator; `None` while the cluster keeps no minutes.
     pub fn detection_source(&self) -> Option<impl RollupSource + use<>> {
-        self.conditions().minutes_from().map(|_| Scans::new(self, Consistency::Linearizable))
+        self.query.conditions().minutes_from().map(|_| Scans::new(&self.query, Consistency::Linearizable))
     }
 }
 
@@ -96,16 +95,7 @@ impl RollupSource for Scans {
     }
 
     async fn forgotten(&self, partition: u16, hour: Hour) -> Result<Option<Forgotten>, hourmark_detect::Error> {
-        let deadline = Instant::now() + self.query.settings().read_timeout;
-        match self
-            .query
-            .call_leader(PartitionId(partition), LeaderRequest::Forgotten(hour), deadline)
-            .await
-            .map_err(convert)?
-        {
-            LeaderResponse::Forgotten(forgotten) => Ok(forgotten),
-            other => Err(convert(mismatch(&other))),
-        }
+        self.query.forgotten(PartitionId(partition), hour).await.map_err(convert)
     }
 
     async fn compute(&self, work: Box<dyn FnOnce() + Send>) {

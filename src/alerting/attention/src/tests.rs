@@ -1,10 +1,10 @@
 //! Replays incidents with seeded noise, through scans and without records.
 
 use super::*;
-use crate::Partitions as _;
-use crate::testing::{Fake, Leaders};
 use hourmark_detect::{Evaluator, Known};
 use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, slot_of};
+use hourmark_query::Partitions as _;
+use hourmark_query_testing::{Fake, Leaders};
 use std::f64::consts::TAU;
 use std::ops::Range;
 use std::sync::Arc;
@@ -77,8 +77,12 @@ fn send_history(fake: &Fake, app_id: &str, minutes: Range<u32>) {
 }
 
 async fn check(fake: &Fake, minute: u32) -> AttentionResponse {
-    let all = crate::scan::filters(None, "", "");
-    fake.query().attention(all, None, Minute(minute).start(), 20, &Consistency::Linearizable).await.unwrap().0
+    let all = hourmark_query::scan::filters(None, "", "");
+    Attention::new(fake.query())
+        .check(all, None, Minute(minute).start(), 20, &Consistency::Linearizable)
+        .await
+        .unwrap()
+        .0
 }
 
 fn names(response: &AttentionResponse) -> Vec<(&str, &str)> {
@@ -240,8 +244,9 @@ async fn a_partition_without_a_leader_is_named_and_the_others_are_checked() {
     assert_eq!(names(&response), expected);
     assert_eq!(response.unchecked.unwrap().partitions, [lost.0]);
 
-    let all = crate::scan::filters(None, "", "");
-    let earlier = fake.query().attention(all, None, Minute(EVENING).start(), 20, &Consistency::Linearizable).await;
+    let all = hourmark_query::scan::filters(None, "", "");
+    let earlier =
+        Attention::new(fake.query()).check(all, None, Minute(EVENING).start(), 20, &Consistency::Linearizable).await;
     assert!(matches!(earlier, Err(Error::Unavailable(_))), "an empty list would be an all-clear: {earlier:?}");
 }
 
@@ -272,12 +277,12 @@ async fn an_app_that_has_died_while_failing_is_listed_as_silent() {
     }
 }
 
-/// Runs a round that has taken `work`, and returns a query at another node `age_ms` later. `change` happens to the records in between.
-async fn after_round(fake: &mut Fake, work: usize, age_ms: u64, change: fn(&mut Known)) -> Query {
+/// Runs a round that has taken `work`, and returns the handle of another node `age_ms` later. `change` happens to the records in between.
+async fn after_round(fake: &mut Fake, work: usize, age_ms: u64, change: fn(&mut Known)) -> Attention {
     let at = Minute(EVENING + 3).start();
     fake.now = EventTime(at.0 + age_ms);
     let mut known = Known::default();
-    let source = fake.query().detection_source().unwrap();
+    let source = Attention::new(fake.query()).detection_source().unwrap();
     let round = Evaluator::default().round(&source, at, &known).await.unwrap();
     known.incidents.extend(round.changes.iter().map(|change| change.incident().clone()));
     change(&mut known);
@@ -285,25 +290,26 @@ async fn after_round(fake: &mut Fake, work: usize, age_ms: u64, change: fn(&mut 
     latest.work = work;
 
     let (known, latest) = (Arc::new(known), Arc::new(latest));
-    let leader = fake.query().with_incidents(Arc::new(move || known.clone()), Arc::new(|_| Box::pin(async { None })));
+    let leader = Attention::new(fake.query())
+        .with_incidents(Arc::new(move || known.clone()), Arc::new(|_| Box::pin(async { None })));
     let ask: crate::AskEvaluator = Arc::new(move |request| {
         let (leader, latest) = (leader.clone(), latest.clone());
-        Box::pin(async move { Some(leader.serve_latest_attention(Some(latest), &request).await) })
+        Box::pin(async move { Some(leader.serve_latest(Some(latest), &request).await) })
     });
-    fake.query().with_incidents(Arc::new(Arc::default), ask)
+    Attention::new(fake.query()).with_incidents(Arc::new(Arc::default), ask)
 }
 
 #[tokio::test]
 async fn the_list_of_a_round_equals_that_of_a_check_for_any_scope() {
     let mut fake = with_incidents(EVENING..EVENING + 3);
-    let query = after_round(&mut fake, usize::MAX, 30_000, |_| {}).await;
+    let attention = after_round(&mut fake, usize::MAX, 30_000, |_| {}).await;
     for patterns in [&["*"][..], &["c*", "steady"], &["mail"], &["other"]] {
         let scope = Scope::parse(&Vec::from_iter(patterns.iter().map(ToString::to_string))).unwrap();
-        let apps = crate::scan::filters(Some(&scope), "", "");
-        let mut listed = query.latest_attention(&apps, Some(&scope), 20).await.unwrap();
+        let apps = hourmark_query::scan::filters(Some(&scope), "", "");
+        let mut listed = attention.latest(&apps, Some(&scope), 20).await.unwrap();
         assert!(listed.apps.iter_mut().all(|entry| entry.id.take().is_some()), "{listed:?}");
         let at = Minute(EVENING + 3).start();
-        let checked = query.attention(apps, Some(&scope), at, 20, &Consistency::Linearizable).await.unwrap().0;
+        let checked = attention.check(apps, Some(&scope), at, 20, &Consistency::Linearizable).await.unwrap().0;
         assert_eq!(listed, AttentionResponse { latest_round: true, ..checked }, "{patterns:?}");
     }
 }
@@ -311,14 +317,14 @@ async fn the_list_of_a_round_equals_that_of_a_check_for_any_scope() {
 #[tokio::test]
 async fn the_list_of_a_round_follows_the_records_and_is_not_used_if_it_is_outdated_or_cheap() {
     let mut fake = with_incidents(EVENING..EVENING + 3);
-    let all = crate::scan::filters(None, "", "");
+    let all = hourmark_query::scan::filters(None, "", "");
     let close_cart: fn(&mut Known) = |known| known.incidents.retain(|incident| incident.finding.app.as_str() != "cart");
-    let listed = after_round(&mut fake, usize::MAX, 0, close_cart).await.latest_attention(&all, None, 20).await;
+    let listed = after_round(&mut fake, usize::MAX, 0, close_cart).await.latest(&all, None, 20).await;
     assert_eq!(names(&listed.unwrap()), INCIDENTS[1..]);
     let erased = after_round(&mut fake, usize::MAX, 0, |known| known.erasures += 1).await;
-    assert_eq!(erased.latest_attention(&all, None, 20).await, None);
+    assert_eq!(erased.latest(&all, None, 20).await, None);
     for (work, age_ms) in [(usize::MAX, 61_000), (1000, 0)] {
-        assert_eq!(after_round(&mut fake, work, age_ms, |_| {}).await.latest_attention(&all, None, 20).await, None);
+        assert_eq!(after_round(&mut fake, work, age_ms, |_| {}).await.latest(&all, None, 20).await, None);
     }
 }
 
@@ -326,14 +332,18 @@ async fn the_list_of_a_round_follows_the_records_and_is_not_used_if_it_is_outdat
 async fn recorded(change: fn(&mut Known), scope: Option<&Scope>, limit: usize) -> (AttentionResponse, Vec<String>) {
     let (fake, at) = (with_incidents(EVENING..EVENING + 3), Minute(EVENING + 3).start());
     let mut known = Known::default();
-    let round = Evaluator::default().round(&fake.query().detection_source().unwrap(), at, &known).await.unwrap();
+    let round = Evaluator::default()
+        .round(&Attention::new(fake.query()).detection_source().unwrap(), at, &known)
+        .await
+        .unwrap();
     known.incidents.extend(round.changes.iter().map(|change| change.incident().clone()));
     change(&mut known);
     let known = Arc::new(known);
-    let query = fake.query().with_incidents(Arc::new(move || known.clone()), Arc::new(|_| Box::pin(async { None })));
-    let apps = crate::scan::filters(scope, "", "");
-    let (list, _) = query.attention(apps.clone(), scope, at, limit, &Consistency::Linearizable).await.unwrap();
-    let list = query.with_records(list, &apps, scope, at);
+    let attention = Attention::new(fake.query())
+        .with_incidents(Arc::new(move || known.clone()), Arc::new(|_| Box::pin(async { None })));
+    let apps = hourmark_query::scan::filters(scope, "", "");
+    let (list, _) = attention.check(apps.clone(), scope, at, limit, &Consistency::Linearizable).await.unwrap();
+    let list = attention.with_records(list, &apps, scope, at);
     let line = |entry: &AttentionApp| {
         let problem = entry.notice.as_ref().unwrap_or(&entry.finding.problem);
         format!("{} {problem} {}", entry.finding.app_id, entry.severity.as_deref().unwrap_or("-"))
@@ -347,7 +357,7 @@ async fn every_open_incident_is_listed_and_the_critical_ones_come_first() {
     use hourmark_detect::{FindingKind, Incident, NOTICE_APP, Notice};
     let add: fn(&mut Known) = |known| {
         let first = known.incidents.iter().find(|incident| incident.finding.app.as_str() == "cart").unwrap().clone();
-        let (app, kind) = (crate::testing::app(NOTICE_APP), FindingKind::Notice(Notice::Failing));
+        let (app, kind) = (hourmark_query_testing::app(NOTICE_APP), FindingKind::Notice(Notice::Failing));
         let notice = Finding { app, kind, ..first.finding.clone() };
         known.incidents.extend([Incident::open(notice, first.opened), Incident { id: IncidentId(7), ..first }]);
     };

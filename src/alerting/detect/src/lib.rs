@@ -14,7 +14,6 @@
 //! apps, outages of the cluster, and the silence of most apps. `output` puts incidents with one origin on one page.
 
 mod confirming;
-pub mod deploys;
 mod explaining;
 mod following;
 mod input;
@@ -29,8 +28,9 @@ mod tuning;
 mod wording;
 
 pub use confirming::veto::{Veto, Vetoes};
-pub use input::source::{Edge, Error, Forgotten, RollupPage, RollupPages, RollupSource, Selection};
-pub use measures::statistics::{counts_differ, log_likelihood_ratio};
+pub use hourmark_analysis::place::Place;
+pub use hourmark_analysis::topology::Edge;
+pub use input::source::{Error, RollupPage, RollupPages, RollupSource, Selection};
 pub use measures::symptom::Symptom;
 pub use output::ranking::rank;
 pub use output::view::{
@@ -45,14 +45,12 @@ pub use records::incident::{
 pub use records::known::Known;
 pub use records::load::{Load, Repetition};
 pub use records::notice::{Limit, NOTICE_APP, Notice, Unchecked};
-pub use records::objective::{Objective, ObjectiveTarget, count_good, fingerprint};
+pub use records::objective::{Objective, ObjectiveTarget, fingerprint};
 pub use records::origin::{Operation, Origin, Sign};
-pub use records::place::Place;
 pub use round::evaluator::{Evaluator, Round};
 pub use round::latest::LatestRound;
 pub use round::own_outages::{Lapse, Outages, ROUND_INTERVAL, Watch};
 pub use round::stages::{Report, check};
 pub use severity::harm::{Harm, Reason};
-pub use trace::topology::places;
-pub use tuning::{RECENT_MINUTES, STANDARD_ERRORS};
+pub use tuning::RECENT_MINUTES;
 pub use wording::{growth_summary, page_summary};

@@ -1,7 +1,7 @@
 //! The thresholds of all decisions about an app. After changing one, run `.ci/release accuracy`.
 //!
 //! Limits of work are beside the code that they limit. The timing of the cluster's own outages is in `round::own_outages`, and the limits
-//! of severity are in the modules of `severity`.
+//! of severity are in the modules of `severity`. The thresholds of deploys are in `hourmark_analysis`, because queries share them.
 
 use hourmark_model::domain::MS_PER_MINUTE;
 
@@ -21,10 +21,6 @@ pub const LIKELY: f64 = 3.0;
 
 /// A series may vary by this many of its own standard deviations.
 pub const DEVIATIONS: f64 = 5.0;
-
-/// Two measurements differ if they are this many standard errors apart. Chance does that in about 1 of 400 comparisons, so a table of
-/// many apps rarely has a false mark.
-pub const STANDARD_ERRORS: f64 = 3.0;
 
 /// The minimum number of bad requests for a problem. Fewer could be the retries of a single client.
 pub const HITS_MIN: f64 = 5.0;
@@ -290,23 +286,6 @@ pub const RANKED_SLOWDOWN_MIN: f64 = 1.1;
 pub const RANKED_SHARE_MAX: f64 = 0.9;
 /// In that ranking, missing traffic and a burning budget count as this share of errors. They mostly follow from other problems.
 pub const CONSEQUENCE_WEIGHT: f64 = 0.01;
-
-// Deploys.
-
-/// A majority or an absence is judged by this many received events, which give a share within about 10 percentage points.
-pub const DEPLOY_SAMPLES_ENOUGH: u64 = 100;
-
-/// In a quiet app, this many received events are enough for a version to take the lead from a version that has stopped.
-pub const DEPLOY_SAMPLES_MIN: u64 = 3;
-
-/// The share of the events that a version needs to take the lead. The margin keeps an even split from counting.
-pub const LEAD_SHARE: f64 = 0.55;
-
-/// The share that a former leader needs to take the lead again. It is higher, so that two versions that run side by side do not alternate.
-pub const RETURN_SHARE: f64 = 0.75;
-
-/// A share that changes by more than this between two hours may hide a lead of a few minutes.
-pub const SHARE_CHANGE_MIN: f64 = 0.05;
 
 // Objectives. The windows and rates of the SRE workbook are in `burn`.
 

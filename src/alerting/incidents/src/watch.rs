@@ -3,8 +3,9 @@
 use crate::state::State;
 use crate::views::in_seconds;
 use hourmark_admin_api::DetectionWarning;
-use hourmark_detect::{Forgotten, Notice, Watch};
+use hourmark_detect::{Notice, Watch};
 use hourmark_model::domain::{EventTime, Minute};
+use hourmark_scan::Forgotten;
 
 /// The key of the table's only row.
 const KEY: &str = "";

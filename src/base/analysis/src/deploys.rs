@@ -1,14 +1,28 @@
-//! Finds deploys in the traffic of an app's versions. Pure. Incidents and `/v1/deploys` share this definition.
+//! Finds deploys in the traffic of an app's versions. Incidents and `/v1/deploys` share this definition.
 //!
 //! A deploy is the first appearance of a version, or its return to the *lead*. A version takes the lead in the first window in which it
 //! gains a lasting majority of the events that have a version.
 
-use crate::measures::statistics::counts_differ;
-use crate::tuning::{DEPLOY_SAMPLES_ENOUGH, DEPLOY_SAMPLES_MIN, LEAD_SHARE, RETURN_SHARE, SHARE_CHANGE_MIN};
+use crate::significance::counts_differ;
 use hourmark_model::domain::{LabelValue, Minute, Resolution};
 use hourmark_scan::SeriesRollups;
 use std::collections::BTreeMap;
 use std::ops::Range;
+
+/// A majority or an absence is judged by this many received events, which give a share within about 10 percentage points.
+const DEPLOY_SAMPLES_ENOUGH: u64 = 100;
+
+/// In a quiet app, this many received events are enough for a version to take the lead from a version that has stopped.
+const DEPLOY_SAMPLES_MIN: u64 = 3;
+
+/// The share of the events that a version needs to take the lead. The margin keeps an even split from counting.
+const LEAD_SHARE: f64 = 0.55;
+
+/// The share that a former leader needs to take the lead again. It is higher, so that two versions that run side by side do not alternate.
+const RETURN_SHARE: f64 = 0.75;
+
+/// A share that changes by more than this between two hours may hide a lead of a few minutes.
+const SHARE_CHANGE_MIN: f64 = 0.05;
 
 /// The events that have a version, in one window. There is at least one such event.
 #[derive(Debug)]

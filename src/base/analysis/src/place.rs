@@ -1,4 +1,4 @@
-//! Decides when the targets of two apps are the same database or host. Pure.
+//! Decides when the targets of two apps are the same database or host.
 //!
 //! A name such as `postgresql orders-db` identifies a server within its environment. A *generic* name, such as `postgresql` or `redis
 //! cache`, means something else in each pod or namespace, so it counts only among apps that are connected by calls.

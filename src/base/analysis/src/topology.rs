@@ -1,9 +1,19 @@
-//! Who calls whom, without any numbers. Pure.
+//! Who calls whom, without any numbers.
 
-use crate::input::source::Edge;
-use crate::records::place::{Place, environment_in_name, is_generic, is_unnamed};
+use crate::place::{Place, environment_in_name, is_generic, is_unnamed};
 use hourmark_model::domain::{AppId, Route};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A caller and one of its targets.
+#[derive(Debug, Clone)]
+pub struct Edge {
+    /// The calling app.
+    pub caller: AppId,
+    /// The name under which the caller records these calls.
+    pub target: Route,
+    /// The apps behind that name, if any.
+    pub apps: Vec<AppId>,
+}
 
 /// The edges by their ends. Each list keeps the order of the edges.
 #[derive(Default)]
@@ -31,6 +41,7 @@ pub fn places(edges: &[Edge]) -> Vec<Option<Place>> {
 }
 
 impl<'a> Topology<'a> {
+    /// Indexes the edges.
     pub fn new(edges: &'a [Edge]) -> Topology<'a> {
         let mut topology = Topology::default();
         for edge in edges {
@@ -48,6 +59,7 @@ impl<'a> Topology<'a> {
         self.outgoing.contains_key(app) || self.incoming.contains_key(app)
     }
 
+    /// Returns the edge from an app to one of its targets.
     pub fn edge(&self, caller: &AppId, target: &Route) -> Option<&'a Edge> {
         self.outgoing.get(caller)?.iter().copied().find(|edge| edge.target == *target)
     }

@@ -6,6 +6,7 @@
 mod apps;
 mod events;
 mod exemplars;
+mod forgotten;
 mod labels;
 mod links;
 mod preview;
@@ -18,6 +19,7 @@ mod stored_at;
 pub use apps::{AppFilter, AppKind};
 pub use events::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 pub use exemplars::{ExemplarList, ExemplarSelection, FoundExemplar, OpenExemplars};
+pub use forgotten::Forgotten;
 pub use labels::{LabelFilter, RouteFilter, group_name};
 pub use links::{LINK_HOURS_MAX, LinkPage, LinkSelection};
 pub use preview::{Preview, Reach};

@@ -20,7 +20,7 @@ impl Query {
     }
 
     /// Returns the time before which all requests of an app have arrived, if a source reads them.
-    pub(crate) fn app_read_until(&self, app: &AppId) -> Option<EventTime> {
+    pub fn app_read_until(&self, app: &AppId) -> Option<EventTime> {
         let source = self.histogram_settings()?.source_of(app.as_str(), Minute::at(self.conditions().now()))?;
         self.read_until.as_ref()?(source)
     }
@@ -33,7 +33,7 @@ impl Query {
     }
 
     /// Returns whether an app is counted from histograms in any of these minutes.
-    pub(crate) fn has_histograms(&self, app: &AppId, minutes: &Range<Minute>) -> bool {
+    pub fn has_histograms(&self, app: &AppId, minutes: &Range<Minute>) -> bool {
         let has_period = |settings: Arc<OtlpSettings>| {
             periods_of(&settings, &AppFilter::named(app)).any(|period| period.overlaps(minutes))
         };

@@ -16,8 +16,6 @@ use crate::response::{AppResponse, AsOf};
 use bytes::Bytes;
 use cluster_base::environment::Tasks;
 use cluster_base::{Offset, PartitionId};
-use futures::future::BoxFuture;
-use hourmark_detect::Known;
 use hourmark_metrics::{Metrics, Overload, QueryMetrics};
 use hourmark_model::domain::slot_of;
 use hourmark_model::domain::{AppId, Hour};
@@ -31,9 +29,6 @@ use tokio::time::Instant;
 /// The share of the cache's bytes that serialized responses get: a response takes a tenth of its rollup's bytes.
 const RESPONSES_SHARE: usize = 4;
 
-/// Sends a request to the node that runs the evaluator, which responds with [`Query::serve_latest_attention`].
-pub type AskEvaluator = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Option<Bytes>> + Send + Sync>;
-
 /// Runs queries at this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Query {
@@ -42,11 +37,6 @@ pub struct Query {
     ticket: Option<Arc<Ticket>>,
     /// Whether a result of this handle or of its clones may lack quarantined events.
     lacks_quarantined: Arc<AtomicBool>,
-    /// Returns the incidents and objectives of the cluster.
-    pub(crate) known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>,
-    pub(crate) evaluator: Option<AskEvaluator>,
-    /// Returns why no app may be checked for problems at the moment.
-    detection_pause: Option<Arc<dyn Fn() -> Option<String> + Send + Sync>>,
     pub(crate) read_until: Option<ReadUntil>,
 }
 
@@ -107,33 +97,7 @@ impl Query {
             metrics: metrics.query.clone(),
             overload: metrics.overload.clone(),
         };
-        Query {
-            inner: Arc::new(inner),
-            ticket: None,
-            lacks_quarantined: Arc::default(),
-            known: Arc::new(Arc::default),
-            evaluator: None,
-            detection_pause: None,
-            read_until: None,
-        }
-    }
-
-    /// Returns a handle whose list of apps that need attention includes the cluster's incidents and objectives, and can come from
-    /// the evaluator.
-    #[must_use]
-    pub fn with_incidents(self, known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>, evaluator: AskEvaluator) -> Query {
-        Query { known, evaluator: Some(evaluator), ..self }
-    }
-
-    /// Returns a handle that checks no app for problems while `reason` returns a sentence.
-    #[must_use]
-    pub fn with_detection_pause(self, reason: Arc<dyn Fn() -> Option<String> + Send + Sync>) -> Query {
-        Query { detection_pause: Some(reason), ..self }
-    }
-
-    /// Returns why no app may be checked for problems at the moment.
-    pub fn detection_pause(&self) -> Option<String> {
-        self.detection_pause.as_ref()?()
+        Query { inner: Arc::new(inner), ticket: None, lacks_quarantined: Arc::default(), read_until: None }
     }
 
     /// Returns a handle for one request with this API key. What the request reserves is released when all clones are dropped.
@@ -225,7 +189,8 @@ impl Query {
         &*self.inner.conditions
     }
 
-    pub(crate) fn all_partitions(&self) -> Vec<PartitionId> {
+    /// Returns the partitions of the cluster.
+    pub fn all_partitions(&self) -> Vec<PartitionId> {
         self.inner.partitions.all()
     }
 
@@ -244,7 +209,8 @@ impl Query {
         &self.inner.overload
     }
 
-    pub(crate) fn partition_of(&self, slot: u16) -> PartitionId {
+    /// Returns the partition that has a slot.
+    pub fn partition_of(&self, slot: u16) -> PartitionId {
         self.inner.partitions.of_slot(slot)
     }
 

@@ -5,6 +5,8 @@ use crate::execute::Query;
 use crate::read::message::{LeaderRequest, LeaderResponse, Request, Unreadable, decode_response};
 use crate::read::replica::{Progress, ReadError};
 use cluster_base::{LOST_MAJORITY_ADVICE, PartitionId};
+use hourmark_model::domain::Hour;
+use hourmark_scan::Forgotten;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -23,6 +25,15 @@ impl Query {
         match self.call_leader(partition, LeaderRequest::Progress, Instant::now() + PROGRESS_TIMEOUT).await {
             Ok(LeaderResponse::Progress(progress)) => Some(progress),
             _ => None,
+        }
+    }
+
+    /// Returns which minutes a partition has lost, if the loss includes `hour`.
+    pub async fn forgotten(&self, partition: PartitionId, hour: Hour) -> Result<Option<Forgotten>, Error> {
+        let deadline = Instant::now() + self.settings().read_timeout;
+        match self.call_leader(partition, LeaderRequest::Forgotten(hour), deadline).await? {
+            LeaderResponse::Forgotten(forgotten) => Ok(forgotten),
+            other => Err(mismatch(&other)),
         }
     }
 

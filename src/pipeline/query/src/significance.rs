@@ -3,9 +3,9 @@
 //! All tests are two-sided, and treat events as independent samples. A weighted event is one sample. Where periods of time are
 //! known, [`noise`](crate::noise) adds what that assumption misses.
 
-pub use hourmark_detect::counts_differ;
+pub use hourmark_analysis::significance::counts_differ;
 
-use hourmark_detect::{STANDARD_ERRORS, log_likelihood_ratio};
+use hourmark_analysis::significance::{STANDARD_ERRORS, log_likelihood_ratio};
 use hourmark_model::domain::{NS_PER_MS, OutcomeKind, Quantile, Rollup, SketchConfig, Statistic, Values};
 
 /// The half-width of a confidence interval, in standard errors. Two such intervals are apart about as rarely.

@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
 use cluster::{Cluster, Host, KeySource, NodeId, Offset, PartitionId, StateMachine};
+use hourmark_attention::Attention;
 use hourmark_auth::KnownApps;
 use hourmark_cluster_settings::{ClusterSettings, CurrentSettings};
 use hourmark_incidents::Incidents;
@@ -46,7 +47,7 @@ pub struct ProductHost {
     gate: KeyGate,
     store: OnceCell<Store>,
     led: OnceLock<PartitionReader>,
-    attention: OnceLock<(Query, Incidents)>,
+    attention: OnceLock<(Attention, Incidents)>,
     kafka_address: OnceLock<String>,
     sources: OnceLock<Arc<Supervisor>>,
     backups: OnceLock<Replicas>,
@@ -185,8 +186,8 @@ impl ProductHost {
     }
 
     /// Gives other nodes the attention list of this node's latest round from now on.
-    pub fn serve_attention(&self, query: Query, incidents: Incidents) {
-        self.attention.get_or_init(|| (query, incidents));
+    pub fn serve_attention(&self, attention: Attention, incidents: Incidents) {
+        self.attention.get_or_init(|| (attention, incidents));
     }
 
     /// Gives other nodes the warnings of this one from now on.
@@ -276,7 +277,7 @@ impl Host for ProductHost {
                 None => Bytes::new(),
             },
             Some(NodeRequest::Attention) => match self.attention.get() {
-                Some((query, incidents)) => query.serve_latest_attention(incidents.latest_round(), &request).await,
+                Some((attention, incidents)) => attention.serve_latest(incidents.latest_round(), &request).await,
                 None => Bytes::new(),
             },
             Some(NodeRequest::MetricSenders) => self.metric_senders.serve(),

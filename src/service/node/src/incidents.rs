@@ -5,14 +5,15 @@ use super::warnings;
 use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::environment::Environment;
+use hourmark_attention::{AskEvaluator, Attention, DetectionPause};
 use hourmark_cluster_settings::CurrentSettings;
 use hourmark_detect::{Notice, RollupSource};
 use hourmark_incidents::{Incidents, ReadExemplars, RoundInputs};
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::Environments;
 use hourmark_node_config::Config;
+use hourmark_query::Query;
 use hourmark_query::request::Consistency;
-use hourmark_query::{AskEvaluator, Query};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,28 +21,31 @@ use tokio::time::Instant;
 /// How long a request waits for the evaluator's list, before it runs a check of its own.
 const EVALUATOR_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Starts the evaluator and the deliveries. Returns the incidents, and the handle for queries that knows them.
+/// Starts the evaluator and the deliveries. Returns the incidents, and the handle that lists them.
 pub fn start(
     config: &Config,
     environment: &Environment,
     cluster: &Cluster,
     http_address: &str,
     query: Query,
+    pause: DetectionPause,
     metrics: &Metrics,
-) -> (Incidents, Query) {
+) -> (Incidents, Attention) {
     let scheme = if config.tls_cert.is_empty() { "http" } else { "https" };
     let incidents =
         Incidents::new(environment, cluster, &format!("{scheme}://{http_address}"), exemplars_of(query.clone()));
     let recorded = incidents.clone();
-    let query = query.with_incidents(Arc::new(move || recorded.known()), evaluator_of(cluster.clone()));
+    let attention = Attention::new(query)
+        .with_detection_pause(pause)
+        .with_incidents(Arc::new(move || recorded.known()), evaluator_of(cluster.clone()));
     let settings = CurrentSettings::new(cluster, environment);
-    let inputs = Arc::new(Inputs { query: query.clone(), cluster: cluster.clone(), settings });
+    let inputs = Arc::new(Inputs { attention: attention.clone(), cluster: cluster.clone(), settings });
     hourmark_incidents::start(incidents.clone(), inputs, metrics.incidents.clone());
-    (incidents, query)
+    (incidents, attention)
 }
 
 struct Inputs {
-    query: Query,
+    attention: Attention,
     cluster: Cluster,
     settings: CurrentSettings,
 }
@@ -49,11 +53,11 @@ struct Inputs {
 #[async_trait]
 impl RoundInputs for Inputs {
     fn rollups(&self) -> Option<Box<dyn RollupSource>> {
-        Some(Box::new(self.query.detection_source()?))
+        Some(Box::new(self.attention.detection_source()?))
     }
 
     fn is_paused(&self) -> bool {
-        self.query.detection_pause().is_some()
+        self.attention.detection_pause().is_some()
     }
 
     fn judges_harm(&self) -> bool {

@@ -3,7 +3,7 @@
 //! It is a file in the data directory, so it stays with the data that it describes.
 
 use super::certificates::ReadFile;
-use hourmark_query::Query;
+use hourmark_attention::DetectionPause;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
@@ -38,10 +38,10 @@ impl Notices {
         self.loading().or_else(|| self.notice.clone())
     }
 
-    /// Returns a handle that checks no app for problems until [`LOADING_FILE`] is removed.
-    pub fn pause(self: &Arc<Notices>, query: Query) -> Query {
+    /// Returns a reason to check no app for problems until [`LOADING_FILE`] is removed.
+    pub fn pause(self: &Arc<Notices>) -> DetectionPause {
         let notices = self.clone();
-        query.with_detection_pause(Arc::new(move || notices.loading()))
+        Arc::new(move || notices.loading())
     }
 
     fn loading(&self) -> Option<String> {

@@ -7,13 +7,13 @@ use cluster::environment::Tasks;
 use cluster::{Cluster, Offset, PartitionId, Target};
 use hourmark_aggregate::{Aggregation, PROMPT_INTERVAL};
 use hourmark_auth::Workers;
-use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
     AppFilter, AppSelection, EventGap, EventRun, EventSelection, EventStart, ExemplarList, ExemplarSelection,
-    HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, Preview,
-    QuarantinedHours, SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    Forgotten, HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows,
+    Preview, QuarantinedHours, SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries,
+    StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;

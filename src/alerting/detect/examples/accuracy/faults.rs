@@ -1,8 +1,8 @@
 //! The kinds of incident, and how each is staged.
 
-use crate::random::Random;
 use crate::service::{Effect, Harm, Service, pod_at};
 use hourmark_detect::Problem;
+use hourmark_detect_testing::Random;
 use hourmark_model::domain::LabelName;
 use std::ops::Range;
 

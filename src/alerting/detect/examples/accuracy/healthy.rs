@@ -1,10 +1,10 @@
 //! The kinds of healthy service. Every incident of theirs is false.
 
-use crate::random::Random;
 use crate::service::{DAY, Harm, RATES, Rhythm, Service, TODAY};
 use crate::simulation::{Simulation, World, minutes_of};
 use crate::watch::describe;
 use hourmark_detect::Incident;
+use hourmark_detect_testing::Random;
 use hourmark_model::domain::LabelName;
 use std::ops::Range;
 

@@ -1,7 +1,7 @@
 //! Adds the bursts, dips and drift of real traffic. Their sizes resemble those of the data sets in `docs/reference/performance.md`.
 
-use crate::random::{Noise, Random};
 use crate::service::DAY;
+use hourmark_detect_testing::{Noise, Random};
 
 /// With sessions of this size and length, counts vary about 3 times as much as Poisson's in a minute, and 12 times in ten minutes.
 const SESSION_REQUESTS: f64 = 5.0;

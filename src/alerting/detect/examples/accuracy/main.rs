@@ -11,8 +11,6 @@
 mod faults;
 mod healthy;
 mod irregularity;
-mod memory;
-mod random;
 mod replay;
 mod report;
 mod service;

@@ -2,8 +2,8 @@
 //!
 //! A file has no arrival times, so the clock is the latest timestamp so far, and events that are out of order arrive late.
 
-use crate::random::Random;
 use crate::watch::{Watch, describe};
+use hourmark_detect_testing::Random;
 use hourmark_model::domain::{AppId, EventTime, Label, MS_PER_MINUTE, Minute, NS_PER_MS, Outcome, ResponseTime, Route};
 use serde_json::Value;
 use std::collections::BTreeSet;

@@ -2,8 +2,8 @@
 //!
 //! Times are minutes since the Unix epoch, with a fraction. A route or label value is an index into [`Service::groups`].
 
-use crate::random::{Noise, Random};
 use hourmark_detect::Group;
+use hourmark_detect_testing::{Noise, Random};
 use hourmark_model::domain::{Label, LabelName, Route};
 use std::f64::consts::TAU;
 use std::fmt;

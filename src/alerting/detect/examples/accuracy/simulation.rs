@@ -1,9 +1,9 @@
 //! Generates the requests of a service minute by minute, and shows them to the detector as they happen.
 
 use crate::irregularity::Irregularity;
-use crate::random::{Noise, Random};
 use crate::service::{Effect, Endpoint, Harm, Pod, Service, pod_at};
 use crate::watch::Watch;
+use hourmark_detect_testing::{Noise, Random};
 use hourmark_model::domain::{AppId, EventTime, MS_PER_MINUTE, Minute, NS_PER_MS, Outcome, ResponseTime};
 use std::ops::Range;
 

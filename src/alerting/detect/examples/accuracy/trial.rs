@@ -1,11 +1,11 @@
 //! Runs one staged incident, and scores what the detector has made of it.
 
 use crate::faults::{Fault, Place};
-use crate::random::Random;
 use crate::service::{DAY, Harm, Service, TODAY, pod_at};
 use crate::simulation::{Simulation, World, event_time, minutes_of};
 use crate::watch::describe;
 use hourmark_detect::Incident;
+use hourmark_detect_testing::Random;
 
 /// Each day has events from this long before the incident's time of day.
 const BEFORE_MINUTES: u32 = 240;

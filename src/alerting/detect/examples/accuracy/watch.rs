@@ -1,7 +1,7 @@
 //! Runs the evaluator and keeps its incidents, as a cluster would.
 
-use crate::memory::Memory;
 use hourmark_detect::{Change, Evaluator, Finding, FindingView, Incident, Known, Vetoes};
+use hourmark_detect_testing::Memory;
 use hourmark_model::domain::{EventTime, MS_PER_HOUR};
 use tokio::runtime::{Builder, Runtime};
 

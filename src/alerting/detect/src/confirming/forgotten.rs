@@ -5,7 +5,7 @@
 
 use crate::input::history::{DAY_MINUTES, DAYS_AGO, Now, WEEK_DAYS, hour_of, is_pattern};
 use crate::input::reader::{Reader, select};
-use crate::input::source::{Error, Forgotten, RollupSource};
+use crate::input::source::{Error, RollupSource};
 use crate::measures::statistics::Tally;
 use crate::measures::symptom::Symptom;
 use crate::records::incident::{Criterion, Finding};
@@ -15,6 +15,7 @@ use crate::tuning::{
 };
 use futures::future::join_all;
 use hourmark_model::domain::{EventTime, Hour, MINUTES, Minute, Rollup, SketchConfig};
+use hourmark_scan::Forgotten;
 use std::collections::BTreeMap;
 
 /// The hours that are read of each day: the one before the problem began, the one in which it began, and the next two.

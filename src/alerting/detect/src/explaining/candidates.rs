@@ -1,7 +1,6 @@
 //! Reads the routes, labels and deploys of a finding's app, and chooses the cause.
 
 use crate::confirming::traffic::before;
-use crate::deploys::{self, Traffic};
 use crate::explaining::cause::{Breakdown, Effect, Speeds};
 use crate::input::history::{DAY_MINUTES, WEEK_DAYS, hour_of};
 use crate::input::reader::{Reader, select};
@@ -12,6 +11,7 @@ use crate::records::incident::{Contrast, Criterion, Deploy, Finding, Group};
 use crate::tuning::{
     BLAMED_MINUTES, CONTRAST_MIN, CURRENT_MINUTES, LATER_MINUTES, LIKELY, MENTIONED_MINUTES, VERSION_BONUS,
 };
+use hourmark_analysis::deploys::{self, Traffic};
 use hourmark_model::domain::{AppId, Label, LabelName, MINUTES, Minute};
 use hourmark_scan::{LabelFilter, RouteFilter};
 use std::collections::BTreeSet;

@@ -1,13 +1,14 @@
 //! Reads from a [`RollupSource`] for one check, and counts the work.
 
 use crate::input::history::{DAY_MINUTES, DAYS_AGO, Now, Timeline};
-use crate::input::source::{Edge, Error, RollupPage, RollupPages, RollupSource, Selection, partitions_of};
+use crate::input::source::{Error, RollupPage, RollupPages, RollupSource, Selection, partitions_of};
 use crate::records::incident::{Criterion, Finding, Group};
 use crate::records::known::Known;
 use crate::records::notice::Unchecked;
 use crate::tuning::{EXPORT_DELAY_MINUTES, HISTORY_MINUTES};
 use futures::channel::oneshot;
 use futures::{StreamExt as _, TryStreamExt as _};
+use hourmark_analysis::topology::Edge;
 use hourmark_model::domain::{AppId, LabelName, MS_PER_MINUTE, Minute, Rollup, SketchConfig, is_companion};
 use hourmark_model::format::PrometheusSource;
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};

@@ -2,9 +2,9 @@
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use hourmark_model::domain::{AppId, EventTime, Hour, Minute, Route, SketchConfig};
-use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans, TimeFilter};
-use serde::{Deserialize, Serialize};
+use hourmark_analysis::topology::Edge;
+use hourmark_model::domain::{AppId, EventTime, Hour, Minute, SketchConfig};
+use hourmark_scan::{AppFilter, Forgotten, LabelFilter, RouteFilter, SeriesRollups, Spans, TimeFilter};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -49,17 +49,6 @@ pub trait RollupSource: Send + Sync {
     fn sketch(&self) -> &SketchConfig;
 }
 
-/// A caller and one of its targets.
-#[derive(Debug, Clone)]
-pub struct Edge {
-    /// The calling app.
-    pub caller: AppId,
-    /// The name under which the caller records these calls.
-    pub target: Route,
-    /// The apps behind that name, if any.
-    pub apps: Vec<AppId>,
-}
-
 /// The result of a scan.
 pub type RollupPages = BoxStream<'static, Result<RollupPage, Error>>;
 
@@ -88,15 +77,6 @@ pub struct Selection {
     pub periods: Spans,
     /// The minutes of the periods that count.
     pub times: TimeFilter,
-}
-
-/// The minutes that a partition has lost before their retention ended. It is stored and sent with postcard.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Forgotten {
-    /// The first hour that still has its minutes.
-    pub before: Hour,
-    /// The apps with the most bytes in the newest minutes, the largest first, each with its share.
-    pub largest: Vec<(AppId, f64)>,
 }
 
 /// Why a scan failed.

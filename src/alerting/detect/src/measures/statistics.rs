@@ -1,6 +1,7 @@
 //! The statistical tests. *Evidence* is a log-likelihood ratio: chance exceeds `x` with a probability of less than `exp(-x)`.
 
-use crate::tuning::{CERTAIN, NEARLY_ALL, SHARE_MIN, STANDARD_ERRORS};
+use crate::tuning::{CERTAIN, NEARLY_ALL, SHARE_MIN};
+use hourmark_analysis::significance::log_likelihood_ratio;
 use std::iter::Sum;
 use std::ops::Add;
 
@@ -49,19 +50,6 @@ impl Sum for Tally {
     fn sum<I: Iterator<Item = Tally>>(tallies: I) -> Tally {
         tallies.fold(Tally::default(), Add::add)
     }
-}
-
-/// Returns how much better two different shares explain two `(hits, trials)` than a common share does: half the statistic of the
-/// G-test. Chance exceeds a value `x` with a probability of roughly `exp(-x)`, also if there are few hits.
-pub fn log_likelihood_ratio(one: (f64, f64), other: (f64, f64)) -> f64 {
-    let term = |part: f64, whole: f64| if part > 0.0 { part * (part / whole).ln() } else { 0.0 };
-    let likelihood = |(hits, trials): (f64, f64)| term(hits, trials) + term(trials - hits, trials);
-    likelihood(one) + likelihood(other) - likelihood((one.0 + other.0, one.1 + other.1))
-}
-
-/// Returns whether two counts of events in equally long spans differ. For weighted events, pass numbers of samples.
-pub fn counts_differ(before: f64, now: f64) -> bool {
-    (now - before).abs() > STANDARD_ERRORS * (before + now).sqrt()
 }
 
 /// Returns the evidence that a Poisson count is lower than expected; 0 if it is not lower.
@@ -142,13 +130,6 @@ mod tests {
     use super::*;
     use rand::rngs::Xoshiro256PlusPlus;
     use rand::{RngExt, SeedableRng};
-
-    #[test]
-    fn the_g_test_matches_a_published_example() {
-        // Heart attacks with a placebo and with aspirin. Agresti, "Categorical Data Analysis", has G² = 25.37.
-        let statistic = 2.0 * log_likelihood_ratio((189.0, 11_034.0), (104.0, 11_037.0));
-        assert!((statistic - 25.37).abs() < 0.005, "{statistic}");
-    }
 
     #[test]
     fn evidence_closely_bounds_the_probabilities_in_the_poisson_and_binomial_tables() {

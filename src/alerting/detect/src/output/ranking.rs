@@ -3,11 +3,11 @@
 //! Problems without an origin are sorted by their kind, and then by the number of affected requests.
 
 use crate::records::incident::{Finding, IncidentId, Problem};
-use crate::records::place::Place;
 use crate::severity::harm::Reason;
 use crate::tuning::{
     CONSEQUENCE_WEIGHT, OUTAGE_SHARE, OUTAGE_SHARES, RANKED_SHARE_MAX, RANKED_SLOWDOWN_MIN, SLOWDOWN_MS,
 };
+use hourmark_analysis::place::Place;
 use hourmark_model::domain::AppId;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,4 +8,3 @@ pub(crate) mod load;
 pub(crate) mod notice;
 pub(crate) mod objective;
 pub(crate) mod origin;
-pub(crate) mod place;

@@ -1,7 +1,7 @@
 //! Where a problem comes from.
 
-use crate::records::place::{Place, is_generic};
 use crate::tuning::REVISED_PART;
+use hourmark_analysis::place::{Place, is_generic};
 use hourmark_model::domain::{AppId, Route};
 
 /// The end of the chain of calls that explains a problem.

@@ -2,12 +2,12 @@
 //!
 //! A cluster that is down can record nothing. So each round records its time, and the next round recognizes an outage by the gap.
 
-use crate::input::source::Forgotten;
 use crate::records::change::Change;
 use crate::records::incident::{Closure, Ending, Finding, FindingKind, Incident};
 use crate::records::notice::Notice;
 use crate::tuning::{LASTING_MINUTES, SILENT_MINUTES};
 use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute};
+use hourmark_scan::Forgotten;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -7,12 +7,12 @@ use crate::input::reader::{Reader, select};
 use crate::input::source::Error;
 use crate::measures::symptom::Symptom;
 use crate::records::incident::{Criterion, Finding, Group, Problem};
-use crate::records::place::environment_in_name;
 use crate::severity::floor::REACH_MINUTES;
 use crate::severity::harm::{self, HARMFUL_SILENT_MINUTES, Harm, Reason, Toll};
 use crate::severity::loss::{HARMFUL_MINUTES, too_slow};
 use crate::severity::toll::{CountBad, Counts};
 use crate::tuning::{FOLLOWED_MINUTES, GAP_CERTAIN, MOST, STAGING_PART};
+use hourmark_analysis::place::environment_in_name;
 use hourmark_model::domain::{Rollup, Route};
 use std::ops::Range;
 

@@ -2,12 +2,12 @@
 
 use super::shift::Shift;
 use crate::input::reader::{Reader, select};
-use crate::input::source::{Edge, Error, Selection};
+use crate::input::source::{Error, Selection};
 use crate::measures::recount;
 use crate::records::incident::Group;
-use crate::records::place::environment_in_name;
-use crate::trace::topology::Topology;
 use crate::tuning::NEWEST_MINUTES;
+use hourmark_analysis::place::environment_in_name;
+use hourmark_analysis::topology::{Edge, Topology};
 use hourmark_model::domain::{AppId, LabelName, OWN_APP_TARGET, Rollup, Route};
 use hourmark_scan::{LabelFilter, RouteFilter};
 use std::collections::BTreeMap;

@@ -2,11 +2,12 @@
 
 use super::graph::{Caller, Graph, NEIGHBORS_MAX, Node, Periods};
 use super::shift::{Harm, Shift};
-use crate::input::source::{Edge, Error};
+use crate::input::source::Error;
 use crate::measures::statistics::highest;
 use crate::records::origin::Operation;
-use crate::records::place::{Place, environment_in_name, is_generic, is_pooled};
 use crate::tuning::{MAJORITY, MOST, UNREACHED_FACTOR};
+use hourmark_analysis::place::{Place, environment_in_name, is_generic, is_pooled};
+use hourmark_analysis::topology::Edge;
 use hourmark_model::domain::{AppId, OutcomeKind, Route};
 
 /// How many apps with a target of the same name are tested for being in the same environment.

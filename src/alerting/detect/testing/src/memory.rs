@@ -1,12 +1,12 @@
-//! A [`RollupSource`] that keeps rollups in memory. Tests include this file, so it uses no other module of the example.
+//! A [`RollupSource`] that keeps rollups in memory.
 
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
-use hourmark_detect::{Edge, Error, Forgotten, Group, RollupPage, RollupPages, RollupSource, Selection};
+use hourmark_detect::{Edge, Error, Group, RollupPage, RollupPages, RollupSource, Selection};
 use hourmark_model::domain::{
     AppId, Hour, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig, Weight, is_companion,
 };
-use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, group_name};
+use hourmark_scan::{Forgotten, LabelFilter, RouteFilter, SeriesRollups, group_name};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::OnceLock;

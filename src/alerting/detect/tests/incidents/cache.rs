@@ -1,15 +1,14 @@
 //! What the evaluator keeps between rounds must save work, and change no finding.
 
-use crate::memory::Memory;
 use crate::{DAY, START};
 use async_trait::async_trait;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use hourmark_detect::{
-    Change, Edge, Error, Evaluator, Forgotten, Group, Known, Problem, RollupPage, RollupPages, RollupSource, Round,
-    Selection,
+    Change, Edge, Error, Evaluator, Group, Known, Problem, RollupPage, RollupPages, RollupSource, Round, Selection,
 };
+use hourmark_detect_testing::Memory;
 use hourmark_model::domain::{AppId, EventTime, Hour, Minute, Outcome, ResponseTime, Route, SketchConfig};
-use hourmark_scan::RouteFilter;
+use hourmark_scan::{Forgotten, RouteFilter};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 use std::ops::Range;

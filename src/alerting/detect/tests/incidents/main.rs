@@ -6,8 +6,6 @@ mod bursts;
 mod cache;
 mod dismissed;
 mod load;
-#[path = "../../examples/accuracy/memory.rs"]
-mod memory;
 mod messages;
 mod notices;
 mod objectives;
@@ -20,8 +18,8 @@ mod weights;
 
 use futures::FutureExt as _;
 use hourmark_detect::{Closure, Ending, Evaluator, Incident, IncidentView, Known, Objective, ObjectiveTarget, Problem};
+use hourmark_detect_testing::Memory;
 use hourmark_model::domain::{AppId, Label, Minute, Outcome, ResponseTime, Route};
-use memory::Memory;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use std::f64::consts::TAU;

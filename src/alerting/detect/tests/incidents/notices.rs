@@ -1,9 +1,9 @@
 //! Outages of the cluster and of telemetry give one notice, and hide no app's own outage.
 
 use super::START;
-use super::memory::Memory;
 use futures::FutureExt as _;
 use hourmark_detect::{Closure, Ending, Evaluator, IncidentView, Known, Notice, Round};
+use hourmark_detect_testing::Memory;
 use hourmark_model::domain::{AppId, EventTime, Minute, Outcome, ResponseTime};
 use std::ops::Range;
 

@@ -1,10 +1,9 @@
 //! Plays a story on a generated app, with a round at the end of each minute.
 
 use crate::cases::Story;
-use crate::memory::Memory;
-use crate::random::{Noise, Random};
 use crate::score::{ONSET, Score, check};
 use crate::stage::{Stage, Stream};
+use hourmark_detect_testing::{Memory, Noise, Random};
 use hourmark_incidents::Rehearsal;
 use hourmark_model::domain::Minute;
 use std::f64::consts::TAU;

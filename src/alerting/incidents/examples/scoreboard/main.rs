@@ -6,11 +6,6 @@
 
 mod cases;
 mod generated;
-#[path = "../../../../base/detect/examples/accuracy/memory.rs"]
-mod memory;
-#[path = "../../../../base/detect/examples/accuracy/random.rs"]
-#[allow(dead_code, reason = "the other example uses all of it")]
-mod random;
 mod recorded;
 mod score;
 mod stage;
@@ -173,7 +168,7 @@ mod tests {
         let faults = Vec::from_iter(FAULTS.iter().filter(|story| story.can_follow));
         let mut compared = 0;
         for seed in 0..if std::env::var_os("EXHAUSTIVE").is_some() { 30 } else { 3 } {
-            let mut random = random::Random::named(&seed.to_string());
+            let mut random = hourmark_detect_testing::Random::named(&seed.to_string());
             let alone = Trial { history_days: 1, ..Trial::of(random.pick::<&cases::Story>(&faults), seed) };
             let pair = Trial { earlier: Some((random.pick(UNRELATED), *random.pick(&Handling::ALL))), ..alone };
             if run(alone).missed == 0 {

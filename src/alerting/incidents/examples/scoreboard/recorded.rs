@@ -2,10 +2,10 @@
 //!
 //! Each file in `recordings` has a row for each request or call. A call that leads to another app has that app as its target.
 
-use crate::memory::Memory;
 use crate::score::{ONSET, Score, check};
 use flate2::read::GzDecoder;
 use hourmark_detect::{Incident, ROUND_INTERVAL};
+use hourmark_detect_testing::Memory;
 use hourmark_incidents::Rehearsal;
 use hourmark_model::domain::{AppId, EventTime, Label, Minute, NS_PER_MS, Outcome, ResponseTime, Route};
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! What the pagers have got in one or more cases.
 
-use crate::memory::Memory;
 use futures::FutureExt as _;
 use hourmark_detect::IncidentView;
+use hourmark_detect_testing::Memory;
 use hourmark_incidents::Rehearsal;
 use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute};
 use std::fmt;

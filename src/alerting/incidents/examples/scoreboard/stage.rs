@@ -1,8 +1,7 @@
 //! One minute of a generated app, which a story changes before its requests are drawn.
 
-use crate::memory::Memory;
-use crate::random::Random;
 use hourmark_detect::Group;
+use hourmark_detect_testing::{Memory, Random};
 use hourmark_model::domain::{AppId, Label, Minute, NS_PER_MS, Outcome, ResponseTime, Route};
 use std::ops::Range;
 

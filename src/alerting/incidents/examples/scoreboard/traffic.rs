@@ -1,9 +1,8 @@
 //! Replays the request rates of real services. The data stays outside the project.
 
-use crate::memory::Memory;
-use crate::random::Random;
 use crate::score::{ONSET, Score, check};
 use crate::stage::Stream;
+use hourmark_detect_testing::{Memory, Random};
 use hourmark_incidents::Rehearsal;
 use hourmark_model::domain::Minute;
 use std::collections::BTreeMap;

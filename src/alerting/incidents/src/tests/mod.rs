@@ -17,12 +17,13 @@ use crate::transitions::{CLOSED_MAX, CLOSED_RETENTION_MS, RECORDED_FROM};
 use crate::{Apps, Error, Recipient, State, for_backup, for_restore};
 use hourmark_admin_api::ReceiverKind;
 use hourmark_detect::{
-    Change, Closure, Criterion, Deploy, Ending, Finding, FindingKind, Forgotten, Group, Incident, Lapse, Notice,
-    Numbers, Objective, ObjectiveTarget, Outages, Problem, Reading, Symptom, Watch,
+    Change, Closure, Criterion, Deploy, Ending, Finding, FindingKind, Group, Incident, Lapse, Notice, Numbers,
+    Objective, ObjectiveTarget, Outages, Problem, Reading, Symptom, Watch,
 };
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, Minute, ResponseTime, Route, Selection};
 use hourmark_model::format::{codec, golden};
 use hourmark_notify::{ALERT_LIFETIME_MS, Destination, Event, SendError};
+use hourmark_scan::Forgotten;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 

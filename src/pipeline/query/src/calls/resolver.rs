@@ -7,8 +7,8 @@ use crate::request::Consistency;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{Scan, filters};
 use futures::TryStreamExt as _;
+use hourmark_analysis::topology::Edge;
 use hourmark_auth::Scope;
-use hourmark_detect::Edge;
 use hourmark_model::domain::{AppId, Hour, Minute, OWN_APP_TARGET, Route};
 use hourmark_scan::{AppFilter, RouteFilter, Spans};
 use std::cmp::Reverse;
@@ -77,7 +77,7 @@ impl Query {
     }
 
     /// Returns the targets of all apps, the busiest first.
-    pub(crate) async fn edges(&self, hours: Range<Hour>, consistency: &Consistency) -> Result<Vec<Edge>, Error> {
+    pub async fn edges(&self, hours: Range<Hour>, consistency: &Consistency) -> Result<Vec<Edge>, Error> {
         let period = Minute::of(hours.start)..Minute::of(hours.end);
         let periods = Spans(vec![period]);
         let companions: Vec<_> = filters(None, "", "").into_iter().map(AppFilter::calls).collect();

@@ -13,7 +13,7 @@ use crate::execute::Query;
 use crate::request::Consistency;
 use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
-use hourmark_detect::Edge;
+use hourmark_analysis::topology::Edge;
 use hourmark_model::domain::{CALL_SITE_LABEL, CallSite, LabelName, NS_PER_MS, Rollup, Route, SketchConfig};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
 use std::collections::BTreeMap;

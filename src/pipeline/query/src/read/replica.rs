@@ -9,11 +9,10 @@
 
 use async_trait::async_trait;
 use cluster_base::{Offset, PartitionId};
-use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
-    AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection,
+    AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, Forgotten,
     HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, Preview,
     QuarantinedHours, SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };

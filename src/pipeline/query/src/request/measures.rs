@@ -6,7 +6,7 @@ use crate::judge::Judge;
 use crate::noise::Noise;
 use crate::scan::accumulator::Criterion;
 use crate::significance::counts_differ;
-use hourmark_detect::count_good;
+use hourmark_analysis::good_requests::count_good;
 use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
 use hourmark_result_rows::{
     ApdexResponse, BelowResponse, Change, Comparison, Measured, Numbers, SloResponse, histogram,

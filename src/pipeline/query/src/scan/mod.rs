@@ -13,8 +13,7 @@ mod resolutions;
 pub mod rows;
 mod scrape;
 
-pub(crate) use pages::PartialPage;
-pub use pages::{ReducedPage, SCAN_TIME_MAX};
+pub use pages::{PartialPage, ReducedPage, SCAN_TIME_MAX};
 pub use resolutions::MINUTE_ATTEMPTS_MAX;
 
 use crate::error::InvalidParameter;

@@ -41,7 +41,8 @@ pub const SCAN_TIME_MAX: Duration = Duration::from_secs(30);
 pub type ReducedPage = (Accumulator, Option<AsOf>);
 
 /// A page that may lack events.
-pub(crate) struct PartialPage {
+pub struct PartialPage {
+    /// The events that it has.
     pub page: ReducedPage,
     /// See [`SeriesPage::undivided`](hourmark_scan::SeriesPage::undivided).
     pub undivided: Option<Hour>,
@@ -180,7 +181,7 @@ impl Query {
 
     /// Like [`Query::pages`], but reads only the apps of one partition that come after `after`, and continues after a page that lacks
     /// minutes.
-    pub(crate) async fn partial_pages(
+    pub async fn partial_pages(
         &self,
         partition: PartitionId,
         scan: Scan,
