@@ -13,12 +13,11 @@ use super::scan_message::SeriesResponse;
 use crate::scan::accumulator::Reduction;
 use crate::state::Version;
 use bytes::Bytes;
-use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour, LabelValue, Quantile};
 use hourmark_model::format::NodeRequest;
 use hourmark_scan::{
-    AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage,
-    LinkSelection, SeriesSelection, TimeFilter,
+    AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, Forgotten, HourSelection,
+    LinkPage, LinkSelection, SeriesSelection, TimeFilter,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -66,8 +65,8 @@ pub enum LeaderRequest {
     RetiredScan(Retired),
     /// Keeps the position of a request that no node sends.
     RetiredSeries(Retired),
-    /// A page of a scan.
-    Page(SeriesSelection, Reduction),
+    /// Keeps the position of a scan that only 0.8.0 sends, and that decoding converts to `Times`.
+    RetiredPage(Retired),
     /// Which minutes have expired, if these include this hour.
     Forgotten(Hour),
     /// The exemplars of an app.
@@ -76,16 +75,16 @@ pub enum LeaderRequest {
     RetiredLinks(Retired),
     /// Retained events.
     Events(EventSelection),
-    /// Like `Page`, with its [`SeriesSelection::groups`].
-    Groups(SeriesSelection, Vec<LabelValue>, Reduction),
-    /// Like `Page`, for the statistics of its rollups, with these quantiles.
-    ///
-    /// With groups, [`Reduction::Apps`] means [`Reduction::Groups`].
-    Numbers(SeriesSelection, Reduction, Vec<Quantile>),
+    /// Keeps the position of a scan that only 0.8.0 sends, and that decoding converts to `Times`.
+    RetiredGroups(Retired),
+    /// Keeps the position of a scan that only 0.8.0 sends, and that decoding converts to `Times`.
+    RetiredNumbers(Retired),
     /// A page of links. If it is the first of its hour, those of some earlier hours follow, back to this one.
     LinkHours(LinkSelection, Hour),
-    /// Like `Groups`, or with quantiles like `Numbers`, with its [`SeriesSelection::times`].
-    Times(SeriesSelection, Vec<LabelValue>, TimeFilter, Reduction, Option<Vec<Quantile>>),
+    /// A page of a scan, with its [`SeriesSelection::groups`] and [`SeriesSelection::times`].
+    ///
+    /// With quantiles, it requests statistics instead of rollups. With groups, [`Reduction::Apps`] then means [`Reduction::Groups`].
+    Times(Box<SeriesSelection>, Vec<LabelValue>, TimeFilter, Reduction, Option<Vec<Quantile>>),
 }
 
 /// The content of a variant that only keeps its position, because postcard identifies variants by position. It has no values, so a message
@@ -131,7 +130,7 @@ pub enum LeaderResponse {
     Progress(Progress),
     /// Keeps the position of a response that no node sends.
     RetiredScan(Retired),
-    /// To [`LeaderRequest::Page`] and [`LeaderRequest::Groups`].
+    /// To [`LeaderRequest::Times`] without quantiles.
     Series(SeriesResponse),
     /// To [`LeaderRequest::Forgotten`].
     Forgotten(Option<Forgotten>),
@@ -141,7 +140,7 @@ pub enum LeaderResponse {
     RetiredLinks(Retired),
     /// To [`LeaderRequest::Events`].
     Events(Result<EventRun, EventGap>),
-    /// To [`LeaderRequest::Numbers`]. Its rows are [numbers](super::numbers_message) instead of rollups.
+    /// To [`LeaderRequest::Times`] with quantiles. Its rows are [numbers](super::numbers_message) instead of rollups.
     Numbers(SeriesResponse),
     /// Contains another encoded response, which may lack quarantined events.
     LacksQuarantined(Bytes),
@@ -166,18 +165,11 @@ pub struct ResponseRow {
 pub struct Unreadable(&'static str);
 
 impl LeaderRequest {
-    /// Returns the request for a page of rollups, or with `quantiles` for their statistics, in the oldest variant that can carry it.
+    /// Returns the request for a page of rollups, or with `quantiles` for their statistics.
     pub fn scan(selection: SeriesSelection, reduction: Reduction, quantiles: Option<Vec<Quantile>>) -> LeaderRequest {
         let groups = selection.groups.clone();
-        if !selection.times.is_all() {
-            let times = selection.times.clone();
-            return LeaderRequest::Times(selection, groups, times, reduction, quantiles);
-        }
-        match quantiles {
-            Some(quantiles) => LeaderRequest::Numbers(selection, reduction, quantiles),
-            None if groups.is_empty() => LeaderRequest::Page(selection, reduction),
-            None => LeaderRequest::Groups(selection, groups, reduction),
-        }
+        let times = selection.times.clone();
+        LeaderRequest::Times(Box::new(selection), groups, times, reduction, quantiles)
     }
 }
 
@@ -189,7 +181,7 @@ impl Request {
 
     /// Reads it.
     pub fn decode(bytes: &[u8]) -> Result<Request, Unreadable> {
-        decode(bytes).ok_or(Unreadable("read request"))
+        decode(bytes).or_else(|| decode_earlier_scan(bytes)).ok_or(Unreadable("read request"))
     }
 }
 
@@ -201,6 +193,33 @@ pub fn encode_response(response: &Result<LeaderResponse, ReadError>) -> Bytes {
 /// Decodes a leader's response.
 pub fn decode_response(bytes: &[u8]) -> Result<Result<LeaderResponse, ReadError>, Unreadable> {
     decode(bytes).ok_or(Unreadable("read response"))
+}
+
+/// Decodes the three shorter forms of a scan that nodes of 0.8.0 send during an upgrade.
+fn decode_earlier_scan(bytes: &[u8]) -> Option<Request> {
+    /// The timeout, and the position of the variant.
+    type Head = (u64, u32);
+    const PAGE: u32 = 6;
+    const GROUPS: u32 = 11;
+    const NUMBERS: u32 = 12;
+
+    let ((timeout_ms, position), _): (Head, _) = postcard::take_from_bytes(bytes.get(1..)?).ok()?;
+    let query = match position {
+        PAGE => {
+            let (_, selection, reduction): (Head, _, _) = decode(bytes)?;
+            LeaderRequest::scan(selection, reduction, None)
+        }
+        GROUPS => {
+            let (_, selection, groups, reduction): (Head, SeriesSelection, _, _) = decode(bytes)?;
+            LeaderRequest::scan(SeriesSelection { groups, ..selection }, reduction, None)
+        }
+        NUMBERS => {
+            let (_, selection, reduction, quantiles): (Head, _, _, _) = decode(bytes)?;
+            LeaderRequest::scan(selection, reduction, Some(quantiles))
+        }
+        _ => return None,
+    };
+    Some(Request { timeout_ms, query })
 }
 
 fn encode(message: &impl Serialize) -> Bytes {
@@ -295,8 +314,8 @@ mod tests {
         }
     }
 
-    #[test]
-    fn the_layout_of_a_page_never_changes() {
+    /// Returns a page of a scan, and the request for it from a node of 0.8.0.
+    fn page() -> (SeriesSelection, Reduction, Vec<u8>) {
         let route = Route::new("GET /cart").unwrap();
         let periods = Spans(vec![Minute(60)..Minute(120), Minute(1500)..Minute(1545)]);
         let selection = SeriesSelection {
@@ -317,9 +336,42 @@ mod tests {
         let mut bytes = golden::read("read-series-v1");
         bytes[3] += 1;
         bytes.insert(bytes.len() + 1 - encode(&reduction).len(), 0);
-        let request = Request { timeout_ms: 9_999, query: LeaderRequest::Page(selection, reduction) };
+        (selection, reduction, bytes)
+    }
+
+    /// Returns the request of [`page`] as the variant at `position`, with further fields around its reduction.
+    fn page_as(position: u8, before: &[u8], after: &[u8]) -> Vec<u8> {
+        let (_, reduction, mut bytes) = page();
+        bytes[3] = position;
+        let reduction = bytes.split_off(bytes.len() + 1 - encode(&reduction).len());
+        [&bytes, before, &reduction, after].concat()
+    }
+
+    #[test]
+    fn the_layout_of_a_scan_never_changes() {
+        let (selection, reduction, _) = page();
+        let request = Request { timeout_ms: 9_999, query: LeaderRequest::scan(selection, reduction, None) };
+        // No groups, and one span from the first minute to the last whole hour.
+        let bytes = page_as(14, &[0, 1, 0, 0xf0, 0xff, 0xff, 0xff, 0x0f], &[0]);
         assert_eq!(request.encode(), bytes);
         assert_eq!(Request::decode(&bytes), Ok(request));
+    }
+
+    #[test]
+    fn the_scans_of_the_previous_release_are_converted() {
+        let (selection, reduction, of_page) = page();
+        let of_group = SeriesSelection { groups: vec![LabelValue::new("v2").unwrap()], ..selection.clone() };
+        let quantiles = vec![Quantile::MEDIAN];
+        for (mut bytes, selection, quantiles) in [
+            (of_page, selection.clone(), None),
+            (page_as(11, &encode(&of_group.groups)[1..], &[]), of_group, None),
+            (page_as(12, &[], &encode(&quantiles)[1..]), selection, Some(quantiles)),
+        ] {
+            let query = LeaderRequest::scan(selection, reduction.clone(), quantiles);
+            assert_eq!(Request::decode(&bytes), Ok(Request { timeout_ms: 9_999, query }));
+            bytes.push(0);
+            assert!(Request::decode(&bytes).is_err());
+        }
     }
 
     #[test]

@@ -26,11 +26,12 @@ impl Extent {
             LeaderRequest::Summary { app, from, to, .. } => Some(Extent::of_app(app, *from..*to)),
             LeaderRequest::Apps(selection) => Some(Extent::of_apps(selection)),
             LeaderRequest::Exemplars(selection) => Some(Extent::of_exemplars(selection)),
-            LeaderRequest::Page(page, _)
-            | LeaderRequest::Groups(page, ..)
-            | LeaderRequest::Numbers(page, ..)
-            | LeaderRequest::Times(page, ..) => Some(Extent::of_scan(page)),
-            LeaderRequest::RetiredScan(never) | LeaderRequest::RetiredSeries(never) => match *never {},
+            LeaderRequest::Times(page, ..) => Some(Extent::of_scan(page)),
+            LeaderRequest::RetiredScan(never)
+            | LeaderRequest::RetiredSeries(never)
+            | LeaderRequest::RetiredPage(never)
+            | LeaderRequest::RetiredGroups(never)
+            | LeaderRequest::RetiredNumbers(never) => match *never {},
             // Links only accompany a scan. A reader of retained events gets replayed events when they are replayed.
             LeaderRequest::RetiredLinks(_) | LeaderRequest::LinkHours(..) | LeaderRequest::Events(_) => None,
             LeaderRequest::Progress | LeaderRequest::Forgotten(_) => None,

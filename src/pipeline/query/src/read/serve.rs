@@ -104,26 +104,15 @@ impl PartitionReader {
             }
             LeaderRequest::RetiredScan(never)
             | LeaderRequest::RetiredSeries(never)
+            | LeaderRequest::RetiredPage(never)
+            | LeaderRequest::RetiredGroups(never)
+            | LeaderRequest::RetiredNumbers(never)
             | LeaderRequest::RetiredLinks(never) => match never {},
-            LeaderRequest::Groups(selection, groups, reduction) => {
-                let selection = SeriesSelection { groups, ..selection };
-                self.serve_scan(partition, selection, reduction, RowForm::Rollups, deadline)
-                    .await
-                    .map(LeaderResponse::Series)
-            }
-            LeaderRequest::Page(selection, reduction) => self
-                .serve_scan(partition, selection, reduction, RowForm::Rollups, deadline)
-                .await
-                .map(LeaderResponse::Series),
             LeaderRequest::Times(selection, groups, times, reduction, quantiles) => {
-                let selection = SeriesSelection { groups, times, ..selection };
+                let selection = SeriesSelection { groups, times, ..*selection };
                 let respond = if quantiles.is_some() { LeaderResponse::Numbers } else { LeaderResponse::Series };
                 let form = quantiles.map_or(RowForm::Rollups, RowForm::Numbers);
                 self.serve_scan(partition, selection, reduction, form, deadline).await.map(respond)
-            }
-            LeaderRequest::Numbers(selection, reduction, quantiles) => {
-                let form = RowForm::Numbers(quantiles);
-                self.serve_scan(partition, selection, reduction, form, deadline).await.map(LeaderResponse::Numbers)
             }
         }
     }
