@@ -60,8 +60,28 @@ struct Table {
     filling: Filling,
     /// When the table last had all applied entries, and how old those were then.
     complete: Option<(Instant, Duration)>,
-    /// Whether it stays at [`Slot::shown`], because a later entry cannot be aggregated.
-    is_stopped: bool,
+    goal: Goal,
+}
+
+/// The entry up to which a table is filled.
+#[derive(Clone, Copy, PartialEq)]
+enum Goal {
+    /// The last applied entry.
+    Applied,
+    /// [`Slot::shown`], because a later entry cannot be aggregated.
+    Shown,
+}
+
+/// How an attempt to fill a table has ended.
+enum Attempt {
+    /// The table has all that the read needs, and ends with this entry.
+    Ready(Option<Offset>),
+    /// A checkpoint has moved `consumed` meanwhile, so a new table may get further.
+    Overtaken,
+    /// An entry could not be aggregated, and the table is lost.
+    Failed,
+    /// The table ends too early, and only a checkpoint can get further.
+    Blocked,
 }
 
 /// A locked slot that has a table.
@@ -93,24 +113,23 @@ impl Previews {
         let slot = lock(&self.shared.slots).entry(id).or_default().clone();
         let mut slot = slot.lock_owned().await;
         let arguments = Arc::new(self.arguments(partition));
-        let mut is_stopped = false;
+        let mut goal = Goal::Applied;
         loop {
             let base = arguments.partition.consumed().through;
-            if is_stopped || slot.table.as_ref().is_none_or(|table| table.base != base) {
+            if goal == Goal::Shown || slot.table.as_ref().is_none_or(|table| table.base != base) {
                 let filling = Filling::new(&arguments);
-                slot.table = Some(Table { base: filling.aggregated, filling, complete: None, is_stopped });
+                slot.table = Some(Table { base: filling.aggregated, filling, complete: None, goal });
             }
             slot = catch_up(slot, needed, &arguments).await;
-            let has_moved = arguments.partition.consumed().through != base;
-            match &slot.table {
-                Some(table) if table.filling.aggregated >= needed.max(slot.shown) => {
-                    slot.shown = table.filling.aggregated;
+            goal = match Attempt::of(&slot, base, needed, &*arguments.partition) {
+                Attempt::Ready(through) => {
+                    slot.shown = through;
                     return Ok(Box::new(Locked { slot, sketch: self.shared.settings.sketch.clone() }));
                 }
-                _ if has_moved => is_stopped = false,
-                None if !is_stopped => is_stopped = true,
-                _ => return Err(AwaitsCheckpoint),
-            }
+                Attempt::Overtaken => Goal::Applied,
+                Attempt::Failed if goal == Goal::Applied => Goal::Shown,
+                Attempt::Failed | Attempt::Blocked => return Err(AwaitsCheckpoint),
+            };
         }
     }
 
@@ -141,6 +160,18 @@ impl Previews {
     }
 }
 
+impl Attempt {
+    /// Judges a slot whose table was filled from `base` on.
+    fn of(slot: &Slot, base: Option<Offset>, needed: Option<Offset>, partition: &dyn Partition) -> Attempt {
+        match slot.table.as_ref().map(|table| table.filling.aggregated) {
+            Some(through) if through >= needed.max(slot.shown) => Attempt::Ready(through),
+            _ if partition.consumed().through != base => Attempt::Overtaken,
+            Some(_) => Attempt::Blocked,
+            None => Attempt::Failed,
+        }
+    }
+}
+
 /// Aggregates applied entries into the slot's table, unless that is recent enough. Removes the table if an entry fails.
 async fn catch_up(
     mut slot: OwnedMutexGuard<Slot>,
@@ -160,7 +191,10 @@ async fn catch_up(
         if aggregated >= needed && (is_recent || began.elapsed() >= CATCH_UP_TIME_MAX) {
             break;
         }
-        let end = if table.is_stopped { shown } else { applied };
+        let end = match table.goal {
+            Goal::Applied => applied,
+            Goal::Shown => shown,
+        };
         let from = aggregated.map_or(Offset(0), Offset::next);
         let Ok(entries) = arguments.partition.tail(from, arguments.settings.pull_bytes).await else { break };
         let is_wanted = |entry: &Committed| Some(entry.position.offset) <= end && is_previewable(entry);
