@@ -4,6 +4,8 @@ use super::*;
 use hourmark_backup::cluster::{ClusterError, ExportPage};
 use hourmark_client::{Client, Credentials, Events};
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
