@@ -4,14 +4,14 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
-    apply, apps, audit, backup, bad_records, calls, certs, compare, completions, dev, erase, events, exemplars, export,
+    apply, apps, audit, backup, bad_records, calls, certs, compare, completions, erase, events, exemplars, export,
     incidents, init, join_token, key, labels, link, man, nodes, notify, otlp, quarantine, query, report, restore,
     settings, slo, source, start, status, template, top, verify,
 };
 use hourmark_cli::{guesses, help};
 use hourmark_send as send;
 use hourmark_server::dashboard::report_page;
-use hourmark_testbed::{bench, simulate};
+use hourmark_testbed::{bench, dev, simulate};
 use std::process::ExitCode;
 
 /// musl's own allocator is slow when several threads allocate. glibc's keeps what each thread has freed, which takes half as much

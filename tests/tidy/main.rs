@@ -21,7 +21,7 @@ fn sources() -> Vec<(String, String)> {
     }
     let name = |path: &Path| path.strip_prefix(root).unwrap().display().to_string();
     // Tests may use more than what they test. Only the path below the root counts: the root may be in any folder.
-    let is_test = |name: &str| name.split('/').any(|part| part.starts_with("test"));
+    let is_test = |name: &str| name.split('/').any(|part| part.starts_with("test") && part != "testbed");
     let named = files.into_iter().map(|path| (name(&path), path)).filter(|(name, _)| !is_test(name));
     let sources: Vec<_> = named.map(|(name, path)| (name, std::fs::read_to_string(path).unwrap())).collect();
     assert!(sources.len() > 100, "the sources are where they were");

@@ -1,7 +1,8 @@
 //! The subcommands that run, query and operate a cluster.
 //!
 //! [`commands`] has one module for each. The binary's `main.rs` parses the arguments and calls it. The commands that process events
-//! are in `hourmark-send`, `hourmark-report` and `hourmark-testbed`, and what all commands share is in `hourmark-console`.
+//! are in `hourmark-send` and `hourmark-report`, and those that try out or measure Hourmark are in `hourmark-testbed`. What all commands
+//! share is in `hourmark-console`.
 
 mod alert_targets;
 mod backups;
@@ -22,4 +23,4 @@ mod source_view;
 mod tiers;
 mod warning_view;
 
-pub use queries::client::{App, AppsPage};
+pub use confirm::new_key;

@@ -11,7 +11,6 @@ pub mod calls;
 pub mod certs;
 pub mod compare;
 pub mod completions;
-pub mod dev;
 pub mod erase;
 pub mod events;
 pub mod exemplars;

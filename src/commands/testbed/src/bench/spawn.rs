@@ -1,7 +1,7 @@
 //! Starts a cluster for a benchmark: separate processes on this machine, which end with it.
 
+use crate::dev::{Directory, Event, Fleet, Plan};
 use hourmark_cli::cluster_view;
-use hourmark_cli::commands::dev::{Directory, Event, Fleet, Plan};
 use hourmark_client::{Client, Credentials, Error};
 use hourmark_console::connection::Connection;
 use hourmark_console::failure::{Exit, Failure};

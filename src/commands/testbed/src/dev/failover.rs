@@ -1,9 +1,9 @@
 //! Reports how the cluster recovers after a node has died or stopped responding. It says only what the running nodes have confirmed.
 
 use super::child::Plan;
-use crate::cluster_view::{self, ClusterView, NodeNames, NodeView, PartitionView};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use hourmark_cli::cluster_view::{self, ClusterView, NodeNames, NodeView, PartitionView};
 use hourmark_client::{Client, Credentials};
 use hourmark_console::failure::Failure;
 use hourmark_console::process::tell;

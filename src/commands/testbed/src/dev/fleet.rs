@@ -2,10 +2,9 @@
 
 use super::banner;
 use super::child::{Child, Plan, Share};
-use crate::cluster_view;
-use crate::cluster_view::ClusterView;
 use cluster::environment::{Tasks, ThreadPool};
 use futures::future::join_all;
+use hourmark_cli::cluster_view::{self, ClusterView};
 use hourmark_client::{Client, Credentials, Error};
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_console::process::{cores, tell};

@@ -6,9 +6,9 @@ mod shop;
 mod traffic;
 
 use super::child::Plan;
-use crate::confirm::new_key;
 use cluster::IS_DEVELOPMENT_BUILD;
 use cluster::environment::{SystemClock, WallClock};
+use hourmark_cli::new_key;
 use hourmark_client::{Client, Credentials, Error, Events, Method, batch_media_type};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
