@@ -3,7 +3,7 @@
 use crate::support::{HANG_GUARD, Node, eventually, hourmark, reserve_address, three_with};
 use hourmark_kafka::codec::{ProducePartition, ProduceRequest, Topic, encode_request};
 use hourmark_kafka::records::Record;
-use hourmark_kafka::testing::BatchSpec;
+use hourmark_kafka_testing::BatchSpec;
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::TcpStream;

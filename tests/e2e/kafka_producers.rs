@@ -6,7 +6,7 @@ use hourmark_kafka::codec::{
     Topic, decode_response, encode_request,
 };
 use hourmark_kafka::records::Record;
-use hourmark_kafka::testing::BatchSpec;
+use hourmark_kafka_testing::BatchSpec;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};

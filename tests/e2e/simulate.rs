@@ -2,11 +2,17 @@
 //!
 //! `tests/campaign` uses the command to test the product.
 
-#[path = "../campaign/command.rs"]
-mod command;
-
-use command::{simulate, text};
 use std::path::Path;
+use std::process::{Command, Output};
+
+fn simulate(arguments: &[&str]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_hourmark"));
+    command.current_dir(env!("CARGO_TARGET_TMPDIR")).arg("simulate").args(arguments).output().unwrap()
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
 
 #[test]
 fn the_same_seed_gives_the_same_trace_in_two_processes() {
@@ -66,7 +72,7 @@ fn wrong_usage_is_told_with_exit_code_2() {
 #[cfg(not(feature = "planted-bugs"))]
 #[test]
 fn the_ordinary_binary_plants_no_bug() {
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_hourmark"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_hourmark"));
     let ran = command.args(["simulate", "--seed", "1"]).env("HOURMARK_PLANT", "no-sync").output().unwrap();
     assert_eq!(ran.status.code(), Some(2));
     assert!(text(&ran.stderr).contains("this build has no planted bugs"), "{}", text(&ran.stderr));

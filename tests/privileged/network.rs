@@ -4,7 +4,7 @@ use crate::small_disk::in_namespace;
 use crate::support::{Node, binary, event, eventually, hourmark};
 use hourmark_kafka::codec::{ErrorCode, ProducePartition, ProduceRequest, Topic, decode_response, encode_request};
 use hourmark_kafka::records::Record;
-use hourmark_kafka::testing::BatchSpec;
+use hourmark_kafka_testing::BatchSpec;
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! Which crate may depend on what. Cargo enforces each manifest; these tests keep the manifests to the architecture.
 
-use super::{code, sources};
+use super::{code, collect, sources};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -16,6 +16,7 @@ const DATA_CRATES: &[&str] = &[
     "hourmark-file-identity",
     "hourmark-scan",
     "hourmark-result-rows",
+    "hourmark-analysis",
     "hourmark-auth",
     "hourmark-ingest",
     "hourmark-otlp",
@@ -25,6 +26,8 @@ const DATA_CRATES: &[&str] = &[
     "hourmark-aggregate",
     "hourmark-store",
     "hourmark-query",
+    "hourmark-detect",
+    "hourmark-attention",
 ];
 
 /// The stages of a node, which only `hourmark-node` connects.
@@ -55,6 +58,10 @@ fn dependencies(package: &str) -> BTreeSet<String> {
         }
     }
     found
+}
+
+fn is_support(package: &str) -> bool {
+    package.ends_with("-testing")
 }
 
 /// The packages in a folder of `src`.
@@ -93,7 +100,7 @@ fn the_stages_do_not_depend_on_each_other() {
 fn each_crate_is_in_a_folder_and_depends_on_no_later_folder() {
     let groups = FOLDERS.map(packages_in);
     let listed: BTreeSet<String> = groups.concat().into_iter().chain(OUTSIDE_SRC.map(str::to_owned)).collect();
-    let all = dependencies("hourmark").into_iter().filter(|name| name.starts_with("hourmark-"));
+    let all = dependencies("hourmark").into_iter().filter(|name| name.starts_with("hourmark-") && !is_support(name));
     assert_eq!(listed, all.collect(), "each crate must be in one of {FOLDERS:?}, and be named after its directory");
     for (index, group) in groups.iter().enumerate() {
         for package in group {
@@ -118,6 +125,24 @@ fn the_log_and_the_simulator_do_not_depend_on_the_product() {
         let used = dependencies(package);
         let product = used.iter().find(|name| name.starts_with("hourmark") && !name.starts_with("hourmark-cluster"));
         assert_eq!(product, None, "{package}");
+    }
+}
+
+#[test]
+fn no_test_support_is_compiled_into_the_product() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut manifests = vec![root.join("Cargo.toml")];
+    for folder in ["src", "cluster", "simulation"] {
+        collect(&root.join(folder), "toml", &mut manifests);
+    }
+    for path in manifests.iter().filter(|path| path.ends_with("Cargo.toml")) {
+        let manifest: toml::Table = std::fs::read_to_string(path).unwrap().parse().unwrap();
+        let used = manifest["dependencies"].as_table().unwrap();
+        assert_eq!(used.keys().find(|name| is_support(name)), None, "{}: use a dev-dependency", path.display());
+    }
+    for (file, text) in sources() {
+        let declared = text.matches("mod testing;").count();
+        assert_eq!(declared, text.matches("#[cfg(test)]\npub mod testing;").count(), "{file}: add #[cfg(test)]");
     }
 }
 

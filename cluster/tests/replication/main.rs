@@ -12,7 +12,6 @@ mod incarnations;
 mod leaving;
 mod levels;
 mod lost_store;
-mod ports;
 mod slow;
 mod slow_dns;
 mod space;

@@ -2,12 +2,10 @@
 
 mod disk;
 pub mod openapi;
-#[path = "../../../cluster/tests/replication/ports.rs"]
-mod ports;
 pub mod terminal;
 
 pub use disk::is_on_disk;
-pub use ports::{reserve_address, reserve_ports};
+pub use hourmark_cluster_testing::{reserve_address, reserve_ports};
 
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};

@@ -12,6 +12,10 @@
 //! An invalid line is rejected on its own. A request that exceeds a limit is rejected as a whole, as early as possible. [`intake`]
 //! describes what a receipt promises.
 
+// `testing` is also compiled as a crate of its own, so it calls this crate by its name.
+#[cfg(test)]
+extern crate self as hourmark_ingest;
+
 mod admission;
 mod authorization;
 mod batcher;
@@ -22,12 +26,14 @@ mod lane;
 mod log;
 mod pace;
 mod request;
+#[cfg(test)]
 pub mod testing;
 
-pub use admission::{Overloaded, Permit, key_share};
+pub use admission::{Admission, Overloaded, Permit, key_share};
 pub use batcher::SEQUENCE_SPAN_MAX;
 pub use body::{DecompressError, append_snappy_block, collect, decompress};
 pub use buffers::POOLED_BYTES_MIN;
+pub use hourmark_readers::KeptFields;
 pub use intake::{BodyHash, Error, Intake, Receipt, Settings, Source, Submission};
 pub use lane::Lane;
 pub use log::{AppendError, Confirmation, EventLog};

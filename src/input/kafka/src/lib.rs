@@ -9,10 +9,15 @@
 //! it has checked that number. `docs/internals/decisions/0027-accept-kafka-producers.md` explains the design.
 //! [`consumer`] reads a topic of another cluster.
 
+// `testing` is also compiled as a crate of its own, so it calls this crate by its name.
+#[cfg(test)]
+extern crate self as hourmark_kafka;
+
 pub mod bad_records;
 pub mod broker;
 pub mod codec;
 pub mod consumer;
 pub mod records;
+#[cfg(test)]
 pub mod testing;
 pub mod values;

@@ -25,7 +25,6 @@
 //! | `leader` | calls a partition's leader, and retries |
 //! | `read` | reads one partition: the messages between nodes, and the leader's side of them |
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
-//! | [`attention`] | runs the detector on scans, and lists the apps that have a problem |
 //! | [`deploys`], [`versions`] | find when versions appeared and took over; compare two versions |
 //! | [`exemplars`] | lists the slowest and some failed requests of an app |
 //! | [`events`] | reads the retained events of all partitions from a cursor, and writes them as NDJSON |
@@ -42,8 +41,11 @@
 //! The node implements the four traits through which this crate reaches the rest of the system: [`Partitions`] (the cluster),
 //! [`StoredReads`] (stored rows), [`LeaderReads`] (open windows) and [`Conditions`] (the clock and the settings).
 
+// `testing` is also compiled as a crate of its own, so it calls this crate by its name.
+#[cfg(test)]
+extern crate self as hourmark_query;
+
 mod apps;
-pub mod attention;
 mod buckets;
 pub mod cache;
 pub mod calls;
@@ -72,13 +74,14 @@ mod sides;
 pub mod significance;
 mod state;
 mod summary;
+#[cfg(test)]
 pub mod testing;
 pub mod versions;
 
-pub use execute::{AskEvaluator, Query};
-pub use read::message::VERSION as MESSAGE_VERSION;
+pub use execute::Query;
+pub use read::message::{LeaderResponse, ResponseRow, VERSION as MESSAGE_VERSION, encode_response};
 pub use read::partitions::{CallError, Conditions, Partitions};
-pub use read::reader::{HoursPage, PartitionReader};
+pub use read::reader::{HoursPage, PartitionReader, merge_apps};
 pub use read::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
 pub use read::serve::answer_while_starting;
 pub use settings::Settings;

@@ -230,7 +230,7 @@ mod tests {
     use async_trait::async_trait;
     use axum::http::Request;
     use hourmark_backup::protocol::{Http, Remote};
-    use hourmark_server::http::testing::send;
+    use hourmark_server_testing::send;
 
     /// A cluster that fails every call.
     struct Failing(ClusterError);

@@ -4,6 +4,10 @@
 //! [`access`], which checks its API key. [`ingest`], [`kafka`] and [`dashboard`] each provide a group of routes as [`http::Endpoints`].
 //! The other routes are in `hourmark-routes`.
 
+// `testing` is also compiled as a crate of its own, so it calls this crate by its name.
+#[cfg(test)]
+extern crate self as hourmark_server;
+
 pub mod access;
 pub mod dashboard;
 pub mod http;

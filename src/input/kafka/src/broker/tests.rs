@@ -9,7 +9,7 @@ use hourmark_auth::key::Key;
 use hourmark_auth::quota::Quota;
 use hourmark_auth::{Account, Scope};
 use hourmark_ingest::Settings;
-use hourmark_ingest::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
+use hourmark_ingest_testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
 use hourmark_metrics::Metrics;
 use hourmark_model::format::{RequestId, RequestKey, WriteId};
 use std::sync::Arc;

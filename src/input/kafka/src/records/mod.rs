@@ -96,7 +96,7 @@ pub struct Record<'a> {
 
 /// The encoded headers of a record: their number, and then each key and value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Headers<'a>(pub(crate) &'a [u8]);
+pub struct Headers<'a>(pub &'a [u8]);
 
 impl Default for Headers<'_> {
     fn default() -> Self {

@@ -1,6 +1,6 @@
 use super::*;
 use crate::testing::BatchSpec;
-use hourmark_ingest::testing::permit;
+use hourmark_ingest_testing::permit;
 use proptest::prelude::*;
 
 fn record(value: &[u8]) -> Record<'_> {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 fn read(server: &Server, borders_ms: &[u64], samples_max: usize) -> Vec<Point> {
     let work = async {
         let transport = Arc::new(Server { samples_max, ..server.clone() });
-        let api = Api::new(transport, &hourmark_ingest::testing::environment().tasks, PrometheusSelection::default());
+        let api = Api::new(transport, &hourmark_ingest_testing::environment().tasks, PrometheusSelection::default());
         let mut size = Size::default();
         let mut points = Vec::new();
         let mut start_ms = BEGIN_MS;

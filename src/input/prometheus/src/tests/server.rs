@@ -3,7 +3,7 @@
 use crate::api::Transport;
 use crate::response::Response;
 use async_trait::async_trait;
-use hourmark_ingest::testing::NOON_MS;
+use hourmark_ingest_testing::NOON_MS;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 

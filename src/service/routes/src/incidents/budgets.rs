@@ -139,7 +139,7 @@ mod tests {
     use hourmark_detect::ObjectiveTarget;
     use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, Route};
     use hourmark_model::schedule::Schedule;
-    use hourmark_query::testing::{Fake, app};
+    use hourmark_query_testing::{Fake, app};
     use hourmark_result_rows::SloState;
 
     const HOUR: Hour = Hour(498_715);

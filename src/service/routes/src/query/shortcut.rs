@@ -47,8 +47,8 @@ mod tests {
     use super::*;
     use crate::query::tests::Router as _;
     use axum::http::Uri;
-    use hourmark_query::testing::Fake;
-    use hourmark_server::http::testing::{ask, ask_router};
+    use hourmark_query_testing::Fake;
+    use hourmark_server_testing::{ask, ask_router};
     use proptest::prelude::*;
 
     #[test]

@@ -29,6 +29,7 @@ pub(crate) mod pacing;
 pub mod parameters;
 mod routes;
 mod server;
+#[cfg(test)]
 pub mod testing;
 
 pub use compression::Uncompressed;

@@ -13,7 +13,7 @@ use crate::bad_records::BadRecords;
 use broker::{FakeNetwork, Kafka, Partition, TOPIC, TRANSACTIONAL};
 use cluster_base::Secret;
 use cluster_base::environment::{Environment, lock};
-use hourmark_ingest::{Settings, testing};
+use hourmark_ingest::Settings;
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::slot_of;
 use hourmark_model::format::{
@@ -42,7 +42,7 @@ impl World {
     fn new(partitions: usize) -> World {
         let kafka = Arc::new(Mutex::new(Kafka::default()));
         lock(&kafka).partitions.resize_with(partitions, Partition::default);
-        let mut environment = testing::environment();
+        let mut environment = hourmark_ingest_testing::environment();
         environment.network = Arc::new(FakeNetwork { kafka: kafka.clone(), tasks: environment.tasks.clone() });
         let log = Arc::new(Log::default());
         let metrics = Metrics::new().ingest;

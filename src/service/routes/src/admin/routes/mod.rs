@@ -187,8 +187,8 @@ mod tests {
     use cluster::{ClusterId, NodeStatus, Offset, Status, Term};
     use hourmark_admin_api::{Digest, FileCheck, QuarantinedEntry, SettingsResponse};
     use hourmark_metrics::{Gauges, HealthGauges, MinuteGauges};
-    use hourmark_server::http::testing::{ask, send};
     use hourmark_server::http::{Routes, assemble};
+    use hourmark_server_testing::{ask, send};
     use serde_json::json;
     use std::collections::BTreeMap;
 
@@ -375,7 +375,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_is_drained_or_removed_only_if_others_can_take_its_share() {
-        async fn order(method: &str, path: &str) -> hourmark_server::http::testing::Seen {
+        async fn order(method: &str, path: &str) -> hourmark_server_testing::Seen {
             send(&router(None), Request::builder().method(method).uri(path).body(Body::empty()).unwrap()).await
         }
         assert_eq!(order("DELETE", "/v1/nodes/1").await.refusal(), (409, "holds_partitions".to_owned()));

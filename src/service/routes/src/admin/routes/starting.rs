@@ -54,7 +54,7 @@ mod tests {
     use super::*;
     use axum::body::Body;
     use axum::http::{Request, header};
-    use hourmark_server::http::testing::{ask, send};
+    use hourmark_server_testing::{ask, send};
 
     #[tokio::test]
     async fn a_node_that_starts_lives_and_says_what_it_waits_for() {

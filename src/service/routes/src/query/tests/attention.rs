@@ -4,8 +4,8 @@ use super::Router as _;
 use axum::body::Body;
 use axum::http::{Request, header};
 use hourmark_model::domain::{Details, Event, Hour, Minute, Outcome, ResponseTime};
-use hourmark_query::testing::Fake;
-use hourmark_server::http::testing::{ask, send};
+use hourmark_query_testing::Fake;
+use hourmark_server_testing::{ask, send};
 use serde_json::json;
 
 /// 2026-11-22T20.

@@ -6,9 +6,9 @@ use axum::http::Request;
 use futures::FutureExt as _;
 use hourmark_metrics::Resource;
 use hourmark_query::limits::SMALL_BYTES_MAX;
-use hourmark_query::testing::{Fake, Leaders};
+use hourmark_query_testing::{Fake, Leaders};
 use hourmark_server::http::Routes;
-use hourmark_server::http::testing::{Seen, ask, send, with_key};
+use hourmark_server_testing::{Seen, ask, send, with_key};
 use std::time::Duration;
 use tokio::time::Instant;
 

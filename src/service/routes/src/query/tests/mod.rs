@@ -17,15 +17,14 @@ use cluster::PartitionId;
 use cluster::environment::{TaskRunner, Tasks, Work};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, ready};
+use hourmark_attention::Attention;
 use hourmark_model::domain::{Hour, MS_PER_HOUR, ResponseTime, Rollup, SketchConfig};
-use hourmark_query::testing::{
-    Fake, HourState, LATENESS, LeaderResponse, Leaders, ResponseRow, Version, app, encode_response,
-};
-use hourmark_query::{Progress, ReadError};
+use hourmark_query::{HourState, LeaderResponse, Progress, ReadError, ResponseRow, Version, encode_response};
+use hourmark_query_testing::{Fake, LATENESS, Leaders, app};
 use hourmark_result_rows::Numbers;
 use hourmark_scan::HourSelection;
 use hourmark_server::http::Routes;
-use hourmark_server::http::testing::{Seen, ask, send};
+use hourmark_server_testing::{Seen, ask, send};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -39,7 +38,7 @@ pub trait Router {
 
 impl Router for Fake {
     fn router(&self) -> Routes {
-        hourmark_server::http::assemble([endpoints(self.query())])
+        hourmark_server::http::assemble([endpoints(self.query(), Attention::new(self.query()))])
     }
 }
 

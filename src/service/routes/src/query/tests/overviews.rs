@@ -7,8 +7,8 @@ use hourmark_auth::key::Key;
 use hourmark_auth::quota::Quota;
 use hourmark_auth::{Account, Scope};
 use hourmark_model::domain::{Details, Event, Hour, Minute, NS_PER_MS, Outcome, ResponseTime, Retention};
-use hourmark_query::testing::Fake;
-use hourmark_server::http::testing::{ask, send};
+use hourmark_query_testing::Fake;
+use hourmark_server_testing::{ask, send};
 use serde_json::{Value, json};
 use std::sync::Arc;
 

@@ -8,9 +8,9 @@ use hourmark_auth::key::Key;
 use hourmark_auth::quota::Quota;
 use hourmark_auth::{Account, Scope};
 use hourmark_model::domain::Hour;
-use hourmark_query::testing::Fake;
+use hourmark_query_testing::Fake;
 use hourmark_scan::QuarantinedHours;
-use hourmark_server::http::testing::{ask, send};
+use hourmark_server_testing::{ask, send};
 use std::sync::Arc;
 
 /// 2026-11-22T19.

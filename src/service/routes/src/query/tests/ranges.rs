@@ -2,9 +2,9 @@
 
 use super::Router as _;
 use hourmark_model::domain::{Details, Event, Hour, Minute, ResponseTime};
-use hourmark_query::testing::Fake;
+use hourmark_query_testing::Fake;
 use hourmark_server::http::Routes;
-use hourmark_server::http::testing::ask;
+use hourmark_server_testing::ask;
 use jiff::Timestamp;
 use serde_json::Value;
 use std::ops::Range;

@@ -2,8 +2,8 @@
 
 use super::Router as _;
 use hourmark_model::domain::{Details, Event, Hour, Minute, ResponseTime};
-use hourmark_query::testing::Fake;
-use hourmark_server::http::testing::ask;
+use hourmark_query_testing::Fake;
+use hourmark_server_testing::ask;
 use serde_json::{Value, json};
 
 /// From a Friday to a Tuesday. On the Sunday, the clocks of Berlin go back.

@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::response::IntoResponse;
 use hourmark_auth::{Account, Scope};
 use hourmark_ingest::Settings;
-use hourmark_ingest::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
+use hourmark_ingest_testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::{OtlpSettings, SamplingRate};
 use hourmark_readers::RoutePattern;

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use hourmark_ingest::POOLED_BYTES_MIN;
 use hourmark_ingest::Settings;
-use hourmark_ingest::testing::{FakeLog, Fault, PARTITIONS, environment};
+use hourmark_ingest_testing::{FakeLog, Fault, PARTITIONS, environment};
 use hourmark_metrics::{IngestMetrics, Metrics, Overload};
 use serde_json::json;
 use std::io::Write;

@@ -3,8 +3,8 @@
 use super::{HOUR, check, post, short};
 use crate::query::tests::Router as _;
 use hourmark_model::domain::{Details, Event, EventTime, Hour, NS_PER_MS, Outcome, ResponseTime, Route, Weight};
-use hourmark_query::testing::Fake;
-use hourmark_server::http::testing::ask;
+use hourmark_query_testing::Fake;
+use hourmark_server_testing::ask;
 use serde_json::{Value, json};
 
 const TOTAL: &str = "sum(increase(hourmark_requests_total[5m]))";

@@ -1,8 +1,5 @@
 //! A cluster in memory for tests, which control its stored rows, open windows and leaders.
 
-use super::{CallError, Conditions, Partitions, Query, Settings};
-use crate::read::reader::{PartitionReader, merge_apps};
-use crate::read::replica::*;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::environment::{Tasks, ThreadPool};
@@ -14,6 +11,10 @@ use hourmark_model::domain::{
     Window, slot_of,
 };
 use hourmark_model::format::StoredRollup;
+use hourmark_query::{
+    AppsPage, CallError, Conditions, HourState, LeaderReads, PartitionReader, Partitions, Progress, Query, ReadError,
+    Settings, StoredReads, encode_response, merge_apps,
+};
 use hourmark_scan::{
     AppHours, AppSelection, Collector, Cursor, HourSelection, LinkPage, LinkSelection, OpenExemplars, OpenSelection,
     OpenSeries, OpenTable, OpenWindows, QuarantinedHours, RouteFilter, SeriesPage, SeriesSelection, StoredApps,
@@ -24,9 +25,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-pub use crate::read::message::{LeaderResponse, ResponseRow, encode_response};
-pub use crate::state::{HourState, Version};
 
 /// How leaders handle requests.
 #[derive(Debug, Clone, PartialEq)]

@@ -1,4 +1,4 @@
-//! What must hold for bytes from outside: one module for each fuzz target. `tests/parsers` uses them, too.
+//! What must hold for bytes from outside: one module for each fuzz target. The test `parsers` uses them, too.
 //!
 //! They share an environment without files, and functions that correct checksums, so that inputs get past those.
 

@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "only tests use it")]
 
-use super::{PROBLEM_MEDIA_TYPE, Problem, Routes};
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, Response, StatusCode, header};
 use bytes::Bytes;
 use hourmark_auth::key::Key;
 use hourmark_auth::quota::Quota;
 use hourmark_auth::{Account, Scope};
+use hourmark_server::http::{PROBLEM_MEDIA_TYPE, Problem, Routes};
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use std::sync::Arc;

@@ -6,12 +6,8 @@
 #![allow(clippy::disallowed_methods, reason = "the tests are outside of the simulated world")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 
-#[path = "replication/ports.rs"]
-mod ports;
-#[path = "replication/slow_dns.rs"]
 mod slow_dns;
 #[allow(dead_code, reason = "the replication tests use the rest")]
-#[path = "replication/support.rs"]
 mod support;
 
 use bytes::Bytes;

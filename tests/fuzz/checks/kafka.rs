@@ -2,10 +2,11 @@
 
 use super::LIMITS;
 use bytes::Bytes;
+use hourmark_ingest_testing::permit;
 use hourmark_kafka::codec::*;
 use hourmark_kafka::records::{Record, RecordBatch};
-use hourmark_kafka::testing::{BatchSpec, permit};
 use hourmark_kafka::values::{Mapper, Values};
+use hourmark_kafka_testing::BatchSpec;
 use hourmark_model::format::BatchBuilder;
 use hourmark_readers::{Expired, Options, Sink};
 use std::fmt::Debug;

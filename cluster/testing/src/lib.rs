@@ -5,7 +5,9 @@
 //! test listens on it, and stays available while a killed node is down.
 //!
 //! The lock of a block is a UDP socket on its first port. The socket does not affect TCP, works across users, and is released
-//! when the process ends. The end-to-end tests include this file too.
+//! when the process ends.
+
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests use real sockets and fail by panicking")]
 
 use std::net::{Ipv4Addr, UdpSocket};
 use std::ops::Range;

@@ -1,10 +1,8 @@
 //! Writes record batches as producers and brokers do.
 
-use crate::records::Record;
 use bytes::{BufMut, Bytes};
+use hourmark_kafka::records::Record;
 use std::io::{self, Write};
-
-pub use hourmark_ingest::testing::permit;
 
 /// The header of a batch. By default, the batch is uncompressed and has no producer ID.
 #[derive(Debug, Clone, Copy)]

@@ -1,7 +1,7 @@
 //! Runs the checks of the fuzz targets on every input of their corpus, and on damaged copies of these. `tests/fuzz/run`
 //! searches further, guided by coverage.
 
-use crate::fuzz;
+use crate::checks;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -64,70 +64,70 @@ fn holds(target: &str, check: fn(&[u8])) {
 
 #[test]
 fn batches_are_refused_or_taken_whole() {
-    holds("batch", fuzz::batch::check);
+    holds("batch", checks::batch::check);
 }
 
 #[test]
 fn the_files_of_a_backup_are_rejected_or_read_consistently() {
-    holds("backup", fuzz::backup::check);
+    holds("backup", checks::backup::check);
 }
 
 #[test]
 fn entries_are_written_as_they_were_read() {
-    holds("entry", fuzz::entry::check);
+    holds("entry", checks::entry::check);
 }
 
 #[test]
 fn a_node_answers_others_whatever_it_is_sent() {
-    holds("frames", fuzz::frames::check);
+    holds("frames", checks::frames::check);
 }
 
 #[test]
 fn a_line_has_one_verdict_however_it_is_reached() {
-    holds("lines", fuzz::lines::check);
+    holds("lines", checks::lines::check);
 }
 
 #[test]
 fn a_damaged_log_opens_the_same_twice() {
-    holds("log", fuzz::log::check);
+    holds("log", checks::log::check);
 }
 
 #[test]
 fn a_file_has_the_same_events_however_it_is_cut() {
-    holds("readers", fuzz::readers::check);
+    holds("readers", checks::readers::check);
 }
 
 #[test]
 fn stored_rollups_are_written_as_they_were_read() {
-    holds("rollup", fuzz::rollup::check);
+    holds("rollup", checks::rollup::check);
 }
 
 #[test]
 fn segments_are_rejected_or_keep_their_checksum() {
-    holds("segment", fuzz::segment::check);
+    holds("segment", checks::segment::check);
 }
 
 #[test]
 fn a_snapshot_is_refused_or_installed_whole() {
-    holds("snapshot", fuzz::snapshot::check);
+    holds("snapshot", checks::snapshot::check);
 }
 
 #[test]
 fn keys_and_certificates_are_refused_or_understood() {
-    holds("secrets", fuzz::secrets::check);
+    holds("secrets", checks::secrets::check);
 }
 
 #[test]
 fn an_error_message_becomes_a_short_and_stable_line() {
-    holds("messages", fuzz::messages::check);
+    holds("messages", checks::messages::check);
 }
 
 #[test]
 fn an_otlp_export_is_rejected_whole_or_each_span_has_one_result() {
-    holds("otlp", fuzz::otlp::check);
+    holds("otlp", checks::otlp::check);
 }
 
 #[test]
 fn kafka_messages_and_records_are_read_consistently() {
-    holds("kafka", fuzz::kafka::check);
+    holds("kafka", checks::kafka::check);
 }

@@ -1,13 +1,11 @@
 //! A log in memory that fails appends as networks and elections do, and shows which events count.
 
-use super::admission::{Admission, Permit};
-use super::lane::Lane;
-use super::log::{AppendError, EventLog};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, TcpNetwork, ThreadPool, WallClock};
 use hourmark_auth::KnownApps;
+use hourmark_ingest::{Admission, AppendError, Confirmation, EventLog, KeptFields, Lane, Permit};
 use hourmark_metrics::Level;
 use hourmark_model::domain::{
     AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, ProducerId, RouteTemplates, SLOTS, TimeLimits,
@@ -66,7 +64,7 @@ pub struct FakeLog {
     /// The setting `split_environments`.
     pub splits_environments: AtomicBool,
     /// See [`EventLog::confirmation`].
-    pub confirmation: tokio::sync::watch::Sender<crate::Confirmation>,
+    pub confirmation: tokio::sync::watch::Sender<Confirmation>,
     /// See [`EventLog::needs_handover`].
     pub needs_handover: AtomicBool,
     /// Bulk appends wait while this is true.
@@ -226,15 +224,11 @@ impl EventLog for FakeLog {
         self.needs_handover.store(false, Ordering::Relaxed);
     }
 
-    fn annotation_policy(&self) -> AnnotationPolicy {
-        AnnotationPolicy::TraceIds
+    fn kept_fields(&self) -> KeptFields {
+        KeptFields { annotations: AnnotationPolicy::TraceIds, is_retained: false }
     }
 
-    fn retains_events(&self) -> bool {
-        false
-    }
-
-    fn confirmation(&self) -> crate::Confirmation {
+    fn confirmation(&self) -> Confirmation {
         *self.confirmation.borrow()
     }
 
