@@ -28,7 +28,7 @@ fn resolves(page: &Path, link: &str) -> bool {
 #[test]
 fn every_relative_link_leads_to_a_file_or_heading() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut pages = vec![root.join("README.md")];
+    let mut pages = vec![root.join("README.md"), root.join("tests/README.md")];
     collect(&root.join("docs"), "md", &mut pages);
     let mut checked = 0;
     let mut broken = Vec::new();
