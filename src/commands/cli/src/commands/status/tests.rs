@@ -1,7 +1,10 @@
 //! What `hourmark status` says about views of a cluster.
 
-use super::*;
+use super::judge::{Status, problems};
+use super::show::rounded_bytes;
+use crate::cluster_view::ClusterView;
 use serde_json::json;
+use std::collections::BTreeMap;
 
 fn view(applied: u64, disk: Option<u64>) -> ClusterView {
     let view = json!({
