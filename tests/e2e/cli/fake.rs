@@ -181,10 +181,10 @@ async fn hours(Query(parameters): Query<BTreeMap<String, String>>) -> Response {
     let hour = |name: &str| rollup(&[("hour", name.into()), ("state", "open".into())]);
     let page = match (app.as_str(), parameters.get("cursor").map(String::as_str)) {
         ("check out/1", None) => {
-            json!({"hours": [hour("2026-11-22T22:00:00Z"), hour("2026-11-22T23:00:00Z")], "next": "c+1"})
+            json!({"app_id": app, "hours": [hour("2026-11-22T22:00:00Z"), hour("2026-11-22T23:00:00Z")], "next": "c+1"})
         }
-        ("check out/1", Some("c+1")) => json!({"hours": [hour("2026-11-23T00:00:00Z")], "next": null}),
-        ("idle", None) => json!({"hours": [], "next": null}),
+        ("check out/1", Some("c+1")) => json!({"app_id": app, "hours": [hour("2026-11-23T00:00:00Z")], "next": null}),
+        ("idle", None) => json!({"app_id": app, "hours": [], "next": null}),
         _ => return refusal(404, "unknown_app", &format!("no app {app:?} has events")),
     };
     page.to_string().into_response()
@@ -193,7 +193,9 @@ async fn hours(Query(parameters): Query<BTreeMap<String, String>>) -> Response {
 async fn summary(Query(parameters): Query<BTreeMap<String, String>>) -> String {
     assert_eq!(parameters["app_id"], "check out/1");
     let border = |name| parameters.get(name).map_or("", String::as_str);
-    rollup(&[("asked", format!("{}..{}", border("from"), border("to")).into())]).to_string()
+    let asked = format!("{}..{}", border("from"), border("to"));
+    let [from, to] = ["2026-11-22T00:00:00Z", "2026-11-23T00:00:00Z"].map(Value::from);
+    rollup(&[("asked", asked.into()), ("from", from), ("to", to), ("hours", 1.into())]).to_string()
 }
 
 /// More than a server keeps before it sends, and then a failure.

@@ -1,22 +1,9 @@
-//! The requests and responses of the routes for incidents, objectives, receivers, mutes and links.
+//! The requests and responses of the routes for objectives, receivers, mutes and links.
 
-use hourmark_detect::IncidentView;
-use hourmark_result_rows::{Cut, Gap, SloState};
+use hourmark_result_rows::{Caveats, SloState};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use utoipa::ToSchema;
-
-/// The incidents of a time range.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct IncidentList {
-    /// The incidents, the newest first.
-    pub incidents: Vec<IncidentView>,
-    /// Whether there are more than the limit.
-    pub truncated: bool,
-    /// Why something may be missing from the result. Present only if there is a reason.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub gaps: Vec<Gap>,
-}
 
 /// A service level objective. It has either `app_id` or `prefix`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -83,13 +70,10 @@ pub struct ObjectiveList {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, format = DateTime, example = "2026-12-01T00:00:00Z")]
     pub to: Option<String>,
-    /// Present if the time range was rounded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub cut: Option<Cut>,
-    /// Why something may be missing from the result. Present only if there is a reason.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub gaps: Vec<Gap>,
+    /// What limits the meaning of the result.
+    #[serde(flatten, serialize_with = "Caveats::serialize_cut_first")]
+    #[schema(ignore)]
+    pub caveats: Caveats,
 }
 
 /// An objective and its error budget.

@@ -4,8 +4,10 @@
 //!   Rollup ──▶ Numbers, Measured ──▶ Row ──▶ Table ──▶ JSON, NDJSON, CSV, Parquet
 //! ```
 //!
-//! A statistic is a field of [`Numbers`] or [`Measured`], and a [`Cell`] in the same file.
+//! A statistic is a field of [`Numbers`] or [`Measured`], and a [`Cell`] in the same file. What a result says about itself is a
+//! field of [`Caveats`].
 
+mod caveats;
 mod cell;
 mod columnar;
 mod comparison;
@@ -19,6 +21,7 @@ mod numbers;
 mod table;
 mod times;
 
+pub use caveats::{Caveats, Note, Notes, Topic, Wording, write_some};
 pub use cell::{Cell, Row, Value, with_reference};
 pub use columnar::GROUP_ROWS;
 pub use comparison::{Change, Comparison, Direction, Verdict};

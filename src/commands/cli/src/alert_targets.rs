@@ -9,8 +9,9 @@ use hourmark_client::{Client, Error};
 use hourmark_console::process::tell;
 use hourmark_detect::NOTICE_APP;
 use hourmark_model::domain::{RouteKind, RouteTemplates};
+use hourmark_query::response::labels::LabelValuesResponse;
+use hourmark_query::response::overview::TopResponse;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -86,7 +87,12 @@ impl Target {
         self.app.as_deref().or(self.prefix.as_deref()).unwrap_or_default()
     }
 
-    async fn query(&self, client: &Client, path: &str, mut parameters: Parameters) -> Result<Value, Error> {
+    async fn query<T: DeserializeOwned>(
+        &self,
+        client: &Client,
+        path: &str,
+        mut parameters: Parameters,
+    ) -> Result<T, Error> {
         parameters.extend([("app_id", self.app.clone()), ("prefix", self.prefix.clone())]);
         client.ask(&with_query(path, parameters), QUERY_TIMEOUT).await
     }
@@ -105,14 +111,13 @@ impl Target {
         }
         let parameters =
             vec![("route", self.route.clone()), ("last", Some("1h".to_owned())), ("limit", Some("1".to_owned()))];
-        Ok(self.query(client, "/v1/top", parameters).await?["app_count"] == 0)
+        Ok(self.query::<TopResponse>(client, "/v1/top", parameters).await?.app_count == 0)
     }
 
     async fn environments(&self, client: &Client, last: &str) -> Result<Vec<String>, Error> {
         let parameters = vec![("name", Some("environment".to_owned())), ("last", Some(last.to_owned()))];
-        let response = self.query(client, "/v1/labels/values", parameters).await?;
-        let values = response["values"].as_array().into_iter().flatten();
-        Ok(values.filter_map(|entry| entry["value"].as_str()).map(str::to_owned).collect())
+        let response: LabelValuesResponse = self.query(client, "/v1/labels/values", parameters).await?;
+        Ok(response.values.into_iter().map(|entry| entry.value).collect())
     }
 
     /// Returns whether it would lose events like those of the last day if environments were split, or no longer split.

@@ -1,13 +1,13 @@
 //! The flag `--split-environments`, and the steps that follow a change of that setting.
 
 use crate::queries::client::with_query;
-use crate::queries::flags::Parameters;
 use hourmark_admin_api::{SourceChange, SourceState, SourceStatus, SourcesResponse};
 use hourmark_client::{Client, Error, Method};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
 use hourmark_model::format::source_fields;
-use serde_json::Value;
+use hourmark_query::response::labels::{LabelValuesResponse, LabelsResponse};
+use hourmark_query::response::overview::TopResponse;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,8 +27,8 @@ pub fn on_or_off(text: &str) -> Result<bool, &'static str> {
 
 /// Reads the setting from a list of labels, because a key for some apps cannot read `/v1/settings`. The prefix keeps the list empty.
 pub async fn is_split(client: &Client, timeout: Duration) -> Result<bool, Error> {
-    match client.ask::<Value>("/v1/labels?prefix=~", timeout).await {
-        Ok(list) => Ok(list["split_environments"] == true),
+    match client.ask::<LabelsResponse>("/v1/labels?prefix=~", timeout).await {
+        Ok(list) => Ok(list.split_environments),
         // The node is older than the setting.
         Err(Error::Refused(response)) if response.code == "not_found" => Ok(false),
         Err(error) => Err(error),
@@ -37,19 +37,21 @@ pub async fn is_split(client: &Client, timeout: Duration) -> Result<bool, Error>
 
 /// Suggests the setting if an app has had both of the two busiest environments in the last hour. A failed query suggests nothing.
 pub async fn suggestion(client: &Client, timeout: Duration) -> Option<String> {
-    let ask = async |path, mut parameters: Parameters| {
-        parameters.extend([("last", Some("1h".to_owned())), ("limit", Some("1000".to_owned()))]);
-        client.ask::<Value>(&with_query(path, parameters), timeout).await.ok()
+    let path = |path: &str, name: &'static str, value: String| {
+        with_query(path, vec![(name, Some(value)), ("last", Some("1h".to_owned())), ("limit", Some("1000".to_owned()))])
     };
-    let list = ask("/v1/labels/values", vec![("name", Some("environment".to_owned()))]).await?;
-    let mut values = Vec::from_iter(list["values"].as_array().filter(|_| list["split_environments"] == false)?);
-    values.sort_by_key(|value| Reverse(value["count"].as_u64()));
-    let [first, second] = values.first_chunk()?.map(|value| value["value"].as_str().unwrap_or_default());
-    let of_first = ask("/v1/top", vec![("label", Some(format!("environment:{first}")))]).await?;
-    let of_second = ask("/v1/top", vec![("label", Some(format!("environment:{second}")))]).await?;
-    let [of_first, of_second] = [&of_first, &of_second].map(|top| {
-        BTreeSet::from_iter(top["apps"].as_array().into_iter().flatten().filter_map(|app| app["app_id"].as_str()))
-    });
+    let list: LabelValuesResponse =
+        client.ask(&path("/v1/labels/values", "name", "environment".to_owned()), timeout).await.ok()?;
+    let mut values = (!list.split_environments).then_some(list.values)?;
+    values.sort_by_key(|entry| Reverse(entry.count));
+    let [first, second] = values.first_chunk()?.each_ref().map(|entry| &entry.value);
+    let apps = async |environment: &str| {
+        let top: TopResponse =
+            client.ask(&path("/v1/top", "label", format!("environment:{environment}")), timeout).await.ok()?;
+        Some(BTreeSet::from_iter(top.apps.into_iter().map(|app| app.app_id)))
+    };
+    let of_first = apps(first).await?;
+    let of_second = apps(second).await?;
     Some(format!(
         "note: the numbers of app {:?} mix the environments {first:?} and {second:?}; to keep them apart, run `hourmark settings \
          --split-environments on`, which names new data ENVIRONMENT/APP\n",

@@ -1,10 +1,11 @@
 //! Which environments page: the flag `settings --environment`, and their list in `status`.
 
-use hourmark_admin_api::Settings;
 use hourmark_client::{Client, Error};
+use hourmark_cluster_settings::table::{ENVIRONMENTS, SEVERITY_BY_HARM};
+use hourmark_cluster_settings::{Document, Value, Values};
 use hourmark_model::domain::{Environments, Tier};
+use hourmark_query::response::labels::LabelValuesResponse;
 use serde::Serialize;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -49,15 +50,24 @@ impl Rule {
     }
 }
 
+/// Returns the tiers that the settings assign.
+pub fn assigned(values: &Values) -> BTreeMap<String, Tier> {
+    match values.get(&ENVIRONMENTS) {
+        Some(Value::Environments(tiers)) => tiers.clone(),
+        _ => BTreeMap::new(),
+    }
+}
+
 /// Returns the environments of the last day's events and of the setting. The list is empty if all environments page alike.
 pub async fn fetch(client: &Client, timeout: Duration) -> Result<Vec<Treatment>, Error> {
-    let settings: Settings = client.ask("/v1/settings?incidents=true&environments=true", timeout).await?;
-    if settings.severity_by_harm != Some(true) {
+    let Document { values, .. } = client.ask("/v1/settings?incidents=true&environments=true", timeout).await?;
+    if values.switch(&SEVERITY_BY_HARM) != Some(true) {
         return Ok(Vec::new());
     }
-    let set = Environments(settings.environments.unwrap_or_default());
-    let seen: Value = client.ask("/v1/labels/values?name=environment&last=24h&limit=1000", timeout).await?;
-    let seen = seen["values"].as_array().into_iter().flatten().filter_map(|value| value["value"].as_str());
+    let set = Environments(assigned(&values));
+    let seen: LabelValuesResponse =
+        client.ask("/v1/labels/values?name=environment&last=24h&limit=1000", timeout).await?;
+    let seen = seen.values.iter().map(|entry| entry.value.as_str());
     let names: BTreeSet<&str> = seen.chain(set.0.keys().map(String::as_str)).collect();
     let treatment = |name: &str| Treatment {
         name: name.to_owned(),

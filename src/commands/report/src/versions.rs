@@ -18,7 +18,7 @@ pub fn compare_versions(mut pair: VersionPair, conditions: &[Condition], format:
         SketchConfig::new(pair.relative_accuracy).ok_or_else(|| unreadable("unsupported relative accuracy"))?;
     let concurrent =
         pair.concurrent.map(|rollups| VersionRollups { windows_ms: pair.current.windows_ms.clone(), ..rollups });
-    let has_selected_hours = pair.selected.is_some();
+    let has_selected_hours = pair.caveats.selected.is_some();
     let run_of = |app_id: &str, rollups: VersionRollups| {
         // The hours that are left out are no pauses, however long the usual time between two events is.
         let windows_ms = rollups.windows_ms.iter().map(|window| window.end - window.start).sum();
@@ -66,7 +66,7 @@ mod tests {
     use crate::run::measures;
     use hourmark_model::domain::{self, Minute, NS_PER_MS, ResponseTime, Rollup};
     use hourmark_query::versions::{CompareResponse, Difference};
-    use hourmark_result_rows::Times;
+    use hourmark_result_rows::{Caveats, Times};
 
     /// Each stratum is given as `(slow errors, requests)`. The first one has no route.
     fn version(strata: &[(usize, usize)]) -> VersionRollups {
@@ -110,8 +110,7 @@ mod tests {
                 buckets: None,
                 app_id: "shop".into(),
                 times: Times::from(&(Minute(0)..Minute(1))),
-                cut: None,
-                selected: None,
+                caveats: Caveats::default(),
                 relative_accuracy: sketch.relative_accuracy(),
                 current: version(&now),
                 baseline: version(&before),

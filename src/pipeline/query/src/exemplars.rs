@@ -9,14 +9,14 @@ use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
 use hourmark_model::domain::{Exemplar, OutcomeKind, error_group, ms_from_ns};
-use hourmark_result_rows::{Cell, Gap, Milliseconds, Row, Times, Value};
+use hourmark_result_rows::{Caveats, Cell, Milliseconds, Row, Times, Value};
 use hourmark_scan::{ExemplarList, ExemplarSelection};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// Examples of an app's requests. Their number says nothing about the number of requests.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct ExemplarsResponse {
     /// The time range.
     #[serde(flatten)]
@@ -27,9 +27,10 @@ pub struct ExemplarsResponse {
     pub truncated: bool,
     /// Whether the cluster stores the error messages of new events.
     pub error_messages: bool,
-    /// Why something may be missing from the result. Present only if there is a reason.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub gaps: Vec<Gap>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current the result is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

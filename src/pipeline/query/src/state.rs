@@ -46,6 +46,15 @@ pub struct Version {
 }
 
 impl HourState {
+    /// Returns its name in JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            HourState::Open => "open",
+            HourState::Sealed => "sealed",
+            HourState::Amended => "amended",
+        }
+    }
+
     /// The state of an hour with `late` late events when the watermark is `watermark_ms`.
     pub fn of(hour: Hour, late: u64, watermark_ms: u64, lateness: Duration) -> HourState {
         let lateness_ms = u64::try_from(lateness.as_millis()).unwrap_or(u64::MAX);

@@ -6,6 +6,7 @@
 
 pub mod admin;
 pub mod backup;
+mod caveats;
 pub mod incidents;
 pub mod mcp;
 pub mod query;

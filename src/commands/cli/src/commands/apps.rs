@@ -1,9 +1,8 @@
 //! `hourmark apps`: lists the apps that have events.
 
 use crate::cluster_view::NodeNames;
-use crate::queries::client::{App, QueryClient, QueryFlags};
+use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::Selection;
-use crate::queries::notes;
 use hourmark_console::failure::Outcome;
 use hourmark_console::output;
 use hourmark_console::output::screen::Screen;
@@ -13,6 +12,7 @@ use hourmark_console::output::{Format, Output, Table, json, table};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::zone::Zone;
+use hourmark_query::response::AppResponse;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
@@ -49,36 +49,35 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let (client, selection) = (QueryClient::new(&arguments.query_flags)?, &arguments.selection);
     let limit = arguments.limit.map_or(usize::MAX, NonZeroUsize::get);
     let (mut apps, mut cursor) = (Vec::new(), None);
-    let gaps = loop {
+    let caveats = loop {
         let page = client.apps(selection.prefix.as_deref(), cursor).await?;
         apps.extend(page.apps.into_iter().filter(|app| selection.is_contained_in(&app.app_id)));
         cursor = page.next;
         if cursor.is_none() || apps.len() >= limit {
-            break page.gaps;
+            break page.caveats;
         }
     };
     apps.truncate(limit);
+    let clock = Clock::new(arguments.tz.clone());
     output::print(&match arguments.output.format() {
         Format::Json => json(&BTreeMap::from([("apps", &apps)])),
         Format::Csv => csv(&apps),
-        Format::Table => {
-            table(&apps, &client.node_names().await, &Clock::new(arguments.tz.clone()), &Screen::of_stdout())
-        }
+        Format::Table => table(&apps, &client.node_names().await, &clock, &Screen::of_stdout()),
     })?;
-    notes::gaps(&gaps).for_each(tell);
-    if apps.is_empty() && gaps.is_empty() && selection.prefix.is_none() && selection.contains.is_none() {
+    caveats.notes(&clock).rest().for_each(tell);
+    if apps.is_empty() && caveats.gaps.is_empty() && selection.prefix.is_none() && selection.contains.is_none() {
         tell(format_args!("The cluster has no events yet. To send a file:\n  {}", client.command("send FILE")));
     }
     Ok(())
 }
 
-fn csv(apps: &[App]) -> String {
+fn csv(apps: &[AppResponse]) -> String {
     let mut table = Table::new(["app_id", "first_hour", "last_hour"]);
     table.rows.extend(apps.iter().map(|app| vec![app.app_id.clone(), app.first_hour.clone(), app.last_hour.clone()]));
     table.to_csv()
 }
 
-fn table(apps: &[App], names: &NodeNames, clock: &Clock, screen: &Screen) -> String {
+fn table(apps: &[AppResponse], names: &NodeNames, clock: &Clock, screen: &Screen) -> String {
     let columns = [
         Column::left("first hour", 1, apps.iter().map(|app| clock.minute(&app.first_hour))),
         Column::left(
@@ -86,7 +85,7 @@ fn table(apps: &[App], names: &NodeNames, clock: &Clock, screen: &Screen) -> Str
             NEEDED,
             apps.iter().map(|app| clock.minute(&app.last_hour)),
         ),
-        Column::left("partition", 2, apps.iter().map(|app| app.partition.map(|id| id.to_string()).unwrap_or_default())),
+        Column::left("partition", 2, apps.iter().map(|app| app.partition.to_string())),
         Column::left("leader", 2, apps.iter().map(|app| app.leader.map(|id| names.name(id)).unwrap_or_default())),
     ];
     table::text(&Column::left("app", NEEDED, apps.iter().map(|app| app.app_id.clone())), &columns, screen)

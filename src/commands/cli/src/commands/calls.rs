@@ -2,17 +2,15 @@
 
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::Range;
-use crate::queries::notes;
 use hourmark_console::failure::{Exit, Failure, Outcome, unreadable};
 use hourmark_console::output::screen::Screen;
 use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::{self, Format, Output, json, table};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_query::calls::{Calls, CallsRow};
+use hourmark_query::calls::{CallsResponse, CallsRow};
 use hourmark_result_rows::csv::Dialect;
-use hourmark_result_rows::{Cut, Gap, Row, Times, to_csv};
-use serde::Deserialize;
+use hourmark_result_rows::{Row, Topic, to_csv};
 use serde_json::value::RawValue;
 
 /// A smaller share of unattributed calls gets no note.
@@ -55,19 +53,6 @@ pub struct Arguments {
     query_flags: QueryFlags,
 }
 
-#[derive(Deserialize)]
-struct List {
-    #[serde(flatten)]
-    times: Times,
-    calls: Vec<Calls>,
-    truncated: bool,
-    #[serde(default)]
-    gaps: Vec<Gap>,
-    enabled: bool,
-    unattributed_share: Option<f64>,
-    cut: Option<Cut>,
-}
-
 /// Fetches and prints the list.
 pub fn run(arguments: &Arguments) -> Outcome {
     arguments.range.tell_if_empty();
@@ -81,7 +66,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     parameters.extend([(parameter, app.clone()), ("route", route.clone()), ("limit", Some(limit.to_string()))]);
     parameters.push(("operations", operations.map(|count| count.to_string())));
     let response: Box<RawValue> = QueryClient::new(&arguments.query_flags)?.get("calls", parameters).await?;
-    let mut list: List = serde_json::from_str(response.get()).map_err(unreadable)?;
+    let mut list: CallsResponse = serde_json::from_str(response.get()).map_err(unreadable)?;
     // The rows of operations would change the sums of a program that does not expect them.
     if matches!(arguments.output.format(), Format::Csv) && operations.is_none() {
         list.calls.iter_mut().for_each(|entry| entry.operations = Default::default());
@@ -89,8 +74,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if !list.enabled {
         tell("note: new calls are not stored; to store them, run `hourmark settings --calls on`");
     }
-    notes::gaps(&list.gaps).for_each(tell);
     let clock = range.clock();
+    let mut notes = list.caveats.notes(&clock);
+    notes.take(Topic::Gap).for_each(tell);
     let subject = [
         route.as_ref().map_or(String::new(), |route| format!("of route {route:?} ")),
         app.as_ref().map_or(String::new(), |app| format!("{direction} app {app:?} ")),
@@ -112,7 +98,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
             }
             None => "calls come from OTLP client spans, and from POST /v1/calls",
         };
-        let seen = if list.gaps.is_empty() { "" } else { "visible " };
+        let seen = if list.caveats.gaps.is_empty() { "" } else { "visible " };
         let message = format!("no {seen}calls {subject}: {hint}");
         return Err(Failure::new(Exit::NotFound, message));
     };
@@ -122,7 +108,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Format::Csv => to_csv(Dialect::Unix, &first.cells(), rows.iter().map(Row::cells)),
         Format::Table => screen.wrap(&format!("Calls {subject}")) + &table(&rows, &screen),
     })?;
-    list.cut.iter().for_each(|cut| tell(clock.cut(cut)));
+    notes.rest().for_each(tell);
     if list.truncated {
         tell(format_args!("note: the list has more than {limit} rows; use a higher --limit"));
     }

@@ -1,14 +1,15 @@
 //! `hourmark compare`: fetches the rollups of two versions, and leaves the output and the conditions to `hourmark-report`.
 
-use crate::queries::client::{LabelList, QueryClient, QueryFlags};
+use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Range, Schedule};
+use crate::queries::hints;
 use crate::queries::uncounted::Uncounted;
-use crate::queries::{hints, notes};
 use clap::builder::NonEmptyStringValueParser;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::LabelName;
+use hourmark_query::response::labels::LabelValuesResponse;
 use hourmark_report::{Condition, Format, VersionPair, compare_versions};
 use std::cmp::Reverse;
 
@@ -84,8 +85,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let clock = range.clock();
     let selected = if arguments.schedule.is_empty() { "" } else { "in the selected hours " };
     let times = format!("{selected}{}", clock.range(&pair.times));
-    pair.cut.iter().for_each(|cut| tell(clock.cut(cut)));
-    notes::rounded_hours(pair.selected.as_ref()).into_iter().for_each(tell);
+    pair.caveats.notes(&clock).rest().for_each(tell);
     if pair.current.has_overflow || pair.baseline.has_overflow {
         tell("note: some events of the app count in (other) instead of their route or version");
     }
@@ -114,14 +114,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
 
 /// Returns lines that name the versions in the range. Each begins with its line break.
 async fn list_versions(client: &QueryClient<'_>, app: &str, range: &Range) -> String {
-    let list = client.labels::<LabelList>(app, Some(LabelName::VERSION), range.parameters(None)).await;
-    let Ok(LabelList { mut entries, .. }) = list else { return String::new() };
+    let list = client.labels(app, Some(LabelName::VERSION), range.parameters(None)).await;
+    let Ok(LabelValuesResponse { values: mut entries, .. }) = list else { return String::new() };
     if entries.is_empty() {
         let hint = hints::for_app(client, app, &range.clock()).await;
         return format!("\nNo event of the app has the label \"version\" in this range.{hint}");
     }
     entries.sort_by_key(|entry| Reverse(entry.count));
-    let names: Vec<String> = entries.iter().take(LISTED_MAX).map(|entry| format!("{:?}", entry.text)).collect();
+    let names: Vec<String> = entries.iter().take(LISTED_MAX).map(|entry| format!("{:?}", entry.value)).collect();
     let rest = if entries.len() > LISTED_MAX { ", and more" } else { "" };
     format!("\nVersions in this range: {}{rest}", names.join(", "))
 }

@@ -2,17 +2,16 @@
 
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::Range;
-use crate::queries::{hints, notes};
+use crate::queries::hints;
 use hourmark_console::escape::escaped;
 use hourmark_console::failure::{Exit, Failure, Outcome, unreadable};
 use hourmark_console::output::{self, Format, Output, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::Label;
-use hourmark_query::exemplars::ExemplarView;
+use hourmark_query::exemplars::{ExemplarView, ExemplarsResponse};
 use hourmark_result_rows::csv::Dialect;
-use hourmark_result_rows::{Gap, Row, Times, to_csv};
-use serde::Deserialize;
+use hourmark_result_rows::{Row, to_csv};
 use serde_json::value::RawValue;
 
 /// List examples of an app's failed or slowest requests
@@ -50,17 +49,6 @@ pub struct Arguments {
     query_flags: QueryFlags,
 }
 
-#[derive(Deserialize)]
-struct List {
-    #[serde(flatten)]
-    times: Times,
-    exemplars: Vec<ExemplarView>,
-    truncated: bool,
-    #[serde(default)]
-    gaps: Vec<Gap>,
-    error_messages: bool,
-}
-
 /// Fetches and prints the list.
 pub fn run(arguments: &Arguments) -> Outcome {
     arguments.range.tell_if_empty();
@@ -75,11 +63,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
     parameters.extend([("app_id", Some(app.clone())), ("kind", Some(kind.clone())), ("route", route.clone())]);
     parameters.extend([("label", label.as_ref().map(Label::to_string)), ("limit", Some(limit.to_string()))]);
     let response: Box<RawValue> = client.get("exemplars", parameters).await?;
-    let list: List = serde_json::from_str(response.get()).map_err(unreadable)?;
+    let list: ExemplarsResponse = serde_json::from_str(response.get()).map_err(unreadable)?;
     if !list.error_messages && kind == "failed" {
         tell("note: error messages are not stored; to store them, run `hourmark settings --error-messages on`");
     }
-    notes::gaps(&list.gaps).for_each(tell);
+    list.caveats.notes(&clock).rest().for_each(tell);
     let subject = format!("{kind} requests of app {app:?} {}", clock.range(&list.times));
     if list.exemplars.is_empty() {
         let hint = hints::for_app(&client, app, &clock).await;

@@ -10,7 +10,7 @@ use hourmark_console::output::times::Step;
 use hourmark_console::process::{quoted, tell};
 use hourmark_console::runtime::block_on;
 use hourmark_console::signals::Signals;
-use hourmark_result_rows::{Cut, Times};
+use hourmark_result_rows::{Caveats, Times};
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use std::fs::File;
 use std::io::{ErrorKind, IsTerminal as _, Write};
@@ -89,8 +89,12 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let mut download =
         client.download("export", [arguments.parameters(Some(format)), range.parameters(None)].concat()).await?;
     let times: Times = download.required_header("hourmark-range")?;
-    download.header::<Cut>("hourmark-cut").iter().for_each(|cut| tell(clock.cut(cut)));
-    notes::rounded_hours(download.header("hourmark-selected").as_ref()).into_iter().for_each(tell);
+    let caveats = Caveats {
+        cut: download.header("hourmark-cut"),
+        selected: download.header("hourmark-selected"),
+        ..Caveats::default()
+    };
+    caveats.notes(&clock).rest().for_each(tell);
     let group_by = arguments.group_by.as_deref();
     notes::overflow(download.header("hourmark-overflowed"), filter, group_by).into_iter().for_each(tell);
     if download.header("hourmark-from-buckets") == Some(true) {

@@ -3,8 +3,7 @@
 use crate::finding_view;
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::{Range, Selection};
-use crate::queries::notes;
-use hourmark_admin_api::IncidentList;
+use hourmark_attention::IncidentList;
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::escape::escaped_lines;
@@ -122,14 +121,14 @@ async fn list(arguments: &Arguments) -> Outcome {
         with_query("/v1/incidents", [own, arguments.selection.parameters(), arguments.range.parameters(None)].concat());
     let list: IncidentList = arguments.connection.client()?.ask(&path, DEFAULT_TIMEOUT).await.map_err(failure)?;
     output::print(&match arguments.output.format() {
-        Format::Table if list.incidents.is_empty() && !list.gaps.is_empty() => {
+        Format::Table if list.incidents.is_empty() && !list.caveats.gaps.is_empty() => {
             "No incidents are visible, but the list may be incomplete.\n".to_owned()
         }
         Format::Table => text(&list.incidents, &arguments.range.clock(), &Screen::of_stdout()),
         Format::Csv => csv(&list.incidents),
         Format::Json => json(&list),
     })?;
-    notes::gaps(&list.gaps).for_each(tell);
+    list.caveats.notes(&arguments.range.clock()).rest().for_each(tell);
     if list.truncated {
         tell("note: there are more incidents; raise --limit, or choose a shorter range");
     }

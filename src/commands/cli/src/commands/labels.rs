@@ -1,6 +1,6 @@
 //! `hourmark labels`: lists the labels of an app, or the values of one label.
 
-use crate::queries::client::{LabelList, QueryClient, QueryFlags};
+use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::Range;
 use crate::queries::{hints, notes};
 use hourmark_console::failure::{Exit, Failure, Outcome, unreadable};
@@ -11,6 +11,7 @@ use hourmark_console::output::{Format, Output, Table, json, table};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::LabelName;
+use hourmark_query::response::labels::{LabelValuesResponse, LabelsResponse};
 use serde_json::value::RawValue;
 
 /// List an app's labels, or the values of one label
@@ -56,9 +57,17 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let clock = range.clock();
     let parameters = [range.parameters(None), vec![("limit", Some(limit.to_string()))]].concat();
     let response: Box<RawValue> = client.labels(app, name, parameters).await?;
-    let list: LabelList = serde_json::from_str(response.get()).map_err(unreadable)?;
-    let times = clock.range(&list.times);
-    if list.entries.is_empty() {
+    let (times, entries, truncated, caveats) = if name.is_some() {
+        let list: LabelValuesResponse = serde_json::from_str(response.get()).map_err(unreadable)?;
+        let values = Vec::from_iter(list.values.into_iter().map(|entry| (entry.value, entry.count)));
+        (list.times, values, list.truncated, list.caveats)
+    } else {
+        let list: LabelsResponse = serde_json::from_str(response.get()).map_err(unreadable)?;
+        let names = Vec::from_iter(list.labels.into_iter().map(|entry| (entry.name, entry.count)));
+        (list.times, names, list.truncated, list.caveats)
+    };
+    let times = clock.range(&times);
+    if entries.is_empty() {
         let mut hint = hints::for_app(&client, app, &clock).await;
         if let Some(name) = name {
             hint += &hints::for_label(&client, app, name, &range.parameters(None)).await;
@@ -68,29 +77,29 @@ async fn execute(arguments: &Arguments) -> Outcome {
     }
     output::print(&match arguments.output.format() {
         Format::Json => json(&response),
-        Format::Csv => csv(&list, if name.is_some() { "value" } else { "name" }),
-        Format::Table => table(&list, &format!("{app} {times}"), name.unwrap_or("label"), &Screen::of_stdout()),
+        Format::Csv => csv(&entries, if name.is_some() { "value" } else { "name" }),
+        Format::Table => table(&entries, &format!("{app} {times}"), name.unwrap_or("label"), &Screen::of_stdout()),
     })?;
-    list.cut.iter().for_each(|cut| tell(clock.cut(cut)));
+    caveats.notes(&clock).rest().for_each(tell);
     if name.is_none()
-        && let Some(note) = notes::label_limit(list.entries.iter().map(|entry| entry.text.as_str()))
+        && let Some(note) = notes::label_limit(entries.iter().map(|(text, _)| text.as_str()))
     {
         tell(note);
     }
-    if list.truncated {
+    if truncated {
         tell(format_args!("note: the list has more than {limit} rows; use a higher --limit or a shorter time range"));
     }
     Ok(())
 }
 
-fn csv(list: &LabelList, column: &str) -> String {
+fn csv(entries: &[(String, u64)], column: &str) -> String {
     let mut table = Table::new([column, "count"]);
-    table.rows.extend(list.entries.iter().map(|entry| vec![entry.text.clone(), entry.count.to_string()]));
+    table.rows.extend(entries.iter().map(|(text, count)| vec![text.clone(), count.to_string()]));
     table.to_csv()
 }
 
-fn table(list: &LabelList, title: &str, heading: &str, screen: &Screen) -> String {
-    let names = Column::left(heading, NEEDED, list.entries.iter().map(|entry| entry.text.clone()));
-    let counts = Column::right("count", NEEDED, list.entries.iter().map(|entry| entry.count.to_string()));
+fn table(entries: &[(String, u64)], title: &str, heading: &str, screen: &Screen) -> String {
+    let names = Column::left(heading, NEEDED, entries.iter().map(|(text, _)| text.clone()));
+    let counts = Column::right("count", NEEDED, entries.iter().map(|(_, count)| count.to_string()));
     screen.wrap(title) + &table::text(&names, &[counts], screen)
 }

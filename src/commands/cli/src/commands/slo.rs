@@ -4,7 +4,6 @@ use crate::alert_targets::{self, warn_of_unmatched};
 use crate::confirm::new_key;
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::{Range, Schedule, describe_apps};
-use crate::queries::notes;
 use crate::queries::uncounted::Uncounted;
 use hourmark_admin_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ServiceHours};
 use hourmark_client::Method;
@@ -16,7 +15,7 @@ use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::{ms_from_ns, parse_duration};
 use hourmark_model::zone::Zone;
-use hourmark_result_rows::{SloState, Times};
+use hourmark_result_rows::{SloState, Times, Topic};
 
 const PATH: &str = "/v1/objectives";
 
@@ -200,7 +199,8 @@ impl Listing {
             Format::Csv => csv(&list),
             Format::Json => json(&list),
         })?;
-        notes::gaps(&list.gaps).for_each(tell);
+        let mut notes = list.caveats.notes(&self.range.clock());
+        notes.take(Topic::Gap).for_each(tell);
         let shown = lines(&list);
         // An app whose requests are all discarded has no budget from buckets, and needs the warning most.
         if shown.iter().any(|line| line.budget.is_some()) {
@@ -214,7 +214,7 @@ impl Listing {
         if lines(&list).iter().any(|line| line.budget.is_some_and(cannot_burn)) {
             tell(CANNOT_BURN);
         }
-        list.cut.iter().for_each(|cut| tell(self.range.clock().cut(cut)));
+        notes.rest().for_each(tell);
         self.range.tell_if_empty();
         warn_of_unmatched(
             &client,

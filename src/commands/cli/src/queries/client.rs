@@ -5,9 +5,8 @@ use crate::cluster_view::NodeNames;
 use hourmark_client::{Client, Download, Error, ErrorCause, ErrorResponse, RejectedParameter, encode};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::Failure;
-use hourmark_result_rows::{Cut, Gap, Times};
+use hourmark_query::response::{AppResponse, AppsResponse};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 /// Whom to ask, and how.
 #[derive(Debug, clap::Args)]
@@ -36,60 +35,6 @@ enum Consistency {
 pub struct QueryClient<'a> {
     client: Client,
     flags: &'a QueryFlags,
-}
-
-/// A page of `/v1/apps`.
-#[derive(Deserialize)]
-pub struct AppsPage {
-    /// The apps, sorted by name.
-    pub apps: Vec<App>,
-    /// The cursor of the next page, if there is one.
-    pub next: Option<String>,
-    /// Why apps may be missing. Each page has the same gaps.
-    #[serde(default)]
-    pub gaps: Vec<Gap>,
-}
-
-/// An app that has events.
-#[derive(Serialize, Deserialize)]
-pub struct App {
-    /// The app's name.
-    pub app_id: String,
-    /// The first hour with events.
-    pub first_hour: String,
-    /// The last hour with events.
-    pub last_hour: String,
-    /// The partition that has its events.
-    #[serde(default)]
-    pub partition: Option<u16>,
-    /// The ID of the node that leads this partition.
-    #[serde(default)]
-    pub leader: Option<u64>,
-}
-
-/// The response of `/v1/labels` or `/v1/labels/values`.
-#[derive(Deserialize)]
-pub struct LabelList {
-    /// The time range that it covers.
-    #[serde(flatten)]
-    pub times: Times,
-    /// The names or values, in ascending order.
-    #[serde(rename = "labels", alias = "values")]
-    pub entries: Vec<LabelEntry>,
-    /// Whether there are more entries.
-    pub truncated: bool,
-    /// How the range was rounded.
-    pub cut: Option<Cut>,
-}
-
-/// A label, or a value of a label.
-#[derive(Deserialize)]
-pub struct LabelEntry {
-    /// The name or the value.
-    #[serde(rename = "name", alias = "value")]
-    pub text: String,
-    /// The number of events that have it.
-    pub count: u64,
 }
 
 impl<'a> QueryClient<'a> {
@@ -124,14 +69,14 @@ impl<'a> QueryClient<'a> {
     }
 
     /// A page of the apps that begin with `prefix`.
-    pub async fn apps(&self, prefix: Option<&str>, cursor: Option<String>) -> Result<AppsPage, Failure> {
+    pub async fn apps(&self, prefix: Option<&str>, cursor: Option<String>) -> Result<AppsResponse, Failure> {
         self.get("apps", vec![("prefix", prefix.map(str::to_owned)), ("cursor", cursor)]).await
     }
 
     /// Returns the app with this name, if it has events. It sorts first among the apps that have the name as a prefix.
-    pub async fn app(&self, name: &str) -> Result<Option<App>, Failure> {
+    pub async fn app(&self, name: &str) -> Result<Option<AppResponse>, Failure> {
         let parameters = vec![("prefix", Some(name.to_owned())), ("limit", Some("1".to_owned()))];
-        Ok(self.get::<AppsPage>("apps", parameters).await?.apps.pop().filter(|app| app.app_id == name))
+        Ok(self.get::<AppsResponse>("apps", parameters).await?.apps.pop().filter(|app| app.app_id == name))
     }
 
     /// Lists the labels of an app, or the values of its label `name`.

@@ -1,15 +1,16 @@
 //! Suggests what to type next when a query finds nothing. The work is bounded, and a hint is omitted if its lookup fails.
 
-use super::client::{App, LabelList, QueryClient};
+use super::client::QueryClient;
 use super::flags::{Compare, Filter, Parameters, Selection, as_flags};
 use super::notes;
-use futures::future::join_all;
-use hourmark_console::output::row::Row;
+use futures::future::{join, join_all};
 use hourmark_console::output::times::Clock;
 use hourmark_console::process::quoted;
 use hourmark_model::domain::{Label, LabelName, LabelValue, Route};
+use hourmark_query::response::AppResponse;
+use hourmark_query::response::labels::{LabelValuesResponse, LabelsResponse};
+use hourmark_query::response::overview::TopResponse;
 use jiff::ToSpan as _;
-use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ const NEIGHBOURS_MAX: usize = 3;
 /// Lines for an app that has no events in a range: when it has some, or which apps have names like it. Each begins with its line break.
 pub async fn for_app(client: &QueryClient<'_>, name: &str, clock: &Clock) -> String {
     let hint = async {
-        if let Some(App { first_hour, last_hour, .. }) = client.app(name).await.ok()? {
+        if let Some(AppResponse { first_hour, last_hour, .. }) = client.app(name).await.ok()? {
             let end = clock.at(&last_hour).saturating_add(1.hour()).timestamp().to_string();
             let (from, to) = (clock.minute(&first_hour), clock.minute(&end));
             return Some(format!("\nThe app has events in the hours from {from} to {to} {}.", clock.zone()));
@@ -51,14 +52,6 @@ pub async fn for_events(
     for_app(client, app, clock).await
 }
 
-#[derive(Deserialize)]
-struct Routes {
-    #[serde(default)]
-    routes: Vec<Row>,
-    total: Option<Row>,
-    overflowed: Option<bool>,
-}
-
 /// Returns `None` if the app has no events in the range at all.
 async fn for_filter(client: &QueryClient<'_>, app: &str, filter: &Filter, mut range: Parameters) -> Option<String> {
     // Ranking the routes of all time would be slow.
@@ -68,8 +61,8 @@ async fn for_filter(client: &QueryClient<'_>, app: &str, filter: &Filter, mut ra
     let ranking =
         [vec![("app_id", Some(app.to_owned())), ("group_by", Some("route".to_owned()))], range.clone()].concat();
     let size = vec![("by", Some("count".to_owned())), ("limit", Some("1000".to_owned()))];
-    let found: Routes = client.get("top", [ranking.clone(), size].concat()).await.ok()?;
-    if found.total?.measured.numbers.outcome_count.is_none() && filter.outcome.is_some() {
+    let found: TopResponse = client.get("top", [ranking.clone(), size].concat()).await.ok()?;
+    if found.total?.numbers.outcome_count.is_none() && filter.outcome.is_some() {
         return Some("\nThe app's events have neither a status nor an error field.".to_owned());
     }
     if let Some(label) = filter.labels.first()
@@ -79,7 +72,7 @@ async fn for_filter(client: &QueryClient<'_>, app: &str, filter: &Filter, mut ra
     }
     let mut route = String::new();
     Route::write_name("", filter.route.as_deref().unwrap_or_default(), &mut route);
-    let names: BTreeSet<String> = found.routes.into_iter().filter_map(|row| row.context.route).collect();
+    let names: BTreeSet<String> = found.routes.into_iter().flatten().map(|row| row.route).collect();
     if route.is_empty() || names.contains(&route) {
         return Some(String::new());
     }
@@ -132,8 +125,12 @@ async fn label_texts(
     name: Option<&str>,
     range: &Parameters,
 ) -> Option<BTreeSet<String>> {
-    let list: LabelList = client.labels(app, name, range.clone()).await.ok()?;
-    Some(list.entries.into_iter().map(|entry| entry.text).collect())
+    if name.is_some() {
+        let list: LabelValuesResponse = client.labels(app, name, range.clone()).await.ok()?;
+        return Some(list.values.into_iter().map(|entry| entry.value).collect());
+    }
+    let list: LabelsResponse = client.labels(app, None, range.clone()).await.ok()?;
+    Some(list.labels.into_iter().map(|entry| entry.name).collect())
 }
 
 /// Lines for a range in which no selected app has events: when the newest are, and the command `words` for that day, or week if it
@@ -170,7 +167,7 @@ async fn newest(client: &QueryClient<'_>, selection: &Selection) -> Option<(Opti
     let mut has_gaps = false;
     for _ in 0..PAGES_MAX {
         let page = client.apps(selection.prefix.as_deref(), cursor).await.ok()?;
-        has_gaps |= !page.gaps.is_empty();
+        has_gaps |= !page.caveats.gaps.is_empty();
         let selected = page.apps.into_iter().filter(|app| selection.is_contained_in(&app.app_id));
         (newest, cursor) = (newest.max(selected.map(|app| app.last_hour).max()), page.next);
         if cursor.is_none() {
@@ -180,37 +177,30 @@ async fn newest(client: &QueryClient<'_>, selection: &Selection) -> Option<(Opti
     Some((newest, cursor.is_none() && !has_gaps))
 }
 
-#[derive(Deserialize)]
-struct Names {
-    apps: Vec<Name>,
-    next: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Name {
-    app_id: String,
-}
-
 /// All apps if they are one page. Else also pages of those that begin as the name does, for a slip after that, and of those with events
 /// in the last day that end as it does, for a slip before.
 async fn candidates(client: &QueryClient<'_>, name: &str) -> BTreeSet<String> {
-    let Ok(first) = client.get::<Names>("apps", Vec::new()).await else { return BTreeSet::new() };
-    let (letters, mut queries) = (name.chars().collect::<Vec<_>>(), Vec::<(&str, Parameters)>::new());
-    if first.next.is_some() {
-        let all = letters.len();
-        let lengths =
-            BTreeSet::from([all - 1, all.saturating_sub(2), all.saturating_sub(3), all * 3 / 4, all / 2, all / 4, 1]);
-        let beginnings =
-            lengths.into_iter().filter(|length| *length > 0).map(|length| letters[..length].iter().collect());
-        queries.extend(beginnings.map(|prefix| ("apps", vec![("prefix", Some(prefix))])));
-        let ending = [("by", "name"), ("limit", "1000"), ("last", "24h"), ("q", "1")];
-        let ending = ending.into_iter().map(|(name, value)| (name, Some(value.to_owned())));
-        queries.push(("top", ending.chain([("contains", Some(letters[all / 2..].iter().collect()))]).collect()));
+    let Ok(first) = client.apps(None, None).await else { return BTreeSet::new() };
+    let mut names = BTreeSet::from_iter(first.apps.into_iter().map(|app| app.app_id));
+    if first.next.is_none() {
+        return names;
     }
+    let letters = Vec::from_iter(name.chars());
+    let all = letters.len();
+    let lengths =
+        BTreeSet::from([all - 1, all.saturating_sub(2), all.saturating_sub(3), all * 3 / 4, all / 2, all / 4, 1]);
+    let beginnings = lengths.into_iter().filter(|length| *length > 0).map(|length| letters[..length].iter().collect());
+    let beginnings: Vec<String> = beginnings.collect();
+    let ending = [("by", "name"), ("limit", "1000"), ("last", "24h"), ("q", "1")];
+    let ending = ending.into_iter().map(|(name, value)| (name, Some(value.to_owned())));
+    let ending = ending.chain([("contains", Some(letters[all / 2..].iter().collect()))]).collect();
     // One that is slow must not cost the others' names.
-    let fetch = |(what, parameters)| tokio::time::timeout(TIME_MAX / 2, client.get::<Names>(what, parameters));
-    let pages = join_all(queries.into_iter().map(fetch)).await.into_iter().flatten().flatten();
-    pages.chain([first]).flat_map(|page| page.apps).map(|app| app.app_id).collect()
+    let pages = beginnings.iter().map(|prefix| tokio::time::timeout(TIME_MAX / 2, client.apps(Some(prefix), None)));
+    let top = tokio::time::timeout(TIME_MAX / 2, client.get::<TopResponse>("top", ending));
+    let (pages, top) = join(join_all(pages), top).await;
+    names.extend(pages.into_iter().flatten().flatten().flat_map(|page| page.apps).map(|app| app.app_id));
+    names.extend(top.into_iter().flatten().flat_map(|top| top.apps).map(|app| app.app_id));
+    names
 }
 
 /// Returns the line that suggests the nearest names, if any are near.

@@ -4,4 +4,5 @@ pub mod client;
 pub mod flags;
 pub mod hints;
 pub mod notes;
+pub mod rows;
 pub mod uncounted;

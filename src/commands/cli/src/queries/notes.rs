@@ -1,42 +1,18 @@
-//! Notes for stderr that say when a result is less exact than it looks. Pure.
+//! Notes for stderr that say when a result is less exact than it looks, besides those of its caveats. Pure.
 
 use super::flags::Filter;
-use hourmark_console::output::row::Row;
-use hourmark_console::output::times::Clock;
 use hourmark_model::domain::{LABEL_NAMES_MAX, LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
-use hourmark_result_rows::{Gap, Incomplete, IncompleteReason, SelectedTime};
+use hourmark_result_rows::Measured;
 
 /// Nodes forget discarded requests, so a result without a warning may lack some too.
-pub const FROM_BUCKETS: &str = "note: some numbers come from histogram buckets: their percentiles are estimates, and they \
+pub const FROM_BUCKETS: &str = "some numbers come from histogram buckets: their percentiles are estimates, and they \
                                 count only the accepted points. Warnings about discarded requests last at most 10 minutes";
 
 /// Returns the note that weights have contributed to these rows, if they have.
-pub fn estimates(rows: &[Row]) -> Option<String> {
-    let received: u128 = rows
-        .iter()
-        .map(|row| u128::from(row.measured.numbers.sample_count.unwrap_or(row.measured.numbers.count)))
-        .sum();
+pub fn estimates(rows: &[&Measured]) -> Option<String> {
+    let received: u128 = rows.iter().map(|row| u128::from(row.numbers.sample_count.unwrap_or(row.numbers.count))).sum();
     let note = || format!("note: these numbers are estimates from weighted samples (events received: {received})");
-    rows.iter().any(|row| row.measured.numbers.sample_count.is_some()).then(note)
-}
-
-/// Returns the note that the earlier range of a comparison begins before the data.
-pub fn incomplete(Incomplete { reason, data_from }: &Incomplete, clock: &Clock) -> String {
-    let why = match reason {
-        IncompleteReason::FirstData => "the data begins at",
-        IncompleteReason::Retention => "the retention removes data before",
-    };
-    format!("note: the earlier period is incomplete, because {why} {} {}", clock.minute(data_from), clock.zone())
-}
-
-/// Returns the note that the selected hours were rounded, if they were.
-pub fn rounded_hours(selected: Option<&SelectedTime>) -> Option<String> {
-    Some(format!("note: {}", selected?.rounding.as_ref()?))
-}
-
-/// Returns the notes that say what a result cannot show.
-pub fn gaps<'a>(gaps: impl IntoIterator<Item = &'a Gap>) -> impl Iterator<Item = String> {
-    gaps.into_iter().map(|gap| format!("note: {}", gap.detail))
+    rows.iter().any(|row| row.numbers.sample_count.is_some()).then(note)
 }
 
 /// Returns the note that an app had too many routes or label values, given the response's `overflowed` and the query's flags.
@@ -79,15 +55,6 @@ pub fn group_field(group_by: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_incomplete_period_is_explained_in_the_time_zone_of_the_query() {
-        let found = Incomplete { reason: IncompleteReason::FirstData, data_from: "2026-11-22T18:07:00Z".to_owned() };
-        assert_eq!(
-            incomplete(&found, &Clock::new("Europe/Paris".parse().ok())),
-            "note: the earlier period is incomplete, because the data begins at 2026-11-22 19:07 Europe/Paris"
-        );
-    }
 
     #[test]
     fn standard_names_do_not_count_against_the_limit_of_labels() {

@@ -40,19 +40,19 @@ impl Uncounted {
 
     /// Prints the note of a result that comes from histograms, and the warnings.
     pub fn tell_with_buckets(&self) {
-        tell(notes::FROM_BUCKETS);
+        tell(format_args!("note: {}", notes::FROM_BUCKETS));
         self.tell();
     }
 
     /// Prints the warnings about request histograms.
     pub fn tell(&self) {
-        self.warnings().into_iter().for_each(tell);
+        self.warnings().into_iter().map(warning_line).for_each(tell);
     }
 
     /// Returns lines for a result without events, which also name the services without request histograms. Each begins with its line
     /// break.
     pub fn hint(&self) -> String {
-        let mut lines = self.warnings();
+        let mut lines = Vec::from_iter(self.warnings().into_iter().map(warning_line));
         if let Some(MetricsOnlyResponse { apps, histograms, rejected, .. }) = &self.0 {
             let waiting = histograms
                 .iter()
@@ -61,14 +61,13 @@ impl Uncounted {
                 format!("note: the request histograms of {app:?} count from the minute that `hourmark otlp list` shows")
             }));
             let others = apps.iter().filter(|app| !histograms.contains_key(*app) && !rejected.contains_key(*app));
-            lines.extend(first_few(
-                others.map(|app| format!("{app:?} sends metrics, but no spans or request histograms")),
-            ));
+            let warnings = others.map(|app| format!("{app:?} sends metrics, but no spans or request histograms"));
+            lines.extend(first_few(warnings).into_iter().map(warning_line));
         }
         lines.iter().flat_map(|line| ["\n", line]).collect()
     }
 
-    /// Returns the warnings about request histograms.
+    /// Returns the warnings about request histograms, without a prefix.
     pub fn warnings(&self) -> Vec<String> {
         let Some(MetricsOnlyResponse { histograms, rejected, .. }) = &self.0 else { return Vec::new() };
         let rejected = first_few(rejected.iter().map(|(app, points)| points.warning(app)));
@@ -77,7 +76,11 @@ impl Uncounted {
 }
 
 fn first_few(mut texts: impl Iterator<Item = String>) -> Vec<String> {
-    let mut lines = Vec::from_iter(texts.by_ref().take(NAMED_APPS_MAX).map(|text| format!("warning: {text}")));
-    lines.extend(texts.next().map(|_| "warning: further apps are affected: see GET /v1/otlp/metrics-only".to_owned()));
+    let mut lines = Vec::from_iter(texts.by_ref().take(NAMED_APPS_MAX));
+    lines.extend(texts.next().map(|_| "further apps are affected: see GET /v1/otlp/metrics-only".to_owned()));
     lines
+}
+
+fn warning_line(text: String) -> String {
+    format!("warning: {text}")
 }

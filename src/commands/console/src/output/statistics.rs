@@ -243,6 +243,7 @@ pub fn decimals(values: impl Iterator<Item = f64>) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::output::row::Context;
 
     #[test]
     fn a_column_has_as_many_decimals_as_help() {
@@ -276,10 +277,11 @@ mod tests {
         ] {
             let mut row = numbers(80, 30.0);
             row["from_buckets"] = from_buckets.into();
-            row["change"] = serde_json::json!({"before": numbers(120, 10.0), "quantiles": [],
+            let change = serde_json::json!({"before": numbers(120, 10.0), "quantiles": [],
                 "count": {"ratio": 1.0, "direction": "within_bounds"}, "average": {"direction": "higher"},
                 "median": {"direction": "within_bounds", "verdict": verdict}});
-            let row: Row = serde_json::from_str(&row.to_string()).unwrap();
+            let context = Context { change: serde_json::from_str(&change.to_string()).unwrap(), ..Context::default() };
+            let row = Row { measured: serde_json::from_str(&row.to_string()).unwrap(), context };
             assert_eq!(Statistic::Count.change(&row).text, "same");
             let median = Statistic::Median.change(&row);
             assert_eq!((median.text.as_str(), matches!(median.tone, Color::Bad)), (text, verdict == "worse"));

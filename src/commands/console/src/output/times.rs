@@ -2,7 +2,7 @@
 
 use hourmark_model::domain::{EventTime, Resolution};
 use hourmark_model::zone::Zone;
-use hourmark_result_rows::{Cut, Times};
+use hourmark_result_rows::{Cut, Incomplete, IncompleteReason, SelectedTime, Times, Wording};
 use jiff::civil::Date;
 use jiff::{Timestamp, ToSpan as _, ZonedDateTime};
 
@@ -99,8 +99,8 @@ impl Clock {
         }
     }
 
-    /// Formats the note that a range was rounded to whole windows.
-    pub fn cut(&self, cut @ Cut { asked: requested, answered: covered, .. }: &Cut) -> String {
+    /// Says how a range was rounded to whole windows.
+    pub fn rounding(&self, cut @ Cut { asked: requested, answered: covered, .. }: &Cut) -> String {
         let is_same = |one: &str, other: &str| self.at(one) == self.at(other);
         let step = match cut.window {
             Resolution::Minute => Step::Minute,
@@ -110,14 +110,11 @@ impl Clock {
         };
         let window = step.noun();
         if is_same(&requested.from, &covered.from) && is_same(&requested.to, &covered.to) {
-            format!(
-                "note: where minutes are not stored, a step starts with the first {window} after midnight in {}",
-                self.0
-            )
+            format!("where minutes are not stored, a step starts with the first {window} after midnight in {}", self.0)
         } else if self.place(&covered.from, step) > self.place(&requested.from, step) + 1 {
-            format!("note: earlier hours have no minutes, so the result is {}", self.range(covered))
+            format!("earlier hours have no minutes, so the result is {}", self.range(covered))
         } else {
-            format!("note: range rounded to whole {window}s, {}", self.range(covered))
+            format!("range rounded to whole {window}s, {}", self.range(covered))
         }
     }
 
@@ -187,6 +184,25 @@ impl Clock {
     }
 }
 
+impl Wording for Clock {
+    fn cut(&self, cut: &Cut) -> Option<String> {
+        Some(self.rounding(cut))
+    }
+
+    /// The title of a result names the selected hours.
+    fn selected(&self, _: &SelectedTime) -> Option<String> {
+        None
+    }
+
+    fn incomplete(&self, Incomplete { reason, data_from }: &Incomplete) -> String {
+        let why = match reason {
+            IncompleteReason::FirstData => "the data begins at",
+            IncompleteReason::Retention => "the retention removes data before",
+        };
+        format!("the earlier period is incomplete, because {why} {} {}", self.minute(data_from), self.zone())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -225,17 +241,26 @@ mod tests {
         let note = |requested: &str, window| {
             let times =
                 |from: &str| Times { from: format!("2026-11-22T{from}Z"), to: "2026-11-22T21:00:00Z".to_owned() };
-            Clock::new(None).cut(&Cut { asked: times(requested), answered: times("20:00:00"), window })
+            Clock::new(None).rounding(&Cut { asked: times(requested), answered: times("20:00:00"), window })
         };
         let range = "from 2026-11-22 20:00 to 21:00 UTC";
-        assert_eq!(note("19:59:30", Resolution::Minute), format!("note: range rounded to whole minutes, {range}"));
+        assert_eq!(note("19:59:30", Resolution::Minute), format!("range rounded to whole minutes, {range}"));
         assert_eq!(
             note("19:56:00", Resolution::FiveMinutes),
-            format!("note: range rounded to whole 5-minute windows, {range}")
+            format!("range rounded to whole 5-minute windows, {range}")
         );
         assert_eq!(
             note("19:30:00", Resolution::Minute),
-            format!("note: earlier hours have no minutes, so the result is {range}")
+            format!("earlier hours have no minutes, so the result is {range}")
+        );
+    }
+
+    #[test]
+    fn an_incomplete_period_is_explained_in_the_time_zone_of_the_query() {
+        let found = Incomplete { reason: IncompleteReason::FirstData, data_from: "2026-11-22T18:07:00Z".to_owned() };
+        assert_eq!(
+            paris().incomplete(&found),
+            "the earlier period is incomplete, because the data begins at 2026-11-22 19:07 Europe/Paris"
         );
     }
 

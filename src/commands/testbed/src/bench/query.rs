@@ -10,7 +10,6 @@ use super::workload::Random;
 use super::workload::{Workload, rate};
 use bytes::Bytes;
 use cluster::environment::{Entropy as _, SystemEntropy};
-use hourmark_cli::{App, AppsPage};
 use hourmark_client::{Client, encode};
 use hourmark_console::body_format::BodyFormat;
 use hourmark_console::connection::Connection;
@@ -18,6 +17,7 @@ use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::output::{Format, Output, measures};
 use hourmark_model::domain::{Hour, parse_duration};
+use hourmark_query::response::{AppResponse, AppsResponse};
 use rand::distr::weighted::WeightedIndex;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::Serialize;
@@ -151,7 +151,7 @@ impl Arguments {
         Ok(driver.report(ran.elapsed, ran.retries))
     }
 
-    fn questions(&self, apps: &[App]) -> Result<Vec<(usize, String)>, Failure> {
+    fn questions(&self, apps: &[AppResponse]) -> Result<Vec<(usize, String)>, Failure> {
         if apps.is_empty() {
             let message = "the cluster has no events to query; send events first, or use --spawn";
             return Err(Failure::new(Exit::NotFound, message));
@@ -166,7 +166,7 @@ impl Arguments {
         Ok((0..self.keys).map(question).collect())
     }
 
-    fn path(&self, kind: usize, app: &App, random: &mut Random) -> String {
+    fn path(&self, kind: usize, app: &AppResponse, random: &mut Random) -> String {
         let hour = |text: &str| text.get(..13).and_then(Hour::parse).unwrap_or(Hour(0));
         let (first, last) = (hour(&app.first_hour), hour(&app.last_hour));
         let drawn = Hour(random.random_range(first.0..=last.0.max(first.0)));
@@ -197,10 +197,10 @@ fn hour_text(hour: Hour) -> String {
     hour.to_string()[..13].to_owned()
 }
 
-async fn apps(client: &Client) -> Result<Vec<App>, Failure> {
+async fn apps(client: &Client) -> Result<Vec<AppResponse>, Failure> {
     let (mut apps, mut cursor) = (Vec::new(), String::new());
     loop {
-        let page: AppsPage = client.ask(&format!("/v1/apps?limit=1000{cursor}"), TIMEOUT).await?;
+        let page: AppsResponse = client.ask(&format!("/v1/apps?limit=1000{cursor}"), TIMEOUT).await?;
         apps.extend(page.apps);
         match page.next {
             Some(next) if apps.len() < APPS_MAX => cursor = format!("&cursor={}", encode(&next)),

@@ -20,10 +20,10 @@ use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{SCAN_TIME_MAX, Scan, named};
 use futures::TryStreamExt as _;
+use hourmark_analysis::topology::{Edge, places};
 use hourmark_auth::Scope;
-use hourmark_detect::{Edge, places};
 use hourmark_model::domain::{AppId, Route};
-use hourmark_result_rows::Times;
+use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use resolver::{NAMED_APPS_MAX, Resolver};
 use response::CallTotals;
@@ -123,7 +123,8 @@ impl Query {
             gaps.extend(self.data_gap(callee.as_ref().unwrap_or(&selection.callers), period.start, consistency).await?);
         }
         let (times, cut) = (Times::from(&period), selection.range.cut(grid));
-        Ok((CallsResponse { times, calls, truncated, enabled, unattributed_share, gaps, cut, as_of: None }, as_of))
+        let caveats = Caveats { gaps, cut, ..Caveats::default() };
+        Ok((CallsResponse { times, calls, truncated, enabled, unattributed_share, caveats, as_of: None }, as_of))
     }
 
     /// Reads the targets of the callers. Returns no listing if there are none, so that a cluster without calls reads no links.

@@ -4,13 +4,13 @@ use crate::request::measures::Measures;
 use crate::response::AsOf;
 use crate::response::body::{Csv, FIXED_COLUMNS, Tabular};
 use hourmark_model::domain::{Rollup, Route, ms_from_ns};
-use hourmark_result_rows::{Cell, Cut, Gap, Measured, Milliseconds, Row, Times, Value, unflatten};
+use hourmark_result_rows::{Caveats, Cell, Measured, Milliseconds, Row, Times, Value, unflatten};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 /// The outgoing calls of some apps.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct CallsResponse {
     /// The time range that the result covers, in UTC.
     #[serde(flatten)]
@@ -25,13 +25,10 @@ pub struct CallsResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub unattributed_share: Option<f64>,
-    /// Why something may be missing from the result. Present only if there is a reason.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub gaps: Vec<Gap>,
-    /// Present if the time range was rounded to whole windows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub cut: Option<Cut>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -19,9 +19,9 @@ use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{PERIODS_MAX, SCAN_TIME_MAX, Scan};
 use futures::TryStreamExt as _;
-use hourmark_detect::deploys::{self, Found, Traffic};
+use hourmark_analysis::deploys::{self, Found, Traffic};
 use hourmark_model::domain::{AppId, Hour, LabelName, LabelValue, MINUTES, Minute, Resolution};
-use hourmark_result_rows::Times;
+use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{AppFilter, LabelFilter, Spans};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -93,7 +93,7 @@ impl Search<'_> {
         if deploys.is_empty() {
             gaps.extend(self.query.data_gap(&[AppFilter::named(self.app)], requested.start, self.consistency).await?);
         }
-        Ok(DeploysResponse { times, deploys, truncated, gaps, as_of: self.as_of })
+        Ok(DeploysResponse { times, deploys, truncated, caveats: Caveats::of_gaps(gaps), as_of: self.as_of })
     }
 
     async fn read_range(&mut self, start: Hour) -> Result<(), Error> {

@@ -3,12 +3,12 @@
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
 use hourmark_model::domain::Resolution;
-use hourmark_result_rows::{Cell, Gap, Row, Times, Value};
-use serde::Serialize;
+use hourmark_result_rows::{Caveats, Cell, Row, Times, Value};
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The deploys of an app.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct DeploysResponse {
     /// The time range that the result covers, in UTC.
     #[serde(flatten)]
@@ -18,9 +18,10 @@ pub struct DeploysResponse {
     /// Whether `from` is later than requested, because the range has too many versions or is longer than 400 days. To
     /// get earlier deploys, pass `from` as `to`.
     pub truncated: bool,
-    /// Why something may be missing from the result. Present only if there is a reason.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub gaps: Vec<Gap>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replica is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -28,7 +29,7 @@ pub struct DeploysResponse {
 }
 
 /// A new version, or a rollback to an earlier version.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Deploy {
     /// The value of the label `version`.
     #[schema(example = "1.5.0")]

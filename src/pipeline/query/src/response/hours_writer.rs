@@ -7,7 +7,7 @@ use crate::request::hour_cursor;
 use crate::state::HourRow;
 use hourmark_model::domain::{AppId, Hour, OutcomeKind, Quantile, SketchConfig};
 use hourmark_model::zone::Zone;
-use hourmark_result_rows::{Cut, Format, Table, write_json};
+use hourmark_result_rows::{Caveats, Format, Table, write_json};
 use xxhash_rust::xxh3::Xxh3Default;
 
 const INFALLIBLE: &str = "JSON and CSV have no limits";
@@ -18,7 +18,7 @@ pub struct HoursWriter {
     quantiles: Vec<Quantile>,
     outcome: Option<OutcomeKind>,
     zone: Option<Zone>,
-    cut: Option<Cut>,
+    caveats: Caveats,
     sketch: SketchConfig,
     encoding: Encoding,
     /// `None` until the first hour gives it its columns.
@@ -35,7 +35,7 @@ impl HoursWriter {
         encoding: Encoding,
         app: &AppId,
         quantiles: Vec<Quantile>,
-        cut: Option<Cut>,
+        caveats: Caveats,
         sketch: &SketchConfig,
     ) -> HoursWriter {
         let mut body = Vec::new();
@@ -50,7 +50,7 @@ impl HoursWriter {
             quantiles,
             outcome: None,
             zone: None,
-            cut,
+            caveats,
             sketch,
             encoding,
             table: None,
@@ -109,11 +109,10 @@ impl HoursWriter {
         }
         self.body.extend_from_slice(br#"],"next":"#);
         write_json(&mut self.body, &next);
-        if let Some(cut) = &self.cut {
-            self.body.extend_from_slice(br#","cut":"#);
-            write_json(&mut self.body, cut);
-        }
-        self.body.push(b'}');
+        // The object of the caveats continues this one, and its closing brace ends both.
+        let caveats = serde_json::to_vec(&self.caveats).expect(INFALLIBLE);
+        self.body.extend((caveats != b"{}").then_some(b','));
+        self.body.extend_from_slice(&caveats[1..]);
         self.hash();
         Body::Json(SerializedResponse::new(self.body, self.hasher.digest128()))
     }
@@ -131,6 +130,7 @@ mod tests {
     use crate::state::{HourState, Version};
     use hourmark_model::domain::{ResponseTime, Rollup};
     use hourmark_model::format::StoredRollup;
+    use hourmark_result_rows::{Gap, GapReason};
     use std::sync::Arc;
 
     #[test]
@@ -140,16 +140,20 @@ mod tests {
         let version = Version { revision: 1, count: 1, late: 0, state: HourState::Open };
         let mut rollup = Rollup::default();
         rollup.record(ResponseTime(1_500_000), false, &sketch);
-        for (count, next) in [(0, None), (1, None), (3, Some(Hour(498_719)))] {
+        let with_gap = Caveats::of_gaps([Gap::new(GapReason::Retention, "Expired.")]);
+        for (count, next, caveats) in
+            [(0, None, Caveats::default()), (1, None, with_gap), (3, Some(Hour(498_719)), Caveats::default())]
+        {
             let hours: Vec<Hour> = (498_716..).take(count).map(Hour).collect();
-            let mut page = HoursWriter::new(Encoding::Json, &app, quantiles.clone(), None, &sketch);
+            let mut page = HoursWriter::new(Encoding::Json, &app, quantiles.clone(), caveats.clone(), &sketch);
             for hour in &hours {
                 let stored = Arc::new(StoredRollup { revision: 1, rollup: rollup.clone() });
                 page.add(&[HourRow { hour: *hour, version, stored }]);
             }
             let hours = hours.iter().map(|hour| HourResponse::new(&app, *hour, version, &rollup, &quantiles, &sketch));
+            let hours = hours.map(|hour| serde_json::value::to_raw_value(&hour).unwrap());
             let (app_id, hours, next_text) = (app.to_string(), hours.collect(), next.map(hour_cursor));
-            let whole = HoursResponse { app_id, hours, next: next_text, cut: None, as_of: None };
+            let whole = HoursResponse { app_id, hours, next: next_text, caveats, as_of: None };
             assert_eq!(page.finish(next), Body::Json(SerializedResponse::of(&whole)));
         }
     }

@@ -2,12 +2,12 @@
 
 use super::AsOf;
 use super::body::{Csv, Tabular};
-use hourmark_result_rows::{Cell, Cut, Row, Times, Value};
-use serde::Serialize;
+use hourmark_result_rows::{Caveats, Cell, Row, Times, Value};
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The labels of the selected apps.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct LabelsResponse {
     /// The time range that the result covers, in UTC.
     #[serde(flatten)]
@@ -18,10 +18,10 @@ pub struct LabelsResponse {
     pub truncated: bool,
     /// Whether the cluster names the apps of new events `ENVIRONMENT/APP`.
     pub split_environments: bool,
-    /// Present if the time range was rounded to whole windows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub cut: Option<Cut>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -29,7 +29,7 @@ pub struct LabelsResponse {
 }
 
 /// A label that events have.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LabelCount {
     /// The label's name.
     #[schema(example = "version")]
@@ -39,7 +39,7 @@ pub struct LabelCount {
 }
 
 /// The values that a label has in the selected apps.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct LabelValuesResponse {
     /// The time range that the result covers, in UTC.
     #[serde(flatten)]
@@ -53,10 +53,10 @@ pub struct LabelValuesResponse {
     pub truncated: bool,
     /// Whether the cluster names the apps of new events `ENVIRONMENT/APP`.
     pub split_environments: bool,
-    /// Present if the time range was rounded to whole windows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub cut: Option<Cut>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -64,7 +64,7 @@ pub struct LabelValuesResponse {
 }
 
 /// A value of a label.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ValueCount {
     /// The value.
     #[schema(example = "1.5.0")]

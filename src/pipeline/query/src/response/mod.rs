@@ -1,7 +1,9 @@
 //! The JSON responses to clients: exact numbers, and estimates with their bounds.
 //!
-//! The fields `as_of` are here for the description of the interface only. They are always `None`: `as_of` is appended to a response
-//! after it was serialized ([`crate::cache::responses`]).
+//! The server writes these types, and the commands and MCP read them. Readers ignore unknown fields, and older nodes omit new ones. A type
+//! with flattened statistics is read through [`unflatten`]. Hours and points stay JSON, so that a command can pass them on whole.
+//!
+//! The server leaves the fields `as_of` empty, and appends `as_of` to the serialized response ([`crate::cache::responses`]).
 
 pub(crate) mod as_of;
 pub mod body;
@@ -14,10 +16,9 @@ pub use as_of::AsOf;
 use super::state::{HourState, Version};
 use body::{Csv, Tabular};
 use hourmark_model::domain::{AppId, Hour, Quantile, Rollup, SketchConfig};
-use hourmark_result_rows::{
-    Cell, Comparison, Cut, Gap, Incomplete, Measured, Numbers, Row, SelectedTime, Times, Value,
-};
-use serde::Serialize;
+use hourmark_result_rows::{Caveats, Cell, Comparison, Measured, Numbers, Row, Value, unflatten};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 /// Returns the rollup of one app and hour.
@@ -45,21 +46,22 @@ pub struct HourResponse {
 }
 
 /// A page of hours.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[schema(as = HoursAnswer)]
 pub struct HoursResponse {
     /// The app.
     #[schema(example = "checkout")]
     pub app_id: String,
     /// Hours with events, oldest first.
-    pub hours: Vec<HourResponse>,
+    #[schema(value_type = Vec<HourResponse>)]
+    pub hours: Vec<Box<RawValue>>,
     /// The `cursor` for the next page, or null on the last page.
     #[schema(example = "2026-11-23T20")]
     pub next: Option<String>,
-    /// Present if the time range was rounded to whole windows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub cut: Option<Cut>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replica is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -95,22 +97,10 @@ pub struct SummaryResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub change: Option<Comparison>,
-    /// The earlier time range that `compare` selected, in UTC.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub compared: Option<Times>,
-    /// Present if the earlier range begins before the first data, or before what the retention keeps.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub compared_incomplete: Option<Incomplete>,
-    /// Present if the query has `hours` or `days`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub selected: Option<SelectedTime>,
-    /// Present if the time range was rounded to whole windows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub cut: Option<Cut>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replica is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -118,16 +108,17 @@ pub struct SummaryResponse {
 }
 
 /// A page of apps.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = AppsAnswer)]
 pub struct AppsResponse {
     /// The apps, sorted by the bytes of their names.
     pub apps: Vec<AppResponse>,
     /// The `cursor` for the next page, or null on the last page.
     pub next: Option<String>,
-    /// Why something may be missing from the result. Present only if there is a reason.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub gaps: Vec<Gap>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -135,7 +126,7 @@ pub struct AppsResponse {
 }
 
 /// An app that has events.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = AppAnswer)]
 pub struct AppResponse {
     /// The app's name.
@@ -175,14 +166,44 @@ impl HourResponse {
     }
 }
 
+impl<'de> Deserialize<'de> for HourResponse {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<HourResponse, D::Error> {
+        #[derive(Deserialize)]
+        struct Rest {
+            app_id: String,
+            hour: String,
+            state: HourState,
+            revision: u64,
+            as_of: Option<AsOf>,
+        }
+        let (numbers, Rest { app_id, hour, state, revision, as_of }) = unflatten(deserializer)?;
+        Ok(HourResponse { app_id, hour, state, revision, numbers, as_of })
+    }
+}
+
+impl<'de> Deserialize<'de> for SummaryResponse {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<SummaryResponse, D::Error> {
+        #[derive(Deserialize)]
+        struct Rest {
+            app_id: String,
+            from: String,
+            to: String,
+            hours: u64,
+            overflowed: Option<bool>,
+            change: Option<Comparison>,
+            #[serde(flatten)]
+            caveats: Caveats,
+            as_of: Option<AsOf>,
+        }
+        let (measured, Rest { app_id, from, to, hours, overflowed, change, caveats, as_of }) = unflatten(deserializer)?;
+        Ok(SummaryResponse { app_id, from, to, hours, measured, overflowed, change, caveats, as_of })
+    }
+}
+
 impl Row for HourResponse {
     fn cells(&self) -> Vec<Cell<'_>> {
-        let state = match self.state {
-            HourState::Open => "open",
-            HourState::Sealed => "sealed",
-            HourState::Amended => "amended",
-        };
-        let keys = vec![Cell::new("hour", Value::TimeText(&self.hour)), Cell::new("state", Value::text(state))];
+        let keys =
+            vec![Cell::new("hour", Value::TimeText(&self.hour)), Cell::new("state", Value::text(self.state.as_str()))];
         [keys, self.numbers.leading_cells(), self.numbers.trailing_cells()].concat()
     }
 }
@@ -211,7 +232,10 @@ impl body::ComparedRow for SummaryResponse {
 
 impl Tabular for SummaryResponse {
     fn to_csv(&self) -> Csv {
-        Csv { overflowed: self.overflowed, ..Csv::compared(std::slice::from_ref(self), self.compared.as_ref(), &[]) }
+        Csv {
+            overflowed: self.overflowed,
+            ..Csv::compared(std::slice::from_ref(self), self.caveats.compared.as_ref(), &[])
+        }
     }
 }
 

@@ -2,13 +2,14 @@
 
 use super::AsOf;
 use super::body::{ComparedRow, Csv, FIXED_COLUMNS, Tabular};
-use hourmark_result_rows::{Cell, Comparison, Cut, Gap, Incomplete, Measured, Row, SelectedTime, Times, Value};
-use serde::Serialize;
+use hourmark_result_rows::{Caveats, Cell, Comparison, Measured, Row, Times, Value, unflatten, write_some};
+use serde::ser::SerializeMap as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 /// The top apps, routes or label values of a ranking, and the total of all selected apps.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Deserialize, ToSchema)]
 #[schema(as = TopAnswer)]
 pub struct TopResponse {
     /// The time range that the result covers, in UTC.
@@ -19,80 +20,51 @@ pub struct TopResponse {
     /// The top apps, in ranking order. Empty with `group_by`.
     pub apps: Vec<TopApp>,
     /// The app whose routes or label values were ranked. Present if the query has `group_by` and `app_id`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub app_id: Option<String>,
     /// The number of routes that were ranked. Present if the query has `group_by=route`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub route_count: Option<u64>,
     /// The top routes, in ranking order. Present if the query has `group_by=route`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub routes: Option<Vec<TopRoute>>,
     /// The number of events in `total` that have no route. Present if the query has `group_by=route`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub count_without_route: Option<u64>,
     /// The label whose values were ranked. Present if `group_by` is a label.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub group_by: Option<String>,
     /// The number of values that were ranked. Present if `group_by` is a label.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub group_count: Option<u64>,
     /// The top values, in ranking order. Present if `group_by` is a label.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub groups: Option<Vec<TopGroup>>,
     /// The number of events in `total` that do not have the label. Present if `group_by` is a label.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub count_without_label: Option<u64>,
     /// Whether an app had too many routes or label values, so that some events count in `(other)` instead of their own.
     /// Present if the query has `route`, `label` or `group_by`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub overflowed: Option<bool>,
     /// Advice for people if the app's routes look wrong, such as one wildcard route with nearly all requests. Present only if the
     /// query has `app_id` and `group_by=route`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub notices: Option<Vec<String>>,
-    /// Why something may be missing from the result. Present only if there is a reason.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub gaps: Vec<Gap>,
     /// The merged statistics of all selected apps, including those below `count_min`. Absent if no app has events.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub total: Option<Measured>,
     /// The change of `total`. Present if the query has `compare` and both ranges have events.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub change: Option<Comparison>,
-    /// The earlier time range that `compare` selected, in UTC.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub compared: Option<Times>,
-    /// Present if the earlier range begins before the first data, or before what the retention keeps.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub compared_incomplete: Option<Incomplete>,
     /// The time range that each `curve` covers, in UTC. Present if the query has `curve`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub curves: Option<Times>,
-    /// Present if the query has `hours` or `days`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub selected: Option<SelectedTime>,
-    /// Present if the time range was rounded to whole windows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub cut: Option<Cut>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replicas are. Present only with `consistency=local`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub as_of: Option<Vec<AsOf>>,
 }
@@ -163,7 +135,7 @@ pub struct TopGroup {
 }
 
 /// A time series of one app, or of several apps merged.
-#[derive(Debug, Clone, Serialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[schema(as = SeriesAnswer)]
 pub struct SeriesResponse {
     /// The time range that the result covers, in UTC.
@@ -177,14 +149,10 @@ pub struct SeriesResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub overflowed: Option<bool>,
-    /// Present if the query has `hours` or `days`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub selected: Option<SelectedTime>,
-    /// Present if the time range was rounded to whole windows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub cut: Option<Cut>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -202,9 +170,119 @@ pub struct Point {
     pub measured: Measured,
 }
 
+impl SeriesResponse {
+    /// Parses the points.
+    pub fn read_points(&self) -> serde_json::Result<Vec<Point>> {
+        self.points.iter().map(|point| serde_json::from_str(point.get())).collect()
+    }
+}
+
+/// The released order has other fields between the caveats.
+impl Serialize for TopResponse {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let TopResponse {
+            times,
+            app_count,
+            apps,
+            app_id,
+            route_count,
+            routes,
+            count_without_route,
+            group_by,
+            group_count,
+            groups,
+            count_without_label,
+            overflowed,
+            notices,
+            total,
+            change,
+            curves,
+            caveats,
+            as_of,
+        } = self;
+        let mut rest = caveats.clone();
+        let gaps = Caveats::of_gaps(rest.gaps.drain(..));
+        let comparison = Caveats {
+            compared: rest.compared.take(),
+            compared_incomplete: rest.compared_incomplete.take(),
+            ..Caveats::default()
+        };
+        let mut object = serializer.serialize_map(None)?;
+        object.serialize_entry("from", &times.from)?;
+        object.serialize_entry("to", &times.to)?;
+        object.serialize_entry("app_count", app_count)?;
+        object.serialize_entry("apps", apps)?;
+        write_some(&mut object, "app_id", app_id.as_ref())?;
+        write_some(&mut object, "route_count", route_count.as_ref())?;
+        write_some(&mut object, "routes", routes.as_ref())?;
+        write_some(&mut object, "count_without_route", count_without_route.as_ref())?;
+        write_some(&mut object, "group_by", group_by.as_ref())?;
+        write_some(&mut object, "group_count", group_count.as_ref())?;
+        write_some(&mut object, "groups", groups.as_ref())?;
+        write_some(&mut object, "count_without_label", count_without_label.as_ref())?;
+        write_some(&mut object, "overflowed", overflowed.as_ref())?;
+        write_some(&mut object, "notices", notices.as_ref())?;
+        gaps.write(&mut object)?;
+        write_some(&mut object, "total", total.as_ref())?;
+        write_some(&mut object, "change", change.as_ref())?;
+        comparison.write(&mut object)?;
+        write_some(&mut object, "curves", curves.as_ref())?;
+        rest.write(&mut object)?;
+        write_some(&mut object, "as_of", as_of.as_ref())?;
+        object.end()
+    }
+}
+
+impl<'de> Deserialize<'de> for TopApp {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TopApp, D::Error> {
+        #[derive(Deserialize)]
+        struct Rest {
+            app_id: String,
+            change: Option<Comparison>,
+            curve: Option<Vec<Option<f64>>>,
+        }
+        let (measured, Rest { app_id, change, curve }) = unflatten(deserializer)?;
+        Ok(TopApp { app_id, measured, change, curve })
+    }
+}
+
+impl<'de> Deserialize<'de> for TopRoute {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TopRoute, D::Error> {
+        #[derive(Deserialize)]
+        struct Rest {
+            app_id: Option<String>,
+            route: String,
+            change: Option<Comparison>,
+            curve: Option<Vec<Option<f64>>>,
+        }
+        let (measured, Rest { app_id, route, change, curve }) = unflatten(deserializer)?;
+        Ok(TopRoute { app_id, route, measured, change, curve })
+    }
+}
+
+impl<'de> Deserialize<'de> for TopGroup {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TopGroup, D::Error> {
+        #[derive(Deserialize)]
+        struct Rest {
+            app_id: Option<String>,
+            value: String,
+            change: Option<Comparison>,
+            curve: Option<Vec<Option<f64>>>,
+        }
+        let (measured, Rest { app_id, value, change, curve }) = unflatten(deserializer)?;
+        Ok(TopGroup { app_id, value, measured, change, curve })
+    }
+}
+
+impl<'de> Deserialize<'de> for Point {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Point, D::Error> {
+        unflatten(deserializer).map(|(times, measured)| Point { times, measured })
+    }
+}
+
 impl Tabular for TopResponse {
     fn to_csv(&self) -> Csv {
-        let earlier = self.compared.as_ref();
+        let earlier = self.caveats.compared.as_ref();
         let rows = match (&self.routes, &self.groups) {
             (Some(routes), _) if self.app_id.is_none() => {
                 Csv::compared(routes, earlier, &["app_id", "route", FIXED_COLUMNS])
@@ -264,5 +342,57 @@ impl Row for Point {
             Cell::new("from", Value::TimeText(&self.times.from)),
             Cell::new("to", Value::TimeText(&self.times.to)),
         ])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::response::SummaryResponse;
+
+    /// Has a sum that no double can hold.
+    const NUMBERS: &str = concat!(
+        r#""count":1,"late":0,"average_ms":1.0,"min_ms":1.0,"max_ms":1.0,"median_ms":1.0,"sum_ms":22705600000000.000001,"#,
+        r#""quantiles":[],"relative_accuracy":0.01,"error_count":0,"error_rate":0.0,"outcome_count":1,"statuses":{"200":1}"#
+    );
+    const TIMES: &str = r#""from":"a","to":"b""#;
+
+    fn comparison() -> String {
+        format!(r#""compared":{{{TIMES}}},"compared_incomplete":{{"reason":"retention","data_from":"c"}}"#)
+    }
+
+    fn range() -> String {
+        format!(r#""selected":{{"seconds":1}},"cut":{{"asked":{{{TIMES}}},"answered":{{{TIMES}}},"window":"1h"}}"#)
+    }
+
+    fn assert_is_kept<T: Serialize + serde::de::DeserializeOwned>(fields: &[String]) {
+        let fields = fields.join(",");
+        let response: T = serde_json::from_str(&format!(r#"{{"unknown":[1],{fields}}}"#)).unwrap();
+        assert_eq!(serde_json::to_string(&response).unwrap(), format!("{{{fields}}}"));
+    }
+
+    #[test]
+    fn a_ranking_keeps_its_released_order_and_every_digit() {
+        assert_is_kept::<TopResponse>(&[
+            format!(r#"{TIMES},"app_count":1,"apps":[{{"app_id":"shop",{NUMBERS},"curve":[null]}}],"app_id":"shop""#),
+            format!(r#""route_count":1,"routes":[{{"route":"/",{NUMBERS}}}],"count_without_route":2"#),
+            format!(
+                r#""group_by":"zone","group_count":1,"groups":[{{"value":"a",{NUMBERS}}}],"count_without_label":3"#
+            ),
+            r#""overflowed":false,"notices":["n"],"gaps":[{"reason":"scope","detail":"d"}]"#.to_owned(),
+            format!(r#""total":{{{NUMBERS}}}"#),
+            comparison(),
+            format!(r#""curves":{{{TIMES}}}"#),
+            range(),
+        ]);
+    }
+
+    #[test]
+    fn a_summary_and_a_series_keep_their_released_order_and_every_digit() {
+        let summary = format!(r#""app_id":"shop",{TIMES},"hours":1,{NUMBERS},"overflowed":true"#);
+        assert_is_kept::<SummaryResponse>(&[summary, comparison(), range()]);
+        let series = format!(r#"{TIMES},"points":[{{{TIMES},{NUMBERS}}}],"overflowed":true"#);
+        assert_is_kept::<SeriesResponse>(&[series, range()]);
+        assert_is_kept::<Point>(&[format!("{TIMES},{NUMBERS}")]);
     }
 }

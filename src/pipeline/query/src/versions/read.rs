@@ -10,7 +10,7 @@ use crate::response::AsOf;
 use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{PERIODS_MAX, Scan};
 use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
-use hourmark_result_rows::Times;
+use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans, TimeFilter};
 use std::ops::Range;
 
@@ -75,8 +75,7 @@ impl Query {
             buckets: totals.filter_map(|total| total.0.buckets().cloned()).reduce(|all, next| all.union(&next)),
             app_id: app.to_string(),
             times: Times::from(&period),
-            cut: range.cut(window),
-            selected: range.selected(window.into()),
+            caveats: Caveats { cut: range.cut(window), selected: range.selected(window.into()), ..Caveats::default() },
             relative_accuracy: self.settings().sketch.relative_accuracy(),
             current: VersionRollups { windows_ms: self.so_far_ms(&new_windows, times), ..current },
             baseline: VersionRollups { windows_ms: self.so_far_ms(&old_windows, times), ..baseline },

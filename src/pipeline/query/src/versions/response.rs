@@ -10,14 +10,14 @@ use crate::route_mix::RouteMix;
 use crate::scan::accumulator::Criterion;
 use crate::significance::Threshold;
 use hourmark_model::domain::{Quantile, SketchConfig, Statistic};
-use hourmark_result_rows::{Cell, Comparison, Cut, Measured, Row, SelectedTime, Times, Value, Verdict};
-use serde::{Deserialize, Serialize};
+use hourmark_result_rows::{Caveats, Cell, Comparison, Measured, Row, Times, Value, Verdict, unflatten};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use utoipa::ToSchema;
 
 /// Two versions of an app in the same time range.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct CompareResponse {
     /// The time range that the result covers, in UTC.
     #[serde(flatten)]
@@ -41,14 +41,10 @@ pub struct CompareResponse {
     pub routes: Vec<ComparedRoute>,
     /// Whether some events of the app count in `(other)` instead of their route or version.
     pub overflowed: bool,
-    /// Present if the query has `hours` or `days`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub selected: Option<SelectedTime>,
-    /// Present if the time range was rounded to whole windows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub cut: Option<Cut>,
+    /// What limits the meaning of the result.
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub caveats: Caveats,
     /// How current this node's replica is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -66,7 +62,7 @@ pub struct ComparedRoute {
 }
 
 /// The statistics of two versions, and their differences.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ComparedVersions {
     /// The new version, or null if it has no events.
     pub current: Option<Measured>,
@@ -100,7 +96,7 @@ pub struct Verdicts {
 }
 
 /// How the new version differs. A statistic is null if it is the same, is undecided, or cannot be compared.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Verdicts)]
 pub struct Differences {
     /// The error rate.
@@ -114,7 +110,7 @@ pub struct Differences {
 }
 
 /// Whether a statistic is higher (`worse`) or lower (`better`) in the new version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = Verdict)]
 pub enum Difference {
@@ -136,7 +132,7 @@ struct Line<'a> {
 impl CompareResponse {
     /// Compares two versions.
     pub fn new(pair: VersionPair, measures: &Measures, sketch: &SketchConfig) -> CompareResponse {
-        let VersionPair { app_id, times, cut, selected, current, baseline, concurrent, .. } = pair;
+        let VersionPair { app_id, times, caveats, current, baseline, concurrent, .. } = pair;
         let tested = concurrent.as_ref().unwrap_or(&baseline);
         let compare = |route: &str, threshold: Threshold, mix: Option<&RouteMix<'_>>| {
             let before = baseline.row(route);
@@ -179,10 +175,20 @@ impl CompareResponse {
             total,
             routes,
             overflowed: current.has_overflow || baseline.has_overflow,
-            selected,
-            cut,
+            caveats,
             as_of: None,
         }
+    }
+}
+
+impl<'de> Deserialize<'de> for ComparedRoute {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<ComparedRoute, D::Error> {
+        #[derive(Deserialize)]
+        struct Name {
+            route: String,
+        }
+        let (Name { route }, versions) = unflatten(deserializer)?;
+        Ok(ComparedRoute { route, versions })
     }
 }
 
@@ -269,8 +275,7 @@ mod tests {
             buckets: None,
             app_id: "shop".into(),
             times,
-            cut: None,
-            selected: None,
+            caveats: Caveats::default(),
             relative_accuracy: 0.01,
             current,
             baseline,

@@ -5,8 +5,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hourmark_model::domain::{BucketBounds, Rollup};
 use hourmark_model::format::StoredRollup;
-use hourmark_result_rows::{Cut, SelectedTime, Times};
+use hourmark_result_rows::{Caveats, Times};
 use serde::de::Error as _;
+use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,11 +19,9 @@ pub struct VersionPair {
     pub app_id: String,
     /// The time range that was read.
     pub times: Times,
-    /// How the time range was rounded.
-    pub cut: Option<Cut>,
-    /// Present if the query has `hours` or `days`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub selected: Option<SelectedTime>,
+    /// What limits the meaning of the result.
+    #[serde(flatten, serialize_with = "serialize_caveats")]
+    pub caveats: Caveats,
     /// That of the cluster's sketches.
     pub relative_accuracy: f64,
     /// The new version.
@@ -56,6 +55,14 @@ impl VersionPair {
         }
         all
     }
+}
+
+/// The released response has `cut` first, even if it is null.
+fn serialize_caveats<S: Serializer>(caveats: &Caveats, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut object = serializer.serialize_map(None)?;
+    object.serialize_entry("cut", &caveats.cut)?;
+    Caveats { cut: None, ..caveats.clone() }.write(&mut object)?;
+    object.end()
 }
 
 /// The events of one version. No rollup is empty.

@@ -6,14 +6,14 @@ use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
-use hourmark_admin_api::IncidentList;
+use hourmark_attention::{Attention, IncidentList};
 use hourmark_detect::{Ending, Incident, IncidentId, IncidentView, KeyScope};
 use hourmark_incidents::{Error, Incidents};
 use hourmark_model::domain::{EventTime, Minute, Resolution};
-use hourmark_query::Query;
 use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request::parse_limit;
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
+use hourmark_result_rows::Caveats;
 use hourmark_server::access::{Audit, Caller, who};
 use hourmark_server::http::{Problem, flag, read_parameters};
 use serde::Deserialize;
@@ -66,7 +66,7 @@ struct Parameters {
 ))]
 pub async fn list_incidents(
     State(incidents): State<Incidents>,
-    State(query): State<Query>,
+    State(attention): State<Attention>,
     caller: Caller,
     uri: Uri,
 ) -> Result<Json<IncidentList>, Problem> {
@@ -93,7 +93,7 @@ pub async fn list_incidents(
     found.sort_by_key(|incident| Reverse((incident.finding.start, incident.opened)));
     let truncated = found.len() > limit;
     let now = Minute::at(incidents.now());
-    let mut gaps = query.incident_gaps(&filters, &if is_only_open { now..Minute(now.0 + 1) } else { period });
+    let mut gaps = attention.incident_gaps(&filters, &if is_only_open { now..Minute(now.0 + 1) } else { period });
     gaps.extend(OutOfScope::Problems.gap(caller.0.scope()).filter(|_| !is_of_one_app || !found.is_empty()));
     Ok(Json(IncidentList {
         incidents: found
@@ -102,7 +102,7 @@ pub async fn list_incidents(
             .map(|incident| view(&state, incident, &caller, incidents.now()))
             .collect(),
         truncated,
-        gaps,
+        caveats: Caveats::of_gaps(gaps),
     }))
 }
 

@@ -14,6 +14,7 @@ use axum::Router;
 use axum::extract::FromRef;
 use axum::http::StatusCode;
 use axum::routing::{delete, get, post};
+use hourmark_attention::Attention;
 use hourmark_incidents::{Error, Incidents};
 use hourmark_query::Query;
 use hourmark_server::http::{Endpoints, Problem};
@@ -21,7 +22,7 @@ use std::time::Duration;
 use utoipa::OpenApi;
 
 /// The routes of this module.
-pub fn endpoints(incidents: Incidents, query: Query) -> Endpoints {
+pub fn endpoints(incidents: Incidents, query: Query, attention: Attention) -> Endpoints {
     let routes = Router::new()
         .route("/v1/incidents", get(history::list_incidents))
         .route("/v1/incidents/{id}", get(history::get_incident))
@@ -39,9 +40,10 @@ pub fn endpoints(incidents: Incidents, query: Query) -> Endpoints {
         .route("/v1/alerting", post(declaration::apply_alerting))
         .route("/v1/mutes", get(mutes::list_mutes).put(mutes::set_mute).delete(mutes::remove_mute))
         .route("/v1/links", get(links::list_links).put(links::set_link).delete(links::remove_link))
-        .with_state(Shared { incidents, query });
+        .with_state(Shared { incidents, query, attention });
     let mut openapi = Api::openapi();
     crate::query::shared::describe(&mut openapi);
+    crate::caveats::describe(&mut openapi);
     crate::query::describe_quarantine(&mut openapi, |path| path == "/v1/objectives");
     Endpoints { routes, openapi, shortcut: None }
 }
@@ -62,11 +64,18 @@ struct Api;
 struct Shared {
     incidents: Incidents,
     query: Query,
+    attention: Attention,
 }
 
 impl FromRef<Shared> for Incidents {
     fn from_ref(shared: &Shared) -> Incidents {
         shared.incidents.clone()
+    }
+}
+
+impl FromRef<Shared> for Attention {
+    fn from_ref(shared: &Shared) -> Attention {
+        shared.attention.clone()
     }
 }
 

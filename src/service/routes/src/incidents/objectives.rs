@@ -19,7 +19,7 @@ use hourmark_model::schedule::Schedule;
 use hourmark_model::zone::Zone;
 use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request::time_range::{HOURS_ROUNDED, RangeParameters, TimeRange};
-use hourmark_result_rows::{Cut, Gap, GapReason, Times};
+use hourmark_result_rows::{Caveats, Cut, Gap, GapReason, Times};
 use hourmark_server::access::{Audit, Caller};
 use hourmark_server::http::{Problem, read_json, read_parameters};
 use serde::Deserialize;
@@ -122,8 +122,7 @@ pub async fn list_objectives(
         objectives: objectives.collect(),
         from: has_range.then_some(from),
         to: has_range.then_some(to),
-        cut,
-        gaps,
+        caveats: Caveats { gaps, cut, ..Caveats::default() },
     };
     Ok(json_response(&query, &list))
 }
@@ -237,7 +236,11 @@ fn list(incidents: &Incidents, caller: &Caller) -> Json<ObjectiveList> {
     let status =
         |objective| ObjectiveStatus { definition: definition(objective, &[], caller), budget: None, budgets: None };
     let gaps = Vec::from_iter(OutOfScope::Requests.gap(caller.0.scope()));
-    Json(ObjectiveList { objectives: visible.map(status).collect(), gaps, ..ObjectiveList::default() })
+    Json(ObjectiveList {
+        objectives: visible.map(status).collect(),
+        caveats: Caveats::of_gaps(gaps),
+        ..ObjectiveList::default()
+    })
 }
 
 /// Returns whether an objective can apply to an app of the key.

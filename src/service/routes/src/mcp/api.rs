@@ -1,7 +1,7 @@
 //! Reads the HTTP API within the node. The handlers get the caller's key, so they apply its scope and its limits as they always do.
 
 use super::page::{Page, quoted};
-use super::responses::{AppList, Context, Response};
+use super::responses::{Context, Response};
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Extensions, Request, StatusCode};
@@ -9,6 +9,7 @@ use hourmark_admin_api::{LACKS_QUARANTINED_HEADER, MetricsOnlyResponse};
 use hourmark_auth::Account;
 use hourmark_model::domain::EventTime;
 use hourmark_query::request::calendar::compared_length;
+use hourmark_query::response::AppsResponse;
 use hourmark_scan::AppFilter;
 use hourmark_server::http::{Problem, Routes};
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -174,7 +175,7 @@ impl Api {
 
     /// Returns a sentence with the names that the caller may have meant.
     async fn similar_apps(&self, wanted: &str) -> String {
-        let list = self.request::<AppList>("apps", &Parameters::default().with("limit", COMPARED_APPS)).await;
+        let list = self.request::<AppsResponse>("apps", &Parameters::default().with("limit", COMPARED_APPS)).await;
         let similarity = |name: &str| {
             let (name, wanted) = (name.to_lowercase(), wanted.to_lowercase());
             if name.contains(&wanted) { 1.0 } else { strsim::jaro(&name, &wanted) }

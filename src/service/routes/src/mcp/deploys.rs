@@ -5,9 +5,10 @@
 use super::api::{Api, Parameters};
 use super::page::{Omitted, Outcome, Page, number, percent, quantile, quoted, quoted_or_empty, statuses, verdict_list};
 use super::problems::list_incidents;
-use super::responses::{Both, Compared, Deploy, DeployList, Response as _, Versions};
+use super::responses::Response as _;
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR};
-use hourmark_query::versions::Verdicts;
+use hourmark_query::deploys::{Deploy, DeploysResponse};
+use hourmark_query::versions::{CompareResponse, ComparedVersions, Verdicts};
 use hourmark_result_rows::{Numbers, Times};
 
 const LISTED_MAX: usize = 10;
@@ -15,7 +16,7 @@ const LISTED_MAX: usize = 10;
 pub async fn deploys(api: &Api, mut given: Parameters) -> Outcome {
     let wanted = given.take("version");
     let given = given.or_last("7d");
-    let response: DeployList = api.get(&given).await?;
+    let response: DeploysResponse = api.get(&given).await?;
     let mut page = api.page_of_counts(&given, response.context()).await?;
     let newest_first = Vec::from_iter(response.deploys.iter().rev());
     match newest_first.iter().find(|deploy| wanted.as_deref().is_none_or(|version| deploy.version == version)) {
@@ -43,9 +44,9 @@ async fn judge(api: &Api, app: &str, deploy: &Deploy, page: &mut Page) -> Result
     };
     let until = Parameters::default().with("app_id", app).with("to", EventTime(time.0 + MS_PER_HOUR));
     let around = until.clone().with("from", EventTime(time.0.saturating_sub(MS_PER_HOUR)));
-    let comparison: Versions = api.get(&around.with("version", &deploy.version).with("baseline", old)).await?;
+    let comparison: CompareResponse = api.get(&around.with("version", &deploy.version).with("baseline", old)).await?;
     page.add_caveats(&comparison.context());
-    let Times { from, to } = &comparison.range.times;
+    let Times { from, to } = &comparison.times;
     page.line(format!("Version {version} against {}, from {from} to {to}:", quoted(old)));
     if api.now.0 < time.0 + MS_PER_HOUR {
         page.line("Note: The hour after the deploy is not over yet.");
@@ -53,12 +54,13 @@ async fn judge(api: &Api, app: &str, deploy: &Deploy, page: &mut Page) -> Result
 
     let total = &comparison.total;
     if let (Some(baseline), Some(current)) = (&total.baseline, &total.current) {
-        if let (Some(old), Some(new)) = (statuses(baseline), statuses(current)) {
+        if let (Some(old), Some(new)) = (statuses(&baseline.numbers), statuses(&current.numbers)) {
             page.line(format!("Statuses of the old version: {old}. Of the new one: {new}. A 4xx is not an error."));
         }
-        let is_changed = |route: &Compared| route.verdicts.is_none_or(|verdicts| verdicts.overall.is_difference());
-        let changed = comparison.routes.iter().filter(|Both(route, _)| is_changed(route));
-        let routes = changed.map(|Both(route, name)| row(&quoted(&name.route), route));
+        let is_changed =
+            |route: &ComparedVersions| route.verdicts.is_none_or(|verdicts| verdicts.overall.is_difference());
+        let changed = comparison.routes.iter().filter(|route| is_changed(&route.versions));
+        let routes = changed.map(|route| row(&quoted(&route.route), &route.versions));
         let rows = Vec::from_iter([row("total", total)].into_iter().chain(routes));
         let header = "Each cell is old>new. Undecided does not mean unchanged. Only changed, new and removed routes are listed.\n\
                       route,count,error_%,average,median,p95,p99,significant_changes";
@@ -72,10 +74,9 @@ async fn judge(api: &Api, app: &str, deploy: &Deploy, page: &mut Page) -> Result
     Ok(())
 }
 
-fn row(name: &str, compared: &Compared) -> String {
-    let pair = |cell: fn(Option<&Numbers>) -> String| {
-        format!("{}>{}", cell(compared.baseline.as_ref()), cell(compared.current.as_ref()))
-    };
+fn row(name: &str, compared: &ComparedVersions) -> String {
+    let [old, new] = [&compared.baseline, &compared.current].map(|side| side.as_ref().map(|side| &side.numbers));
+    let pair = |cell: fn(Option<&Numbers>) -> String| format!("{}>{}", cell(old), cell(new));
     let cells = [
         pair(|side| side.map_or(0, |side| side.count).to_string()),
         pair(|side| percent(side.and_then(|side| side.error_rate))),

@@ -2,10 +2,10 @@
 
 use super::api::{Api, Parameters};
 use super::page::{self, Omitted, Outcome, Page, number, percent, quoted, quoted_or_empty};
-use super::responses::{Budgets, CallList, ExemplarList, Response as _};
-use hourmark_admin_api::{AppBudget, ObjectiveDefinition};
-use hourmark_query::calls::{Calls, PerRequest};
-use hourmark_query::exemplars::ExemplarView;
+use super::responses::Response as _;
+use hourmark_admin_api::{AppBudget, ObjectiveDefinition, ObjectiveList};
+use hourmark_query::calls::{Calls, CallsResponse, PerRequest};
+use hourmark_query::exemplars::{ExemplarView, ExemplarsResponse};
 use hourmark_result_rows::{Measured, SloState};
 
 const TARGETS_MAX: usize = 20;
@@ -27,7 +27,7 @@ pub async fn calls(api: &Api, mut given: Parameters) -> Outcome {
         true => given.with("callee", &app),
         false => given.with("app_id", &app).with("operations", OPERATIONS_MAX),
     };
-    let response: CallList = api.get(&given).await?;
+    let response: CallsResponse = api.get(&given).await?;
     let mut page = Page::of(api.now, &response.context());
     if response.unattributed_share.is_some_and(|share| share > 0.0) {
         page.line(format!(
@@ -65,7 +65,7 @@ pub async fn calls(api: &Api, mut given: Parameters) -> Outcome {
 pub async fn examples(api: &Api, given: Parameters) -> Outcome {
     let is_of_failures = given.get("kind") != Some("slowest");
     let limit = if is_of_failures { FAILURES_READ } else { EXAMPLES_MAX };
-    let response: ExemplarList = api.get(&given.or_last("1h").with("limit", limit)).await?;
+    let response: ExemplarsResponse = api.get(&given.or_last("1h").with("limit", limit)).await?;
     let mut page = Page::of(api.now, &response.context());
     if !response.error_messages {
         page.line("Note: This cluster does not store error messages.");
@@ -101,7 +101,7 @@ pub async fn examples(api: &Api, given: Parameters) -> Outcome {
 }
 
 /// Returns the newest failure of each kind in a response of `/v1/exemplars`.
-pub fn one_of_each_error(response: &ExemplarList) -> Vec<&ExemplarView> {
+pub fn one_of_each_error(response: &ExemplarsResponse) -> Vec<&ExemplarView> {
     let mut kept: Vec<&ExemplarView> = Vec::new();
     for example in &response.exemplars {
         if !kept.iter().any(|other| other.error_group == example.error_group && other.status == example.status) {
@@ -113,9 +113,9 @@ pub fn one_of_each_error(response: &ExemplarList) -> Vec<&ExemplarView> {
 
 pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
     let given = given.or_last("30d");
-    let response: Budgets = api.get(&given).await?;
+    let response: ObjectiveList = api.get(&given).await?;
     let mut page = api.page_of_counts(&given, response.context()).await?;
-    let all = response.0.objectives.iter();
+    let all = response.objectives.iter();
     let mut budgets =
         Vec::from_iter(all.flat_map(|status| status.budgets.iter().flatten().map(|app| (&status.definition, app))));
     let remaining = |app: &AppBudget| app.budget.remaining.unwrap_or(1.0);

@@ -1,8 +1,10 @@
 //! The text of a result. It has a limit, says what was cut, and keeps stored text within quotes. Pure.
 
-use super::responses::{Context, Range};
+use super::responses::Context;
 use hourmark_model::domain::{EventTime, Hour, Resolution};
-use hourmark_result_rows::{Comparison, Measured, Milliseconds, Numbers, Times, Verdict};
+use hourmark_result_rows::{
+    Comparison, Cut, Incomplete, Measured, Milliseconds, Numbers, SelectedTime, Times, Topic, Verdict, Wording,
+};
 use std::fmt::Write as _;
 
 /// About 2,000 tokens.
@@ -40,9 +42,9 @@ impl Page {
     pub fn of(now: EventTime, context: &Context<'_>) -> Page {
         let mut page =
             Page { text: format!("Now: {}Z.", &now.to_string()[..19]), cut_notes: String::new(), has_gaps: false };
-        if let Some(Range { times, compared, .. }) = context.range {
+        if let Some(times) = &context.times {
             page.text += &range(" Range:", times);
-            page.text.extend(compared.iter().map(|times| range(" Compared with:", times)));
+            page.text.extend(context.caveats.compared.iter().map(|times| range(" Compared with:", times)));
         }
         page.text.push('\n');
         page.add_caveats(context);
@@ -55,14 +57,20 @@ impl Page {
         let flags = [
             (rows().any(|row| row.estimated == Some(true)), ESTIMATED),
             (context.from_buckets || rows().any(|row| row.from_buckets), FROM_BUCKETS),
-            (context.range.is_some_and(|range| range.overflowed == Some(true)), OVERFLOWED),
+            (context.overflowed, OVERFLOWED),
             (rows().any(|row| row.outcome_count.is_some_and(|known| known < row.count)), WITHOUT_OUTCOME),
         ];
         let mut caveats =
             Vec::from_iter(flags.into_iter().filter(|(holds, _)| *holds).map(|(_, text)| text.to_owned()));
-        caveats.extend(context.range.into_iter().flat_map(caveats_of));
-        caveats.extend(context.gaps.iter().map(|gap| gap.detail.clone()));
-        self.has_gaps |= !context.gaps.is_empty();
+        let mut notes = context.caveats.notes(&ForAssistant);
+        let gaps = notes.take(Topic::Gap);
+        self.has_gaps |= gaps.len() > 0;
+        caveats.extend(notes.rest().map(|note| note.text));
+        let ungrouped = context.ungrouped.filter(|(count, _)| *count > 0);
+        caveats
+            .extend(ungrouped.map(|(count, what)| format!("{count} requests without {what} are only in the total.")));
+        caveats.extend(context.notice.map(quoted));
+        caveats.extend(gaps.map(|note| note.text));
         for caveat in caveats.iter().map(|caveat| format!("Note: {caveat}")) {
             if !self.text.contains(&caveat) {
                 self.line(caveat);
@@ -273,26 +281,26 @@ fn range(label: &str, Times { from, to }: &Times) -> String {
     format!("{label} {from} to {}.", if has_end { to } else { "now" })
 }
 
-fn caveats_of(range: &Range) -> Vec<String> {
-    let mut caveats = Vec::new();
-    if let Some(cut) = range.cut.as_ref().filter(|cut| cut.window != Resolution::Minute) {
-        let window =
-            if cut.window == Resolution::Hour { "1h".to_owned() } else { format!("{}m", cut.window.minutes()) };
-        caveats.push(format!("The range was rounded to windows of {window}."));
+/// Words the caveats of a result for an assistant, which has the range in UTC.
+struct ForAssistant;
+
+impl Wording for ForAssistant {
+    fn cut(&self, cut: &Cut) -> Option<String> {
+        let window = match cut.window {
+            Resolution::Minute => return None,
+            Resolution::Hour => "1h".to_owned(),
+            window => format!("{}m", window.minutes()),
+        };
+        Some(format!("The range was rounded to windows of {window}."))
     }
-    if let Some(selected) = &range.selected {
-        caveats.push(format!("Only the selected hours and days count, which are {} seconds.", selected.seconds));
-        caveats.extend(selected.rounding.clone());
+
+    fn selected(&self, selected: &SelectedTime) -> Option<String> {
+        Some(format!("Only the selected hours and days count, which are {} seconds.", selected.seconds))
     }
-    if let Some(incomplete) = &range.compared_incomplete {
-        caveats.push(format!("The earlier range is incomplete, because the data begins at {}.", incomplete.data_from));
+
+    fn incomplete(&self, incomplete: &Incomplete) -> String {
+        format!("The earlier range is incomplete, because the data begins at {}.", incomplete.data_from)
     }
-    for (count, what) in [(range.count_without_route, "a route"), (range.count_without_label, "this label")] {
-        let count = count.filter(|count| *count > 0);
-        caveats.extend(count.map(|count| format!("{count} requests without {what} are only in the total.")));
-    }
-    caveats.extend(range.notices.first().map(|notice| quoted(notice)));
-    caveats
 }
 
 #[cfg(test)]

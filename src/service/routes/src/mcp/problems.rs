@@ -4,9 +4,8 @@ use super::api::{Api, Parameters};
 use super::lists::one_of_each_error;
 use super::page::{Omitted, Outcome, Page, quoted};
 use super::responses::Response as _;
-use hourmark_admin_api::IncidentList;
+use hourmark_attention::{AttentionApp, AttentionResponse, IncidentList};
 use hourmark_detect::{FindingView, IncidentView, Problem};
-use hourmark_query::attention::{AttentionApp, AttentionResponse};
 use hourmark_result_rows::GapReason;
 
 /// More sentences do not fit into a result.
@@ -27,14 +26,14 @@ pub async fn problems(api: &Api, given: Parameters) -> Outcome {
 /// Adds a response of `/v1/incidents` below a title.
 pub fn list_incidents(title: &str, response: &IncidentList, page: &mut Page) {
     page.add_caveats(&response.context());
-    if response.incidents.is_empty() && response.gaps.is_empty() {
+    if response.incidents.is_empty() && response.caveats.gaps.is_empty() {
         page.line(format!("{title}: none were recorded."));
     } else if response.incidents.is_empty() {
         page.line(format!("{title}: unknown. None are visible, but see the notes above."));
     } else {
         page.line(format!("{title}:"));
     }
-    if response.gaps.iter().any(|gap| gap.reason != GapReason::Scope) {
+    if response.caveats.gaps.iter().any(|gap| gap.reason != GapReason::Scope) {
         page.line("To see what happened without a record, use `statistics` or `rank`, or `problems` with at.");
     }
     let line = |IncidentView { finding, severity, until, .. }: &IncidentView| {

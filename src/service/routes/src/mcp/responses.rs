@@ -1,15 +1,15 @@
-//! The responses that the tools read: the API's own types where they can be deserialized, and otherwise their relevant fields.
-//!
-//! A field that the API always sends is required, even if it may be null. A renamed field is then an error, and no empty statement.
+//! The path of each response that the tools read, and what limits its meaning.
 
-use hourmark_admin_api::{IncidentList, MetricsOnlyResponse, ObjectiveList};
-use hourmark_query::attention::AttentionResponse;
-use hourmark_query::calls::Calls;
-use hourmark_query::exemplars::ExemplarView;
-use hourmark_query::versions::Verdicts;
-use hourmark_result_rows::{Comparison, Cut, Gap, Incomplete, Measured, Numbers, SelectedTime, Times, unflatten};
+use hourmark_admin_api::{MetricsOnlyResponse, ObjectiveList};
+use hourmark_attention::{AttentionResponse, IncidentList};
+use hourmark_query::calls::CallsResponse;
+use hourmark_query::deploys::DeploysResponse;
+use hourmark_query::exemplars::ExemplarsResponse;
+use hourmark_query::response::SummaryResponse;
+use hourmark_query::response::overview::{SeriesResponse, TopResponse};
+use hourmark_query::versions::CompareResponse;
+use hourmark_result_rows::{Caveats, Comparison, Measured, Numbers, Times};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer};
 
 /// The response of a route.
 pub trait Response: DeserializeOwned {
@@ -23,254 +23,124 @@ pub trait Response: DeserializeOwned {
 /// What limits the meaning of a response.
 #[derive(Default)]
 pub struct Context<'a> {
-    pub range: Option<&'a Range>,
+    pub times: Option<Times>,
+    pub caveats: Caveats,
     /// All its statistics.
     pub rows: Vec<&'a Numbers>,
     /// Whether any of its other numbers come from histograms.
     pub from_buckets: bool,
-    /// What it cannot show.
-    pub gaps: &'a [Gap],
+    /// Whether some requests count as `(other)`.
+    pub overflowed: bool,
+    /// The requests that are only in the total of a ranking, and what they lack.
+    pub ungrouped: Option<(u64, &'static str)>,
+    /// Advice about the routes of a ranking.
+    pub notice: Option<&'a str>,
 }
 
-/// The time range of a response, and what the API says about it.
-#[derive(Deserialize)]
-pub struct Range {
-    #[serde(flatten)]
-    pub times: Times,
-    pub cut: Option<Cut>,
-    pub selected: Option<SelectedTime>,
-    pub compared: Option<Times>,
-    pub compared_incomplete: Option<Incomplete>,
-    pub overflowed: Option<bool>,
-    pub count_without_route: Option<u64>,
-    pub count_without_label: Option<u64>,
-    #[serde(default)]
-    pub notices: Vec<String>,
-    #[serde(default)]
-    pub gaps: Vec<Gap>,
-}
-
-/// One JSON object as two types. [`Numbers`] cannot be read through `#[serde(flatten)]`.
-pub struct Both<A, B>(pub A, pub B);
-
-/// `/v1/apps`.
-#[derive(Deserialize)]
-pub struct AppList {
-    pub apps: Vec<AppName>,
-}
-
-/// `/v1/summary`.
-pub type Summary = Both<Measured, Changed<Range>>;
-
-/// What has some statistics, and their change since an earlier range.
-#[derive(Deserialize)]
-pub struct Changed<T> {
-    #[serde(flatten)]
-    pub subject: T,
-    pub change: Option<Comparison>,
-}
-
-/// `/v1/series`.
-#[derive(Deserialize)]
-pub struct Series {
-    #[serde(flatten)]
-    pub range: Range,
-    pub points: Vec<Both<Measured, Times>>,
-}
-
-/// `/v1/top`. The parameter `group_by` decides which list it has.
-#[derive(Deserialize)]
-pub struct Top {
-    #[serde(flatten)]
-    pub range: Range,
-    pub total: Option<Measured>,
-    pub change: Option<Comparison>,
-    pub apps: Vec<Ranked<AppName>>,
-    pub app_count: u64,
-    pub routes: Option<Vec<Ranked<RouteName>>>,
-    pub route_count: Option<u64>,
-    pub groups: Option<Vec<Ranked<GroupName>>>,
-    pub group_count: Option<u64>,
-}
-
-/// A row of [`Top`].
-pub type Ranked<Name> = Both<Measured, Changed<Name>>;
-
-#[derive(Deserialize)]
-pub struct AppName {
-    pub app_id: String,
-}
-
-#[derive(Deserialize)]
-pub struct RouteName {
-    /// Absent if the request names the app.
-    pub app_id: Option<String>,
-    pub route: String,
-}
-
-#[derive(Deserialize)]
-pub struct GroupName {
-    /// Absent if the request names the app.
-    pub app_id: Option<String>,
-    pub value: String,
-}
-
-/// `/v1/deploys`.
-#[derive(Deserialize)]
-pub struct DeployList {
-    #[serde(flatten)]
-    pub range: Range,
-    pub deploys: Vec<Deploy>,
-    pub truncated: bool,
-}
-
-#[derive(Deserialize)]
-pub struct Deploy {
-    pub version: String,
-    pub first_seen: String,
-    #[serde(deserialize_with = "Option::deserialize")]
-    pub previous: Option<String>,
-}
-
-/// `/v1/compare`.
-#[derive(Deserialize)]
-pub struct Versions {
-    #[serde(flatten)]
-    pub range: Range,
-    pub total: Compared,
-    pub routes: Vec<Both<Compared, RouteName>>,
-}
-
-/// The statistics of two versions.
-#[derive(Deserialize)]
-pub struct Compared {
-    #[serde(deserialize_with = "Option::deserialize")]
-    pub current: Option<Numbers>,
-    #[serde(deserialize_with = "Option::deserialize")]
-    pub baseline: Option<Numbers>,
-    #[serde(deserialize_with = "Option::deserialize")]
-    pub verdicts: Option<Verdicts>,
-}
-
-/// `/v1/calls`.
-#[derive(Deserialize)]
-pub struct CallList {
-    #[serde(flatten)]
-    pub range: Range,
-    pub calls: Vec<Calls>,
-    pub truncated: bool,
-    pub enabled: bool,
-    pub unattributed_share: Option<f64>,
-}
-
-/// `/v1/exemplars`.
-#[derive(Deserialize)]
-pub struct ExemplarList {
-    #[serde(flatten)]
-    pub range: Range,
-    pub exemplars: Vec<ExemplarView>,
-    pub truncated: bool,
-    pub error_messages: bool,
-}
-
-/// `/v1/objectives` with a time range.
-pub type Budgets = Both<ObjectiveList, Range>;
-
-impl<'de, A: DeserializeOwned, B: DeserializeOwned> Deserialize<'de> for Both<A, B> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Both<A, B>, D::Error> {
-        unflatten(deserializer).map(|(first, second)| Both(first, second))
+impl Context<'_> {
+    fn of(times: &Times, caveats: &Caveats) -> Self {
+        Context { times: Some(times.clone()), caveats: caveats.clone(), ..Context::default() }
     }
 }
 
-impl Range {
-    fn with<'a>(&'a self, rows: impl IntoIterator<Item = &'a Numbers>) -> Context<'a> {
-        Context { range: Some(self), rows: Vec::from_iter(rows), from_buckets: false, gaps: &self.gaps }
-    }
+fn with_earlier<'a>(now: &'a Measured, change: Option<&'a Comparison>) -> impl Iterator<Item = &'a Numbers> {
+    [&now.numbers].into_iter().chain(change.map(|change| &change.before.numbers))
 }
 
-impl<T> Both<Measured, Changed<T>> {
-    fn rows(&self) -> impl Iterator<Item = &Numbers> {
-        [&self.0.numbers].into_iter().chain(earlier(self.1.change.as_ref()))
-    }
-}
-
-fn earlier(change: Option<&Comparison>) -> Option<&Numbers> {
-    change.map(|change| &change.before.numbers)
-}
-
-impl Response for Summary {
+impl Response for SummaryResponse {
     const PATH: &str = "summary";
 
     fn context(&self) -> Context<'_> {
-        self.1.subject.with(self.rows())
+        Context {
+            rows: with_earlier(&self.measured, self.change.as_ref()).collect(),
+            overflowed: self.overflowed == Some(true),
+            ..Context::of(&Times { from: self.from.clone(), to: self.to.clone() }, &self.caveats)
+        }
     }
 }
 
-impl Response for Series {
+impl Response for SeriesResponse {
     const PATH: &str = "series";
 
+    /// The caller adds the rows when it has parsed the points.
     fn context(&self) -> Context<'_> {
-        self.range.with(self.points.iter().map(|Both(measured, _)| &measured.numbers))
+        Context { overflowed: self.overflowed == Some(true), ..Context::of(&self.times, &self.caveats) }
     }
 }
 
-impl Response for Top {
+impl Response for TopResponse {
     const PATH: &str = "top";
 
     fn context(&self) -> Context<'_> {
-        let total = self.total.iter().map(|total| &total.numbers).chain(earlier(self.change.as_ref()));
-        let apps = self.apps.iter().flat_map(Both::rows);
-        let routes = self.routes.iter().flatten().flat_map(Both::rows);
-        let groups = self.groups.iter().flatten().flat_map(Both::rows);
-        self.range.with(total.chain(apps).chain(routes).chain(groups))
+        let total = self.total.iter().map(|total| (total, &self.change));
+        let apps = self.apps.iter().map(|app| (&app.measured, &app.change));
+        let routes = self.routes.iter().flatten().map(|route| (&route.measured, &route.change));
+        let groups = self.groups.iter().flatten().map(|group| (&group.measured, &group.change));
+        let rows = total.chain(apps).chain(routes).chain(groups);
+        Context {
+            rows: rows.flat_map(|(now, change)| with_earlier(now, change.as_ref())).collect(),
+            overflowed: self.overflowed == Some(true),
+            ungrouped: self
+                .count_without_route
+                .zip(Some("a route"))
+                .or(self.count_without_label.zip(Some("this label"))),
+            notice: self.notices.iter().flatten().next().map(String::as_str),
+            ..Context::of(&self.times, &self.caveats)
+        }
     }
 }
 
-impl Response for DeployList {
+impl Response for DeploysResponse {
     const PATH: &str = "deploys";
 
     fn context(&self) -> Context<'_> {
-        self.range.with([])
+        Context::of(&self.times, &self.caveats)
     }
 }
 
-impl Response for Versions {
+impl Response for CompareResponse {
     const PATH: &str = "compare";
 
     fn context(&self) -> Context<'_> {
-        let all = self.routes.iter().map(|Both(compared, _)| compared).chain([&self.total]);
-        self.range.with(all.flat_map(|compared| compared.current.iter().chain(&compared.baseline)))
+        let all = self.routes.iter().map(|route| &route.versions).chain([&self.total]);
+        let sides = all.flat_map(|versions| versions.current.iter().chain(&versions.baseline));
+        Context {
+            rows: sides.map(|side| &side.numbers).collect(),
+            overflowed: self.overflowed,
+            ..Context::of(&self.times, &self.caveats)
+        }
     }
 }
 
-impl Response for CallList {
+impl Response for CallsResponse {
     const PATH: &str = "calls";
 
     fn context(&self) -> Context<'_> {
         let targets = self.calls.iter().map(|call| &call.measured.numbers);
         let operations = self.calls.iter().flat_map(|call| &call.operations.operations);
-        self.range.with(targets.chain(operations.map(|operation| &operation.measured.numbers)))
+        let rows = targets.chain(operations.map(|operation| &operation.measured.numbers)).collect();
+        Context { rows, ..Context::of(&self.times, &self.caveats) }
     }
 }
 
-impl Response for ExemplarList {
+impl Response for ExemplarsResponse {
     const PATH: &str = "exemplars";
 
     fn context(&self) -> Context<'_> {
-        self.range.with([])
+        Context::of(&self.times, &self.caveats)
     }
 }
 
-impl Response for Budgets {
+impl Response for ObjectiveList {
     const PATH: &str = "objectives";
 
     fn context(&self) -> Context<'_> {
-        let Both(list, range) = self;
-        let from_buckets = list.objectives.iter().any(|objective| {
+        let from_buckets = self.objectives.iter().any(|objective| {
             let of_apps = objective.budgets.iter().flatten().map(|app| &app.budget);
             of_apps.chain(&objective.budget).any(|budget| budget.from_buckets)
         });
-        Context { from_buckets, ..range.with([]) }
+        let times = self.from.clone().zip(self.to.clone()).map(|(from, to)| Times { from, to });
+        Context { times, caveats: self.caveats.clone(), from_buckets, ..Context::default() }
     }
 }
 
@@ -286,11 +156,8 @@ impl Response for IncidentList {
     const PATH: &str = "incidents";
 
     fn context(&self) -> Context<'_> {
-        Context {
-            from_buckets: self.incidents.iter().any(|incident| incident.finding.from_buckets),
-            gaps: &self.gaps,
-            ..Context::default()
-        }
+        let from_buckets = self.incidents.iter().any(|incident| incident.finding.from_buckets);
+        Context { caveats: self.caveats.clone(), from_buckets, ..Context::default() }
     }
 }
 
@@ -299,21 +166,7 @@ impl Response for AttentionResponse {
 
     fn context(&self) -> Context<'_> {
         let mut findings = self.problems().into_iter().map(|app| &app.finding).chain(&self.watching);
-        Context { from_buckets: findings.any(|finding| finding.from_buckets), gaps: &self.gaps, ..Context::default() }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_renamed_field_is_an_error_even_if_it_may_be_null() {
-        let json = r#"{"from": "a", "to": "b", "truncated": false, "deploys": [{"version": "2", "first_seen": "a", "previous": null}]}"#;
-        assert!(serde_json::from_str::<DeployList>(json).is_ok());
-        for field in ["from", "truncated", "deploys", "version", "previous"] {
-            let error = serde_json::from_str::<DeployList>(&json.replace(field, "renamed")).err().unwrap();
-            assert!(error.to_string().contains(field), "{error}");
-        }
+        let from_buckets = findings.any(|finding| finding.from_buckets);
+        Context { caveats: self.caveats.clone(), from_buckets, ..Context::default() }
     }
 }

@@ -2,9 +2,11 @@
 
 use super::api::{Api, Parameters};
 use super::page::{self, Omitted, Outcome, Page, changes, quoted, quoted_or_empty, titles};
-use super::responses::{Both, Context, Ranked, Response as _, Series, Summary, Top};
+use super::responses::{Context, Response as _};
 use hourmark_model::domain::{Hour, MS_PER_HOUR};
-use hourmark_result_rows::{Comparison, Measured, Times};
+use hourmark_query::response::SummaryResponse;
+use hourmark_query::response::overview::{Point, SeriesResponse, TopResponse};
+use hourmark_result_rows::{Comparison, Measured};
 
 /// An hour by minute fits into a result. A series is never cut, because that would lose its newest rows.
 const POINTS_MAX: usize = 62;
@@ -23,7 +25,7 @@ pub async fn statistics(api: &Api, given: Parameters) -> Outcome {
     if given.get("step").is_some() {
         return series(api, given).await;
     }
-    let response: Summary = match api.get(&given).await {
+    let response: SummaryResponse = match api.get(&given).await {
         Err(error) if error.is_empty_range => {
             let mut page = api.page_of_counts(&given, Context::default()).await?;
             add_gaps(api, &given, &mut page).await?;
@@ -33,17 +35,17 @@ pub async fn statistics(api: &Api, given: Parameters) -> Outcome {
         response => response?,
     };
     let mut page = api.page_of_counts(&given, response.context()).await?;
-    let Both(numbers, changed) = &response;
+    let SummaryResponse { measured: numbers, change, .. } = &response;
     page.line(titles("", numbers));
     page.line(page::statistics(numbers));
     if let Some(statuses) = page::statuses(&numbers.numbers) {
         page.line(format!("Statuses: {statuses}"));
     }
     if given.get("compare").is_some() {
-        if let Some(change) = &changed.change {
+        if let Some(change) = change {
             page.line(format!("In the earlier range:\n{}", page::statistics(&change.before)));
         }
-        page.line(format!("Significant changes: {}.", changes(changed.change.as_ref())));
+        page.line(format!("Significant changes: {}.", changes(change.as_ref())));
     }
     Ok(page.finish())
 }
@@ -54,7 +56,7 @@ async fn add_gaps(api: &Api, given: &Parameters, page: &mut Page) -> Result<(), 
     for name in ["step", "compare"] {
         selection.take(name);
     }
-    page.add_caveats(&api.get::<Top>(&selection).await?.context());
+    page.add_caveats(&api.get::<TopResponse>(&selection).await?.context());
     Ok(())
 }
 
@@ -70,31 +72,33 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
     let first =
         STEPS.iter().position(|step| *step == asked).ok_or(format!("step must be one of {}.", STEPS.join(", ")))?;
     for step in &STEPS[first..] {
-        let response: Series = match api.get(&given.clone().with("step", step)).await {
+        let response: SeriesResponse = match api.get(&given.clone().with("step", step)).await {
             // The range has too many steps, or is older than the minutes.
             Err(error) if error.parameter.as_deref() == Some("step") => continue,
             response => response?,
         };
-        let points = &response.points;
-        let row =
-            |Both(numbers, times): &Both<Measured, Times>| format!("{},{}", times.from, page::statistics(numbers));
+        let points =
+            response.read_points().map_err(|error| format!("The response of /v1/series is unreadable: {error}."))?;
+        let row = |point: &Point| format!("{},{}", point.times.from, page::statistics(&point.measured));
         let rows = Vec::from_iter(points.iter().map(row));
         let is_too_long = rows.len() > POINTS_MAX || rows.iter().map(String::len).sum::<usize>() > POINTS_BYTES_MAX;
         if is_too_long || (step.ends_with('m') && lacks_start(&response)) {
             continue;
         }
-        let mut page = api.page_of_counts(&given, response.context()).await?;
+        let context =
+            Context { rows: points.iter().map(|point| &point.measured.numbers).collect(), ..response.context() };
+        let mut page = api.page_of_counts(&given, context).await?;
         if *step != asked {
             page.line(format!("Note: The step is {step}, because this range is too long or too old for {asked}."));
         }
-        let Some(Both(first, _)) = points.first() else {
+        let Some(first) = points.first() else {
             add_gaps(api, &given, &mut page).await?;
             page.none("No requests match.");
             return Ok(page.finish());
         };
         page.line("Steps without requests are left out.");
         page.list(
-            format!("start,{}", titles("", first)),
+            format!("start,{}", titles("", &first.measured)),
             &rows,
             Omitted::NONE,
             "These are the newest steps. Use a longer step.",
@@ -105,8 +109,8 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
 }
 
 /// Returns whether the API has left out the start of a range, because it no longer has such short windows there.
-fn lacks_start(response: &Series) -> bool {
-    let Some(cut) = &response.range.cut else { return false };
+fn lacks_start(response: &SeriesResponse) -> bool {
+    let Some(cut) = &response.caveats.cut else { return false };
     let [asked, answered] = [&cut.asked, &cut.answered].map(|times| Hour::parse_border(&times.from));
     asked.zip(answered).is_some_and(|(asked, answered)| answered.0 > asked.0 + MS_PER_HOUR)
 }
@@ -122,7 +126,7 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
     if given.get("app_id").is_some() {
         given = given.or("group_by", "route");
     }
-    let response: Top = api.get(&given).await?;
+    let response: TopResponse = api.get(&given).await?;
     let mut page = api.page_of_counts(&given, response.context()).await?;
     let Some(total) = &response.total else {
         page.none("No requests match.");
@@ -153,7 +157,7 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
     Ok(page.finish())
 }
 
-/// The list of a [`Top`] that was requested.
+/// The list of a [`TopResponse`] that was requested.
 struct Ranking<'a> {
     /// The header of the cells that name a row.
     titles: &'static str,
@@ -164,32 +168,29 @@ struct Ranking<'a> {
 }
 
 impl<'a> Ranking<'a> {
-    fn of(top: &'a Top, given: &Parameters) -> Option<Ranking<'a>> {
+    fn of(top: &'a TopResponse, given: &Parameters) -> Option<Ranking<'a>> {
+        let has_one_app = given.get("app_id").is_some();
+        let name = |app: &Option<String>, name: &str| match has_one_app {
+            true => quoted(name),
+            false => format!("{},{}", quoted_or_empty(app.as_deref()), quoted(name)),
+        };
         Some(match given.get("group_by") {
-            None => Ranking::new("app", &top.apps, top.app_count, |name| quoted(&name.app_id)),
-            Some("route") if given.get("app_id").is_some() => {
-                Ranking::new("route", top.routes.as_ref()?, top.route_count?, |name| quoted(&name.route))
+            None => {
+                let rows = top.apps.iter().map(|row| (quoted(&row.app_id), &row.measured, row.change.as_ref()));
+                Ranking { titles: "app", rows: rows.collect(), count: top.app_count }
             }
-            Some("route") => Ranking::new("app,route", top.routes.as_ref()?, top.route_count?, |name| {
-                format!("{},{}", quoted_or_empty(name.app_id.as_deref()), quoted(&name.route))
-            }),
-            Some(_) if given.get("app_id").is_some() => {
-                Ranking::new("value", top.groups.as_ref()?, top.group_count?, |name| quoted(&name.value))
+            Some("route") => {
+                let routes = top.routes.as_ref()?.iter();
+                let rows = routes.map(|row| (name(&row.app_id, &row.route), &row.measured, row.change.as_ref()));
+                let titles = if has_one_app { "route" } else { "app,route" };
+                Ranking { titles, rows: rows.collect(), count: top.route_count? }
             }
-            Some(_) => Ranking::new("app,value", top.groups.as_ref()?, top.group_count?, |name| {
-                format!("{},{}", quoted_or_empty(name.app_id.as_deref()), quoted(&name.value))
-            }),
+            Some(_) => {
+                let groups = top.groups.as_ref()?.iter();
+                let rows = groups.map(|row| (name(&row.app_id, &row.value), &row.measured, row.change.as_ref()));
+                let titles = if has_one_app { "value" } else { "app,value" };
+                Ranking { titles, rows: rows.collect(), count: top.group_count? }
+            }
         })
-    }
-
-    fn new<Name>(
-        titles: &'static str,
-        rows: &'a [Ranked<Name>],
-        count: u64,
-        cells: fn(&Name) -> String,
-    ) -> Ranking<'a> {
-        let rows =
-            rows.iter().map(|Both(numbers, changed)| (cells(&changed.subject), numbers, changed.change.as_ref()));
-        Ranking { titles, rows: rows.collect(), count }
     }
 }

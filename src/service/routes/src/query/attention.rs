@@ -4,10 +4,11 @@ use super::consistency;
 use super::limited::Limited;
 use super::respond::{Exchange, to_problem};
 use super::series::apps;
+use axum::Extension;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
+use hourmark_attention::{APPS_MAX, Attention, AttentionResponse};
 use hourmark_model::domain::Hour;
-use hourmark_query::attention::{APPS_MAX, AttentionResponse};
 use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::request::{self, Consistency, ConsistencyName};
@@ -71,7 +72,14 @@ pub struct AttentionParameters {
         (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
     )
 )]
-pub async fn attention(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+pub async fn attention(
+    Limited(query): Limited,
+    Extension(attention): Extension<Attention>,
+    caller: Caller,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    let attention = attention.with_query(query.clone());
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
         let given: AttentionParameters = read_parameters(&uri)?;
@@ -82,23 +90,23 @@ pub async fn attention(Limited(query): Limited, caller: Caller, uri: Uri, header
         let is_of_one_app = given.app_id.is_some();
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
         let complete = |list| {
-            let mut list = query.with_records(list, &apps, caller.0.scope(), at);
+            let mut list = attention.with_records(list, &apps, caller.0.scope(), at);
             let is_all_clear = is_of_one_app && list.problems().is_empty();
-            list.gaps.extend(OutOfScope::Problems.gap(caller.0.scope()).filter(|_| !is_all_clear));
+            list.caveats.gaps.extend(OutOfScope::Problems.gap(caller.0.scope()).filter(|_| !is_all_clear));
             exchange.encoding.write(&list)
         };
         if given.at.is_none()
             && given.consistency.is_none()
             && given.after.is_none()
-            && let Some(list) = query.latest_attention(&apps, caller.0.scope(), limit).await
+            && let Some(list) = attention.latest(&apps, caller.0.scope(), limit).await
         {
             // The list names the partitions that do not respond, so it is sent whether or not this check succeeds.
             let hours = Hour(now.hour().0.saturating_sub(1))..Hour(now.hour().0 + 1);
             let _ = timeout(QUARANTINE_CHECK_MAX, query.check_quarantine(apps.clone(), hours, &consistency)).await;
             return exchange.respond(complete(list), None::<&Vec<AsOf>>);
         }
-        let (list, as_of) = query
-            .attention(apps.clone(), caller.0.scope(), at, limit, &consistency)
+        let (list, as_of) = attention
+            .check(apps.clone(), caller.0.scope(), at, limit, &consistency)
             .await
             .map_err(|error| to_problem(&error))?;
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);

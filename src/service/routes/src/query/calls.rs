@@ -100,7 +100,7 @@ pub async fn calls(Limited(query): Limited, caller: Caller, uri: Uri, headers: H
         };
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let (mut list, as_of) = query.calls(&selection, &consistency).await.map_err(|error| to_problem(&error))?;
-        list.gaps.extend(out_of_scope);
+        list.caveats.gaps.extend(out_of_scope);
         let encoding = exchange.encoding;
         let body = query.compute(move || encoding.write(&list)).await;
         exchange.respond(body, matches!(consistency, Consistency::Local(_)).then_some(&as_of))

@@ -10,7 +10,7 @@ use hourmark_model::domain::{ExemplarKind, Resolution, Route};
 use hourmark_query::exemplars::{ExemplarView, ExemplarsResponse};
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_query::request::{self, ConsistencyName};
-use hourmark_result_rows::Times;
+use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{ExemplarSelection, FoundExemplar};
 use hourmark_server::access::Caller;
 use hourmark_server::http::Problem;
@@ -92,7 +92,7 @@ pub async fn exemplars(Limited(query): Limited, caller: Caller, uri: Uri, header
             exemplars: list.exemplars.iter().map(view).collect(),
             truncated: list.is_truncated,
             error_messages: query.conditions().event_settings().error_messages == Some(true),
-            gaps: Vec::from_iter(query.exemplar_gap(&selection.app, selection.period.start)),
+            caveats: Caveats::of_gaps(query.exemplar_gap(&selection.app, selection.period.start)),
             as_of: None,
         });
         exchange.respond(body, as_of.as_ref())

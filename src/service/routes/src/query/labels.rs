@@ -18,7 +18,7 @@ use hourmark_query::response::AsOf;
 use hourmark_query::response::labels::{LabelCount, LabelValuesResponse, LabelsResponse, ValueCount};
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{SCAN_TIME_MAX, Scan};
-use hourmark_result_rows::{Cut, Times};
+use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{AppFilter, LabelFilter, SeriesRollups, Spans};
 use hourmark_server::access::Caller;
 use hourmark_server::http::Problem;
@@ -78,7 +78,7 @@ pub async fn labels(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
             return Err(Problem::bad_parameter("name", "use /v1/labels/values to list the values of a label"));
         }
         let listing = Listing::parse(&query, &caller, given, LabelFilter::Names)?;
-        let List { times, counts, truncated, cut, as_of } = listing.execute(&query).await?;
+        let List { times, counts, truncated, caveats, as_of } = listing.execute(&query).await?;
         let names = counts.into_iter().map(|(name, count)| LabelCount { name: name.to_string(), count });
         let split_environments = query.conditions().splits_environments();
         let encoding = exchange.encoding;
@@ -88,7 +88,7 @@ pub async fn labels(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
                 labels: names.collect(),
                 truncated,
                 split_environments,
-                cut,
+                caveats,
                 as_of: None,
             })
         };
@@ -120,7 +120,7 @@ pub async fn label_values(Limited(query): Limited, caller: Caller, uri: Uri, hea
         let name = given.others.name.clone().ok_or_else(|| Problem::bad_parameter("name", "is missing"))?;
         let label = name.parse::<LabelName>().map_err(|error| Problem::bad_parameter("name", error))?;
         let listing = Listing::parse(&query, &caller, given, LabelFilter::Each(label))?;
-        let List { times, counts, truncated, cut, as_of } = listing.execute(&query).await?;
+        let List { times, counts, truncated, caveats, as_of } = listing.execute(&query).await?;
         let values = counts.into_iter().map(|(value, count)| ValueCount { value: value.to_string(), count });
         let split_environments = query.conditions().splits_environments();
         let encoding = exchange.encoding;
@@ -131,7 +131,7 @@ pub async fn label_values(Limited(query): Limited, caller: Caller, uri: Uri, hea
                 values: values.collect(),
                 truncated,
                 split_environments,
-                cut,
+                caveats,
                 as_of: None,
             })
         };
@@ -155,7 +155,7 @@ struct List {
     times: Times,
     counts: BTreeMap<LabelValue, u64>,
     truncated: bool,
-    cut: Option<Cut>,
+    caveats: Caveats,
     as_of: Option<Vec<AsOf>>,
 }
 
@@ -204,7 +204,8 @@ impl Listing {
             counts.pop_last();
         }
         let as_of = matches!(self.consistency, Consistency::Local(_)).then(|| oldest.into_values().collect());
-        Ok(List { times, counts, truncated, cut: self.range.cut(grid), as_of })
+        let caveats = Caveats { cut: self.range.cut(grid), ..Caveats::default() };
+        Ok(List { times, counts, truncated, caveats, as_of })
     }
 }
 

@@ -25,12 +25,13 @@ mod top;
 
 pub use prometheus::{DiscardSource, warn_of_discards};
 
-use axum::Router;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use axum::routing::get;
+use axum::{Extension, Router};
+use hourmark_attention::Attention;
 use hourmark_model::domain::{AppId, Resolution};
 use hourmark_model::format::Token;
 use hourmark_query::Query;
@@ -47,7 +48,7 @@ use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppsResponse, HourResponse, HoursResponse, SummaryResponse};
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::{Accumulator, Reduction};
-use hourmark_result_rows::Times;
+use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_scan::{AppSelection, HourSelection};
 use hourmark_server::access::Caller;
@@ -66,7 +67,7 @@ use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 use utoipa::openapi::{Content, RefOr};
 
 /// The routes of this module.
-pub fn endpoints(query: Query) -> Endpoints {
+pub fn endpoints(query: Query, attention: Attention) -> Endpoints {
     let routes = Router::new()
         .route("/v1/apps", get(apps))
         .route("/v1/apps/{app_id}/hours", get(hours))
@@ -76,7 +77,7 @@ pub fn endpoints(query: Query) -> Endpoints {
         .route("/v1/hours/{hour}", get(hour))
         .route("/v1/summary", get(summary))
         .route("/v1/top", get(top::top))
-        .route("/v1/attention", get(attention::attention))
+        .route("/v1/attention", get(attention::attention).layer(Extension(attention)))
         .route("/v1/series", get(series::series))
         .route("/v1/labels", get(labels::labels))
         .route("/v1/labels/values", get(labels::label_values))
@@ -97,6 +98,7 @@ pub fn endpoints(query: Query) -> Endpoints {
     shared::describe(&mut export_openapi);
     describe_apps_by_parameter(&mut openapi);
     describe_headers(&mut openapi);
+    crate::caveats::describe(&mut openapi);
     describe_quarantine(&mut openapi, |_| true);
     openapi.merge(export_openapi);
     openapi.merge(events::Api::openapi());
@@ -319,7 +321,7 @@ async fn hours(
             exchange.encoding,
             &app,
             quantiles,
-            requested.cut(Resolution::Hour),
+            Caveats { cut: requested.cut(Resolution::Hour), ..Caveats::default() },
             &query.settings().sketch,
         );
         let writer = writer.with_outcome(request::parse_outcome(parameters.outcome.as_deref())?).with_zone(zone);
@@ -404,10 +406,13 @@ async fn summary(
                 measured: measures.of(&summary.rollup),
                 overflowed: filter.has_series().then_some(has_overflow),
                 change,
-                compared: compared.as_ref().map(Times::from),
-                compared_incomplete,
-                selected,
-                cut: range.cut_with(before.as_ref(), grid),
+                caveats: Caveats {
+                    compared: compared.as_ref().map(Times::from),
+                    compared_incomplete,
+                    selected,
+                    cut: range.cut_with(before.as_ref(), grid),
+                    ..Caveats::default()
+                },
                 as_of: None,
             };
             Ok(Ok((result, as_of)))
@@ -452,8 +457,8 @@ async fn apps(Limited(query): Limited, caller: Caller, uri: Uri, headers: Header
         };
         let (page, as_of) = found.map_err(|error| to_problem(&error))?;
         let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
-        let gaps = Vec::from_iter(OutOfScope::Requests.gap(caller.0.scope()));
-        let result = AppsResponse { apps: query.place_apps(&page.apps), next, gaps, as_of: None };
+        let caveats = Caveats::of_gaps(OutOfScope::Requests.gap(caller.0.scope()));
+        let result = AppsResponse { apps: query.place_apps(&page.apps), next, caveats, as_of: None };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
         exchange.respond(exchange.encoding.write(&result), as_of.as_ref())
     };

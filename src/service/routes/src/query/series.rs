@@ -21,7 +21,7 @@ use hourmark_query::response::overview::{Point, SeriesResponse};
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::rows::{Row, TotalRows};
 use hourmark_query::scan::{Scan, filters};
-use hourmark_result_rows::Times;
+use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_server::access::Caller;
 use hourmark_server::http::Problem;
@@ -136,7 +136,8 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
             Encoding::Json => {
                 let to_json = |point| to_raw_value(&point).expect("strings and numbers always serialize");
                 let points = measure_points(&query, rows, &periods, &measures, to_json).await?;
-                let series = SeriesResponse { times, points, overflowed, selected, cut, as_of: None };
+                let caveats = Caveats { selected, cut, ..Caveats::default() };
+                let series = SeriesResponse { times, points, overflowed, caveats, as_of: None };
                 Body::Json(query.compute(move || SerializedResponse::of(&series)).await)
             }
             Encoding::Csv => {

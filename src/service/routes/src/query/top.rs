@@ -23,7 +23,7 @@ use hourmark_query::response::body::{Body, Encoding};
 use hourmark_query::response::overview::{TopApp, TopGroup, TopResponse, TopRoute};
 use hourmark_query::scan::accumulator::{Accumulator, Criterion, Ranking, Reduction, SmallSeries};
 use hourmark_query::scan::{EventFilter, Scan, named};
-use hourmark_result_rows::{Gap, Incomplete, Measured, Times};
+use hourmark_result_rows::{Caveats, Gap, Measured, Times};
 use hourmark_scan::{AppFilter, SeriesRollups, Spans};
 use hourmark_server::access::Caller;
 use hourmark_server::http::Problem;
@@ -222,9 +222,15 @@ impl Top {
             let left_out = query.left_out(&self.apps, &self.filter, &self.range, grid, &self.consistency).await?;
             gaps.extend(left_out.map(|left_out| left_out.gap()));
         }
+        let caveats = Caveats {
+            gaps,
+            compared: self.before.as_ref().map(|before| Times::from(&before.period(grid))),
+            compared_incomplete: incomplete,
+            selected: self.range.selected_with(self.before.as_ref(), grid),
+            cut: self.range.cut_with(self.before.as_ref(), grid),
+        };
         let top = self.clone();
-        let serialize =
-            move || encoding.write(&TopResponse { gaps, ..top.response(&found, changes, curves, incomplete, grid) });
+        let serialize = move || encoding.write(&top.response(&found, changes, curves, caveats, grid));
         Ok((query.compute(serialize).await, as_of))
     }
 
@@ -237,7 +243,7 @@ impl Top {
         found: &Accumulator,
         changes: Changes,
         mut curves: Curves,
-        incomplete: Option<Incomplete>,
+        caveats: Caveats,
         grid: Grid,
     ) -> TopResponse {
         let (now, measures) = (self.ranking.period, &self.measures);
@@ -281,12 +287,8 @@ impl Top {
             overflowed: (has_groups || self.filter.has_series()).then_some(found.has_overflow),
             total,
             change: changes.total,
-            compared: self.before.as_ref().map(|before| Times::from(&before.period(grid))),
-            compared_incomplete: incomplete,
             curves: curves.times,
-            gaps: Vec::new(),
-            selected: self.range.selected_with(self.before.as_ref(), grid),
-            cut: self.range.cut_with(self.before.as_ref(), grid),
+            caveats,
             as_of: None,
         }
     }

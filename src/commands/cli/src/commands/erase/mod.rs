@@ -6,7 +6,7 @@ use crate::confirm::{Confirmation, amount, counted, new_key, tell_outcome, tell_
 use crate::environments::{is_split, on_or_off};
 use clap::{Arg, ArgGroup};
 use file::FileHours;
-use hourmark_admin_api::{AppRange, EraseRequest, EraseResponse};
+use hourmark_admin_api::{AppRange, EraseRequest, EraseResponse, ObjectiveList};
 use hourmark_client::{Client, Error, Method, encode, join_tokens};
 use hourmark_console::connection::Connection;
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -16,6 +16,7 @@ use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::ErasedDetails;
 use hourmark_model::zone::Zone;
+use hourmark_query::response::AppsResponse;
 use hourmark_send::Fields;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -265,18 +266,18 @@ impl Arguments {
             return Ok(());
         }
         let path = format!("/v1/apps?limit={NAMED_MAX}&prefix={}", encode(self.prefix.as_deref().unwrap_or_default()));
-        let page: serde_json::Value = client.ask(&path, self.confirmation.timeout.duration).await?;
-        let names = page["apps"].as_array().into_iter().flatten().filter_map(|app| app["app_id"].as_str());
-        names.chain(page["next"].is_string().then_some("…")).for_each(|name| tell(format_args!("  {name}")));
+        let page: AppsResponse = client.ask(&path, self.confirmation.timeout.duration).await?;
+        let names = page.apps.iter().map(|app| app.app_id.as_str());
+        names.chain(page.next.is_some().then_some("…")).for_each(|name| tell(format_args!("  {name}")));
         Ok(())
     }
 
     /// Warns of the objectives that have the name of the erased route. A cluster that cannot list them can still erase.
     async fn tell_objectives(&self, client: &Client) {
         let Some(route) = &self.route else { return };
-        let list = client.ask::<serde_json::Value>("/v1/objectives", OBJECTIVES_TIMEOUT).await;
-        let mut objectives = list.iter().filter_map(|list| list["objectives"].as_array()).flatten();
-        if objectives.any(|objective| objective["route"] == route.as_str()) {
+        let list = client.ask::<ObjectiveList>("/v1/objectives", OBJECTIVES_TIMEOUT).await;
+        let mut objectives = list.iter().flat_map(|list| &list.objectives);
+        if objectives.any(|objective| objective.definition.route.as_deref() == Some(route.as_str())) {
             tell(
                 "warning: an objective keeps the name of this route; find it with `hourmark slo list`, and remove it first",
             );

@@ -5,17 +5,18 @@
 use super::Arguments;
 use crate::queries::client::QueryClient;
 use crate::queries::flags::{Parameters, Range};
-use crate::queries::notes;
+use crate::queries::rows;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use hourmark_console::failure::unreadable;
 use hourmark_console::failure::{Exit, Failure};
-use hourmark_console::output::row::{Context, Row};
+use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Step;
 use hourmark_console::process::tell;
 use hourmark_model::domain::Hour;
-use hourmark_result_rows::{Cut, Gap, GapReason, SelectedTime};
+use hourmark_query::response::overview::{SeriesResponse, TopResponse};
+use hourmark_query::response::{HourResponse, HoursResponse, SummaryResponse};
+use hourmark_result_rows::{Caveats, Cut, Gap, GapReason, Topic};
 use jiff::civil::Date;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
@@ -23,23 +24,40 @@ use serde_json::value::RawValue;
 const DAYS_AT_ONCE: usize = 8;
 
 /// Rollups, oldest first, as the node wrote them.
-#[derive(Default, Deserialize)]
 pub struct Found {
-    #[serde(rename = "hours", alias = "points")]
+    pub kind: Kind,
     pub rollups: Vec<Box<RawValue>>,
-    pub cut: Option<Cut>,
-    pub selected: Option<SelectedTime>,
-    /// The cursor of the next page of hours.
-    pub next: Option<String>,
+    pub caveats: Caveats,
     /// Whether the app had too many routes or label values. It is present only if a route or a label was selected.
     pub overflowed: Option<bool>,
+}
+
+/// The type of the rollups.
+#[derive(Clone, Copy)]
+pub enum Kind {
+    Hours,
+    Points,
+    Summaries,
 }
 
 impl Found {
     /// Parses the rollups.
     pub fn rows(&self) -> Result<Vec<Row>, Failure> {
-        self.rollups.iter().map(|rollup| Row::read(rollup)).collect()
+        let read = |json: &RawValue| match self.kind {
+            Kind::Hours => parse(json).map(rows::of_hour),
+            Kind::Points => parse(json).map(rows::of_point),
+            Kind::Summaries => parse(json).map(rows::of_summary),
+        };
+        self.rollups.iter().map(|rollup| read(rollup)).collect()
     }
+
+    fn of_hours(rollups: Vec<Box<RawValue>>, caveats: Caveats) -> Found {
+        Found { kind: Kind::Hours, rollups, caveats, overflowed: None }
+    }
+}
+
+fn parse<T: DeserializeOwned>(json: &RawValue) -> Result<T, Failure> {
+    serde_json::from_str(json.get()).map_err(unreadable)
 }
 
 /// Returns the parameters of the time range, without the comparison.
@@ -81,14 +99,14 @@ pub async fn rollups(client: &QueryClient<'_>, arguments: &Arguments, step: Step
         }
         _ => query.series(step).await?,
     };
-    notes::rounded_hours(found.selected.as_ref()).into_iter().for_each(tell);
+    found.caveats.notes(&range.clock()).take(Topic::Hours).for_each(tell);
     if !found.rollups.is_empty() {
         return Ok(found);
     }
     let given = [("from", from.as_deref()), ("until", to.as_deref()), ("in the last", last)].into_iter();
     let range: String = given.filter_map(|(word, time)| Some(format!(" {word} {}", time?))).collect();
     let app = format!("app {:?}{}", arguments.app, arguments.filter.description());
-    let Some(cut) = found.cut else {
+    let Some(cut) = found.caveats.cut else {
         return Err(Failure::new(Exit::NotFound, format!("no events for {app}{range}")));
     };
     if let Some(gap) = query.rounding_gap(step).await {
@@ -105,7 +123,7 @@ const HINTED_MINUTES_MAX: i64 = 120;
 /// Returns the note about a rounded range, with a hint if a smaller step avoids the rounding.
 pub async fn note(client: &QueryClient<'_>, arguments: &Arguments, step: Step, cut: &Cut) -> String {
     let clock = arguments.range.clock();
-    let note = clock.cut(cut);
+    let note = format!("note: {}", clock.rounding(cut));
     let minutes = clock.place(&cut.asked.to, Step::Minute) - clock.place(&cut.asked.from, Step::Minute);
     let needs_hint = minutes <= HINTED_MINUTES_MAX;
     match step {
@@ -136,7 +154,7 @@ impl RangeQuery<'_> {
             rows.into_iter().map(|row| (row.context.from, row.measured.numbers.count)).collect()
         };
         let is_better = |series: &Found, stored: &Found| {
-            counts(series) != counts(stored) || (series.cut.is_none() && stored.cut.is_some())
+            counts(series) != counts(stored) || (series.caveats.cut.is_none() && stored.caveats.cut.is_some())
         };
         match (self.series(step).await, stored) {
             (Ok(series), Ok(stored)) if !is_better(&series, &stored) => Ok(stored),
@@ -148,17 +166,18 @@ impl RangeQuery<'_> {
 
     /// All hours with events, page by page.
     async fn hours(&self, quantiles: Option<String>) -> Result<Found, Failure> {
-        let mut all = Found::default();
+        let mut all = Found::of_hours(Vec::new(), Caveats::default());
+        let mut cursor = None;
         loop {
-            let page = vec![
-                ("q", quantiles.clone()),
-                ("cursor", all.next.take()),
-                ("outcome", self.arguments.filter.outcome.clone()),
-            ];
-            let page: Found = self.get("hours", [self.arguments.range.parameters(None), page]).await?;
-            all.rollups.extend(page.rollups);
-            (all.cut, all.next) = (all.cut.or(page.cut), page.next);
-            if all.next.is_none() {
+            let page =
+                vec![("q", quantiles.clone()), ("cursor", cursor), ("outcome", self.arguments.filter.outcome.clone())];
+            let page: HoursResponse = self.get("hours", [self.arguments.range.parameters(None), page]).await?;
+            all.rollups.extend(page.hours);
+            if all.caveats == Caveats::default() {
+                all.caveats = page.caveats;
+            }
+            cursor = page.next;
+            if cursor.is_none() {
                 return Ok(all);
             }
         }
@@ -168,12 +187,12 @@ impl RangeQuery<'_> {
     async fn days(&self) -> Result<Found, Failure> {
         let (hours, mut days) = (self.hours(Some("0.5".to_owned())).await?, Vec::<Date>::new());
         for hour in &hours.rollups {
-            days.push(Row::read(hour)?.context.from.get(..10).unwrap_or_default().parse().map_err(unreadable)?);
+            days.push(parse::<HourResponse>(hour)?.hour.get(..10).unwrap_or_default().parse().map_err(unreadable)?);
         }
         days.dedup();
         // The first and last day may be incomplete. They are of the hours that were listed, also where there are quarters.
         let requested = (self.arguments.range.from(), self.arguments.range.to());
-        let (from, to) = match &hours.cut {
+        let (from, to) = match &hours.caveats.cut {
             Some(Cut { answered, .. }) => (Some(answered.from.as_str()), Some(answered.to.as_str())),
             None => (requested.0.as_deref(), requested.1.as_deref()),
         };
@@ -186,33 +205,27 @@ impl RangeQuery<'_> {
             self.get::<Box<RawValue>, 2>("summary", [range, self.arguments.measures.parameters()]).await
         });
         let rollups = stream::iter(summaries).buffered(DAYS_AT_ONCE).try_collect().await?;
-        Ok(Found { rollups, ..hours })
+        Ok(Found { kind: Kind::Summaries, rollups, ..hours })
     }
 
     async fn total(&self) -> Result<Found, Failure> {
         let Arguments { range, filter, measures, compare, .. } = self.arguments;
         let parameters = [range.parameters(*compare), filter.parameters(), measures.parameters()];
         let total: Box<RawValue> = self.get("summary", parameters).await?;
-        let row = Row::read(&total)?;
-        let Context { cut, selected, overflowed, .. } = row.context;
-        Ok(Found { cut, selected, rollups: vec![total], next: None, overflowed })
+        let SummaryResponse { caveats, overflowed, .. } = parse(&total)?;
+        Ok(Found { kind: Kind::Summaries, rollups: vec![total], caveats, overflowed })
     }
 
     /// Returns the gap of an empty range whose rounding has left out events. Only a ranking has gaps.
     async fn rounding_gap(&self, step: Step) -> Option<Gap> {
-        #[derive(Deserialize)]
-        struct Top {
-            #[serde(default)]
-            gaps: Vec<Gap>,
-        }
-        let top: Top =
+        let top: TopResponse =
             self.get("top", [time_range(self.arguments, step), self.arguments.filter.parameters()]).await.ok()?;
-        top.gaps.into_iter().find(|gap| gap.reason == GapReason::Rounding)
+        top.caveats.gaps.into_iter().find(|gap| gap.reason == GapReason::Rounding)
     }
 
     /// Whether the total for the range is available without rounding the range.
     async fn has_whole_total(&self) -> bool {
-        self.total().await.is_ok_and(|total| total.cut.is_none())
+        self.total().await.is_ok_and(|total| total.caveats.cut.is_none())
     }
 
     async fn series(&self, step: Step) -> Result<Found, Failure> {
@@ -221,18 +234,20 @@ impl RangeQuery<'_> {
         // A series does not tell an unknown app from one without events in the range. This does.
         let to = range.to().filter(|_| range.from().is_none());
         let first = vec![("to", to), ("tz", range.zone())];
-        let first: Found = self.get("hours", [first, vec![("limit", Some("1".to_owned()))]]).await?;
-        let Some(hour) = first.rollups.first() else { return Ok(first) };
+        let first: HoursResponse = self.get("hours", [first, vec![("limit", Some("1".to_owned()))]]).await?;
+        let Some(hour) = first.hours.first() else { return Ok(Found::of_hours(first.hours, first.caveats)) };
         // Without a range a series is of one day, and this command of all: from the app's first step to its last. Minutes
         // would be too many.
         if range.from().is_none() && range.last().is_none() && !matches!(step, Step::Minute | Step::FiveMinutes) {
-            given.push(("from", Some(clock.around(&Row::read(hour)?.context.from, step).0)));
+            given.push(("from", Some(clock.around(&parse::<HourResponse>(hour)?.hour, step).0)));
             if range.to().is_none() {
                 given.push(("to", self.client.app(app).await?.map(|app| clock.around(&app.last_hour, step).1)));
             }
         }
         given.push(("step", Some(step.name().to_owned())));
-        self.get("series", [given, filter.parameters(), measures.parameters()]).await
+        let SeriesResponse { points, overflowed, caveats, .. } =
+            self.get("series", [given, filter.parameters(), measures.parameters()]).await?;
+        Ok(Found { kind: Kind::Points, rollups: points, caveats, overflowed })
     }
 
     async fn get<T: DeserializeOwned, const N: usize>(

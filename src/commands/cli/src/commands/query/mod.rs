@@ -16,7 +16,7 @@ use hourmark_console::output::times::Step;
 use hourmark_console::output::{Format, Output};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_result_rows::Cut;
+use hourmark_result_rows::{Cut, Topic};
 use show::View;
 
 /// Show an app's response times and errors over time
@@ -105,22 +105,25 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let format = arguments.output.format();
     // Programs find the rollups under the name of the step that they requested.
     let is_in_hours =
-        step == Step::Quarter && format == Format::Table && found.cut.as_ref().is_some_and(Cut::is_in_hours);
+        step == Step::Quarter && format == Format::Table && found.caveats.cut.as_ref().is_some_and(Cut::is_in_hours);
     let shown = if is_in_hours { Step::Hour } else { step };
     let has_zone = arguments.range.tz.is_some();
     let view = View { app, filter, step: shown, has_quantiles, has_zone, clock: &clock, screen: Screen::of_stdout() };
     output::print(&view.render(&found, format)?)?;
-    if let Some(cut) = &found.cut {
+    let mut caveats = found.caveats.notes(&clock);
+    // The fetch has printed the note about the hours, and that about the range gets a hint.
+    caveats.take(Topic::Hours);
+    caveats.take(Topic::Range);
+    if let Some(cut) = &found.caveats.cut {
         tell(fetch::note(&client, arguments, step, cut).await);
     }
+    caveats.rest().for_each(tell);
     // JSON output passes on rollups that this version cannot parse.
     let rows = found.rows().unwrap_or_default();
-    if let Some(incomplete) = rows.first().and_then(|row| row.context.compared_incomplete.as_ref()) {
-        tell(notes::incomplete(incomplete, &clock));
-    }
+    let measured = Vec::from_iter(rows.iter().map(|row| &row.measured));
     let notes = [
-        output::outcomes::note(rows.iter().map(|row| &row.measured)),
-        notes::estimates(&rows),
+        output::outcomes::note(measured.iter().copied()),
+        notes::estimates(&measured),
         notes::overflow(found.overflowed, filter, None),
     ];
     notes.into_iter().flatten().for_each(tell);

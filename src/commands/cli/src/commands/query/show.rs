@@ -10,7 +10,7 @@ use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::{Clock, Step};
 use hourmark_console::output::{Format, chart, json, table};
 use hourmark_result_rows::csv::Dialect;
-use hourmark_result_rows::{Cell, Comparison, Cut, SelectedTime, Times, Value, to_csv};
+use hourmark_result_rows::{Caveats, Cell, Comparison, Times, Value, to_csv};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
@@ -36,10 +36,8 @@ struct Document<'a> {
     /// Under the name of their step: `hours`, `days`.
     #[serde(flatten)]
     rollups: BTreeMap<String, &'a [Box<RawValue>]>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    cut: Option<&'a Cut>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    selected: Option<&'a SelectedTime>,
+    #[serde(flatten, serialize_with = "Caveats::serialize_cut_first")]
+    caveats: Caveats,
     #[serde(skip_serializing_if = "Option::is_none")]
     overflowed: Option<bool>,
 }
@@ -47,6 +45,7 @@ struct Document<'a> {
 impl View<'_> {
     /// Formats at least one rollup.
     pub fn render(&self, found: &Found, format: Format) -> Result<String, Failure> {
+        let compared = found.caveats.compared.as_ref();
         Ok(match (format, self.step) {
             (Format::Json, Step::Total) => json(&found.rollups[0]),
             (Format::Json, step) => {
@@ -54,17 +53,16 @@ impl View<'_> {
                 json(&Document {
                     app_id: self.app,
                     rollups,
-                    cut: found.cut.as_ref(),
-                    selected: found.selected.as_ref(),
+                    caveats: found.caveats.clone(),
                     overflowed: found.overflowed,
                 })
             }
             (Format::Csv, _) => {
                 let rows = found.rows()?;
-                let cells = |row| cells(row, self.has_zone.then_some(self.clock));
+                let cells = |row| cells(row, compared.is_some(), self.has_zone.then_some(self.clock));
                 to_csv(Dialect::Unix, &cells(&rows[0]), rows.iter().map(cells))
             }
-            (Format::Table, Step::Total) => self.total(&found.rows()?[0]),
+            (Format::Table, Step::Total) => self.total(&found.rows()?[0], compared),
             (Format::Table, _) => self.steps(&found.rows()?.iter().collect::<Vec<_>>()),
         })
     }
@@ -113,7 +111,7 @@ impl View<'_> {
     }
 
     /// Formats one line for each statistic.
-    fn total(&self, row: &Row) -> String {
+    fn total(&self, row: &Row, compared: Option<&Times>) -> String {
         let View { app, clock, screen, .. } = self;
         let (statistics, before) = (Statistic::all(&[row]), row.before());
         let times: Vec<_> =
@@ -125,7 +123,7 @@ impl View<'_> {
         let mut title =
             screen.wrap(&format!("{app}{} {}, times in ms", self.filter.description(), clock.range(&range)));
         let mut columns = vec![values("value", Some(&row.measured))];
-        if let Some(compared) = &row.context.compared {
+        if let Some(compared) = compared {
             let none = if before.is_none() { "no events " } else { "" };
             title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
         }
@@ -161,15 +159,15 @@ fn bounds(statistic: Statistic, row: &Row) -> Option<String> {
 }
 
 /// With a `clock`, a cell names the local day, because the times are in UTC.
-fn cells<'a>(row: &'a Row, clock: Option<&Clock>) -> Vec<Cell<'a>> {
-    let Context { from, to, state, hours, compared, .. } = &row.context;
+fn cells<'a>(row: &'a Row, is_compared: bool, clock: Option<&Clock>) -> Vec<Cell<'a>> {
+    let Context { from, to, state, hours, .. } = &row.context;
     let mut keys = vec![Cell::new(if state.is_some() { "hour" } else { "from" }, Value::TimeText(from))];
     keys.extend(state.iter().map(|state| Cell::new("state", Value::text(state))));
     keys.extend(to.iter().map(|to| Cell::new("to", Value::TimeText(to))));
     keys.extend(hours.map(|hours| Cell::new("hours", Value::Count(hours))));
-    let mut cells = row.cells(keys, compared.is_some());
+    let mut cells = row.cells(keys, is_compared);
     cells.extend(clock.map(|clock| Cell::new("day", Value::text(clock.at(from).date().to_string()))));
-    if compared.is_some() {
+    if is_compared {
         cells.extend(Comparison::change_cells(row.context.change.as_deref(), &row.measured));
     }
     cells

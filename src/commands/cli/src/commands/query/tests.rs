@@ -1,11 +1,12 @@
 //! Tests how `hourmark query` prints a result.
 
-use super::fetch::Found;
+use super::fetch::{Found, Kind};
 use super::show::View;
 use crate::queries::flags::Filter;
 use hourmark_console::output::Format;
 use hourmark_console::output::screen::Screen;
 use hourmark_console::output::times::{Clock, Step};
+use hourmark_result_rows::Caveats;
 use serde_json::value::RawValue;
 
 const HOURS: [&str; 2] =
@@ -19,7 +20,7 @@ fn render(heads: &[&str], step: Step, format: Format, has_charts: bool) -> Strin
 fn render_on(screen: Screen, heads: &[&str], step: Step, format: Format) -> String {
     let rollup = |head: &&str| {
         let text = format!(
-            r#"{{"app_id": "checkout", {head}, "count": 1234, "late": 0,
+            r#"{{"app_id": "checkout", {head}, "revision": 1, "count": 1234, "late": 0,
                 "average_ms": 18.400000000000002, "min_ms": 0.9, "max_ms": 812.003, "median_ms": 12.75, "sum_ms": 22705600000000.000001,
                 "quantiles": [{{"q": 0.5, "value_ms": 12.75, "low_ms": 12.62, "high_ms": 12.88}},
                               {{"q": 0.99, "value_ms": 700.0, "low_ms": 693.0, "high_ms": 707.0}}], "relative_accuracy": 0.01}}"#
@@ -27,7 +28,13 @@ fn render_on(screen: Screen, heads: &[&str], step: Step, format: Format) -> Stri
         RawValue::from_string(text.replace('\n', "")).unwrap()
     };
     let clock = &Clock::new("Europe/Paris".parse().ok());
-    let found = Found { rollups: heads.iter().map(rollup).collect(), ..Found::default() };
+    let kind = match step {
+        Step::Hour => Kind::Hours,
+        Step::Day | Step::Total => Kind::Summaries,
+        _ => Kind::Points,
+    };
+    let found =
+        Found { kind, rollups: heads.iter().map(rollup).collect(), caveats: Caveats::default(), overflowed: None };
     View { app: "checkout", filter: &Filter::default(), step, has_quantiles: false, has_zone: false, clock, screen }
         .render(&found, format)
         .unwrap()
@@ -83,9 +90,10 @@ fn csv_has_every_digit_and_times_in_utc() {
 
 #[test]
 fn errors_are_shown_where_they_are_known() {
-    let unknown = r#""from": "2026-11-22T20:16:00Z", "error_count": null, "statuses": null"#;
-    let known = r#""from": "2026-11-22T20:17:00Z", "error_count": 3, "error_rate": 0.25, "outcome_count": 12,
-        "statuses": {"200": 9, "500": 3}"#;
+    let unknown =
+        r#""from": "2026-11-22T20:16:00Z", "to": "2026-11-22T20:17:00Z", "error_count": null, "statuses": null"#;
+    let known = r#""from": "2026-11-22T20:17:00Z", "to": "2026-11-22T20:18:00Z", "hours": 1,
+        "error_count": 3, "error_rate": 0.25, "outcome_count": 12, "statuses": {"200": 9, "500": 3}"#;
     let table = render(&[unknown, known], Step::Minute, Format::Table, false);
     let cells = |line: usize| table.lines().nth(line).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(cells(1).starts_with("minute count errors error rate average "), "{table}");

@@ -3,19 +3,19 @@
 use super::sections;
 use crate::queries::client::{QueryClient, QueryFlags, failure, with_query};
 use crate::queries::flags::{Compare, Parameters, Range, Schedule, Selection, as_flags};
-use crate::queries::notes;
 use crate::queries::uncounted::Uncounted;
+use crate::queries::{notes, rows};
 use cluster::environment::{SystemClock, WallClock};
-use hourmark_admin_api::{IncidentList, LACKS_QUARANTINED, ObjectiveList};
+use hourmark_admin_api::{LACKS_QUARANTINED, ObjectiveList};
+use hourmark_attention::IncidentList;
 use hourmark_console::connection::DEFAULT_TIMEOUT;
-use hourmark_console::failure::{Exit, Failure};
+use hourmark_console::failure::{Exit, Failure, unreadable};
 use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Clock;
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR};
-use hourmark_query::response::overview::Point;
+use hourmark_query::response::overview::{Point, SeriesResponse, TopResponse};
 use hourmark_report::{ClusterReport, Curves, Highlights, Period, QUANTILES, Ranked, Section};
-use hourmark_result_rows::{Comparison, Cut, Gap, Incomplete, SelectedTime, Times};
-use serde::Deserialize;
+use hourmark_result_rows::{Caveats, Times, Topic};
 
 /// The tables have this many apps, and as many routes. A node adds histograms to no more.
 const ROWS_MAX: usize = 200;
@@ -39,31 +39,6 @@ pub struct Request<'a> {
     clock: Clock,
 }
 
-/// The response of `/v1/top`.
-#[derive(Deserialize)]
-struct Top {
-    from: String,
-    to: String,
-    app_count: u64,
-    apps: Vec<Row>,
-    route_count: Option<u64>,
-    routes: Option<Vec<Row>>,
-    total: Option<Row>,
-    change: Option<Box<Comparison>>,
-    compared: Option<Times>,
-    compared_incomplete: Option<Incomplete>,
-    selected: Option<SelectedTime>,
-    cut: Option<Cut>,
-    #[serde(default)]
-    gaps: Vec<Gap>,
-}
-
-/// The response of `/v1/series`.
-#[derive(Deserialize)]
-struct Series {
-    points: Vec<Row>,
-}
-
 impl<'a> Request<'a> {
     pub fn new(
         query_flags: &'a QueryFlags,
@@ -78,26 +53,25 @@ impl<'a> Request<'a> {
     /// Fails with [`Exit::NotFound`] if the range has no events.
     pub async fn report(&self) -> Result<ClusterReport, Failure> {
         let histogram = self.flags.html.as_ref().map(|_| "true".to_owned());
-        let mut top = self.ranking(None, "count", histogram).await?;
-        let range = self.period(top.times());
+        let top = self.ranking(None, "count", histogram).await?;
+        let range = self.period(top.times.clone());
         let subject = match as_flags(&self.selection.parameters()) {
             flags if flags.is_empty() => "all apps".to_owned(),
             flags => format!("apps matching{flags}"),
         };
         let uncounted = Uncounted::fetch(self.client.plain(), |name| self.selection.has(name)).await;
-        let Some(mut total) = top.total.take() else {
-            let why: String = notes::gaps(&top.gaps).map(|note| format!("\n{note}")).collect();
+        let Some(total) = rows::total(&top, "") else {
+            let why: String = top.caveats.notes(&self.clock).take(Topic::Gap).map(|note| format!("\n{note}")).collect();
             return Err(Failure::new(
                 Exit::NotFound,
                 format!("no events for {subject} {}{why}{}", range.text, uncounted.hint()),
             ));
         };
-        let compared = top.usable_comparison().map(|times| self.period(times));
-        total.context.change = top.change.take();
+        let compared = usable_comparison(&top)?.map(|times| self.period(times));
         let by_route = self.ranking(Some("route"), "count", None).await?;
-        let mut remarks = [self.remarks(&top), self.remarks(&by_route)].concat();
-        let apps = top.ranked();
-        let routes = by_route.ranked();
+        let mut remarks = [self.remarks(&top.caveats), self.remarks(&by_route.caveats)].concat();
+        let apps = ranked(&top)?;
+        let routes = ranked(&by_route)?;
 
         let mut sections = vec![self.incidents(&range.times).await?];
         sections.push(match &compared {
@@ -124,7 +98,7 @@ impl<'a> Request<'a> {
     /// Fetches the charts of a report.
     pub async fn curves(&self, report: &ClusterReport) -> Result<Curves, Failure> {
         let times = &report.range.times;
-        let is_hourly = time_ms(&times.to) - time_ms(&times.from) <= HOURLY_DAYS_MAX * 24 * MS_PER_HOUR;
+        let is_hourly = time(&times.to)?.0 - time(&times.from)?.0 <= HOURLY_DAYS_MAX * 24 * MS_PER_HOUR;
         // The chart of the rate would divide the selected hours of a day by the whole day.
         if !is_hourly && self.schedule.hours.is_some() {
             let why = format!("--html with --hours needs a range of at most {HOURLY_DAYS_MAX} days");
@@ -150,13 +124,18 @@ impl<'a> Request<'a> {
         Ok(Curves { step_ms, has_selected_hours: !self.schedule.is_empty(), total, apps })
     }
 
-    async fn ranking(&self, group_by: Option<&str>, by: &str, histogram: Option<String>) -> Result<Top, Failure> {
+    async fn ranking(
+        &self,
+        group_by: Option<&str>,
+        by: &str,
+        histogram: Option<String>,
+    ) -> Result<TopResponse, Failure> {
         let own =
             vec![("group_by", group_by.map(str::to_owned)), ("by", Some(by.to_owned())), ("histogram", histogram)];
         self.top([own, self.range.parameters(Some(Compare::Previous))].concat()).await
     }
 
-    async fn top(&self, own: Parameters) -> Result<Top, Failure> {
+    async fn top(&self, own: Parameters) -> Result<TopResponse, Failure> {
         let shared = vec![
             ("limit", Some(ROWS_MAX.to_string())),
             ("q", Some(QUANTILES.to_owned())),
@@ -170,12 +149,13 @@ impl<'a> Request<'a> {
         let mut further = Vec::new();
         for (ranked, group_by) in [(apps, None), (routes, Some("route"))] {
             for by in ["p95_change", "error_rate_change"].into_iter().filter(|_| is_cut(ranked)) {
-                further.extend(self.ranking(group_by, by, None).await?.ranked().rows);
+                further.extend(rows::ranked(&self.ranking(group_by, by, None).await?));
             }
         }
         let before = self.top([self.within(earlier), vec![("by", Some("count".to_owned()))]].concat()).await?;
         let has_stopped = |old: &&Row| apps.rows.iter().all(|app| app.context.app_id != old.context.app_id);
-        let stopped = before.apps.iter().filter(|old| !is_cut(apps) && has_stopped(old));
+        let earlier_apps = rows::ranked(&before);
+        let stopped = earlier_apps.iter().filter(|old| !is_cut(apps) && has_stopped(old));
         let mut section = sections::worse(apps.rows.iter().chain(&routes.rows).chain(&further), stopped);
         if is_cut(apps) || before.app_count > ROWS_MAX as u64 {
             section.notes.push("There are too many apps to list all that have stopped.".to_owned());
@@ -193,30 +173,29 @@ impl<'a> Request<'a> {
     async fn objectives(&self, times: &Times) -> Result<Section, Failure> {
         let path = with_query("/v1/objectives", self.within(times));
         let list: ObjectiveList = self.client.plain().ask(&path, DEFAULT_TIMEOUT).await.map_err(failure)?;
-        Ok(sections::objectives(&list, self.selection))
+        Ok(sections::objectives(&list, self.selection, &self.clock))
     }
 
     /// The running step ends now, so that its rate is not too low.
     async fn points(&self, parameters: Parameters) -> Result<Vec<Point>, Failure> {
-        let series: Series = self.client.get("series", parameters).await?;
-        let point = |Row { measured, context }| {
-            let to = EventTime(so_far_ms(&context.from, context.to.as_deref().unwrap_or_default())).to_string();
-            Point { times: Times { from: context.from, to }, measured }
-        };
-        Ok(series.points.into_iter().map(point).collect())
+        let series: SeriesResponse = self.client.get("series", parameters).await?;
+        let mut points = series.read_points().map_err(unreadable)?;
+        for point in &mut points {
+            point.times.to = so_far(&point.times)?.end.to_string();
+        }
+        Ok(points)
     }
 
     /// Returns what limits the meaning of a ranking.
-    fn remarks(&self, top: &Top) -> Vec<String> {
-        let own = [
-            top.cut.as_ref().map(|cut| self.clock.cut(cut)),
-            notes::rounded_hours(top.selected.as_ref()),
-            top.compared_incomplete.as_ref().map(|incomplete| notes::incomplete(incomplete, &self.clock)),
-            top.selected
-                .as_ref()
-                .map(|_| "only the selected hours count, except in incidents and objectives".to_owned()),
-        ];
-        own.into_iter().flatten().chain(notes::gaps(&top.gaps)).map(|note| sentence(&note)).collect()
+    fn remarks(&self, caveats: &Caveats) -> Vec<String> {
+        let mut notes = caveats.notes(&self.clock);
+        let gaps = notes.take(Topic::Gap);
+        let mut remarks = Vec::from_iter(notes.rest().map(|note| sentence(&note.text)));
+        if caveats.selected.is_some() {
+            remarks.push("Only the selected hours count, except in incidents and objectives.".to_owned());
+        }
+        remarks.extend(gaps.map(|note| sentence(&note.text)));
+        remarks
     }
 
     fn period(&self, times: Times) -> Period {
@@ -230,48 +209,53 @@ impl<'a> Request<'a> {
     }
 }
 
-impl Top {
-    fn times(&self) -> Times {
-        Times { from: self.from.clone(), to: self.to.clone() }
-    }
+/// Returns the earlier range, unless it has no events, or the data begins in its second half.
+fn usable_comparison(top: &TopResponse) -> Result<Option<Times>, Failure> {
+    let Some(earlier) = top.caveats.compared.clone().filter(|_| top.change.is_some()) else { return Ok(None) };
+    let Some(incomplete) = &top.caveats.compared_incomplete else { return Ok(Some(earlier)) };
+    let middle = EventTime(time(&earlier.from)?.0.midpoint(time(&earlier.to)?.0));
+    Ok((time(&incomplete.data_from)? <= middle).then_some(earlier))
+}
 
-    /// Returns the earlier range, unless it has no events, or the data begins in its second half.
-    fn usable_comparison(&self) -> Option<Times> {
-        let earlier = self.compared.clone().filter(|_| self.change.is_some())?;
-        let middle_ms = time_ms(&earlier.from).midpoint(time_ms(&earlier.to));
-        self.compared_incomplete
-            .as_ref()
-            .is_none_or(|incomplete| time_ms(&incomplete.data_from) <= middle_ms)
-            .then_some(earlier)
-    }
-
-    fn ranked(self) -> Ranked {
-        let elapsed = (so_far_ms(&self.from, &self.to) - time_ms(&self.from)) as f64 / 1000.0;
-        Ranked {
-            rows: self.routes.unwrap_or(self.apps),
-            count: self.route_count.unwrap_or(self.app_count),
-            seconds: self.selected.map_or(elapsed, |selected| selected.seconds as f64),
-        }
-    }
+fn ranked(top: &TopResponse) -> Result<Ranked, Failure> {
+    let range = so_far(&top.times)?;
+    let elapsed = (range.end.0 - range.start.0) as f64 / 1000.0;
+    Ok(Ranked {
+        rows: rows::ranked(top),
+        count: top.route_count.unwrap_or(top.app_count),
+        seconds: top.caveats.selected.as_ref().map_or(elapsed, |selected| selected.seconds as f64),
+    })
 }
 
 fn is_cut(ranked: &Ranked) -> bool {
     ranked.count > ranked.rows.len() as u64
 }
 
-/// Turns a note for stderr into a sentence of the report.
-fn sentence(note: &str) -> String {
-    let mut letters = note.trim_start_matches("note: ").trim_end_matches('.').chars();
+/// Gives a text a capital letter and a full stop.
+fn sentence(text: &str) -> String {
+    let mut letters = text.trim_end_matches('.').chars();
     letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).chain(['.']).collect()
 }
 
-/// Returns the end of a range that a node has sent, or the current time if the range is still running.
-fn so_far_ms(from: &str, to: &str) -> u64 {
-    let now_ms = WallClock::new(SystemClock).now_ms();
-    if now_ms > time_ms(from) { now_ms.min(time_ms(to)) } else { time_ms(to) }
+/// Parses a range that a node has sent. If it is still running, it ends now.
+fn so_far(times: &Times) -> Result<std::ops::Range<EventTime>, Failure> {
+    let (start, end) = (time(&times.from)?, time(&times.to)?);
+    let now = EventTime(WallClock::new(SystemClock).now_ms());
+    Ok(start..if now > start { now.min(end) } else { end })
 }
 
-/// Nodes send only valid times.
-fn time_ms(time: &str) -> u64 {
-    Hour::parse_border(time).unwrap_or_default().0
+fn time(text: &str) -> Result<EventTime, Failure> {
+    Hour::parse_border(text).ok_or_else(|| unreadable(format_args!("{text:?} is not a time")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalid_time_of_a_node_is_an_error() {
+        let times = |from: &str| Times { from: from.to_owned(), to: "1970-01-01T02:00:00Z".to_owned() };
+        assert_eq!(so_far(&times("1970-01-01T01:00:00Z")).unwrap(), EventTime(MS_PER_HOUR)..EventTime(2 * MS_PER_HOUR));
+        assert!(so_far(&times("soon")).unwrap_err().message.contains("\"soon\" is not a time"));
+    }
 }

@@ -2,13 +2,14 @@
 
 use crate::commands::slo::{self, Line};
 use crate::queries::flags::Selection;
-use hourmark_admin_api::{IncidentList, ObjectiveList};
+use hourmark_admin_api::ObjectiveList;
+use hourmark_attention::IncidentList;
 use hourmark_console::output::row::Row;
 use hourmark_console::output::statistics::{Statistic, decimals};
 use hourmark_console::output::times::Clock;
 use hourmark_detect::{CRITICAL, IncidentView};
 use hourmark_report::{Item, Section, Tone};
-use hourmark_result_rows::{Gap, SloState, Times, Verdict};
+use hourmark_result_rows::{Caveats, SloState, Times, Topic, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The lists come before the tables, so each is short.
@@ -26,7 +27,7 @@ const JUDGED: [Statistic; 6] = [
 ];
 
 /// Lists the incidents of critical faults first, and origins before their consequences. Otherwise, the newest comes first.
-pub fn incidents(IncidentList { mut incidents, truncated, gaps }: IncidentList, clock: &Clock) -> Section {
+pub fn incidents(IncidentList { mut incidents, truncated, caveats }: IncidentList, clock: &Clock) -> Section {
     let is_critical = |incident: &IncidentView| incident.severity == CRITICAL;
     let critical_pages: BTreeSet<String> =
         incidents.iter().filter(|one| is_critical(one)).map(|one| one.page.clone()).collect();
@@ -43,7 +44,8 @@ pub fn incidents(IncidentList { mut incidents, truncated, gaps }: IncidentList, 
         };
         Item { status, tone, subject: incident.finding.summary.clone(), detail }
     };
-    let mut section = listed("Incidents", incidents.iter().map(item).collect(), &gaps, "No incidents.", "incidents");
+    let mut section =
+        listed("Incidents", incidents.iter().map(item).collect(), gaps(&caveats, clock), "No incidents.", "incidents");
     section.notes.extend(truncated.then(|| format!("Only the newest {} incidents were read.", incidents.len())));
     section
 }
@@ -62,7 +64,7 @@ pub fn worse<'a>(rows: impl Iterator<Item = &'a Row>, stopped: impl Iterator<Ite
     });
     let items = stopped.chain(changes.into_iter().map(|(_, item)| item)).collect();
     let command = "top --compare previous --by p95_change";
-    let mut section = listed(WORSE, items, &[], "No app or route is worse beyond chance.", command);
+    let mut section = listed(WORSE, items, Vec::new(), "No app or route is worse beyond chance.", command);
     let verdict = |row: &Row| row.context.change.as_ref()?.verdict;
     let undecided = rows.values().filter(|row| verdict(row).is_none_or(|verdict| verdict.doubt().is_some())).count();
     if undecided > 0 {
@@ -80,7 +82,7 @@ pub fn not_compared() -> Section {
 }
 
 /// Lists the budgets of the selected apps, the missed ones first.
-pub fn objectives(list: &ObjectiveList, selection: &Selection) -> Section {
+pub fn objectives(list: &ObjectiveList, selection: &Selection, clock: &Clock) -> Section {
     let item = |line: &Line<'_>| {
         let (status, tone) = match line.budget.and_then(|budget| budget.state) {
             Some(SloState::Missed) => ("Missed", Tone::Bad),
@@ -100,17 +102,12 @@ pub fn objectives(list: &ObjectiveList, selection: &Selection) -> Section {
     lines.sort_by(|one, other| remaining(one).total_cmp(&remaining(other)));
     let mut items = Vec::from_iter(lines.iter().map(item));
     items.sort_by_key(|item| item.tone);
-    listed("Objectives", items, &list.gaps, "No objective applies to these apps.", "slo list")
+    listed("Objectives", items, gaps(&list.caveats, clock), "No objective applies to these apps.", "slo list")
 }
 
 /// Lists the warnings about requests that the cluster is not counting, if there are any.
 pub fn uncounted(warnings: Vec<String>) -> Option<Section> {
-    let item = |warning: String| Item {
-        status: "Warning",
-        tone: Tone::Warn,
-        subject: warning.trim_start_matches("warning: ").to_owned(),
-        detail: String::new(),
-    };
+    let item = |subject| Item { status: "Warning", tone: Tone::Warn, subject, detail: String::new() };
     let items = Vec::from_iter(warnings.into_iter().map(item));
     (!items.is_empty()).then(|| Section { title: "Requests that are not counted", items, notes: Vec::new() })
 }
@@ -131,7 +128,7 @@ fn regression(name: &str, row: &Row) -> Option<(f64, Item)> {
 }
 
 /// Keeps the first items. `command` lists the others.
-fn listed(title: &'static str, mut items: Vec<Item>, gaps: &[Gap], none: &str, command: &str) -> Section {
+fn listed(title: &'static str, mut items: Vec<Item>, gaps: Vec<String>, none: &str, command: &str) -> Section {
     let mut notes = Vec::new();
     if items.is_empty() {
         notes.push(
@@ -146,8 +143,13 @@ fn listed(title: &'static str, mut items: Vec<Item>, gaps: &[Gap], none: &str, c
             Vec::from_iter(counts.iter().map(|((_, status), count)| format!("{count} {}", status.to_lowercase())));
         notes.push(format!("Not shown: {}. See `hourmark {command}`.", counts.join(", ")));
     }
-    notes.extend(gaps.iter().map(|gap| gap.detail.clone()));
+    notes.extend(gaps);
     Section { title, items, notes }
+}
+
+/// Returns what a list lacks. The notes of the whole report say how its range was rounded.
+fn gaps(caveats: &Caveats, clock: &Clock) -> Vec<String> {
+    caveats.notes(clock).take(Topic::Gap).map(|note| note.text).collect()
 }
 
 fn name(app: &str, route: Option<&str>) -> String {
@@ -157,11 +159,14 @@ fn name(app: &str, route: Option<&str>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hourmark_result_rows::GapReason;
+    use hourmark_result_rows::{Gap, GapReason};
 
     #[test]
     fn an_empty_list_with_a_gap_does_not_say_none() {
-        let notes = |gaps| incidents(IncidentList { gaps, ..IncidentList::default() }, &Clock::new(None)).notes;
+        let notes = |gaps: Vec<Gap>| {
+            incidents(IncidentList { caveats: Caveats::of_gaps(gaps), ..IncidentList::default() }, &Clock::new(None))
+                .notes
+        };
         assert_eq!(notes(Vec::new()), ["No incidents."]);
         let gap = Gap::new(GapReason::Outage, "Checks could not run.");
         assert_eq!(notes(vec![gap]), ["Nothing is visible, but the list may be incomplete.", "Checks could not run."]);
@@ -170,7 +175,7 @@ mod tests {
     #[test]
     fn a_long_list_says_what_it_leaves_out() {
         let item = |_| Item { status: "Missed", tone: Tone::Bad, subject: String::new(), detail: String::new() };
-        let section = listed("Objectives", (0..ITEMS_MAX + 2).map(item).collect(), &[], "", "slo list");
+        let section = listed("Objectives", (0..ITEMS_MAX + 2).map(item).collect(), Vec::new(), "", "slo list");
         assert_eq!(section.items.len(), ITEMS_MAX);
         assert_eq!(section.notes, ["Not shown: 2 missed. See `hourmark slo list`."]);
     }

@@ -3,7 +3,7 @@
 use crate::finding_view;
 use crate::queries::client::QueryClient;
 use crate::queries::flags::Parameters;
-use crate::queries::notes;
+use hourmark_attention::{AttentionApp, AttentionResponse};
 use hourmark_console::escape::escaped;
 use hourmark_console::failure::unreadable;
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -12,7 +12,6 @@ use hourmark_console::output::table::{Cell, Color, Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{self, Format, Table, json, table};
 use hourmark_console::process::tell;
-use hourmark_query::attention::{AttentionApp, AttentionResponse};
 use serde_json::value::RawValue;
 
 /// Requests the list and prints it.
@@ -28,7 +27,7 @@ pub async fn run(client: &QueryClient<'_>, parameters: Parameters, format: Forma
             Format::Csv => csv(&list),
             Format::Table => text(&list, clock, &Screen::of_stdout()),
         })?;
-        notes::gaps(&list.gaps).for_each(tell);
+        list.caveats.notes(clock).rest().for_each(tell);
     }
     if format == Format::Csv && !list.others.is_empty() {
         tell(

@@ -15,9 +15,10 @@ use hourmark_console::output::statistics::Statistic;
 use hourmark_console::output::{Format, Output, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_result_rows::{GapReason, Times};
+use hourmark_query::response::overview::TopResponse;
+use hourmark_result_rows::{GapReason, Topic};
 use serde_json::value::RawValue;
-use show::{Top, View};
+use show::View;
 use std::convert::Infallible;
 
 /// Nodes give no more apps a curve.
@@ -148,13 +149,16 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let size = vec![("limit", Some(limit.to_string())), ("curve", has_curves.then(|| shown.to_owned()))];
     let response: Box<RawValue> =
         client.get("top", [arguments.ranking(), range.parameters(*compare), size].concat()).await?;
-    let top: Top = serde_json::from_str(response.get()).map_err(unreadable)?;
-    let covered_range = vec![("from", Some(top.from.clone())), ("to", Some(top.to.clone()))];
+    let mut top: TopResponse = serde_json::from_str(response.get()).map_err(unreadable)?;
+    let covered_range = vec![("from", Some(top.times.from.clone())), ("to", Some(top.times.to.clone()))];
     let uncounted = Uncounted::fetch(client.plain(), is_selected).await;
-    notes::rounded_hours(top.selected.as_ref()).into_iter().for_each(tell);
-    if top.total.is_none() {
-        // The hints below say where the data begins.
-        notes::gaps(top.gaps.iter().filter(|gap| gap.reason != GapReason::Recording)).for_each(tell);
+    // The hints of an empty result say where the data begins.
+    top.caveats.gaps.retain(|gap| top.total.is_some() || gap.reason != GapReason::Recording);
+    let mut caveats = top.caveats.notes(&clock);
+    caveats.take(Topic::Hours).for_each(tell);
+    let gaps = caveats.take(Topic::Gap);
+    let Some(total) = &top.total else {
+        gaps.for_each(tell);
         let kept = vec![("compare", compare.map(|compare| compare.name().to_owned())), ("tz", range.zone())];
         let again = format!("top{}{}", as_flags(&kept), as_flags(&arguments.ranking()));
         let hint = match app {
@@ -163,14 +167,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
             None => String::new(),
         };
         let hint = uncounted.hint() + &hint;
-        let range = clock.range(&Times { from: top.from, to: top.to });
+        let range = clock.range(&top.times);
         let whose = match (app, as_flags(&selection.parameters())) {
             (Some(app), _) => format!(" for app {app:?}"),
             (None, flags) if flags.is_empty() => flags,
             (None, flags) => format!(" for apps matching{flags}"),
         };
         return Err(Failure::new(Exit::NotFound, format!("no events{whose}{} {range}{hint}", filter.description())));
-    }
+    };
     let hint = match (app, &top.group_by) {
         (Some(app), Some(name)) if top.group_count == Some(0) => {
             hints::for_label(&client, app, name, &covered_range).await
@@ -179,27 +183,26 @@ async fn execute(arguments: &Arguments) -> Outcome {
     };
     let field = notes::group_field(top.group_by.as_deref().unwrap_or("route"));
     let remarks = [
-        top.cut.as_ref().map(|cut| clock.cut(cut)),
-        top.compared_incomplete.as_ref().map(|incomplete| notes::incomplete(incomplete, &clock)),
-        top.count_without_label
+        top.count_without_route
+            .or(top.count_without_label)
             .filter(|count| *count > 0)
             .map(|count| format!("note: events without {field}, included in the total only: {count}{hint}")),
-        notes::estimates(top.total.as_slice()),
+        notes::estimates(&[total]),
         notes::overflow(top.overflowed, filter, arguments.group_by.as_deref()),
     ];
-    let apps = Vec::from_iter(top.apps.iter().map(|row| (row.context.app_id.as_str(), &row.measured)));
-    let mut notices = output::outcomes::notes(top.total.as_ref().map(|row| &row.measured), &apps);
-    notices.extend(top.notices.iter().map(|notice| format!("note: {notice}")));
-    notices.extend(notes::gaps(&top.gaps));
-    let has_buckets = top.total.as_ref().is_some_and(|row| row.measured.numbers.from_buckets);
+    let apps = Vec::from_iter(top.apps.iter().map(|row| (row.app_id.as_str(), &row.measured)));
+    let mut notices = output::outcomes::notes(Some(total), &apps);
+    notices.extend(top.notices.iter().flatten().map(|notice| format!("note: {notice}")));
     let has_quantiles = arguments.measures.quantiles.is_some();
     output::print(&match format {
         Format::Json => json(&response),
         Format::Csv => show::csv(&top),
-        Format::Table => View { by, filter, has_quantiles, clock: &clock, screen }.table(top),
+        Format::Table => View { by, filter, has_quantiles, clock: &clock, screen }.table(&top),
     })?;
+    caveats.rest().for_each(tell);
     remarks.into_iter().flatten().chain(notices).for_each(tell);
-    if has_buckets {
+    gaps.for_each(tell);
+    if total.numbers.from_buckets {
         uncounted.tell_with_buckets()
     } else {
         uncounted.tell()

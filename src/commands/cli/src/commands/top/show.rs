@@ -1,65 +1,18 @@
 //! A ranking as CSV, or as a table with bars and curves. Pure.
 
 use crate::queries::flags::Filter;
-use hourmark_console::output::row::{Context, Row};
+use crate::queries::rows;
+use hourmark_console::output::row::Row;
 use hourmark_console::output::screen::Screen;
 use hourmark_console::output::statistics::{Statistic, decimals, status_column, undecided_column};
 use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{chart, table};
+use hourmark_query::response::overview::TopResponse;
 use hourmark_result_rows::csv::Dialect;
-use hourmark_result_rows::{Cell, Comparison, Cut, Gap, Incomplete, SelectedTime, Times, Value, to_csv, unflatten};
-use serde::{Deserialize, Deserializer};
+use hourmark_result_rows::{Cell, Comparison, Value, to_csv};
 
 const BAR_WIDTH: usize = 8;
-
-/// The response of `/v1/top`.
-#[derive(Deserialize)]
-pub struct Top {
-    pub from: String,
-    pub to: String,
-    app_count: u64,
-    pub apps: Vec<Row>,
-    /// The app, if only its routes or label values are ranked.
-    app_id: Option<String>,
-    /// This field and the next two are present in a ranking of routes or label values.
-    #[serde(alias = "route_count")]
-    pub group_count: Option<u64>,
-    #[serde(alias = "routes")]
-    groups: Option<Vec<Group>>,
-    #[serde(alias = "count_without_route")]
-    pub count_without_label: Option<u64>,
-    /// The label, in a ranking of its values.
-    pub group_by: Option<String>,
-    pub overflowed: Option<bool>,
-    #[serde(default)]
-    pub notices: Vec<String>,
-    #[serde(default)]
-    pub gaps: Vec<Gap>,
-    pub total: Option<Row>,
-    change: Option<Box<Comparison>>,
-    compared: Option<Times>,
-    pub compared_incomplete: Option<Incomplete>,
-    pub cut: Option<Cut>,
-    pub selected: Option<SelectedTime>,
-}
-
-/// The row of a route, or of a label's value, which takes the place of the route.
-struct Group(Row);
-
-#[derive(Deserialize)]
-struct GroupName {
-    #[serde(alias = "route")]
-    value: String,
-}
-
-impl<'de> Deserialize<'de> for Group {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Group, D::Error> {
-        let (mut row, name): (Row, GroupName) = unflatten(deserializer)?;
-        row.context.route = Some(name.value);
-        Ok(Group(row))
-    }
-}
 
 /// How a ranking is shown.
 pub struct View<'a> {
@@ -73,50 +26,56 @@ pub struct View<'a> {
 }
 
 /// A line for each app or group. The total has none: it would be counted with them.
-pub fn csv<'a>(top: &'a Top) -> String {
-    let cells = |row: &'a Row| {
-        let app = top.app_id.as_ref().unwrap_or(&row.context.app_id);
-        let mut keys = vec![Cell::new("app_id", Value::text(app))];
-        keys.extend(top.group_by.as_deref().map(|name| Cell::new("label", Value::text(name))));
-        let column = if top.group_by.is_some() { "value" } else { "route" };
-        keys.extend(top.groups.is_some().then(|| Cell::nullable(column, row.context.route.as_deref(), Value::text)));
-        let mut cells = row.cells(keys, top.compared.is_some());
-        if let Some(earlier) = &top.compared {
-            cells.extend(Comparison::change_cells(row.context.change.as_deref(), &row.measured));
-            cells.extend(Comparison::range_cells(earlier));
-        }
-        cells
-    };
+pub fn csv(top: &TopResponse) -> String {
     // The total gives the header even if nothing has enough events.
-    let example = top.total.as_ref().map(cells).unwrap_or_default();
-    let groups = top.groups.iter().flatten().map(|group| &group.0);
-    to_csv(Dialect::Unix, &example, top.apps.iter().chain(groups).map(cells))
+    let total = rows::total(top, "");
+    let example = total.as_ref().map(|total| cells(top, total)).unwrap_or_default();
+    to_csv(Dialect::Unix, &example, rows::ranked(top).iter().map(|row| cells(top, row)))
+}
+
+fn cells<'a>(top: &'a TopResponse, row: &'a Row) -> Vec<Cell<'a>> {
+    let app = top.app_id.as_ref().unwrap_or(&row.context.app_id);
+    let mut keys = vec![Cell::new("app_id", Value::text(app))];
+    keys.extend(top.group_by.as_deref().map(|name| Cell::new("label", Value::text(name))));
+    let column = if top.group_by.is_some() { "value" } else { "route" };
+    keys.extend(group_count(top).map(|_| Cell::nullable(column, row.context.route.as_deref(), Value::text)));
+    let mut cells = row.cells(keys, top.caveats.compared.is_some());
+    if let Some(earlier) = &top.caveats.compared {
+        cells.extend(Comparison::change_cells(row.context.change.as_deref(), &row.measured));
+        cells.extend(Comparison::range_cells(earlier));
+    }
+    cells
+}
+
+/// Returns the number of routes or label values, unless apps are ranked.
+fn group_count(top: &TopResponse) -> Option<u64> {
+    top.route_count.or(top.group_count)
 }
 
 impl View<'_> {
     /// A line for each app or group, and one for all.
-    pub fn table(&self, top: Top) -> String {
+    pub fn table(&self, top: &TopResponse) -> String {
         let View { by, filter, clock, screen, .. } = self;
-        let Top { from, to, app_count, apps, app_id, group_count, groups, group_by, total, change, compared, .. } = top;
-        let heading = if groups.is_some() { group_by.as_deref().unwrap_or("route") } else { "app" };
+        let TopResponse { times, app_count, app_id, group_by, change, caveats, .. } = top;
+        let group_count = group_count(top);
+        let heading = if group_count.is_some() { group_by.as_deref().unwrap_or("route") } else { "app" };
         let whole = if app_id.is_some() { "(whole app)" } else { "(all apps)" };
         let owner = app_id.as_ref().map(|app| format!(" of {app}")).unwrap_or_default();
         let noun = if group_by.is_some() { format!("{heading} value") } else { heading.to_owned() };
-        let ranked: Vec<Row> = groups.map_or(apps, |groups| groups.into_iter().map(|group| group.0).collect());
-        let count = group_count.unwrap_or(app_count);
+        let ranked = rows::ranked(top);
+        let count = group_count.unwrap_or(*app_count);
         let which = match ranked.len() as u64 {
             1 if count == 1 => format!("1 {noun}"),
             shown if shown == count => format!("{shown} {noun}s"),
             shown => format!("{shown} of {count} {noun}s"),
         };
-        let range = clock.range(&Times { from, to });
+        let range = clock.range(times);
         let mut title = screen.wrap(&format!("{which}{owner}{} by {by} {range}, times in ms", filter.description()));
-        if let Some(compared) = &compared {
+        if let Some(compared) = &caveats.compared {
             let none = if change.is_none() { "no events " } else { "" };
             title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
         }
-        let context = Context { app_id: whole.to_owned(), change, ..Context::default() };
-        let total = total.map(|total| Row { context, ..total });
+        let total = rows::total(top, whole);
         let rows: Vec<&Row> = ranked.iter().chain(&total).collect();
         let names = if group_count.is_some() && app_id.is_none() {
             apps_and_groups(&rows, heading)
@@ -124,7 +83,7 @@ impl View<'_> {
             let name = |row: &&Row| row.context.route.as_ref().unwrap_or(&row.context.app_id).clone();
             Column::left(heading, NEEDED, rows.iter().map(name))
         };
-        title + &table::text(&names, &self.columns(&rows, ranked.len(), compared.is_some()), screen)
+        title + &table::text(&names, &self.columns(&rows, ranked.len(), caveats.compared.is_some()), screen)
     }
 
     /// The statistics always have the same order. The comparison and the charts of the ranked statistic follow them. The first `apps`
@@ -198,7 +157,7 @@ mod tests {
             "late": 0, "relative_accuracy": 0.01, "quantiles": [{"q": 0.95, "value_ms": ms, "low_ms": ms, "high_ms": ms}]})
     }
 
-    fn top() -> Top {
+    fn top() -> TopResponse {
         let change = |before, direction, verdict| {
             let each = json!({"direction": direction, "verdict": verdict, "ratio": 1.5});
             json!({"before": numbers(before), "count": each, "average": each, "median": each, "quantiles": [each]})
@@ -229,7 +188,7 @@ mod tests {
             clock: &Clock::new(None),
             screen: Screen::plain(64, true),
         };
-        let table = view.table(top());
+        let table = view.table(&top());
         assert_eq!(
             table.lines().skip(2).collect::<Vec<_>>(),
             [
@@ -249,7 +208,7 @@ mod tests {
             let filter = &Filter::default();
             let view =
                 View { by, filter, has_quantiles: false, clock: &Clock::new(None), screen: Screen::plain(200, false) };
-            let table = view.table(top());
+            let table = view.table(&top());
             let titles: Vec<_> = table.lines().nth(2).unwrap().split_whitespace().collect();
             let expected = ["app", "count", "sum", "average", "min", "median", "p95", "max"];
             let expected: Vec<_> = expected.into_iter().filter(|title| *title != "sum" || by == "sum").collect();
@@ -281,12 +240,12 @@ mod tests {
         group["value"] = "=a".into();
         let top = json!({"from": "2026-11-22T20:00:00Z", "to": "2026-11-22T20:15:00Z", "app_count": 0, "apps": [],
             "app_id": "shop", "group_by": "@\u{202e}", "group_count": 1, "groups": [group], "total": numbers(5.0)});
-        let top: Top = serde_json::from_str(&top.to_string()).unwrap();
+        let top: TopResponse = serde_json::from_str(&top.to_string()).unwrap();
         let csv = csv(&top);
         assert!(csv.starts_with("app_id,label,value,count,") && csv.contains("\nshop,'@\u{202e},'=a,10,"), "{csv}");
         let (filter, clock) = (&Filter::default(), &Clock::new(None));
         let table =
-            View { by: "p95", filter, has_quantiles: false, clock, screen: Screen::plain(120, false) }.table(top);
+            View { by: "p95", filter, has_quantiles: false, clock, screen: Screen::plain(120, false) }.table(&top);
         assert!(table.starts_with(r"1 @\u{202e} value of shop by p95 "), "{table}");
         assert!(table.contains("\n=a ") && !table.contains('\u{202e}'), "{table}");
     }
@@ -298,12 +257,12 @@ mod tests {
         route["route"] = "GET /cart".into();
         let top = json!({"from": "2026-11-22T20:00:00Z", "to": "2026-11-22T20:15:00Z", "app_count": 0, "apps": [],
             "route_count": 2, "routes": [route], "total": numbers(5.0)});
-        let top: Top = serde_json::from_str(&top.to_string()).unwrap();
+        let top: TopResponse = serde_json::from_str(&top.to_string()).unwrap();
         let csv = csv(&top);
         assert!(csv.starts_with("app_id,route,count,") && csv.contains("\nshop,GET /cart,10,"), "{csv}");
         let (filter, clock) = (&Filter::default(), &Clock::new(None));
         let table =
-            View { by: "p95", filter, has_quantiles: false, clock, screen: Screen::plain(100, false) }.table(top);
+            View { by: "p95", filter, has_quantiles: false, clock, screen: Screen::plain(100, false) }.table(&top);
         let starts = ["1 of 2 routes by p95 ", "app         route ", "shop        GET /cart ", "(all apps) "];
         assert!(table.lines().zip(starts).all(|(line, start)| line.starts_with(start)), "{table}");
     }
@@ -314,12 +273,12 @@ mod tests {
         route["route"] = "=a\u{202e}b".into();
         let top = json!({"from": "2026-11-22T20:00:00Z", "to": "2026-11-22T20:15:00Z", "app_count": 0, "apps": [],
             "app_id": "shop", "route_count": 2, "routes": [route], "total": numbers(5.0)});
-        let top: Top = serde_json::from_str(&top.to_string()).unwrap();
+        let top: TopResponse = serde_json::from_str(&top.to_string()).unwrap();
         let csv = csv(&top);
         assert!(csv.starts_with("app_id,route,count,") && csv.contains("\nshop,'=a\u{202e}b,10,"), "{csv}");
         let (filter, clock) = (&Filter::default(), &Clock::new(None));
         let table =
-            View { by: "p95", filter, has_quantiles: false, clock, screen: Screen::plain(100, false) }.table(top);
+            View { by: "p95", filter, has_quantiles: false, clock, screen: Screen::plain(100, false) }.table(&top);
         let names: Vec<_> = table.lines().skip(1).filter_map(|line| line.split("  ").next()).collect();
         assert!(table.starts_with("1 of 2 routes of shop by p95 "), "{table}");
         assert_eq!(names, ["route", r"=a\u{202e}b", "(whole app)"]);
