@@ -16,7 +16,7 @@ impl Signal {
     pub const ALL: [Signal; 3] = [Signal::Traces, Signal::Metrics, Signal::Logs];
 
     /// Returns the path of its exports over HTTP.
-    pub fn http_path(self) -> &'static str {
+    pub const fn http_path(self) -> &'static str {
         match self {
             Signal::Traces => "/v1/traces",
             Signal::Metrics => "/v1/metrics",
@@ -25,7 +25,7 @@ impl Signal {
     }
 
     /// Returns the path of its gRPC method.
-    pub fn grpc_path(self) -> &'static str {
+    pub const fn grpc_path(self) -> &'static str {
         match self {
             Signal::Traces => "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
             Signal::Metrics => "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",

@@ -169,7 +169,7 @@ impl Node {
         // Clients are let in last, when the gate knows the cluster's keys and every part runs.
         gate.enter(&cluster);
         kafka.serve(&cluster, &host, &intake, &gate, otlp.span_rules());
-        server.switch(http::assemble([
+        server.switch(hourmark_server::api::assemble([
             hourmark_server::ingest::endpoints(intake),
             exports,
             otlp_admin,

@@ -17,7 +17,7 @@ use hourmark_model::format::RecordCounts;
 use hourmark_node_config::Config;
 use hourmark_pull::RangeWriter;
 use hourmark_server::access::KeyGate;
-use hourmark_server::http::Endpoints;
+use hourmark_server::api::Endpoints;
 use hourmark_server::kafka::{Server, record_endpoints};
 use hourmark_sources::HttpRegistry;
 use std::collections::BTreeMap;

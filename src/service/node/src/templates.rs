@@ -7,7 +7,8 @@ use hourmark_admin_api::{TemplatesChange, TemplatesResponse};
 use hourmark_cluster_settings::{CurrentSettings, Settings};
 use hourmark_model::domain::RouteTemplates;
 use hourmark_routes::admin::{TemplateStore, template_endpoints};
-use hourmark_server::http::{Endpoints, Problem};
+use hourmark_server::api::Endpoints;
+use hourmark_server::http::Problem;
 use std::sync::Arc;
 
 /// Returns the routes that list and change the templates.

@@ -29,7 +29,7 @@ use cluster::Cluster;
 use cluster::environment::Environment;
 use hourmark_cluster_settings::ClusterSettings;
 use hourmark_server::access::KeyGate;
-use hourmark_server::http::Endpoints;
+use hourmark_server::api::Endpoints;
 use online::OnlineSource;
 use restore::ClusterDestination;
 use std::sync::Arc;

@@ -3,25 +3,23 @@
 //! A handler writes its audit record before the call. That also brings this node's metadata up to date, so a backup has no API key that
 //! was removed before it, and a restore does not build on outdated keys or settings.
 
+use axum::Extension;
 use axum::body::{Body, Bytes};
-use axum::extract::State;
-use axum::http::{StatusCode, Uri, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::post;
-use axum::{Extension, Router};
 use cluster::PartitionId;
 use hourmark_backup::cluster::{ClusterError, Destination, Export, Plan, Source};
 use hourmark_backup::protocol;
 use hourmark_model::domain::format_bytes;
 use hourmark_model::format::RestoreStep;
-use hourmark_server::access::Audit;
-use hourmark_server::http::description::Binary;
-use hourmark_server::http::{Endpoints, Problem, Uncompressed};
+use hourmark_server::api::{
+    self, Access, Binary, Content, Endpoint, Endpoints, Incoming, Payload, Purpose, Reply, Row, Tag, Verb, boxed,
+};
+use hourmark_server::http::{Problem, Uncompressed};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;
-use utoipa::OpenApi;
 
 /// More than the largest entry of a log.
 const LARGE_BODY_BYTES_MAX: usize = 16 << 20;
@@ -32,47 +30,151 @@ const SMALL_BODY_BYTES_MAX: usize = 1 << 10;
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
+const BINARY: &[Content] = &[Content::of::<Binary>("application/octet-stream")];
+
+const BACKUP_ROUTES: &[Endpoint<Arc<dyn Source>>] = &[
+    Endpoint {
+        verb: Verb::Post,
+        path: protocol::OPEN,
+        access: Access::ADMIN,
+        tag: Tag::Backup,
+        id: "open_backup_exports",
+        summary: "Opens an export of each partition, or of one.",
+        description: "",
+        parameters: &[],
+        payload: Some(Payload { description: "", contents: BINARY }),
+        replies: &[Reply::new(200, "The exports", BINARY), Reply::problem(409, "`conflict`")],
+        handler: |source, request| boxed(open_backup_exports(source, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: protocol::UNCHANGED,
+        access: Access::ADMIN.with(Purpose::Transfer),
+        tag: Tag::Backup,
+        id: "skip_unchanged_periods",
+        summary: "Leaves the days and hours that an earlier backup has out of an export.",
+        description: "",
+        parameters: &[],
+        payload: Some(Payload { description: "", contents: BINARY }),
+        replies: &[
+            Reply::new(200, "The checksums", BINARY),
+            Reply::problem(409, "`conflict`"),
+            Reply::problem(410, "`export_lost`"),
+        ],
+        handler: |source, request| boxed(skip_unchanged_periods(source, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: protocol::PAGE,
+        access: Access::ADMIN.with(Purpose::Transfer),
+        tag: Tag::Backup,
+        id: "read_backup_page",
+        summary: "Returns a page of an export.",
+        description: "",
+        parameters: &[],
+        payload: Some(Payload { description: "", contents: BINARY }),
+        replies: &[
+            Reply::new(200, "The page", BINARY),
+            Reply::problem(409, "`conflict`"),
+            Reply::problem(410, "`export_lost`"),
+        ],
+        handler: |source, request| boxed(read_backup_page(source, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: protocol::METADATA,
+        access: Access::ADMIN,
+        tag: Tag::Backup,
+        id: "read_backup_metadata",
+        summary: "Returns the settings, the hashes of the API keys, and the sources without their passwords.",
+        description: "",
+        parameters: &[],
+        payload: Some(Payload { description: "", contents: BINARY }),
+        replies: &[Reply::new(200, "The metadata", BINARY), Reply::problem(409, "`conflict`")],
+        handler: |source, request| boxed(read_backup_metadata(source, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: protocol::COMPLETE,
+        access: Access::ADMIN,
+        tag: Tag::Backup,
+        id: "complete_backup",
+        summary: "Reports that a backup is complete, for the metric of the last success.",
+        description: "",
+        parameters: &[],
+        payload: Some(Payload { description: "", contents: BINARY }),
+        replies: &[Reply::new(200, "The time was stored", BINARY), Reply::problem(409, "`conflict`")],
+        handler: |source, request| boxed(complete_backup(source, request.into())),
+    },
+];
+
+const RESTORE_ROUTES: &[Endpoint<Arc<dyn Destination>>] = &[
+    Endpoint {
+        verb: Verb::Post,
+        path: protocol::BEGIN,
+        access: Access::ADMIN,
+        tag: Tag::Backup,
+        id: "begin_restore",
+        summary: "Begins or continues a restore into an empty cluster.",
+        description: "The cluster rejects writes and queries until the restore is finished.",
+        parameters: &[],
+        payload: Some(Payload { description: "", contents: BINARY }),
+        replies: &[
+            Reply::new(200, "How far each partition has been restored", BINARY),
+            Reply::problem(409, "`conflict`"),
+        ],
+        handler: |destination, request| boxed(begin_restore(destination, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: protocol::ADD,
+        access: Access::ADMIN.with(Purpose::Transfer),
+        tag: Tag::Backup,
+        id: "add_restore_records",
+        summary: "Adds records of a backup to a partition.",
+        description: "",
+        parameters: &[],
+        payload: Some(Payload { description: "", contents: BINARY }),
+        replies: &[
+            Reply::new(200, "How far the partition has been restored", BINARY),
+            Reply::problem(409, "`conflict`"),
+        ],
+        handler: |destination, request| boxed(add_restore_records(destination, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: protocol::FINISH,
+        access: Access::ADMIN,
+        tag: Tag::Backup,
+        id: "finish_restore",
+        summary: "Finishes a restore, if the cluster has all records of the backup.",
+        description: "",
+        parameters: &[],
+        payload: Some(Payload { description: "", contents: BINARY }),
+        replies: &[
+            Reply::new(200, "The cluster accepts writes and queries", BINARY),
+            Reply::problem(409, "`conflict`"),
+        ],
+        handler: |destination, request| boxed(finish_restore(destination, request.into())),
+    },
+];
+
 /// The routes of this module.
 pub fn endpoints(source: Arc<dyn Source>, destination: Arc<dyn Destination>) -> Endpoints {
-    let backup: Router = Router::new()
-        .route(protocol::OPEN, post(open_backup_exports))
-        .route(protocol::UNCHANGED, post(skip_unchanged_periods))
-        .route(protocol::PAGE, post(read_backup_page))
-        .route(protocol::METADATA, post(read_backup_metadata))
-        .route(protocol::COMPLETE, post(complete_backup))
-        .with_state(source);
-    let restore: Router = Router::new()
-        .route(protocol::BEGIN, post(begin_restore))
-        .route(protocol::ADD, post(add_restore_records))
-        .route(protocol::FINISH, post(finish_restore))
-        .with_state(destination);
-    Endpoints { routes: backup.merge(restore), openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(&[BACKUP_ROUTES], source).and(Endpoints::new(&[RESTORE_ROUTES], destination))
 }
 
-#[derive(OpenApi)]
-#[openapi(
-    paths(open_backup_exports, skip_unchanged_periods, read_backup_page, read_backup_metadata, complete_backup,
-        begin_restore, add_restore_records, finish_restore),
-    tags((name = "backup", description = "Used by `hourmark backup` and `hourmark restore`. The bodies are internal to Hourmark"))
-)]
-struct Api;
+/// Returns the rows of these routes.
+pub(crate) fn rows() -> Vec<&'static Row> {
+    [api::rows(&[BACKUP_ROUTES]), api::rows(&[RESTORE_ROUTES])].concat()
+}
 
-/// Opens an export of each partition, or of one.
-#[utoipa::path(post, path = "/v1/backup/exports", tag = "backup",
-    request_body(content = Binary, content_type = "application/octet-stream"),
-    responses(
-        (status = 200, description = "The exports", body = Binary, content_type = "application/octet-stream"),
-        (status = 409, description = "`conflict`", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn open_backup_exports(
-    State(source): State<Arc<dyn Source>>,
-    audit: Audit,
-    uri: Uri,
-    body: Body,
+    source: Arc<dyn Source>,
+    Incoming { audit, parameters, body, .. }: Incoming,
 ) -> Result<Response, Problem> {
     let partition: Option<PartitionId> = read(body, SMALL_BODY_BYTES_MAX).await?;
-    if uri.path_and_query().is_none_or(|path| path != protocol::OPEN_CHUNKS) {
+    if parameters.uri.path_and_query().is_none_or(|path| path != protocol::OPEN_CHUNKS) {
         return Err(to_problem(protocol::outdated_command()));
     }
     let what = partition.map_or_else(|| "all partitions".to_owned(), |partition| format!("partition {partition}"));
@@ -80,85 +182,38 @@ async fn open_backup_exports(
     respond(source.open(partition).await)
 }
 
-/// Leaves the days and hours that an earlier backup has out of an export.
-#[utoipa::path(post, path = "/v1/backup/unchanged", tag = "backup",
-    request_body(content = Binary, content_type = "application/octet-stream"),
-    responses(
-        (status = 200, description = "The checksums", body = Binary, content_type = "application/octet-stream"),
-        (status = 409, description = "`conflict`", body = Problem, content_type = "application/problem+json"),
-        (status = 410, description = "`export_lost`", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn skip_unchanged_periods(State(source): State<Arc<dyn Source>>, body: Body) -> Result<Response, Problem> {
+async fn skip_unchanged_periods(source: Arc<dyn Source>, Incoming { body, .. }: Incoming) -> Result<Response, Problem> {
     let (export, earlier): (Export, Vec<_>) = read(body, LARGE_BODY_BYTES_MAX).await?;
     respond(source.skip_unchanged(export, &earlier).await)
 }
 
-/// Returns a page of an export.
-#[utoipa::path(post, path = "/v1/backup/pages", tag = "backup",
-    request_body(content = Binary, content_type = "application/octet-stream"),
-    responses(
-        (status = 200, description = "The page", body = Binary, content_type = "application/octet-stream"),
-        (status = 409, description = "`conflict`", body = Problem, content_type = "application/problem+json"),
-        (status = 410, description = "`export_lost`", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn read_backup_page(State(source): State<Arc<dyn Source>>, body: Body) -> Result<Response, Problem> {
+async fn read_backup_page(source: Arc<dyn Source>, Incoming { body, .. }: Incoming) -> Result<Response, Problem> {
     let (export, number): (Export, u64) = read(body, SMALL_BODY_BYTES_MAX).await?;
     respond(source.page(export, number).await)
 }
 
-/// Returns the settings, the hashes of the API keys, and the sources without their passwords.
-#[utoipa::path(post, path = "/v1/backup/metadata", tag = "backup",
-    request_body(content = Binary, content_type = "application/octet-stream"),
-    responses(
-        (status = 200, description = "The metadata", body = Binary, content_type = "application/octet-stream"),
-        (status = 409, description = "`conflict`", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn read_backup_metadata(
-    State(source): State<Arc<dyn Source>>,
-    audit: Audit,
-    uri: Uri,
-    body: Body,
+    source: Arc<dyn Source>,
+    Incoming { audit, parameters, body, .. }: Incoming,
 ) -> Result<Response, Problem> {
     read::<()>(body, SMALL_BODY_BYTES_MAX).await?;
     audit.begin("back up settings, API keys and sources", false).await?;
-    if uri.path_and_query().is_some_and(|path| path == protocol::METADATA_AND_INCIDENTS) {
+    if parameters.uri.path_and_query().is_some_and(|path| path == protocol::METADATA_AND_INCIDENTS) {
         let (metadata, incidents) = source.metadata_and_incidents().await.map_err(to_problem)?;
         return Ok(to_response(protocol::encode_with_incidents(&metadata, &incidents)));
     }
     respond(source.metadata().await)
 }
 
-/// Reports that a backup is complete, for the metric of the last success.
-#[utoipa::path(post, path = "/v1/backup/complete", tag = "backup",
-    request_body(content = Binary, content_type = "application/octet-stream"),
-    responses(
-        (status = 200, description = "The time was stored", body = Binary, content_type = "application/octet-stream"),
-        (status = 409, description = "`conflict`", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn complete_backup(State(source): State<Arc<dyn Source>>, audit: Audit, body: Body) -> Result<Response, Problem> {
+async fn complete_backup(source: Arc<dyn Source>, Incoming { audit, body, .. }: Incoming) -> Result<Response, Problem> {
     let began_ms: u64 = read(body, SMALL_BODY_BYTES_MAX).await?;
     audit.begin("complete a backup", false).await?;
     respond(source.complete(began_ms).await)
 }
 
-/// Begins or continues a restore into an empty cluster.
-///
-/// The cluster rejects writes and queries until the restore is finished.
-#[utoipa::path(post, path = "/v1/restore/begin", tag = "backup",
-    request_body(content = Binary, content_type = "application/octet-stream"),
-    responses(
-        (status = 200, description = "How far each partition has been restored", body = Binary, content_type = "application/octet-stream"),
-        (status = 409, description = "`conflict`", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn begin_restore(
-    State(destination): State<Arc<dyn Destination>>,
-    audit: Audit,
-    body: Body,
+    destination: Arc<dyn Destination>,
+    Incoming { audit, body, .. }: Incoming,
 ) -> Result<Response, Problem> {
     let body = read_bytes(body, BEGIN_BODY_BYTES_MAX).await?;
     let (plan, incidents) = protocol::decode_with_incidents::<Plan>(&body).map_err(to_problem)?;
@@ -166,31 +221,17 @@ async fn begin_restore(
     respond(destination.begin(&plan, &incidents).await)
 }
 
-/// Adds records of a backup to a partition.
-#[utoipa::path(post, path = "/v1/restore/records", tag = "backup",
-    request_body(content = Binary, content_type = "application/octet-stream"),
-    responses(
-        (status = 200, description = "How far the partition has been restored", body = Binary, content_type = "application/octet-stream"),
-        (status = 409, description = "`conflict`", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn add_restore_records(State(destination): State<Arc<dyn Destination>>, body: Body) -> Result<Response, Problem> {
+async fn add_restore_records(
+    destination: Arc<dyn Destination>,
+    Incoming { body, .. }: Incoming,
+) -> Result<Response, Problem> {
     let (partition, step): (PartitionId, RestoreStep) = read(body, LARGE_BODY_BYTES_MAX).await?;
     respond(destination.add(partition, step).await)
 }
 
-/// Finishes a restore, if the cluster has all records of the backup.
-#[utoipa::path(post, path = "/v1/restore/finish", tag = "backup",
-    request_body(content = Binary, content_type = "application/octet-stream"),
-    responses(
-        (status = 200, description = "The cluster accepts writes and queries", body = Binary, content_type = "application/octet-stream"),
-        (status = 409, description = "`conflict`", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn finish_restore(
-    State(destination): State<Arc<dyn Destination>>,
-    audit: Audit,
-    body: Body,
+    destination: Arc<dyn Destination>,
+    Incoming { audit, body, .. }: Incoming,
 ) -> Result<Response, Problem> {
     let plan: Plan = read(body, LARGE_BODY_BYTES_MAX).await?;
     audit.begin(&format!("finish restoring a backup of cluster {}", plan.metadata.cluster_id), false).await?;
@@ -246,7 +287,7 @@ mod tests {
         let cluster = Arc::new(Remote(Box::new(Failing(error))));
         let endpoints = endpoints(cluster.clone(), cluster);
         let route = path.split_once('?').map_or(path, |(route, _)| route);
-        assert!(endpoints.openapi.paths.paths.contains_key(route), "{path} is not described");
+        assert!(endpoints.rows.iter().any(|row| row.path == route), "{path} is not described");
         send(&endpoints.routes, Request::post(path).body(Body::from(body)).unwrap()).await.refusal()
     }
 

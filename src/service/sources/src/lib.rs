@@ -29,7 +29,7 @@ use hourmark_kafka::consumer::Writer;
 use hourmark_metrics::GaugeCollector;
 use hourmark_prometheus::Host;
 use hourmark_routes::admin::{correction_endpoints, source_endpoints};
-use hourmark_server::http::Endpoints;
+use hourmark_server::api::Endpoints;
 use hourmark_store::Store;
 use manager::Manager;
 use readers::Readers;

@@ -11,21 +11,15 @@ use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup,
 use hourmark_result_rows::{
     ApdexResponse, BelowResponse, Change, Comparison, Measured, Numbers, SloResponse, histogram,
 };
-use utoipa::IntoParams;
 
-/// The parameters that request optional statistics, as the client wrote them. The comments on the fields are published in
-/// `/openapi.json`.
-#[derive(Debug, Clone, Default, IntoParams)]
-#[into_params(parameter_in = Query)]
+/// The parameters that request optional statistics, as the client wrote them.
+#[derive(Debug, Clone, Default)]
 pub struct MeasureParameters {
-    /// Count the events that took less than this number of milliseconds.
-    #[param(example = "300")]
+    /// A limit in milliseconds.
     pub below: Option<String>,
-    /// Compute the Apdex score for this target, in milliseconds.
-    #[param(example = "300")]
+    /// The target of the Apdex score, in milliseconds.
     pub apdex: Option<String>,
-    /// Compute the error budget for this objective, such as `0.999` or `99.9`: the fraction of events that should be
-    /// faster than `below` and not fail.
+    /// The objective for `below`.
     pub slo: Option<String>,
 }
 

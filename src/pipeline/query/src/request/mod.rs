@@ -14,8 +14,6 @@ use hourmark_model::domain::{
 };
 use hourmark_model::format::Token;
 use hourmark_scan::{LabelFilter, RouteFilter};
-use serde::Deserialize;
-use utoipa::IntoParams;
 
 /// The maximum number of quantiles in one query.
 pub(crate) const QUANTILES_MAX: usize = 32;
@@ -33,119 +31,18 @@ pub const APPS_MAX: usize = 1_000;
 /// Apps of a page if the query has no `limit`.
 pub const APPS_DEFAULT: usize = 1_000;
 
-// The descriptions of the parameters below are published in `/openapi.json`, and name these numbers.
+// The descriptions of `q` and `limit` in `/openapi.json` name these numbers.
 const _: () = assert!(QUANTILES_MAX == 32);
-const _: () = assert!(HOURS_MAX == 10_000 && HOURS_DEFAULT == 1_000);
-const _: () = assert!(APPS_MAX == 1_000 && APPS_DEFAULT == 1_000);
+const _: () = assert!(HOURS_MAX == 10_000);
 
-/// The parameters of a query for one hour.
-#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct HourParameters {
-    /// The app, if it is not in the path.
-    #[param(ignore)]
-    pub app_id: Option<String>,
-    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
-    #[param(example = "0.5,0.99")]
-    pub q: Option<String>,
-    /// With `linearizable` (default), the result includes every event that was acknowledged before the query. With
-    /// `local`, the node responds immediately from its own replica, even without a majority, and `as_of` reports how
-    /// current the result is.
-    #[param(value_type = Option<ConsistencyName>)]
-    pub consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    pub after: Option<String>,
-    /// Select only the successes (`ok`) or only the failures (`error`). Events without an outcome are neither.
-    #[param(pattern = "^(ok|error)$")]
-    pub outcome: Option<String>,
-}
-
-/// The parameters of a query for a page of hours, apart from its time range.
-#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct HoursParameters {
-    /// The app, if it is not in the path.
-    #[param(ignore)]
-    pub app_id: Option<String>,
-    /// The maximum number of hours per page. For CSV, the default is 10000.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 10_000, default = 1000)]
-    pub limit: Option<String>,
-    /// The value of `next` from the previous page.
-    pub cursor: Option<String>,
-    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
-    #[param(example = "0.5,0.99")]
-    pub q: Option<String>,
-    /// The read consistency: `linearizable` (default) or `local`.
-    #[param(value_type = Option<ConsistencyName>)]
-    pub consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    pub after: Option<String>,
-    /// Select only the successes (`ok`) or only the failures (`error`). Events without an outcome are neither.
-    #[param(pattern = "^(ok|error)$")]
-    pub outcome: Option<String>,
-}
-
-/// The parameters of a query for a summary, apart from those that it shares with other queries.
-#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct SummaryParameters {
-    /// The app, if it is not in the path.
-    #[param(ignore)]
-    pub app_id: Option<String>,
-    /// Compare with the same time range one `hour`, `day` or `week` earlier, or with the `previous` range of equal length.
-    #[param(pattern = "^(previous|hour|day|week)$")]
-    pub compare: Option<String>,
-    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
-    #[param(example = "0.5,0.99")]
-    pub q: Option<String>,
-    /// The read consistency: `linearizable` (default) or `local`.
-    #[param(value_type = Option<ConsistencyName>)]
-    pub consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    pub after: Option<String>,
-    /// Add `histogram`, the distribution of the response times, to each set of statistics. CSV omits it.
-    #[param(value_type = Option<bool>)]
-    pub histogram: Option<String>,
-}
-
-/// The parameters of a query for a page of apps.
-#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct AppsParameters {
-    /// Filter apps by name prefix.
-    pub prefix: Option<String>,
-    /// The maximum number of apps per page.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 1000)]
-    pub limit: Option<String>,
-    /// The value of `next` from the previous page.
-    pub cursor: Option<String>,
-    /// The read consistency: `linearizable` (default) or `local`.
-    #[param(value_type = Option<ConsistencyName>)]
-    pub consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    pub after: Option<String>,
-}
-
-/// The parameters that select some of an app's events. The comments on the fields are published in `/openapi.json`.
-#[derive(Debug, Default, Clone, IntoParams)]
-#[into_params(parameter_in = Query)]
+/// The parameters that select some of an app's events.
+#[derive(Debug, Default, Clone)]
 pub struct FilterParameters {
-    /// Select only the events of this route, such as `GET /cart/{id}`. IDs are replaced as they are in events, so
-    /// `GET /cart/7` selects the same route.
+    /// A route.
     pub route: Option<String>,
-    /// Select only the successes (`ok`) or only the failures (`error`). Events without an outcome are neither.
-    #[param(pattern = "^(ok|error)$")]
+    /// `ok` or `error`.
     pub outcome: Option<String>,
-    /// Select only the events with this label, written as `NAME:VALUE`, such as `version:1.5.0`. Labels cannot be
-    /// combined with each other, and only `version` can be combined with the route.
+    /// `NAME:VALUE`.
     pub label: Option<String>,
 }
 
@@ -321,13 +218,6 @@ pub fn parse_quantiles(text: Option<&str>) -> Result<Vec<Quantile>, InvalidParam
     text.split(',').map(quantile).collect()
 }
 
-/// Reads `limit`.
-pub fn parse_limit(text: Option<&str>, default: usize, max: usize) -> Result<usize, InvalidParameter> {
-    let Some(text) = text else { return Ok(default) };
-    let number = text.parse().ok().filter(|number| (1..=max).contains(number));
-    number.ok_or_else(|| InvalidParameter::new("limit", format!("{text:?} is not a whole number from 1 to {max}")))
-}
-
 /// The cursor of a page that begins with `hour`.
 pub(crate) fn hour_cursor(hour: Hour) -> String {
     hour.to_string()[..13].to_owned()
@@ -393,15 +283,6 @@ mod tests {
         assert_eq!(Consistency::parse(Some("local"), Some("0.3")).unwrap(), Consistency::Local("0.3".parse().unwrap()));
         assert_eq!(rejected(Consistency::parse(Some("eventual"), None)), "consistency");
         assert_eq!(rejected(Consistency::parse(None, Some("zzz"))), "after");
-    }
-
-    #[test]
-    fn limits_are_bounded() {
-        assert_eq!(parse_limit(None, 7, 9).unwrap(), 7);
-        assert_eq!(parse_limit(Some("9"), 7, 9).unwrap(), 9);
-        for text in ["0", "10", "-1", "1.0", "many", ""] {
-            assert_eq!(rejected(parse_limit(Some(text), 7, 9)), "limit", "{text}");
-        }
     }
 
     #[test]

@@ -30,3 +30,10 @@ pub use settings::SettingsStore;
 pub use source::{Progress, Release, ReleaseError, Source};
 pub use sources::{SourceAction, SourceError, SourceManager, TopicSharing};
 pub use warnings::{WarningSource, warning_endpoints};
+
+use hourmark_server::api::{self, Row};
+
+/// Returns the rows of these routes.
+pub(crate) fn rows() -> Vec<&'static Row> {
+    [routes::rows(), api::rows(&[replicas::ROUTES]), api::rows(&[warnings::ROUTES])].concat()
+}

@@ -1,13 +1,11 @@
 //! `GET /v1/cluster/replicas`.
 
 use async_trait::async_trait;
-use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
+use axum::Json;
 use hourmark_admin_api::ReplicaPositions;
-use hourmark_server::http::Endpoints;
+use hourmark_auth::Permission;
+use hourmark_server::api::{Access, Endpoint, Endpoints, Purpose, Reply, Tag, Verb, boxed};
 use std::sync::Arc;
-use utoipa::OpenApi;
 
 /// Asks the nodes how far their replicas have come.
 #[async_trait]
@@ -16,20 +14,25 @@ pub trait PositionSource: Send + Sync {
     async fn positions(&self) -> ReplicaPositions;
 }
 
+pub(super) const ROUTES: &[Endpoint<Arc<dyn PositionSource>>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/cluster/replicas",
+    access: Access::all_apps(Permission::Read).with(Purpose::Status),
+    tag: Tag::Operation,
+    id: "replicas",
+    summary: "Returns the term and the position of each replica on a running node.",
+    description: "",
+    parameters: &[],
+    payload: None,
+    replies: &[Reply::json::<ReplicaPositions>(200, "The replicas")],
+    handler: |source, _| boxed(replicas(source)),
+}];
+
 /// Returns the routes of this module.
 pub fn replica_endpoints(source: Arc<dyn PositionSource>) -> Endpoints {
-    let routes = Router::new().route("/v1/cluster/replicas", get(replicas)).with_state(source);
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(&[ROUTES], source)
 }
 
-#[derive(OpenApi)]
-#[openapi(paths(replicas))]
-struct Api;
-
-/// Returns the term and the position of each replica on a running node.
-#[utoipa::path(get, path = "/v1/cluster/replicas", tag = "operation",
-    responses((status = 200, description = "The replicas", body = ReplicaPositions))
-)]
-async fn replicas(State(source): State<Arc<dyn PositionSource>>) -> Json<ReplicaPositions> {
+async fn replicas(source: Arc<dyn PositionSource>) -> Json<ReplicaPositions> {
     Json(source.positions().await)
 }

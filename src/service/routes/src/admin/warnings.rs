@@ -1,15 +1,14 @@
 //! `GET /v1/cluster/warnings`.
 
 use async_trait::async_trait;
-use axum::extract::State;
-use axum::http::Uri;
-use axum::routing::get;
-use axum::{Json, Router};
+use axum::Json;
 use hourmark_admin_api::{NodeWarning, NodeWarnings};
-use hourmark_server::http::{Endpoints, Problem, flag, read_parameters};
-use serde::Deserialize;
+use hourmark_auth::Permission;
+use hourmark_server::api::{
+    Access, BAD_PARAMETER, Endpoint, Endpoints, Incoming, Parameter, Purpose, Reply, Tag, Verb, boxed,
+};
+use hourmark_server::http::Problem;
 use std::sync::Arc;
-use utoipa::OpenApi;
 
 /// Where the warnings come from.
 #[async_trait]
@@ -21,32 +20,31 @@ pub trait WarningSource: Send + Sync {
     async fn all(&self) -> Vec<NodeWarning>;
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Parameters {
-    all: Option<String>,
-}
+const ALL: Parameter = Parameter::flag("all", "Also ask the other running nodes");
+
+pub(super) const ROUTES: &[Endpoint<Arc<dyn WarningSource>>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/cluster/warnings",
+    access: Access::all_apps(Permission::Read).with(Purpose::Status),
+    tag: Tag::Operation,
+    id: "warnings",
+    summary: "Returns what needs an operator's attention on this node.",
+    description: "",
+    parameters: &[ALL],
+    payload: None,
+    replies: &[Reply::json::<NodeWarnings>(200, "The warnings"), BAD_PARAMETER],
+    handler: |source, request| boxed(warnings(source, request.into())),
+}];
 
 /// Returns the routes of this module.
 pub fn warning_endpoints(source: Arc<dyn WarningSource>) -> Endpoints {
-    let routes = Router::new().route("/v1/cluster/warnings", get(warnings)).with_state(source);
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(&[ROUTES], source)
 }
 
-#[derive(OpenApi)]
-#[openapi(paths(warnings))]
-struct Api;
-
-/// Returns what needs an operator's attention on this node.
-#[utoipa::path(get, path = "/v1/cluster/warnings", tag = "operation",
-    params(("all" = Option<bool>, Query, description = "Also ask the other running nodes")),
-    responses(
-        (status = 200, description = "The warnings", body = NodeWarnings),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn warnings(State(source): State<Arc<dyn WarningSource>>, uri: Uri) -> Result<Json<NodeWarnings>, Problem> {
-    let Parameters { all } = read_parameters(&uri)?;
-    let warnings = if flag("all", all.as_deref())? { source.all().await } else { source.own() };
+async fn warnings(
+    source: Arc<dyn WarningSource>,
+    Incoming { parameters, .. }: Incoming,
+) -> Result<Json<NodeWarnings>, Problem> {
+    let warnings = if parameters.read()?.flag(&ALL)? { source.all().await } else { source.own() };
     Ok(Json(NodeWarnings { warnings }))
 }

@@ -1,31 +1,37 @@
 //! `/v1/notifications/uncovered`: finds the apps whose incidents would reach nobody.
 
-use crate::query::limited::Limited;
+use super::Shared;
+use crate::query::replies::TIMED_OUT;
 use crate::query::respond::to_problem;
 use axum::Json;
-use axum::extract::State;
 use hourmark_admin_api::UncoveredApps;
-use hourmark_auth::Scope;
-use hourmark_incidents::Incidents;
+use hourmark_auth::{Permission, Scope};
 use hourmark_query::request::{APPS_MAX, Consistency};
 use hourmark_scan::AppSelection;
-use hourmark_server::access::Caller;
+use hourmark_server::api::{Access, Endpoint, Incoming, Reply, Tag, Verb, boxed};
 use hourmark_server::http::Problem;
 
 /// The description of [`UncoveredApps`] states this number.
 const NAMED_MAX: usize = 100;
 
-/// Lists the apps with recent events that no receiver covers.
-///
-/// It needs only a key that can read, and lists that key's apps. Mutes and `min_severity` are ignored.
-#[utoipa::path(get, path = "/v1/notifications/uncovered", tag = "incidents", responses(
-    (status = 200, description = "The apps", body = UncoveredApps),
-    (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-))]
-pub async fn uncovered_apps(
-    State(incidents): State<Incidents>,
-    Limited(query): Limited,
-    caller: Caller,
+pub(super) const ROUTES: &[Endpoint<Shared>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/notifications/uncovered",
+    access: Access::its_apps(Permission::Read),
+    tag: Tag::Incidents,
+    id: "uncovered_apps",
+    summary: "Lists the apps with recent events that no receiver covers.",
+    description: "It needs only a key that can read, and lists that key's apps. Mutes and `min_severity` are \
+                  ignored.",
+    parameters: &[],
+    payload: None,
+    replies: &[Reply::json::<UncoveredApps>(200, "The apps"), TIMED_OUT],
+    handler: |state, request| boxed(uncovered_apps(state, request.into())),
+}];
+
+async fn uncovered_apps(
+    Shared { incidents, query, .. }: Shared,
+    Incoming { caller, .. }: Incoming,
 ) -> Result<Json<UncoveredApps>, Problem> {
     let state = incidents.state();
     let mut uncovered =

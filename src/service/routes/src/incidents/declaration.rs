@@ -1,38 +1,40 @@
 //! `/v1/alerting`: sets receivers, objectives and links together. The node compares them, because no client can read the secrets.
 
-use super::failure;
 use super::input::Invalid;
-use super::{links, objectives, receivers};
+use super::{Shared, UNDECIDED, failure, links, objectives, receivers};
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::HeaderMap;
 use hourmark_admin_api::{AlertingRequest, AlertingResponse};
-use hourmark_incidents::{Declaration, Incidents};
-use hourmark_server::access::Audit;
+use hourmark_incidents::Declaration;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Payload, Reply, Tag, Verb, boxed};
 use hourmark_server::http::{Problem, read_json};
 use std::collections::BTreeMap;
 
 /// Keeps the record of a declaration short.
 const AUDITED_RECEIVERS_MAX: usize = 20;
 
-/// Sets receivers, objectives and links together.
-///
-/// If any item is invalid, nothing changes, and the error's `parameter` is a path such as `receivers.0.prefix`.
-#[utoipa::path(post, path = "/v1/alerting", tag = "incidents", request_body = AlertingRequest,
-    responses(
-        (status = 200, description = "The differences", body = AlertingResponse),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`too_many_items`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the change may or may not have been applied",
-            body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn apply_alerting(
-    State(incidents): State<Incidents>,
-    audit: Audit,
-    headers: HeaderMap,
-    body: Body,
+pub(super) const ROUTES: &[Endpoint<Shared>] = &[Endpoint {
+    verb: Verb::Post,
+    path: "/v1/alerting",
+    access: Access::ADMIN,
+    tag: Tag::Incidents,
+    id: "apply_alerting",
+    summary: "Sets receivers, objectives and links together.",
+    description: "If any item is invalid, nothing changes, and the error's `parameter` is a path such as \
+                  `receivers.0.prefix`.",
+    parameters: &[],
+    payload: Some(Payload::json::<AlertingRequest>()),
+    replies: &[
+        Reply::json::<AlertingResponse>(200, "The differences"),
+        BAD_PARAMETER,
+        Reply::problem(409, "`too_many_items`"),
+        UNDECIDED,
+    ],
+    handler: |state, request| boxed(apply_alerting(state, request.into())),
+}];
+
+async fn apply_alerting(
+    Shared { incidents, .. }: Shared,
+    Incoming { audit, headers, body, .. }: Incoming,
 ) -> Result<Json<AlertingResponse>, Problem> {
     let given: AlertingRequest = read_json(&headers, body).await?;
     let by_target = |given| objectives::checked(given).map(|(_, objective)| (objective.target.clone(), objective));

@@ -1,84 +1,126 @@
 //! `/v1/incidents`: lists open and past incidents, and acknowledges or closes one.
 
-use super::failure;
+use super::{Shared, UNDECIDED, failure};
+use crate::query::parameters::{APP_ID, CONTAINS, PREFIX};
 use crate::query::series::apps;
 use axum::Json;
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, Uri};
-use hourmark_attention::{Attention, IncidentList};
+use hourmark_attention::IncidentList;
+use hourmark_auth::Permission;
 use hourmark_detect::{Ending, Incident, IncidentId, IncidentView, KeyScope};
 use hourmark_incidents::{Error, Incidents};
 use hourmark_model::domain::{EventTime, Minute, Resolution};
 use hourmark_query::gaps::OutOfScope;
-use hourmark_query::request::parse_limit;
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_result_rows::Caveats;
-use hourmark_server::access::{Audit, Caller, who};
-use hourmark_server::http::{Problem, flag, read_parameters};
-use serde::Deserialize;
+use hourmark_server::access::{Caller, who};
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, PathValues, Reply, Tag, Verb, boxed};
+use hourmark_server::http::Problem;
 use std::cmp::Reverse;
 use std::time::Duration;
-use utoipa::IntoParams;
 
-// The descriptions of the parameters name these numbers.
 const INCIDENTS_DEFAULT: usize = 100;
 const INCIDENTS_MAX: usize = 1000;
+/// The description of `from` names this range.
 const RANGE_DEFAULT: Duration = Duration::from_hours(7 * 24);
 
-type Id = Result<Path<String>, PathRejection>;
+const FROM: Parameter =
+    Parameter::text("from", "The start of the time range, written as for `/v1/series`. Default: 7 days before `to`.");
+const TO: Parameter = Parameter::text("to", "The end of the time range. Default: now.");
+const LAST: Parameter =
+    Parameter::text("last", "A time range that ends now. Use it instead of `from` and `to`.").example("24h");
+const TZ: Parameter = Parameter::text("tz", "The time zone for dates and for times without an offset. Default: `UTC`.");
+const PAGE: Parameter = Parameter::text("page", "List only the incidents with this `page`.");
+const OPEN: Parameter = Parameter::flag("open", "List only open incidents.");
+const LIMIT: Parameter = Parameter::int32("limit", "The number of incidents to return.")
+    .between(1, INCIDENTS_MAX)
+    .by_default(INCIDENTS_DEFAULT);
+const ID: Parameter = Parameter::text("id", "The incident's ID").in_path();
 
-#[derive(Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct Parameters {
-    /// Select only this app.
-    app_id: Option<String>,
-    /// Filter apps by name prefix.
-    prefix: Option<String>,
-    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
-    contains: Option<String>,
-    /// The start of the time range, written as for `/v1/series`. Default: 7 days before `to`.
-    from: Option<String>,
-    /// The end of the time range. Default: now.
-    to: Option<String>,
-    /// A time range that ends now. Use it instead of `from` and `to`.
-    #[param(example = "24h")]
-    last: Option<String>,
-    /// The time zone for dates and for times without an offset. Default: `UTC`.
-    tz: Option<String>,
-    /// List only the incidents with this `page`.
-    page: Option<String>,
-    /// List only open incidents.
-    #[param(value_type = Option<bool>)]
-    open: Option<String>,
-    /// The number of incidents to return.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 100)]
-    limit: Option<String>,
-}
+pub(super) const ROUTES: &[Endpoint<Shared>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/incidents",
+        access: Access::its_apps(Permission::Read),
+        tag: Tag::Incidents,
+        id: "list_incidents",
+        summary: "Lists the incidents that overlap a time range.",
+        description: "Incidents that were withdrawn as false alarms are left out.",
+        parameters: &[APP_ID, PREFIX, CONTAINS, FROM, TO, LAST, TZ, PAGE, OPEN, LIMIT],
+        payload: None,
+        replies: &[Reply::json::<IncidentList>(200, "The incidents, newest first"), BAD_PARAMETER],
+        handler: |state, request| boxed(list_incidents(state, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/incidents/{id}",
+        access: Access::its_apps(Permission::Read),
+        tag: Tag::Incidents,
+        id: "get_incident",
+        summary: "Returns an incident.",
+        description: "",
+        parameters: &[ID],
+        payload: None,
+        replies: &[
+            Reply::json::<IncidentView>(200, "The incident"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_item`"),
+        ],
+        handler: |state, request| boxed(get_incident(state, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/incidents/{id}/close",
+        access: Access::its_apps(Permission::Respond),
+        tag: Tag::Incidents,
+        id: "close_incident",
+        summary: "Closes an incident, to accept an intended change.",
+        description: "An incident that is already closed stays as it is. The header `Hourmark-User` can name the \
+                      person.",
+        parameters: &[ID],
+        payload: None,
+        replies: &[
+            Reply::json::<IncidentView>(200, "The closed incident"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_item`"),
+            UNDECIDED,
+        ],
+        handler: |state, request| boxed(close_incident(state, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/incidents/{id}/acknowledge",
+        access: Access::its_apps(Permission::Respond),
+        tag: Tag::Incidents,
+        id: "acknowledge_incident",
+        summary: "Acknowledges an incident, and the other open incidents of its page that the key may read.",
+        description: "They stay open, and their reminders stop. An earlier acknowledgement stays until the incident \
+                      escalates. The header `Hourmark-User` can name the person.",
+        parameters: &[ID],
+        payload: None,
+        replies: &[
+            Reply::json::<IncidentView>(200, "The incident"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_item`"),
+            UNDECIDED,
+        ],
+        handler: |state, request| boxed(acknowledge_incident(state, request.into())),
+    },
+];
 
-/// Lists the incidents that overlap a time range.
-///
-/// Incidents that were withdrawn as false alarms are left out.
-#[utoipa::path(get, path = "/v1/incidents", tag = "incidents", params(Parameters), responses(
-    (status = 200, description = "The incidents, newest first", body = IncidentList),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
-))]
-pub async fn list_incidents(
-    State(incidents): State<Incidents>,
-    State(attention): State<Attention>,
-    caller: Caller,
-    uri: Uri,
+async fn list_incidents(
+    Shared { incidents, attention, .. }: Shared,
+    Incoming { caller, parameters, .. }: Incoming,
 ) -> Result<Json<IncidentList>, Problem> {
-    let Parameters { app_id, prefix, contains, from, to, last, tz, page, open, limit } = read_parameters(&uri)?;
-    let is_of_one_app = app_id.is_some();
-    let filters = apps(&caller, app_id, prefix, contains)?;
+    let given = parameters.read()?;
+    let is_of_one_app = given.has(&APP_ID);
+    let filters = apps(&caller, given.owned(&APP_ID), given.owned(&PREFIX), given.owned(&CONTAINS))?;
+    let [from, to, last, tz] = [&FROM, &TO, &LAST, &TZ].map(|parameter| given.owned(parameter));
     let range = TimeRange::parse(&RangeParameters { from, to, last, tz, date: None, hour: None }, incidents.now())?;
     range.check_fits(Resolution::Minute)?;
     let period = range.or_last(RANGE_DEFAULT).or_until_now().period(Resolution::Minute);
-    let page = page.map(|page| checked_id("page", &page)).transpose()?;
-    let is_only_open = flag("open", open.as_deref())?;
-    let limit = parse_limit(limit.as_deref(), INCIDENTS_DEFAULT, INCIDENTS_MAX)?;
+    let page = given.get(&PAGE).map(|page| checked_id("page", page)).transpose()?;
+    let is_only_open = given.flag(&OPEN)?;
+    let limit = given.count(&LIMIT)?;
     let is_selected = |incident: &&Incident| {
         incident.finding.start < period.end
             && incident.closure.is_none_or(|closure| {
@@ -106,41 +148,16 @@ pub async fn list_incidents(
     }))
 }
 
-/// Returns an incident.
-#[utoipa::path(get, path = "/v1/incidents/{id}", tag = "incidents",
-    params(("id" = String, Path, description = "The incident's ID")),
-    responses(
-        (status = 200, description = "The incident", body = IncidentView),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn get_incident(
-    State(incidents): State<Incidents>,
-    caller: Caller,
-    path: Id,
+async fn get_incident(
+    Shared { incidents, .. }: Shared,
+    Incoming { caller, path, .. }: Incoming,
 ) -> Result<Json<IncidentView>, Problem> {
     find(&incidents, &caller, parse_id(path)?)
 }
 
-/// Closes an incident, to accept an intended change.
-///
-/// An incident that is already closed stays as it is. The header `Hourmark-User` can name the person.
-#[utoipa::path(post, path = "/v1/incidents/{id}/close", tag = "incidents",
-    params(("id" = String, Path, description = "The incident's ID")),
-    responses(
-        (status = 200, description = "The closed incident", body = IncidentView),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn close_incident(
-    State(incidents): State<Incidents>,
-    caller: Caller,
-    audit: Audit,
-    headers: HeaderMap,
-    path: Id,
+async fn close_incident(
+    Shared { incidents, .. }: Shared,
+    Incoming { caller, audit, headers, path, .. }: Incoming,
 ) -> Result<Json<IncidentView>, Problem> {
     let id = parse_id(path)?;
     audit.begin(&format!("close incident {id}"), false).await?;
@@ -149,25 +166,9 @@ pub async fn close_incident(
     find(&incidents, &caller, id)
 }
 
-/// Acknowledges an incident, and the other open incidents of its page that the key may read.
-///
-/// They stay open, and their reminders stop. An earlier acknowledgement stays until the incident escalates. The header `Hourmark-User` can name the person.
-#[utoipa::path(post, path = "/v1/incidents/{id}/acknowledge", tag = "incidents",
-    params(("id" = String, Path, description = "The incident's ID")),
-    responses(
-        (status = 200, description = "The incident", body = IncidentView),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the change may or may not have been applied",
-            body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn acknowledge_incident(
-    State(incidents): State<Incidents>,
-    caller: Caller,
-    audit: Audit,
-    headers: HeaderMap,
-    path: Id,
+async fn acknowledge_incident(
+    Shared { incidents, .. }: Shared,
+    Incoming { caller, audit, headers, path, .. }: Incoming,
 ) -> Result<Json<IncidentView>, Problem> {
     let id = parse_id(path)?;
     audit.begin(&format!("acknowledge incident {id}"), false).await?;
@@ -180,9 +181,8 @@ pub async fn acknowledge_incident(
     find(&incidents, &caller, id)
 }
 
-fn parse_id(path: Id) -> Result<IncidentId, Problem> {
-    let Path(text) = path.map_err(|_| Problem::unreadable_path("id"))?;
-    checked_id("id", &text)
+fn parse_id(path: PathValues) -> Result<IncidentId, Problem> {
+    checked_id("id", &path.get(&ID)?)
 }
 
 fn checked_id(parameter: &str, text: &str) -> Result<IncidentId, Problem> {

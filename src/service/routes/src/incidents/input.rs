@@ -8,7 +8,6 @@ use hourmark_incidents::Apps;
 use hourmark_model::domain::AppId;
 use hourmark_server::access::{Caller, hashed_name};
 use hourmark_server::http::Problem;
-use serde::{Deserialize, Deserializer};
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
@@ -116,11 +115,6 @@ pub fn checked_prefix(prefix: String) -> Result<String, Invalid> {
         AppId::check(&prefix).map_err(|error| Invalid::field("prefix", error))?;
     }
     Ok(prefix)
-}
-
-/// Keeps a parameter without a value, which otherwise counts as not given.
-pub fn keep_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
-    Ok(Some(Option::<String>::deserialize(deserializer)?.unwrap_or_default()))
 }
 
 /// Checks the address of a page that people open. Events must not be able to choose its host, so that has no placeholder.

@@ -1,48 +1,77 @@
 //! `/v1/links`: the dashboard's links to other tools. The node never requests their URLs.
 
-use super::failure;
 use super::input::{Invalid, check_page_url};
+use super::{Shared, UNDECIDED, failure};
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, Uri};
 use hourmark_admin_api::{Link, LinkList};
-use hourmark_incidents::Incidents;
-use hourmark_server::access::Audit;
-use hourmark_server::http::{Problem, read_json, read_parameters};
-use serde::Deserialize;
+use hourmark_auth::Permission;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, Payload, Reply, Tag, Verb, boxed};
+use hourmark_server::http::{Problem, read_json};
 
 /// As for the names of keys.
 const NAME_BYTES_MAX: usize = 64;
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Removal {
-    name: Option<String>,
-}
+const NAME: Parameter = Parameter::text("name", "The link's name").required();
 
-/// Lists the dashboard's links to other tools.
-#[utoipa::path(get, path = "/v1/links", tag = "incidents", responses(
-    (status = 200, description = "The links, sorted by name", body = LinkList)
-))]
-pub async fn list_links(State(incidents): State<Incidents>) -> Json<LinkList> {
+pub(super) const ROUTES: &[Endpoint<Shared>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/links",
+        access: Access::its_apps(Permission::Read),
+        tag: Tag::Incidents,
+        id: "list_links",
+        summary: "Lists the dashboard's links to other tools.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<LinkList>(200, "The links, sorted by name")],
+        handler: |state, _| boxed(list_links(state)),
+    },
+    Endpoint {
+        verb: Verb::Put,
+        path: "/v1/links",
+        access: Access::ADMIN,
+        tag: Tag::Incidents,
+        id: "set_link",
+        summary: "Adds or replaces a link.",
+        description: "Every key that can read sees the URL.",
+        parameters: &[],
+        payload: Some(Payload::json::<Link>()),
+        replies: &[
+            Reply::json::<LinkList>(200, "All links"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`too_many_items`"),
+            UNDECIDED,
+        ],
+        handler: |state, request| boxed(set_link(state, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/links",
+        access: Access::ADMIN,
+        tag: Tag::Incidents,
+        id: "remove_link",
+        summary: "Removes a link.",
+        description: "",
+        parameters: &[NAME],
+        payload: None,
+        replies: &[
+            Reply::json::<LinkList>(200, "The remaining links"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_item`"),
+            UNDECIDED,
+        ],
+        handler: |state, request| boxed(remove_link(state, request.into())),
+    },
+];
+
+async fn list_links(Shared { incidents, .. }: Shared) -> Json<LinkList> {
     Json(incidents.state().links())
 }
 
-/// Adds or replaces a link.
-///
-/// Every key that can read sees the URL.
-#[utoipa::path(put, path = "/v1/links", tag = "incidents", request_body = Link, responses(
-    (status = 200, description = "All links", body = LinkList),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`too_many_items`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
-))]
-pub async fn set_link(
-    State(incidents): State<Incidents>,
-    audit: Audit,
-    headers: HeaderMap,
-    body: Body,
+async fn set_link(
+    Shared { incidents, .. }: Shared,
+    Incoming { audit, headers, body, .. }: Incoming,
 ) -> Result<Json<LinkList>, Problem> {
     let link: Link = read_json(&headers, body).await?;
     check(&link)?;
@@ -51,22 +80,11 @@ pub async fn set_link(
     Ok(Json(incidents.state().links()))
 }
 
-/// Removes a link.
-#[utoipa::path(delete, path = "/v1/links", tag = "incidents",
-    params(("name" = String, Query, description = "The link's name")),
-    responses(
-        (status = 200, description = "The remaining links", body = LinkList),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn remove_link(
-    State(incidents): State<Incidents>,
-    audit: Audit,
-    uri: Uri,
+async fn remove_link(
+    Shared { incidents, .. }: Shared,
+    Incoming { audit, parameters, .. }: Incoming,
 ) -> Result<Json<LinkList>, Problem> {
-    let name = read_parameters::<Removal>(&uri)?.name.unwrap_or_default();
+    let name = parameters.read()?.owned(&NAME).unwrap_or_default();
     check_name(&name)?;
     audit.begin(&format!("remove link {name:?}"), false).await?;
     incidents.remove_link(&name).await.map_err(failure)?;

@@ -1,43 +1,85 @@
 //! `/v1/mutes`: suspends the notifications about some apps, or about one of their problems or routes.
 
-use super::failure;
-use super::input::{apps, audited, check_scope, conceal, keep_empty};
+use super::input::{Invalid, apps, audited, check_scope, conceal};
+use super::{Shared, UNDECIDED, failure};
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, Uri};
 use hourmark_admin_api::{MuteList, NewMute};
+use hourmark_auth::Permission;
 use hourmark_incidents::{Apps, Incidents, MuteTarget};
 use hourmark_model::domain::{EventTime, Route, parse_duration};
-use hourmark_server::access::{Audit, Caller, hashed_name};
-use hourmark_server::http::{Problem, read_json, read_parameters};
-use serde::Deserialize;
-use utoipa::IntoParams;
+use hourmark_server::access::{Caller, hashed_name};
+use hourmark_server::api::{
+    Access, BAD_PARAMETER, Endpoint, Given, Incoming, Parameter, Payload, Reply, Tag, Verb, boxed,
+};
+use hourmark_server::http::{Problem, read_json};
 
-#[derive(Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct Removal {
-    /// The mute's app.
-    app_id: Option<String>,
-    /// The mute's prefix, which is empty for the mute of all apps. Use it instead of `app_id`.
-    #[serde(default, deserialize_with = "keep_empty")]
-    prefix: Option<String>,
-    /// The mute's problem, if it has one.
-    #[serde(default, deserialize_with = "keep_empty")]
-    problem: Option<String>,
-    /// The mute's route, if it has one.
-    #[serde(default, deserialize_with = "keep_empty")]
-    route: Option<String>,
+const APP_ID: Parameter = Parameter::text("app_id", "The mute's app.");
+const PREFIX: Parameter = Parameter::text(
+    "prefix",
+    "The mute's prefix, which is empty for the mute of all apps. Use it instead of `app_id`.",
+);
+const PROBLEM: Parameter = Parameter::text("problem", "The mute's problem, if it has one.");
+const ROUTE: Parameter = Parameter::text("route", "The mute's route, if it has one.");
+
+pub(super) const ROUTES: &[Endpoint<Shared>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/mutes",
+        access: Access::its_apps(Permission::Read),
+        tag: Tag::Incidents,
+        id: "list_mutes",
+        summary: "Lists the active mutes that cover any app of the key.",
+        description: "If a mute of one route also covers apps outside the key, its route is shown as `(hidden)`.",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<MuteList>(200, "The mutes")],
+        handler: |state, request| boxed(list_mutes(state, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Put,
+        path: "/v1/mutes",
+        access: Access::its_apps(Permission::Respond),
+        tag: Tag::Incidents,
+        id: "set_mute",
+        summary: "Mutes apps, or one of their problems or routes.",
+        description: "The incidents are still recorded. A receiver that was notified of an incident is still \
+                      notified of its end.",
+        parameters: &[],
+        payload: Some(Payload::json::<NewMute>()),
+        replies: &[
+            Reply::json::<MuteList>(200, "All mutes"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`too_many_items`"),
+            UNDECIDED,
+        ],
+        handler: |state, request| boxed(set_mute(state, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/mutes",
+        access: Access::its_apps(Permission::Respond),
+        tag: Tag::Incidents,
+        id: "remove_mute",
+        summary: "Removes a mute.",
+        description: "The receivers are notified of the incidents that are still open, unless another mute covers \
+                      them.",
+        parameters: &[APP_ID, PREFIX, PROBLEM, ROUTE],
+        payload: None,
+        replies: &[
+            Reply::json::<MuteList>(200, "The remaining mutes"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_item`"),
+            UNDECIDED,
+        ],
+        handler: |state, request| boxed(remove_mute(state, request.into())),
+    },
+];
+
+async fn list_mutes(Shared { incidents, .. }: Shared, Incoming { caller, .. }: Incoming) -> Json<MuteList> {
+    list(&incidents, &caller)
 }
 
-/// Lists the active mutes that cover any app of the key.
-///
-/// If a mute of one route also covers apps outside the key, its route is shown as `(hidden)`.
-#[utoipa::path(get, path = "/v1/mutes", tag = "incidents", responses(
-    (status = 200, description = "The mutes", body = MuteList)
-))]
-pub async fn list_mutes(State(incidents): State<Incidents>, caller: Caller) -> Json<MuteList> {
+fn list(incidents: &Incidents, caller: &Caller) -> Json<MuteList> {
     let mut mutes = incidents.state().mutes(incidents.now());
     if let Some(scope) = caller.0.scope() {
         mutes.retain(|mute| match &mute.prefix {
@@ -46,26 +88,14 @@ pub async fn list_mutes(State(incidents): State<Incidents>, caller: Caller) -> J
         });
     }
     for mute in &mut mutes {
-        conceal(&mut mute.route, mute.prefix.as_deref(), &caller);
+        conceal(&mut mute.route, mute.prefix.as_deref(), caller);
     }
     Json(MuteList { mutes })
 }
 
-/// Mutes apps, or one of their problems or routes.
-///
-/// The incidents are still recorded. A receiver that was notified of an incident is still notified of its end.
-#[utoipa::path(put, path = "/v1/mutes", tag = "incidents", request_body = NewMute, responses(
-    (status = 200, description = "All mutes", body = MuteList),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`too_many_items`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
-))]
-pub async fn set_mute(
-    State(incidents): State<Incidents>,
-    caller: Caller,
-    audit: Audit,
-    headers: HeaderMap,
-    body: Body,
+async fn set_mute(
+    Shared { incidents, .. }: Shared,
+    Incoming { caller, audit, headers, body, .. }: Incoming,
 ) -> Result<Json<MuteList>, Problem> {
     let given: NewMute = read_json(&headers, body).await?;
     let target = target(apps(given.app_id, given.prefix)?, given.problem, given.route)?;
@@ -74,30 +104,24 @@ pub async fn set_mute(
     let limit = until.map(|until| format!(" until {until}")).unwrap_or_default();
     audit.begin(&format!("mute {}{limit}", audited_target(&target)), false).await?;
     incidents.mute(&target, until).await.map_err(failure)?;
-    Ok(list_mutes(State(incidents), caller).await)
+    Ok(list(&incidents, &caller))
 }
 
-/// Removes a mute.
-///
-/// The receivers are notified of the incidents that are still open, unless another mute covers them.
-#[utoipa::path(delete, path = "/v1/mutes", tag = "incidents", params(Removal), responses(
-    (status = 200, description = "The remaining mutes", body = MuteList),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
-))]
-pub async fn remove_mute(
-    State(incidents): State<Incidents>,
-    caller: Caller,
-    audit: Audit,
-    uri: Uri,
+async fn remove_mute(
+    Shared { incidents, .. }: Shared,
+    Incoming { caller, audit, parameters, .. }: Incoming,
 ) -> Result<Json<MuteList>, Problem> {
-    let given: Removal = read_parameters(&uri)?;
-    let target = target(apps(given.app_id, given.prefix)?, given.problem, given.route)?;
+    let given = parameters.read()?;
+    let apps = selected_apps(&given)?;
+    let target = target(apps, given.owned_or_empty(&PROBLEM), given.owned_or_empty(&ROUTE))?;
     check_scope(&caller, &target.apps)?;
     audit.begin(&format!("unmute {}", audited_target(&target)), false).await?;
     incidents.unmute(&target).await.map_err(failure)?;
-    Ok(list_mutes(State(incidents), caller).await)
+    Ok(list(&incidents, &caller))
+}
+
+fn selected_apps(given: &Given) -> Result<Apps, Invalid> {
+    apps(given.owned(&APP_ID), given.owned_or_empty(&PREFIX))
 }
 
 /// An empty problem or route is an error, because it would widen the mute to the whole app.
@@ -128,12 +152,14 @@ fn end(duration: &str, now: EventTime) -> Result<EventTime, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use axum::http::Uri;
+    use hourmark_server::api::QueryString;
 
     #[test]
     fn an_empty_prefix_selects_all_apps_and_a_missing_one_is_an_error() {
         let read = |uri: &'static str| {
-            let given: Removal = read_parameters(&Uri::from_static(uri)).unwrap();
-            apps(given.app_id, given.prefix)
+            let given = QueryString { declared: &[APP_ID, PREFIX], uri: Uri::from_static(uri) }.read().unwrap();
+            selected_apps(&given)
         };
         assert_eq!(read("/?prefix=").unwrap().to_string(), "all apps");
         assert!(["/", "/?app_id=", "/?app_id=cart&prefix=c"].into_iter().all(|uri| read(uri).is_err()));

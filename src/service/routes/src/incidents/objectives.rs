@@ -1,87 +1,129 @@
 //! `/v1/objectives`: stores service level objectives, and reports their error budgets.
 
 use super::budgets::{Wanted, budgets};
-use super::failure;
-use super::input::{Invalid, apps, audited, check_scope, conceal, keep_empty};
-use crate::query::limited::Limited;
+use super::input::{Invalid, apps, audited, check_scope, conceal};
+use super::{Shared, UNDECIDED, failure};
+use crate::query::parameters::{DATE, FROM, HOUR, LAST, TO, TZ, time_range};
+use crate::query::replies::{TIMED_OUT, with_quarantine};
 use crate::query::respond::{json_response, to_problem};
-use crate::query::shared::With;
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse as _, Response};
 use hourmark_admin_api::{AppBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ServiceHours};
+use hourmark_auth::Permission;
 use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_incidents::{Apps, Incidents};
 use hourmark_model::domain::{AppId, Hour, Label, LabelName, Minute, NS_PER_MS, ResponseTime, Route};
 use hourmark_model::schedule::Schedule;
 use hourmark_model::zone::Zone;
 use hourmark_query::gaps::OutOfScope;
-use hourmark_query::request::time_range::{HOURS_ROUNDED, RangeParameters, TimeRange};
+use hourmark_query::request::time_range::HOURS_ROUNDED;
 use hourmark_result_rows::{Caveats, Cut, Gap, GapReason, Times};
-use hourmark_server::access::{Audit, Caller};
-use hourmark_server::http::{Problem, read_json, read_parameters};
+use hourmark_server::access::Caller;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, Payload, Reply, Tag, Verb, boxed};
+use hourmark_server::http::{Problem, read_json};
 use serde::Deserialize;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use utoipa::IntoParams;
 
 /// The usual period of an error budget.
 const BUDGET_HOURS: u32 = 30 * 24;
 
-#[derive(Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct Listing {
-    /// List only the objectives that apply to this app, with their error budgets. The default range is the last 30 days.
-    app_id: Option<String>,
-    /// A calendar month in the time zone `tz`: `YYYY-MM`, `this` or `last`. Use it instead of `from` and `to`.
-    #[param(example = "2026-11")]
-    month: Option<String>,
-}
+const APP_ID: Parameter = Parameter::text(
+    "app_id",
+    "List only the objectives that apply to this app, with their error budgets. The default range is the last 30 \
+     days.",
+);
+const MONTH: Parameter = Parameter::text(
+    "month",
+    "A calendar month in the time zone `tz`: `YYYY-MM`, `this` or `last`. Use it instead of `from` and `to`.",
+)
+.example("2026-11");
+const REMOVED_APP: Parameter = Parameter::text("app_id", "The objective's app.");
+const PREFIX: Parameter =
+    Parameter::text("prefix", "The objective's prefix, which may be empty. Use it instead of `app_id`.");
+const ROUTE: Parameter = Parameter::text("route", "The objective's route, if it has one.");
+const ENVIRONMENT: Parameter = Parameter::text("environment", "The objective's environment, if it has one.");
 
-#[derive(Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct Removal {
-    /// The objective's app.
-    app_id: Option<String>,
-    /// The objective's prefix, which may be empty. Use it instead of `app_id`.
-    #[serde(default, deserialize_with = "keep_empty")]
-    prefix: Option<String>,
-    /// The objective's route, if it has one.
-    #[serde(default, deserialize_with = "keep_empty")]
-    route: Option<String>,
-    /// The objective's environment, if it has one.
-    #[serde(default, deserialize_with = "keep_empty")]
-    environment: Option<String>,
-}
+pub(super) const ROUTES: &[Endpoint<Shared>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/objectives",
+        access: Access::its_apps(Permission::Read),
+        tag: Tag::Incidents,
+        id: "list_objectives",
+        summary: "Lists the objectives.",
+        description: "With a time range, such as `last=30d` or `month=last`, each objective has the error budgets of \
+                      its apps in that range.\n\n\
+                      If an objective also covers apps outside the key, its route or environment is shown as \
+                      `(hidden)`, unless one of the returned budgets\n\
+                      has requests.",
+        parameters: &[
+            APP_ID,
+            FROM.noting("Default: 30 days before `to`."),
+            TO.noting("Default: now."),
+            LAST,
+            TZ,
+            MONTH,
+            DATE,
+            HOUR,
+        ],
+        payload: None,
+        replies: &[
+            with_quarantine(Reply::json::<ObjectiveList>(200, "The objectives of the key's apps")),
+            BAD_PARAMETER,
+            TIMED_OUT,
+        ],
+        handler: |state, request| boxed(list_objectives(state, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Put,
+        path: "/v1/objectives",
+        access: Access::its_apps(Permission::Respond),
+        tag: Tag::Incidents,
+        id: "set_objective",
+        summary: "Sets an objective.",
+        description: "It replaces the objective with the same app or prefix and the same route or environment.",
+        parameters: &[],
+        payload: Some(Payload::json::<ObjectiveDefinition>()),
+        replies: &[
+            Reply::json::<ObjectiveList>(200, "All objectives"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`too_many_items`"),
+            UNDECIDED,
+        ],
+        handler: |state, request| boxed(set_objective(state, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/objectives",
+        access: Access::ADMIN,
+        tag: Tag::Incidents,
+        id: "remove_objective",
+        summary: "Removes an objective.",
+        description: "",
+        parameters: &[REMOVED_APP, PREFIX, ROUTE, ENVIRONMENT],
+        payload: None,
+        replies: &[
+            Reply::json::<ObjectiveList>(200, "The remaining objectives"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_item`"),
+            UNDECIDED,
+        ],
+        handler: |state, request| boxed(remove_objective(state, request.into())),
+    },
+];
 
-/// Lists the objectives.
-///
-/// With a time range, such as `last=30d` or `month=last`, each objective has the error budgets of its apps in that range.
-///
-/// If an objective also covers apps outside the key, its route or environment is shown as `(hidden)`, unless one of the returned budgets
-/// has requests.
-#[utoipa::path(get, path = "/v1/objectives", tag = "incidents", params(Listing), responses(
-    (status = 200, description = "The objectives of the key's apps", body = ObjectiveList),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-))]
-pub async fn list_objectives(
-    State(incidents): State<Incidents>,
-    Limited(query): Limited,
-    caller: Caller,
-    uri: Uri,
+async fn list_objectives(
+    Shared { incidents, query, .. }: Shared,
+    Incoming { caller, parameters, .. }: Incoming,
 ) -> Result<Response, Problem> {
-    let With { shared, others: given } = With::<RangeParameters, Listing>::read(&uri)?;
-    let mut range = TimeRange::parse(&shared, query.conditions().now())?;
-    if let Some(month) = &given.month {
+    let given = parameters.read()?;
+    let mut range = time_range(&query, &given)?;
+    if let Some(month) = given.get(&MONTH) {
         range = range.in_month(month)?;
     }
-    let app = given.app_id.as_deref().map(AppId::new).transpose();
+    let app = given.get(&APP_ID).map(AppId::new).transpose();
     let app = app.map_err(|error| Problem::bad_parameter("app_id", error))?;
     let all: Arc<[Objective]> = incidents.state().objectives().into();
     let mut listed = all.to_vec();
@@ -135,21 +177,9 @@ struct Strict {
     given: ObjectiveDefinition,
 }
 
-/// Sets an objective.
-///
-/// It replaces the objective with the same app or prefix and the same route or environment.
-#[utoipa::path(put, path = "/v1/objectives", tag = "incidents", request_body = ObjectiveDefinition, responses(
-    (status = 200, description = "All objectives", body = ObjectiveList),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`too_many_items`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
-))]
-pub async fn set_objective(
-    State(incidents): State<Incidents>,
-    caller: Caller,
-    audit: Audit,
-    headers: HeaderMap,
-    body: Body,
+async fn set_objective(
+    Shared { incidents, .. }: Shared,
+    Incoming { caller, audit, headers, body, .. }: Incoming,
 ) -> Result<Json<ObjectiveList>, Problem> {
     let Strict { given } = read_json(&headers, body).await?;
     let (apps, objective) = checked(given)?;
@@ -168,22 +198,13 @@ pub async fn set_objective(
     Ok(list(&incidents, &caller))
 }
 
-/// Removes an objective.
-#[utoipa::path(delete, path = "/v1/objectives", tag = "incidents", params(Removal), responses(
-    (status = 200, description = "The remaining objectives", body = ObjectiveList),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
-))]
-pub async fn remove_objective(
-    State(incidents): State<Incidents>,
-    caller: Caller,
-    audit: Audit,
-    uri: Uri,
+async fn remove_objective(
+    Shared { incidents, .. }: Shared,
+    Incoming { caller, audit, parameters, .. }: Incoming,
 ) -> Result<Json<ObjectiveList>, Problem> {
-    let given: Removal = read_parameters(&uri)?;
-    let apps = apps(given.app_id, given.prefix)?;
-    let target = target(&apps, given.route.as_deref(), given.environment.as_deref())?;
+    let given = parameters.read()?;
+    let apps = apps(given.owned(&REMOVED_APP), given.owned_or_empty(&PREFIX))?;
+    let target = target(&apps, given.owned_or_empty(&ROUTE).as_deref(), given.owned_or_empty(&ENVIRONMENT).as_deref())?;
     audit.begin(&format!("remove an objective of {}", audited(&apps)), false).await?;
     incidents.remove_objective(&target).await.map_err(failure)?;
     Ok(list(&incidents, &caller))

@@ -1,18 +1,17 @@
 //! `/v1/receivers` and `/v1/notifications`. Errors and audit records have no secret, and only the host of a URL.
 
-use super::failure;
 use super::input::{Invalid, check_page_url, receiver_apps};
+use super::{Shared, UNDECIDED, failure};
 use axum::Json;
-use axum::body::Body;
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use hourmark_admin_api::{CreatedReceiver, NewReceiver, NotificationHealth, ReceiverKind, ReceiverList, ReceiverTest};
-use hourmark_auth::check_name;
-use hourmark_incidents::{Incidents, Policy, Recipient};
+use hourmark_auth::{Permission, check_name};
+use hourmark_incidents::{Policy, Recipient};
 use hourmark_model::domain::parse_duration;
 use hourmark_notify::{Destination, Mail, PAGERDUTY_URL};
-use hourmark_server::access::Audit;
+use hourmark_server::api::{
+    Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, PathValues, Payload, Purpose, Reply, Tag, Verb, boxed,
+};
 use hourmark_server::http::{Problem, read_json};
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -20,40 +19,103 @@ use std::time::Duration;
 /// Reminders are added by the rounds, which are 20 seconds apart.
 const REMINDER_INTERVALS: RangeInclusive<Duration> = Duration::from_mins(1)..=Duration::from_hours(7 * 24);
 
-type Name = Result<Path<String>, PathRejection>;
+const NAME: Parameter = Parameter::text("name", "The receiver's name").in_path();
 
-/// Returns whether notifications are being delivered.
-///
-/// Unlike the routes for receivers, this one needs no admin key.
-#[utoipa::path(get, path = "/v1/notifications", tag = "incidents", responses(
-    (status = 200, description = "The number of open incidents, and the failing receivers", body = NotificationHealth)
-))]
-pub async fn notification_health(State(incidents): State<Incidents>) -> Json<NotificationHealth> {
+pub(super) const ROUTES: &[Endpoint<Shared>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/notifications",
+        access: Access::all_apps(Permission::Read).with(Purpose::Status),
+        tag: Tag::Incidents,
+        id: "notification_health",
+        summary: "Returns whether notifications are being delivered.",
+        description: "Unlike the routes for receivers, this one needs no admin key.",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<NotificationHealth>(200, "The number of open incidents, and the failing receivers")],
+        handler: |state, _| boxed(notification_health(state)),
+    },
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/receivers",
+        access: Access::ADMIN,
+        tag: Tag::Incidents,
+        id: "list_receivers",
+        summary: "Lists the receivers and the mutes, without URLs and secrets.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<ReceiverList>(200, "The receivers, sorted by name")],
+        handler: |state, _| boxed(list_receivers(state)),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/receivers",
+        access: Access::ADMIN,
+        tag: Tag::Incidents,
+        id: "add_receiver",
+        summary: "Adds a receiver.",
+        description: "It is also notified of the incidents that are already open. A receiver of the same name that \
+                      comes from a backup is replaced.",
+        parameters: &[],
+        payload: Some(Payload::json::<NewReceiver>()),
+        replies: &[
+            Reply::json::<CreatedReceiver>(201, "The receiver was added"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`receiver_exists`, `too_many_items`"),
+            UNDECIDED,
+        ],
+        handler: |state, request| boxed(add_receiver(state, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/receivers/{name}",
+        access: Access::ADMIN,
+        tag: Tag::Incidents,
+        id: "remove_receiver",
+        summary: "Removes a receiver and its pending notifications.",
+        description: "The open alerts of a PagerDuty receiver are resolved.",
+        parameters: &[NAME],
+        payload: None,
+        replies: &[
+            Reply::json::<ReceiverList>(200, "The remaining receivers"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_item`"),
+            UNDECIDED,
+        ],
+        handler: |state, request| boxed(remove_receiver(state, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/receivers/{name}/test",
+        access: Access::ADMIN,
+        tag: Tag::Incidents,
+        id: "test_receiver",
+        summary: "Sends a test notification from this node, regardless of mutes.",
+        description: "",
+        parameters: &[NAME],
+        payload: None,
+        replies: &[
+            Reply::json::<ReceiverTest>(200, "Whether the receiver accepted the notification"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_item`"),
+            Reply::problem(503, "`unavailable`: there is no majority"),
+        ],
+        handler: |state, request| boxed(test_receiver(state, request.into())),
+    },
+];
+
+async fn notification_health(Shared { incidents, .. }: Shared) -> Json<NotificationHealth> {
     Json(incidents.state().health(incidents.now()))
 }
 
-/// Lists the receivers and the mutes, without URLs and secrets.
-#[utoipa::path(get, path = "/v1/receivers", tag = "incidents", responses(
-    (status = 200, description = "The receivers, sorted by name", body = ReceiverList)
-))]
-pub async fn list_receivers(State(incidents): State<Incidents>) -> Json<ReceiverList> {
+async fn list_receivers(Shared { incidents, .. }: Shared) -> Json<ReceiverList> {
     Json(incidents.state().receivers(incidents.now()))
 }
 
-/// Adds a receiver.
-///
-/// It is also notified of the incidents that are already open. A receiver of the same name that comes from a backup is replaced.
-#[utoipa::path(post, path = "/v1/receivers", tag = "incidents", request_body = NewReceiver, responses(
-    (status = 201, description = "The receiver was added", body = CreatedReceiver),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`receiver_exists`, `too_many_items`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
-))]
-pub async fn add_receiver(
-    State(incidents): State<Incidents>,
-    audit: Audit,
-    headers: HeaderMap,
-    body: Body,
+async fn add_receiver(
+    Shared { incidents, .. }: Shared,
+    Incoming { audit, headers, body, .. }: Incoming,
 ) -> Result<(StatusCode, Json<CreatedReceiver>), Problem> {
     let mut given: NewReceiver = read_json(&headers, body).await?;
     let generated = (given.kind == ReceiverKind::Webhook && given.secret.is_none()).then(|| incidents.new_secret());
@@ -65,22 +127,9 @@ pub async fn add_receiver(
     Ok((StatusCode::CREATED, Json(CreatedReceiver { receiver, secret: generated })))
 }
 
-/// Removes a receiver and its pending notifications.
-///
-/// The open alerts of a PagerDuty receiver are resolved.
-#[utoipa::path(delete, path = "/v1/receivers/{name}", tag = "incidents",
-    params(("name" = String, Path, description = "The receiver's name")),
-    responses(
-        (status = 200, description = "The remaining receivers", body = ReceiverList),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn remove_receiver(
-    State(incidents): State<Incidents>,
-    audit: Audit,
-    path: Name,
+async fn remove_receiver(
+    Shared { incidents, .. }: Shared,
+    Incoming { audit, path, .. }: Incoming,
 ) -> Result<Json<ReceiverList>, Problem> {
     let name = checked_name(path)?;
     audit.begin(&format!("remove receiver {name}"), false).await?;
@@ -89,28 +138,17 @@ pub async fn remove_receiver(
     Ok(Json(ReceiverList { unresolved_alerts, ..incidents.state().receivers(incidents.now()) }))
 }
 
-/// Sends a test notification from this node, regardless of mutes.
-#[utoipa::path(post, path = "/v1/receivers/{name}/test", tag = "incidents",
-    params(("name" = String, Path, description = "The receiver's name")),
-    responses(
-        (status = 200, description = "Whether the receiver accepted the notification", body = ReceiverTest),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn test_receiver(
-    State(incidents): State<Incidents>,
-    audit: Audit,
-    path: Name,
+async fn test_receiver(
+    Shared { incidents, .. }: Shared,
+    Incoming { audit, path, .. }: Incoming,
 ) -> Result<Json<ReceiverTest>, Problem> {
     let name = checked_name(path)?;
     audit.begin(&format!("test receiver {name}"), false).await?;
     Ok(Json(incidents.test_receiver(&name).await.map_err(failure)?))
 }
 
-fn checked_name(path: Name) -> Result<String, Problem> {
-    let Path(name) = path.map_err(|_| Problem::unreadable_path("name"))?;
+fn checked_name(path: PathValues) -> Result<String, Problem> {
+    let name = path.get(&NAME)?;
     check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
     Ok(name)
 }

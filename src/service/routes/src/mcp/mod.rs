@@ -18,25 +18,28 @@ mod tools;
 
 use api::Api;
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::Response;
-use axum::routing::post;
+use hourmark_auth::Permission;
 use hourmark_query::Query;
-use hourmark_server::http::{Endpoints, MCP_PATH, Problem, read_json_within};
+use hourmark_server::api::{Access, Endpoint, Endpoints, Verb, boxed};
+use hourmark_server::http::{MCP_PATH, Problem, read_json_within};
 
 /// A request names a tool and a few arguments, and describes its client.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
+pub(crate) const ROUTES: &[Endpoint<(Router, Query)>] =
+    &[Endpoint::omitted(Verb::Post, MCP_PATH, Access::its_apps(Permission::Read), |state, request| {
+        boxed(serve(state, request))
+    })];
+
 /// The route of this module. `queries` has the routes that the tools read.
-///
-/// The protocol describes the route, so the OpenAPI description leaves it out.
 pub fn endpoints(queries: Router, query: Query) -> Endpoints {
-    let routes = Router::new().route(MCP_PATH, post(serve)).with_state((queries, query));
-    Endpoints { routes, openapi: Default::default(), shortcut: None }
+    Endpoints::new(&[ROUTES], (queries, query))
 }
 
-async fn serve(State((queries, query)): State<(Router, Query)>, request: Request) -> Result<Response, Problem> {
+async fn serve((queries, query): (Router, Query), request: Request) -> Result<Response, Problem> {
     let (head, body) = request.into_parts();
     let message = match read_json_within(&head.headers, body, BODY_BYTES_MAX).await {
         Err(problem) if problem.status == StatusCode::BAD_REQUEST => return Ok(protocol::unreadable(&problem.detail)),

@@ -1,103 +1,84 @@
 //! `GET /v1/attention`: lists the apps that need attention.
 
-use super::consistency;
-use super::limited::Limited;
+use super::parameters::{AFTER, APP_ID, CONTAINS, IF_NONE_MATCH, PREFIX, consistency};
+use super::replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use super::respond::{Exchange, to_problem};
 use super::series::apps;
-use axum::Extension;
-use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_attention::{APPS_MAX, Attention, AttentionResponse};
+use hourmark_auth::Permission;
 use hourmark_model::domain::Hour;
+use hourmark_query::Query;
 use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request::time_range::TimeRange;
-use hourmark_query::request::{self, Consistency, ConsistencyName};
+use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
-use hourmark_server::access::Caller;
-use hourmark_server::http::{Problem, read_parameters};
-use serde::Deserialize;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, Tag, Verb, boxed};
 use std::time::Duration;
 use tokio::time::timeout;
-use utoipa::IntoParams;
 
 /// How long the list of the latest round waits to learn whether its hours have quarantined events. Leaders respond in milliseconds.
 const QUARANTINE_CHECK_MAX: Duration = Duration::from_secs(1);
 
-/// The description of `limit` names this number.
 const APPS_DEFAULT: usize = 20;
 
-/// The parameters of the list.
-#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct AttentionParameters {
-    /// Filter apps by name prefix.
-    pub prefix: Option<String>,
-    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
-    pub contains: Option<String>,
-    /// Select only this app.
-    pub app_id: Option<String>,
-    /// Return the list as it was at this time. Accepts RFC 3339, `YYYY-MM-DDThh:mm`, or a relative time such as `-1h`.
-    /// A time in the future is replaced by now.
-    #[param(example = "2026-11-22T20:30")]
-    pub at: Option<String>,
-    /// The time zone of `at`, if that has no offset. Default: `UTC`.
-    #[param(example = "Europe/Paris")]
-    pub tz: Option<String>,
-    /// The number of apps to return.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 20)]
-    pub limit: Option<String>,
-    /// The read consistency of a check: `linearizable` (default) or `local`.
-    #[param(value_type = Option<ConsistencyName>)]
-    pub consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    pub after: Option<String>,
-}
+const AT: Parameter = Parameter::text(
+    "at",
+    "Return the list as it was at this time. Accepts RFC 3339, `YYYY-MM-DDThh:mm`, or a relative time such as \
+     `-1h`.\n\
+     A time in the future is replaced by now.",
+)
+.example("2026-11-22T20:30");
+const TZ: Parameter =
+    Parameter::text("tz", "The time zone of `at`, if that has no offset. Default: `UTC`.").example("Europe/Paris");
+const LIMIT: Parameter =
+    Parameter::int32("limit", "The number of apps to return.").between(1, APPS_MAX).by_default(APPS_DEFAULT);
+const CONSISTENCY: Parameter = Parameter::one_of::<ConsistencyName>(
+    "consistency",
+    "The read consistency of a check: `linearizable` (default) or `local`.",
+);
 
-/// Lists the apps that need attention.
-///
-/// The list has the open incidents, and problems that are not recorded yet. The last minutes of each app are compared with its
-/// earlier ones, and with the same time on earlier days. In a large cluster, the list comes from the latest round of checks, unless the
-/// request has `at`, `consistency` or `after`.
-#[utoipa::path(
-    get,
-    path = "/v1/attention",
-    tag = "query",
-    params(AttentionParameters),
-    responses(
-        (status = 200, description = "The apps that need attention", body = AttentionResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn attention(
-    Limited(query): Limited,
-    Extension(attention): Extension<Attention>,
-    caller: Caller,
-    uri: Uri,
-    headers: HeaderMap,
+pub(super) const ROUTES: &[Endpoint<(Query, Attention)>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/attention",
+    access: Access::its_apps(Permission::Read),
+    tag: Tag::Query,
+    id: "attention",
+    summary: "Lists the apps that need attention.",
+    description: "The list has the open incidents, and problems that are not recorded yet. The last minutes of \
+                  each app are compared with its\n\
+                  earlier ones, and with the same time on earlier days. In a large cluster, the list comes from \
+                  the latest round of checks, unless the\n\
+                  request has `at`, `consistency` or `after`.",
+    parameters: &[PREFIX, CONTAINS, APP_ID, AT, TZ, LIMIT, CONSISTENCY, AFTER, IF_NONE_MATCH],
+    payload: None,
+    replies: &[cacheable::<AttentionResponse>("The apps that need attention"), NOT_MODIFIED, BAD_PARAMETER, TIMED_OUT],
+    handler: |state, request| boxed(attention(state, request.into())),
+}];
+
+async fn attention(
+    (query, attention): (Query, Attention),
+    Incoming { caller, parameters, headers, .. }: Incoming,
 ) -> Response {
     let attention = attention.with_query(query.clone());
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let given: AttentionParameters = read_parameters(&uri)?;
+        let given = parameters.read()?;
         let now = query.conditions().now();
-        let at = TimeRange::parse_time("at", given.at.as_deref().unwrap_or("now"), given.tz, now)?.min(now);
-        let limit = request::parse_limit(given.limit.as_deref(), APPS_DEFAULT, APPS_MAX)?;
-        let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
-        let is_of_one_app = given.app_id.is_some();
-        let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
+        let at = TimeRange::parse_time("at", given.get(&AT).unwrap_or("now"), given.owned(&TZ), now)?.min(now);
+        let limit = given.count(&LIMIT)?;
+        let consistency = consistency(&query, &given)?;
+        let is_of_one_app = given.has(&APP_ID);
+        let apps = apps(&caller, given.owned(&APP_ID), given.owned(&PREFIX), given.owned(&CONTAINS))?;
         let complete = |list| {
             let mut list = attention.with_records(list, &apps, caller.0.scope(), at);
             let is_all_clear = is_of_one_app && list.problems().is_empty();
             list.caveats.gaps.extend(OutOfScope::Problems.gap(caller.0.scope()).filter(|_| !is_all_clear));
             exchange.encoding.write(&list)
         };
-        if given.at.is_none()
-            && given.consistency.is_none()
-            && given.after.is_none()
+        if !given.has(&AT)
+            && !given.has(&CONSISTENCY)
+            && !given.has(&AFTER)
             && let Some(list) = attention.latest(&apps, caller.0.scope(), limit).await
         {
             // The list names the partitions that do not respond, so it is sent whether or not this check succeeds.

@@ -1,51 +1,28 @@
 //! `GET /v1/compare`: compares two versions of an app, route by route.
 
-use super::limited::Limited;
+use super::app;
+use super::parameters::{
+    AFTER, CONSISTENCY, DATE, DAYS, FROM, HOUR, HOURS, IF_NONE_MATCH, LAST, REQUIRED_APP, TO, TZ, consistency,
+    schedule, time_range,
+};
+use super::replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use super::respond::{Exchange, to_problem};
-use super::shared::With;
-use super::{app, consistency};
-use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
+use hourmark_auth::Permission;
 use hourmark_model::domain::{AppId, Label, LabelName, Resolution};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::Error;
+use hourmark_query::request::Consistency;
 use hourmark_query::request::measures::{MeasureParameters, Measures};
-use hourmark_query::request::time_range::{RangeParameters, ScheduleParameters, TimeRange};
-use hourmark_query::request::{Consistency, ConsistencyName};
+use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::response::AsOf;
 use hourmark_query::response::body::Body;
 use hourmark_query::versions::{CompareResponse, VersionPair};
 use hourmark_server::access::Caller;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Given, Incoming, Parameter, Tag, Verb, boxed};
 use hourmark_server::http::Problem;
-use serde::Deserialize;
 use std::time::Duration;
-use utoipa::IntoParams;
-
-/// The parameters of a comparison, apart from the time range.
-#[derive(Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct CompareParameters {
-    /// The app.
-    #[param(value_type = String, required = true, example = "checkout")]
-    pub app_id: Option<String>,
-    /// The new version.
-    #[param(value_type = String, required = true, example = "1.5.0")]
-    pub version: Option<String>,
-    /// The version to compare it with.
-    #[param(value_type = String, required = true, example = "1.4.2")]
-    pub baseline: Option<String>,
-    /// The read consistency: `linearizable` (default) or `local`.
-    #[param(value_type = Option<ConsistencyName>)]
-    pub consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    pub after: Option<String>,
-    /// With `true`, the response is a [`VersionPair`], for `hourmark compare`.
-    #[param(ignore)]
-    pub rollups: Option<String>,
-}
 
 /// A requested comparison.
 struct Compare {
@@ -57,25 +34,51 @@ struct Compare {
     returns_rollups: bool,
 }
 
-/// Compares two versions of an app, route by route.
-///
-/// Both versions are read in the same time range. The statistics of a version without events are null.
-#[utoipa::path(
-    get,
-    path = "/v1/compare",
-    tag = "query",
-    params(CompareParameters),
-    responses(
-        (status = 200, description = "The statistics of both versions, and their differences", body = CompareResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn compare(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+const VERSION: Parameter = Parameter::text("version", "The new version.").required().example("1.5.0");
+const BASELINE: Parameter = Parameter::text("baseline", "The version to compare it with.").required().example("1.4.2");
+/// With `true`, the response is a [`VersionPair`], for `hourmark compare`.
+const ROLLUPS: Parameter = Parameter::hidden("rollups");
+
+pub(super) const ROUTES: &[Endpoint<Query>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/compare",
+    access: Access::its_apps(Permission::Read),
+    tag: Tag::Query,
+    id: "compare",
+    summary: "Compares two versions of an app, route by route.",
+    description: "Both versions are read in the same time range. The statistics of a version without events are \
+                  null.",
+    parameters: &[
+        REQUIRED_APP,
+        VERSION,
+        BASELINE,
+        FROM.noting("Default: a day before `to`."),
+        TO.noting("Default: now."),
+        LAST,
+        TZ,
+        CONSISTENCY,
+        AFTER,
+        IF_NONE_MATCH,
+        DATE,
+        HOUR,
+        HOURS,
+        DAYS,
+        ROLLUPS,
+    ],
+    payload: None,
+    replies: &[
+        cacheable::<CompareResponse>("The statistics of both versions, and their differences"),
+        NOT_MODIFIED,
+        BAD_PARAMETER,
+        TIMED_OUT,
+    ],
+    handler: |query, request| boxed(compare(query, request.into())),
+}];
+
+async fn compare(query: Query, Incoming { caller, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let request = Compare::parse(&query, &caller, With::read(&uri)?)?;
+        let request = Compare::parse(&query, &caller, &parameters.read()?)?;
         let sketch = query.settings().sketch.clone();
         let measures = Measures::parse(None, &MeasureParameters::default(), &sketch)?;
         let found = query.in_equal_windows(&request.range, None, |window| request.read(&query, window)).await;
@@ -91,26 +94,21 @@ pub async fn compare(Limited(query): Limited, caller: Caller, uri: Uri, headers:
 }
 
 impl Compare {
-    fn parse(
-        query: &Query,
-        caller: &Caller,
-        parameters: With<(RangeParameters, ScheduleParameters), CompareParameters>,
-    ) -> Result<Compare, Problem> {
-        let With { shared: (range, schedule), others: given } = parameters;
-        let app = app(caller, None, given.app_id)?;
-        let version = parse_version("version", given.version.as_deref())?;
-        let baseline = parse_version("baseline", given.baseline.as_deref())?;
+    fn parse(query: &Query, caller: &Caller, given: &Given) -> Result<Compare, Problem> {
+        let app = app(caller, None, given.owned(&REQUIRED_APP))?;
+        let version = parse_version("version", given.get(&VERSION))?;
+        let baseline = parse_version("baseline", given.get(&BASELINE))?;
         if version == baseline {
             return Err(Problem::bad_parameter("baseline", "must differ from the new version"));
         }
-        let range = TimeRange::parse(&range, query.conditions().now())?;
+        let range = time_range(query, given)?;
         Ok(Compare {
             app,
             version,
             baseline,
-            range: range.or_last(Duration::from_hours(24)).or_until_now().with_selected(&schedule)?,
-            consistency: consistency(query, given.consistency.as_deref(), given.after.as_deref())?,
-            returns_rollups: given.rollups.as_deref() == Some("true"),
+            range: range.or_last(Duration::from_hours(24)).or_until_now().with_selected(&schedule(given))?,
+            consistency: consistency(query, given)?,
+            returns_rollups: given.get(&ROLLUPS) == Some("true"),
         })
     }
 

@@ -1,14 +1,15 @@
 //! `GET /v1/events`: a page of retained events, and the cursor of the next one.
 
+use super::parameters::PREFIX;
 use super::respond::{check_can_stream, to_problem};
 use super::series::apps;
 use axum::Json;
 use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri, Version, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
+use hourmark_auth::Permission;
 use hourmark_model::domain::{EVENT_LABELS_MAX, EventTime, ResponseTime, format_duration, parse_duration};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
@@ -17,11 +18,12 @@ use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::request::{parse_label, parse_outcome, parse_route};
 use hourmark_scan::{EventGap, EventStart};
 use hourmark_server::access::Caller;
-use hourmark_server::http::parameters::{deserialize, pairs, take_all};
+use hourmark_server::api::{
+    Access, Content, Endpoint, Incoming, Parameter, Purpose, QueryString, Reply, ReplyHeader, Tag, Verb, boxed,
+};
 use hourmark_server::http::{Problem, weight};
-use serde::Deserialize;
 use std::time::Duration;
-use utoipa::{IntoParams, OpenApi};
+use utoipa::openapi::schema::Type;
 
 /// Proxies commonly give up after a minute. The description of `wait` names this number.
 const WAIT_MAX: Duration = Duration::from_secs(30);
@@ -29,74 +31,90 @@ const NDJSON: &str = "application/x-ndjson";
 const RETENTION_OFF: &str =
     "the cluster keeps no single events; to keep them from now on, run `hourmark settings --event-retention 24h`";
 
-/// The description of these routes, which have no `ETag`.
-#[derive(OpenApi)]
-#[openapi(paths(read_events, retained_events))]
-pub struct Api;
+const FROM: Parameter = Parameter::text(
+    "from",
+    "Where to begin without a cursor: `earliest` (default), `latest`, or an arrival time such as \
+     `2026-11-22T20:00:00Z` or `-1h`.",
+);
+const CURSOR: Parameter =
+    Parameter::text("cursor", "Where to continue: the header `Hourmark-Next` of an earlier response.");
+const UNTIL: Parameter =
+    Parameter::text("until", "A cursor at which to end, such as that of a request with `from=latest`.");
+const WAIT: Parameter = Parameter::text("wait", "How long to wait if there are no new events, up to `30s`.");
+const APP_ID: Parameter = Parameter::text("app_id", "Return only the events of this app.");
+const ROUTE: Parameter = Parameter::text("route", "Return only the events of this route.");
+const LABEL: Parameter = Parameter::text(
+    "label",
+    "Return only the events with this label, as `NAME:VALUE`. If it is repeated, an event must have all labels.",
+)
+.repeatable(EVENT_LABELS_MAX);
+const OUTCOME: Parameter =
+    Parameter::text("outcome", "Return only successes (`ok`) or only failures (`error`).").matching("^(ok|error)$");
+const MIN_DURATION: Parameter =
+    Parameter::text("min_duration", "Return only the events that took at least this long, such as `500ms`.");
 
-/// The parameters of a page.
-#[derive(Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct EventsParameters {
-    /// Where to begin without a cursor: `earliest` (default), `latest`, or an arrival time such as `2026-11-22T20:00:00Z` or `-1h`.
-    from: Option<String>,
-    /// Where to continue: the header `Hourmark-Next` of an earlier response.
-    cursor: Option<String>,
-    /// A cursor at which to end, such as that of a request with `from=latest`.
-    until: Option<String>,
-    /// How long to wait if there are no new events, up to `30s`.
-    wait: Option<String>,
-    /// Return only the events of this app.
-    app_id: Option<String>,
-    /// Filter apps by name prefix.
-    prefix: Option<String>,
-    /// Return only the events of this route.
-    route: Option<String>,
-    /// Return only the events with this label, as `NAME:VALUE`. If it is repeated, an event must have all labels.
-    label: Option<String>,
-    /// Return only successes (`ok`) or only failures (`error`).
-    #[param(pattern = "^(ok|error)$")]
-    outcome: Option<String>,
-    /// Return only the events that took at least this long, such as `500ms`.
-    min_duration: Option<String>,
-}
+const PAGE_HEADERS: &[ReplyHeader] = &[
+    ReplyHeader { name: "Hourmark-Next", kind: Type::String, description: "The cursor of the next page" },
+    ReplyHeader {
+        name: "Hourmark-More",
+        kind: Type::Boolean,
+        description: "Whether acknowledged events follow, before `until` if that is given",
+    },
+];
 
-/// Returns a page of retained events.
-///
-/// Following the cursors returns each counted event once, in the order of arrival for each app. The cluster must have an
-/// `event_retention`. The lines are streamed, so discard an aborted response and repeat its request.
-#[utoipa::path(
-    get,
-    path = "/v1/events",
-    tag = "query",
-    params(EventsParameters),
-    responses(
-        (
-            status = 200,
-            description = "One `Event` on each line, with a `weight` if it was sampled. A page can be empty although more follow. \
-                           `Accept: text/plain` returns the same lines, for clients that do not know NDJSON",
-            content((String = "application/x-ndjson"), (String = "text/plain")),
-            headers(
-                ("Hourmark-Next" = String, description = "The cursor of the next page"),
-                ("Hourmark-More" = bool, description = "Whether acknowledged events follow, before `until` if that is given")
+pub(super) const ROUTES: &[Endpoint<Query>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/events",
+        access: Access::its_apps(Permission::Read),
+        tag: Tag::Query,
+        id: "read_events",
+        summary: "Returns a page of retained events.",
+        description: "Following the cursors returns each counted event once, in the order of arrival for each app. \
+                      The cluster must have an\n\
+                      `event_retention`. The lines are streamed, so discard an aborted response and repeat its \
+                      request.",
+        parameters: &[FROM, CURSOR, UNTIL, WAIT, APP_ID, PREFIX, ROUTE, LABEL, OUTCOME, MIN_DURATION],
+        payload: None,
+        replies: &[
+            Reply::new(
+                200,
+                "One `Event` on each line, with a `weight` if it was sampled. A page can be empty although more \
+                 follow. `Accept: text/plain` returns the same lines, for clients that do not know NDJSON",
+                &[Content::text("application/x-ndjson"), Content::text("text/plain")],
             )
-        ),
-        (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`retention_off`", body = Problem, content_type = "application/problem+json"),
-        (status = 410, description = "`cursor_expired`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`events_damaged`, or `unavailable`: there is no majority", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn read_events(
-    State(query): State<Query>,
-    caller: Caller,
-    version: Version,
-    uri: Uri,
-    headers: HeaderMap,
+            .with_headers(PAGE_HEADERS),
+            Reply::problem(400, "`bad_parameter` or `http_version`"),
+            Reply::problem(409, "`retention_off`"),
+            Reply::problem(410, "`cursor_expired`"),
+            Reply::problem(503, "`events_damaged`, or `unavailable`: there is no majority"),
+        ],
+        handler: |query, request| boxed(read_events(query, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/events/retention",
+        access: Access::all_apps(Permission::Read).with(Purpose::Status),
+        tag: Tag::Query,
+        id: "retained_events",
+        summary: "Returns how far back the retained events reach.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[
+            Reply::json::<RetainedEvents>(200, "What the leaders of all partitions keep"),
+            Reply::problem(503, "`unavailable`: there is no majority"),
+        ],
+        handler: |query, _| boxed(retained_events(query)),
+    },
+];
+
+async fn read_events(
+    query: Query,
+    Incoming { caller, version, parameters, headers, .. }: Incoming,
 ) -> Result<Response, Problem> {
     let key = caller.0.key_name();
-    let (request, filter) = parse(&uri, &caller, query.conditions().now())?;
+    let (request, filter) = parse(&parameters, &caller, query.conditions().now())?;
     check_can_stream(version)?;
     let page = match query.for_request(key).events(request.clone()).await {
         Ok(page) => page,
@@ -116,30 +134,17 @@ pub async fn read_events(
     Ok((headers, body).into_response())
 }
 
-/// Returns how far back the retained events reach.
-#[utoipa::path(
-    get,
-    path = "/v1/events/retention",
-    tag = "query",
-    responses(
-        (status = 200, description = "What the leaders of all partitions keep", body = RetainedEvents),
-        (status = 503, description = "`unavailable`: there is no majority", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn retained_events(State(query): State<Query>) -> Result<Json<RetainedEvents>, Problem> {
+async fn retained_events(query: Query) -> Result<Json<RetainedEvents>, Problem> {
     query.retained_events().await.map(Json).map_err(|error| to_problem(&error))
 }
 
-fn parse(uri: &Uri, caller: &Caller, now: EventTime) -> Result<(PageRequest, Filter), Problem> {
-    let mut pairs = pairs(uri)?;
-    let mut labels = take_all(&mut pairs, "label", EVENT_LABELS_MAX)?;
+fn parse(parameters: &QueryString, caller: &Caller, now: EventTime) -> Result<(PageRequest, Filter), Problem> {
     // Other empty parameters count as absent, but a consumer that has lost its cursor must not begin again without noticing.
-    if pairs.iter().any(|(name, value)| name == "cursor" && value.is_none()) {
+    if parameters.empty_names()?.iter().any(|name| name == "cursor") {
         return Err(Problem::bad_parameter("cursor", "is empty: omit it to begin with the earliest event"));
     }
-    let given: EventsParameters = deserialize(pairs, &[])?;
-    labels.extend(given.label);
-    let start = match (cursor("cursor", given.cursor)?, given.from.as_deref()) {
+    let given = parameters.read()?;
+    let start = match (cursor("cursor", given.owned(&CURSOR))?, given.get(&FROM)) {
         (Some(_), Some(_)) => return Err(Problem::bad_parameter("cursor", "cannot be combined with `from`")),
         (Some(cursor), None) => Start::Cursor(cursor),
         (None, None | Some("earliest")) => Start::From(EventStart::Earliest),
@@ -154,19 +159,19 @@ fn parse(uri: &Uri, caller: &Caller, now: EventTime) -> Result<(PageRequest, Fil
             }
         },
     };
-    let route = given.route.as_deref().map(parse_route).transpose()?;
+    let route = given.get(&ROUTE).map(parse_route).transpose()?;
     let filter = Filter {
-        apps: apps(caller, given.app_id, given.prefix, None)?,
+        apps: apps(caller, given.owned(&APP_ID), given.owned(&PREFIX), None)?,
         routes: route.into_iter().flat_map(|route| [route.without_ids(), Some(route)]).flatten().collect(),
-        labels: labels.iter().map(|label| parse_label(label)).collect::<Result<_, _>>()?,
-        outcome: parse_outcome(given.outcome.as_deref())?,
-        duration_min: ResponseTime(duration("min_duration", given.min_duration)?.as_nanos() as u64),
+        labels: given.all(&LABEL).map(parse_label).collect::<Result<_, _>>()?,
+        outcome: parse_outcome(given.get(&OUTCOME))?,
+        duration_min: ResponseTime(duration("min_duration", given.owned(&MIN_DURATION))?.as_nanos() as u64),
     };
-    let wait = duration("wait", given.wait)?;
+    let wait = duration("wait", given.owned(&WAIT))?;
     if wait > WAIT_MAX {
         return Err(Problem::bad_parameter("wait", format!("must be at most {}", format_duration(WAIT_MAX))));
     }
-    Ok((PageRequest { start, until: cursor("until", given.until)?, wait }, filter))
+    Ok((PageRequest { start, until: cursor("until", given.owned(&UNTIL))?, wait }, filter))
 }
 
 fn cursor(name: &str, text: Option<String>) -> Result<Option<Cursor>, Problem> {

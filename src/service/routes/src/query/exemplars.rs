@@ -1,88 +1,102 @@
 //! `GET /v1/exemplars`: lists the slowest and some failed requests of an app.
 
-use super::limited::Limited;
+use super::app;
+use super::parameters::{
+    AFTER, CONSISTENCY, DATE, HOUR, IF_NONE_MATCH, LAST, REQUIRED_APP, TZ, consistency, time_range,
+};
+use super::replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use super::respond::{Exchange, to_problem};
-use super::shared::With;
-use super::{app, consistency};
-use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
+use hourmark_auth::Permission;
 use hourmark_model::domain::{ExemplarKind, Resolution, Route};
+use hourmark_query::Query;
 use hourmark_query::exemplars::{ExemplarView, ExemplarsResponse};
-use hourmark_query::request::time_range::{RangeParameters, TimeRange};
-use hourmark_query::request::{self, ConsistencyName};
+use hourmark_query::request;
 use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{ExemplarSelection, FoundExemplar};
-use hourmark_server::access::Caller;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, Tag, Verb, boxed};
 use hourmark_server::http::Problem;
-use serde::Deserialize;
 use std::time::Duration;
-use utoipa::IntoParams;
 
-// The description of `limit` names these numbers. The longest list takes about 1 MB.
+// The longest list takes about 1 MB.
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1000;
 
-/// The parameters of the list, apart from the time range.
-#[derive(Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct ExemplarsParameters {
-    /// The app.
-    #[param(value_type = String, required = true, example = "checkout")]
-    pub app_id: Option<String>,
-    /// Which requests to list: `failed` (default) or `slowest`.
-    #[param(pattern = "^(failed|slowest)$")]
-    pub kind: Option<String>,
-    /// List only the requests of this route.
-    pub route: Option<String>,
-    /// List only the requests with this label, as `NAME:VALUE`. Exemplars are not selected by label, so there may be none.
-    pub label: Option<String>,
-    /// The maximum number of requests to return.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 100)]
-    pub limit: Option<String>,
-    /// The read consistency: `linearizable` (default) or `local`.
-    #[param(value_type = Option<ConsistencyName>)]
-    pub consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    pub after: Option<String>,
-}
+const KIND: Parameter =
+    Parameter::text("kind", "Which requests to list: `failed` (default) or `slowest`.").matching("^(failed|slowest)$");
+const ROUTE: Parameter = Parameter::text("route", "List only the requests of this route.");
+const LABEL: Parameter = Parameter::text(
+    "label",
+    "List only the requests with this label, as `NAME:VALUE`. Exemplars are not selected by label, so there may be \
+     none.",
+);
+const LIMIT: Parameter = Parameter::int32("limit", "The maximum number of requests to return.")
+    .between(1, LIMIT_MAX)
+    .by_default(LIMIT_DEFAULT);
+const FROM: Parameter = Parameter::text(
+    "from",
+    "Minutes that start at or after this time are included. Accepts RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`,\n\
+     `YYYY-MM-DDThh:mm`, `hh:mm` of today, `today`, `yesterday`, `now`, or a relative time such as `-1h`.",
+)
+.example("2026-11-22");
+const TO: Parameter =
+    Parameter::text("to", "Minutes that start before this time are included.").example("2026-11-23T00");
 
-/// Lists the slowest or some failed requests of an app.
-///
-/// Of the events with a trace ID or an error message, the cluster keeps the two slowest and two failures for each route and
-/// five minutes, for as long as it keeps minutes.
-#[utoipa::path(
-    get,
-    path = "/v1/exemplars",
-    tag = "query",
-    params(ExemplarsParameters),
-    responses(
-        (status = 200, description = "The exemplars, which may be none", body = ExemplarsResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn exemplars(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+pub(super) const ROUTES: &[Endpoint<Query>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/exemplars",
+    access: Access::its_apps(Permission::Read),
+    tag: Tag::Query,
+    id: "exemplars",
+    summary: "Lists the slowest or some failed requests of an app.",
+    description: "Of the events with a trace ID or an error message, the cluster keeps the two slowest and two \
+                  failures for each route and\n\
+                  five minutes, for as long as it keeps minutes.",
+    parameters: &[
+        REQUIRED_APP,
+        KIND,
+        ROUTE,
+        LABEL,
+        LIMIT,
+        FROM.noting("Default: a day before `to`."),
+        TO.noting("Default: now."),
+        LAST,
+        TZ,
+        CONSISTENCY,
+        AFTER,
+        IF_NONE_MATCH,
+        DATE,
+        HOUR,
+    ],
+    payload: None,
+    replies: &[
+        cacheable::<ExemplarsResponse>("The exemplars, which may be none"),
+        NOT_MODIFIED,
+        BAD_PARAMETER,
+        TIMED_OUT,
+    ],
+    handler: |query, request| boxed(exemplars(query, request.into())),
+}];
+
+async fn exemplars(query: Query, Incoming { caller, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let With::<RangeParameters, ExemplarsParameters> { shared, others: given } = With::read(&uri)?;
-        let range = TimeRange::parse(&shared, query.conditions().now())?;
+        let given = parameters.read()?;
+        let range = time_range(&query, &given)?;
         range.check_fits(Resolution::Minute)?;
         let selection = ExemplarSelection {
-            app: app(&caller, None, given.app_id)?,
-            kind: match given.kind.as_deref() {
+            app: app(&caller, None, given.owned(&REQUIRED_APP))?,
+            kind: match given.get(&KIND) {
                 None | Some("failed") => ExemplarKind::Failed,
                 Some("slowest") => ExemplarKind::Slowest,
                 Some(_) => return Err(Problem::bad_parameter("kind", "must be failed or slowest")),
             },
             period: range.or_last(Duration::from_hours(24)).or_until_now().period(Resolution::Minute),
-            route: given.route.as_deref().map(request::parse_route).transpose()?,
-            label: given.label.as_deref().map(request::parse_label).transpose()?,
-            limit: request::parse_limit(given.limit.as_deref(), LIMIT_DEFAULT, LIMIT_MAX)?,
+            route: given.get(&ROUTE).map(request::parse_route).transpose()?,
+            label: given.get(&LABEL).map(request::parse_label).transpose()?,
+            limit: given.count(&LIMIT)?,
         };
-        let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
+        let consistency = consistency(&query, &given)?;
         let (list, as_of) = query.exemplars(&selection, &consistency).await.map_err(|error| to_problem(&error))?;
         let view = |found: &FoundExemplar| {
             ExemplarView::new(selection.app.as_str(), found.route.as_ref().map(Route::as_str), found.get())

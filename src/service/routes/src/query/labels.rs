@@ -1,19 +1,20 @@
 //! `GET /v1/labels` and `GET /v1/labels/values`: list the names of labels, and the values of one label.
 
-use super::consistency;
-use super::limited::Limited;
+use super::parameters::{
+    AFTER, CONSISTENCY, CONTAINS, DATE, FROM, HOUR, IF_NONE_MATCH, LAST, PREFIX, TO, TZ, consistency, time_range,
+};
+use super::replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use super::respond::{Exchange, to_problem};
 use super::series::apps;
-use super::shared::With;
-use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::TryStreamExt as _;
+use hourmark_auth::Permission;
 use hourmark_model::domain::{LabelName, LabelValue};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
+use hourmark_query::request::Consistency;
 use hourmark_query::request::grid::Grid;
-use hourmark_query::request::time_range::{RangeParameters, TimeRange};
-use hourmark_query::request::{self, Consistency, ConsistencyName};
+use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::response::AsOf;
 use hourmark_query::response::labels::{LabelCount, LabelValuesResponse, LabelsResponse, ValueCount};
 use hourmark_query::scan::accumulator::Reduction;
@@ -21,63 +22,97 @@ use hourmark_query::scan::{SCAN_TIME_MAX, Scan};
 use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{AppFilter, LabelFilter, SeriesRollups, Spans};
 use hourmark_server::access::Caller;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Given, Incoming, Parameter, Tag, Verb, boxed};
 use hourmark_server::http::Problem;
-use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use utoipa::IntoParams;
 
-// The description of `limit` names these numbers. The longest list takes about 3 MB, which the base memory of a query holds.
+// The longest list takes about 3 MB, which the base memory of a query holds.
 const ENTRIES_DEFAULT: usize = 1000;
 const ENTRIES_MAX: usize = 10_000;
 
-/// The parameters of both lists, apart from the time range.
-#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct LabelsParameters {
-    /// The label, in a list of values.
-    #[param(ignore)]
-    pub name: Option<String>,
-    /// The app. If omitted, the list covers all apps that match `prefix` and `contains`.
-    #[param(example = "checkout")]
-    pub app_id: Option<String>,
-    /// Filter apps by name prefix.
-    pub prefix: Option<String>,
-    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
-    pub contains: Option<String>,
-    /// The maximum number of entries to return.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 10_000, default = 1000)]
-    pub limit: Option<String>,
-    /// The read consistency: `linearizable` (default) or `local`.
-    #[param(value_type = Option<ConsistencyName>)]
-    pub consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    pub after: Option<String>,
-}
+const APP_ID: Parameter =
+    Parameter::text("app_id", "The app. If omitted, the list covers all apps that match `prefix` and `contains`.")
+        .example("checkout");
+const LIMIT: Parameter = Parameter::int32("limit", "The maximum number of entries to return.")
+    .between(1, ENTRIES_MAX)
+    .by_default(ENTRIES_DEFAULT);
+/// Accepted so that its error can name the other route.
+const NAME: Parameter = Parameter::hidden("name");
+const LABEL_NAME: Parameter = Parameter::text("name", "The label").required().example("version");
 
-/// Lists the labels that events have in a time range.
-#[utoipa::path(
-    get,
-    path = "/v1/labels",
-    tag = "query",
-    params(LabelsParameters),
-    responses(
-        (status = 200, description = "The labels, sorted by name", body = LabelsResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn labels(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+pub(super) const ROUTES: &[Endpoint<Query>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/labels",
+        access: Access::its_apps(Permission::Read),
+        tag: Tag::Query,
+        id: "labels",
+        summary: "Lists the labels that events have in a time range.",
+        description: "",
+        parameters: &[
+            APP_ID,
+            PREFIX,
+            CONTAINS,
+            LIMIT,
+            FROM.noting("Default: a day before `to`."),
+            TO.noting("Default: now."),
+            LAST,
+            TZ,
+            CONSISTENCY,
+            AFTER,
+            IF_NONE_MATCH,
+            DATE,
+            HOUR,
+            NAME,
+        ],
+        payload: None,
+        replies: &[cacheable::<LabelsResponse>("The labels, sorted by name"), NOT_MODIFIED, BAD_PARAMETER, TIMED_OUT],
+        handler: |query, request| boxed(labels(query, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/labels/values",
+        access: Access::its_apps(Permission::Read),
+        tag: Tag::Query,
+        id: "label_values",
+        summary: "Lists the values that a label has in a time range.",
+        description: "To rank the values of one app by a statistic, use `group_by` of `/v1/top`.",
+        parameters: &[
+            LABEL_NAME,
+            APP_ID,
+            PREFIX,
+            CONTAINS,
+            LIMIT,
+            FROM.noting("Default: a day before `to`."),
+            TO.noting("Default: now."),
+            LAST,
+            TZ,
+            CONSISTENCY,
+            AFTER,
+            IF_NONE_MATCH,
+            DATE,
+            HOUR,
+        ],
+        payload: None,
+        replies: &[
+            cacheable::<LabelValuesResponse>("The values, in ascending order"),
+            NOT_MODIFIED,
+            BAD_PARAMETER,
+            TIMED_OUT,
+        ],
+        handler: |query, request| boxed(label_values(query, request.into())),
+    },
+];
+
+async fn labels(query: Query, Incoming { caller, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let given: With<RangeParameters, LabelsParameters> = With::read(&uri)?;
-        if given.others.name.is_some() {
+        let given = parameters.read()?;
+        if given.has(&NAME) {
             return Err(Problem::bad_parameter("name", "use /v1/labels/values to list the values of a label"));
         }
-        let listing = Listing::parse(&query, &caller, given, LabelFilter::Names)?;
+        let listing = Listing::parse(&query, &caller, &given, LabelFilter::Names)?;
         let List { times, counts, truncated, caveats, as_of } = listing.execute(&query).await?;
         let names = counts.into_iter().map(|(name, count)| LabelCount { name: name.to_string(), count });
         let split_environments = query.conditions().splits_environments();
@@ -98,28 +133,13 @@ pub async fn labels(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
     exchange.finish(response.await)
 }
 
-/// Lists the values that a label has in a time range.
-///
-/// To rank the values of one app by a statistic, use `group_by` of `/v1/top`.
-#[utoipa::path(
-    get,
-    path = "/v1/labels/values",
-    tag = "query",
-    params(("name" = String, Query, description = "The label", example = "version"), LabelsParameters),
-    responses(
-        (status = 200, description = "The values, in ascending order", body = LabelValuesResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn label_values(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+async fn label_values(query: Query, Incoming { caller, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let given: With<RangeParameters, LabelsParameters> = With::read(&uri)?;
-        let name = given.others.name.clone().ok_or_else(|| Problem::bad_parameter("name", "is missing"))?;
+        let given = parameters.read()?;
+        let name = given.owned(&LABEL_NAME).ok_or_else(|| Problem::bad_parameter("name", "is missing"))?;
         let label = name.parse::<LabelName>().map_err(|error| Problem::bad_parameter("name", error))?;
-        let listing = Listing::parse(&query, &caller, given, LabelFilter::Each(label))?;
+        let listing = Listing::parse(&query, &caller, &given, LabelFilter::Each(label))?;
         let List { times, counts, truncated, caveats, as_of } = listing.execute(&query).await?;
         let values = counts.into_iter().map(|(value, count)| ValueCount { value: value.to_string(), count });
         let split_environments = query.conditions().splits_environments();
@@ -160,20 +180,14 @@ struct List {
 }
 
 impl Listing {
-    fn parse(
-        query: &Query,
-        caller: &Caller,
-        parameters: With<RangeParameters, LabelsParameters>,
-        groups: LabelFilter,
-    ) -> Result<Listing, Problem> {
-        let With { shared: range, others: given } = parameters;
-        let range = TimeRange::parse(&range, query.conditions().now())?;
+    fn parse(query: &Query, caller: &Caller, given: &Given, groups: LabelFilter) -> Result<Listing, Problem> {
+        let range = time_range(query, given)?;
         Ok(Listing {
             groups,
             range: range.or_last(Duration::from_hours(24)).or_until_now(),
-            limit: request::parse_limit(given.limit.as_deref(), ENTRIES_DEFAULT, ENTRIES_MAX)?,
-            consistency: consistency(query, given.consistency.as_deref(), given.after.as_deref())?,
-            apps: apps(caller, given.app_id, given.prefix, given.contains)?,
+            limit: given.count(&LIMIT)?,
+            consistency: consistency(query, given)?,
+            apps: apps(caller, given.owned(&APP_ID), given.owned(&PREFIX), given.owned(&CONTAINS))?,
         })
     }
 

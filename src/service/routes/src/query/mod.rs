@@ -13,11 +13,11 @@ mod events;
 mod exemplars;
 mod export;
 mod labels;
-pub(crate) mod limited;
+pub(crate) mod parameters;
 mod prometheus;
+pub(crate) mod replies;
 pub(crate) mod respond;
 pub(crate) mod series;
-pub(crate) mod shared;
 mod shortcut;
 #[cfg(test)]
 mod tests;
@@ -25,182 +25,241 @@ mod top;
 
 pub use prometheus::{DiscardSource, warn_of_discards};
 
-use axum::extract::Path;
-use axum::extract::rejection::PathRejection;
-use axum::http::{HeaderMap, Uri};
+use axum::extract::Request;
 use axum::response::Response;
-use axum::routing::get;
-use axum::{Extension, Router};
 use hourmark_attention::Attention;
+use hourmark_auth::Permission;
 use hourmark_model::domain::{AppId, Resolution};
 use hourmark_model::format::Token;
 use hourmark_query::Query;
 use hourmark_query::cache::responses::HourKey;
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::gaps::OutOfScope;
-use hourmark_query::request;
 use hourmark_query::request::grid::Grid;
-use hourmark_query::request::measures::Measures;
-use hourmark_query::request::time_range::{RangeParameters, TimeRange};
-use hourmark_query::request::{AppsParameters, Consistency, HourParameters, HoursParameters, SummaryParameters};
+use hourmark_query::request::{self, Consistency, ConsistencyName};
 use hourmark_query::response::body::Encoding;
 use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppsResponse, HourResponse, HoursResponse, SummaryResponse};
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::{Accumulator, Reduction};
 use hourmark_result_rows::{Caveats, Times};
-use hourmark_scan::{AppFilter, Spans};
-use hourmark_scan::{AppSelection, HourSelection};
+use hourmark_scan::{AppFilter, AppSelection, HourSelection, Spans};
 use hourmark_server::access::Caller;
-use hourmark_server::http::{Endpoints, Problem, description, read_parameters};
-use limited::Limited;
-use respond::NotFound;
-use respond::{Exchange, Searched, app_error_response, respond_with_hour, to_problem};
-use serde::Deserialize;
-use shared::{With, read_with_common};
+use hourmark_server::api::{
+    self, Access, BAD_PARAMETER, Endpoint, Endpoints, Incoming, Parameter, Reply, Row, Tag, Verb, boxed,
+};
+use hourmark_server::http::Problem;
+use parameters::{
+    AFTER, APDEX, BELOW, COMPARE, CONSISTENCY, DATE, DAYS, FROM, HISTOGRAM, HOUR, HOURS, IF_NONE_MATCH, LABEL, LAST,
+    OUTCOME, PREFIX, QUANTILES, ROUTE, SLO, TO, TZ, consistency, event_filter, measures, read_breakdown, schedule,
+    time_range,
+};
+use replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
+use respond::{Exchange, NotFound, Searched, app_error_response, respond_with_hour, to_problem};
 use shortcut::HourShortcut;
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use utoipa::OpenApi;
-use utoipa::openapi::path::{ParameterBuilder, ParameterIn};
-use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
-use utoipa::openapi::{Content, RefOr};
+
+const APP_IN_PATH: Parameter = Parameter::text("app_id", "The app, percent-encoded")
+    .in_path_or_query("The app, percent-encoded. Any ID works here, including `.` and `..`")
+    .example("checkout");
+const HOUR_IN_PATH: Parameter = Parameter::text("hour", "The hour, in UTC").in_path().example("2026-11-22T20");
+const EXPLAINED_CONSISTENCY: Parameter = Parameter::one_of::<ConsistencyName>(
+    "consistency",
+    "With `linearizable` (default), the result includes every event that was acknowledged before the query. With\n\
+     `local`, the node responds immediately from its own replica, even without a majority, and `as_of` reports how\n\
+     current the result is.",
+);
+const FROM_HOUR: Parameter = Parameter::text(
+    "from",
+    "Hours that start at or after this time are included. Accepts RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`,\n\
+     `YYYY-MM-DDThh:mm`, `hh:mm` of today, `today`, `yesterday`, `now`, or a relative time such as `-1h`.",
+)
+.example("2026-11-22");
+const TO_HOUR: Parameter =
+    Parameter::text("to", "Hours that start before this time are included.").example("2026-11-23T00");
+const HOURS_LIMIT: Parameter =
+    Parameter::int32("limit", "The maximum number of hours per page. For CSV, the default is 10000.")
+        .between(1, request::HOURS_MAX)
+        .by_default(request::HOURS_DEFAULT);
+const CURSOR: Parameter = Parameter::text("cursor", "The value of `next` from the previous page.");
+const APPS_LIMIT: Parameter = Parameter::int32("limit", "The maximum number of apps per page.")
+    .between(1, request::APPS_MAX)
+    .by_default(request::APPS_DEFAULT);
+
+const HOUR_OF_APP: Endpoint<Query> = Endpoint {
+    verb: Verb::Get,
+    path: "/v1/apps/{app_id}/hours/{hour}",
+    access: Access::its_apps(Permission::Read),
+    tag: Tag::Query,
+    id: "hour",
+    summary: "Returns the rollup of one app and hour.",
+    description: "",
+    parameters: &[APP_IN_PATH, HOUR_IN_PATH, QUANTILES, EXPLAINED_CONSISTENCY, AFTER, IF_NONE_MATCH, OUTCOME],
+    payload: None,
+    replies: &[
+        cacheable::<HourResponse>("The rollup"),
+        NOT_MODIFIED,
+        BAD_PARAMETER,
+        Reply::problem_as::<NotFound>(404, "`unknown_app` or `no_events`"),
+        TIMED_OUT,
+    ],
+    handler: |query, request| boxed(hour(query, request.into())),
+};
+
+const HOURS_OF_APP: Endpoint<Query> = Endpoint {
+    verb: Verb::Get,
+    path: "/v1/apps/{app_id}/hours",
+    access: Access::its_apps(Permission::Read),
+    tag: Tag::Query,
+    id: "hours",
+    summary: "Lists the hourly rollups of an app in a time range.",
+    description: "The result is paginated, oldest hour first. Hours without events, or without events of the \
+                  selected `outcome`, are\n\
+                  omitted. The hours are those of UTC. `/v1/series` also has local hours, and parts of hours.",
+    parameters: &[
+        APP_IN_PATH,
+        FROM_HOUR.noting("Default: no limit."),
+        TO_HOUR.noting("Default: no limit."),
+        LAST,
+        TZ,
+        HOURS_LIMIT,
+        CURSOR,
+        QUANTILES,
+        CONSISTENCY,
+        AFTER,
+        IF_NONE_MATCH,
+        OUTCOME,
+        DATE,
+        HOUR,
+    ],
+    payload: None,
+    replies: &[
+        cacheable::<HoursResponse>("A page of rollups"),
+        NOT_MODIFIED,
+        BAD_PARAMETER,
+        Reply::problem_as::<NotFound>(404, "`unknown_app`"),
+        Reply::problem(
+            503,
+            "`unavailable`: there is no majority, the query timed out, or the node has too many unread large \
+             responses",
+        ),
+    ],
+    handler: |query, request| boxed(hours(query, request.into())),
+};
+
+const SUMMARY_OF_APP: Endpoint<Query> = Endpoint {
+    verb: Verb::Get,
+    path: "/v1/apps/{app_id}/summary",
+    access: Access::its_apps(Permission::Read),
+    tag: Tag::Query,
+    id: "summary",
+    summary: "Merges an app's events in a time range into one rollup.",
+    description: "Each end of the range is exact to the minute if it still has minutes. Otherwise, it is \
+                  rounded, and `cut` says how.",
+    parameters: &[
+        APP_IN_PATH,
+        FROM.noting("Default: no limit."),
+        TO.noting("Default: no limit."),
+        LAST,
+        TZ,
+        BELOW,
+        APDEX,
+        SLO,
+        COMPARE,
+        QUANTILES,
+        CONSISTENCY,
+        AFTER,
+        IF_NONE_MATCH,
+        HISTOGRAM,
+        ROUTE,
+        OUTCOME,
+        LABEL,
+        DATE,
+        HOUR,
+        HOURS,
+        DAYS,
+    ],
+    payload: None,
+    replies: &[
+        cacheable::<SummaryResponse>("The rollup of the range"),
+        NOT_MODIFIED,
+        BAD_PARAMETER,
+        Reply::problem_as::<NotFound>(404, "`unknown_app` or `no_events`"),
+        TIMED_OUT,
+    ],
+    handler: |query, request| boxed(summary(query, request.into())),
+};
+
+const ROUTES: &[Endpoint<Query>] = &[
+    HOUR_OF_APP,
+    HOURS_OF_APP,
+    SUMMARY_OF_APP,
+    // For app IDs that cannot be in a path: most clients resolve the segments `.` and `..`, even if they are encoded.
+    Endpoint { path: "/v1/hours/{hour}", id: "hour_by_parameter", ..HOUR_OF_APP },
+    Endpoint { path: "/v1/hours", id: "hours_by_parameter", ..HOURS_OF_APP },
+    Endpoint { path: "/v1/summary", id: "summary_by_parameter", ..SUMMARY_OF_APP },
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/apps",
+        access: Access::its_apps(Permission::Read),
+        tag: Tag::Query,
+        id: "apps",
+        summary: "Lists the apps that have events.",
+        description: "The result is paginated and sorted by name.",
+        parameters: &[PREFIX, APPS_LIMIT, CURSOR, CONSISTENCY, AFTER, IF_NONE_MATCH],
+        payload: None,
+        replies: &[
+            cacheable::<AppsResponse>("A page of apps"),
+            NOT_MODIFIED,
+            BAD_PARAMETER,
+            Reply::problem(
+                503,
+                "`unavailable`: there is no majority, the query timed out, or the node has too many unread large \
+                 responses",
+            ),
+        ],
+        handler: |query, request| boxed(apps(query, request.into())),
+    },
+];
+
+/// The routes that take `format=csv`.
+const STATISTICS: &[&[Endpoint<Query>]] = &[
+    ROUTES,
+    top::ROUTES,
+    series::ROUTES,
+    labels::ROUTES,
+    deploys::ROUTES,
+    exemplars::ROUTES,
+    calls::ROUTES,
+    compare::ROUTES,
+];
 
 /// The routes of this module.
 pub fn endpoints(query: Query, attention: Attention) -> Endpoints {
-    let routes = Router::new()
-        .route("/v1/apps", get(apps))
-        .route("/v1/apps/{app_id}/hours", get(hours))
-        .route("/v1/apps/{app_id}/hours/{hour}", get(hour))
-        .route("/v1/apps/{app_id}/summary", get(summary))
-        .route("/v1/hours", get(hours))
-        .route("/v1/hours/{hour}", get(hour))
-        .route("/v1/summary", get(summary))
-        .route("/v1/top", get(top::top))
-        .route("/v1/attention", get(attention::attention).layer(Extension(attention)))
-        .route("/v1/series", get(series::series))
-        .route("/v1/labels", get(labels::labels))
-        .route("/v1/labels/values", get(labels::label_values))
-        .route("/v1/deploys", get(deploys::deploys))
-        .route("/v1/exemplars", get(exemplars::exemplars))
-        .route("/v1/calls", get(calls::calls))
-        .route("/v1/compare", get(compare::compare))
-        .route_layer(axum::middleware::map_request(respond::accept_format))
-        .route("/v1/events", get(events::read_events))
-        .route("/v1/events/retention", get(events::retained_events))
-        .with_state(query.clone())
-        .merge(export::routes(query.clone()))
-        .merge(prometheus::routes(query.clone()));
-    let shortcut = Arc::new(HourShortcut(query));
-    let mut openapi = Api::openapi();
-    let mut export_openapi = export::Api::openapi();
-    shared::describe(&mut openapi);
-    shared::describe(&mut export_openapi);
-    describe_apps_by_parameter(&mut openapi);
-    describe_headers(&mut openapi);
-    crate::caveats::describe(&mut openapi);
-    describe_quarantine(&mut openapi, |_| true);
-    openapi.merge(export_openapi);
-    openapi.merge(events::Api::openapi());
-    Endpoints { routes, openapi, shortcut: Some(shortcut) }
-}
-
-/// Describes the routes that take the app as a parameter. They are for app ids that cannot be in a path: most clients resolve the
-/// segments `.` and `..`, even if they are encoded.
-fn describe_apps_by_parameter(openapi: &mut utoipa::openapi::OpenApi) {
-    let all = std::mem::take(&mut openapi.paths.paths);
-    let by_parameter = all.iter().filter_map(|(path, item)| {
-        let path = path.strip_prefix("/v1/apps/{app_id}")?;
-        let mut item = item.clone();
-        let operation = item.get.as_mut()?;
-        operation.operation_id = operation.operation_id.as_ref().map(|id| format!("{id}_by_parameter"));
-        let app_id = operation.parameters.iter_mut().flatten().find_map(|parameter| match parameter {
-            RefOr::T(parameter) if parameter.name == "app_id" => Some(parameter),
-            _ => None,
-        })?;
-        app_id.parameter_in = ParameterIn::Query;
-        app_id.description = Some("The app, percent-encoded. Any ID works here, including `.` and `..`".to_owned());
-        Some((format!("/v1{path}"), item))
+    let shared = query.clone();
+    let statistics = Arc::new(move |request: &mut Request| {
+        respond::accept_format(request);
+        limited(&shared, request)
     });
-    let by_parameter: Vec<_> = by_parameter.collect();
-    openapi.paths.paths = all.into_iter().chain(by_parameter).collect();
+    let prepare = statistics.clone();
+    Endpoints::prepared(STATISTICS, statistics)
+        .and(Endpoints::prepared(&[attention::ROUTES], Arc::new(move |request| (prepare(request), attention.clone()))))
+        .and(Endpoints::new(&[events::ROUTES], query.clone()))
+        .and(export::endpoints(query.clone()))
+        .and(prometheus::endpoints(query.clone()))
+        .with_shortcut(Arc::new(HourShortcut(query)))
+        .with_amendment(crate::caveats::describe)
 }
 
-/// Describes `ETag`, `If-None-Match` and CSV. That is no media type of the description, or generated clients would return `Response | str`.
-fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
-    let if_none_match = ParameterBuilder::new()
-        .name("If-None-Match")
-        .parameter_in(ParameterIn::Header)
-        .description(Some(
-            "The `ETag`s of responses that the client has cached. If one is still current, the status is `304`",
-        ))
-        .schema(Some(ObjectBuilder::new().schema_type(Type::String)))
-        .build();
-    let tag = description::header(
-        Type::String,
-        "Changes when the result changes. The tag is weak if the response has `as_of`",
-    );
-    let cache = description::header(
-        Type::String,
-        "`no-cache`: clients can cache the response, but must revalidate it with `If-None-Match`",
-    );
-    for operation in description::operations(openapi) {
-        // Generated clients depend on the order. The parameters that follow `after` were added later than this header.
-        let parameters = operation.parameters.get_or_insert_default();
-        let index = shared::position(parameters, "after") + 1;
-        parameters.insert(index, RefOr::T(if_none_match.clone()));
-        for response in description::answers(operation, &["200", "304"]) {
-            response.headers.insert("ETag".to_owned(), tag.clone());
-            response.headers.insert("Cache-Control".to_owned(), cache.clone());
-        }
-        for response in description::answers(operation, &["200"]) {
-            response.description += ". With `Accept: text/csv` or `format=csv`, the response is CSV, and `next`, `as_of` and \
-                                   `overflowed` are in the headers `Hourmark-Next`, `Hourmark-As-Of` and \
-                                   `Hourmark-Overflowed`. The header `Hourmark-From-Buckets` stands for `from_buckets`";
-        }
-    }
+/// Returns the rows of these routes.
+pub(crate) fn rows() -> Vec<&'static Row> {
+    let others = [events::ROUTES, prometheus::ROUTES];
+    [api::rows(STATISTICS), api::rows(&others), api::rows(&[attention::ROUTES]), api::rows(&[export::ROUTES])].concat()
 }
 
-/// Adds the field `lacks_quarantined` to the JSON results of the `GET` routes with a selected path.
-pub(crate) fn describe_quarantine(openapi: &mut utoipa::openapi::OpenApi, is_selected: impl Fn(&str) -> bool) {
-    let text = "Present and true if the result may lack quarantined events. The response then also has the header \
-                `Hourmark-Lacks-Quarantined`.";
-    let field = || ObjectBuilder::new().schema_type(Type::Boolean).description(Some(text));
-    let selected = openapi.paths.paths.iter_mut().filter(|(path, _)| is_selected(path));
-    let operations = selected.filter_map(|(_, item)| item.get.as_mut());
-    let responses = operations.flat_map(|operation| description::answers(operation, &["200"]));
-    let names: BTreeSet<String> = responses
-        .filter_map(|response| match response.content.get("application/json")? {
-            RefOr::T(Content { schema: Some(RefOr::Ref(schema)), .. }) => {
-                schema.ref_location.rsplit('/').next().map(str::to_owned)
-            }
-            _ => None,
-        })
-        .collect();
-    for name in names {
-        match openapi.components.as_mut().and_then(|components| components.schemas.get_mut(&name)) {
-            Some(RefOr::T(Schema::AllOf(parts))) => {
-                parts.items.push(ObjectBuilder::new().property("lacks_quarantined", field()).into());
-            }
-            Some(RefOr::T(Schema::Object(object))) => {
-                object.properties.insert("lacks_quarantined".to_owned(), field().into());
-            }
-            _ => panic!("the description has no object {name}"),
-        }
-    }
-}
-
-/// The parameters in the path of most routes. `/v1/hours` and `/v1/summary` have none.
-#[derive(Debug, Default, Deserialize)]
-struct AppPath {
-    app_id: Option<String>,
-}
-
-/// The parameters in the path of the routes for one hour. `/v1/hours/{hour}` has no app.
-#[derive(Debug, Deserialize)]
-struct HourPath {
-    app_id: Option<String>,
-    hour: String,
+/// Returns a handle that counts what a request uses against the limits of its API key.
+pub(crate) fn limited(query: &Query, request: &Request) -> Query {
+    query.for_request(Caller::of(request.extensions()).0.key_name())
 }
 
 /// The app, which either the path or the query string must name, if the caller's key is for it.
@@ -216,60 +275,16 @@ fn app(caller: &Caller, path: Option<String>, parameter: Option<String>) -> Resu
     }
 }
 
-fn app_path(path: PathOf<AppPath>) -> Result<Option<String>, Problem> {
-    match path {
-        Ok(Path(path)) => Ok(path.app_id),
-        Err(PathRejection::MissingPathParams(_)) => Ok(None),
-        Err(_) => Err(Problem::unreadable_path("app_id")),
-    }
-}
-
-#[derive(OpenApi)]
-#[openapi(
-    paths(
-        apps, hours, hour, summary, top::top, series::series, attention::attention, labels::labels, labels::label_values,
-        deploys::deploys, compare::compare, exemplars::exemplars, calls::calls
-    ),
-    components(schemas(HourResponse, HoursResponse, SummaryResponse, AppsResponse, request::ConsistencyName)),
-    tags((name = "query", description = "Querying response time statistics"))
-)]
-struct Api;
-
-type PathOf<T> = Result<Path<T>, PathRejection>;
-
-/// Returns the rollup of one app and hour.
-#[utoipa::path(
-    get,
-    path = "/v1/apps/{app_id}/hours/{hour}",
-    tag = "query",
-    params(
-        ("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"),
-        ("hour" = String, Path, description = "The hour, in UTC", example = "2026-11-22T20"),
-        HourParameters
-    ),
-    responses(
-        (status = 200, description = "The rollup", body = HourResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`unknown_app` or `no_events`", body = NotFound, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn hour(
-    Limited(query): Limited,
-    caller: Caller,
-    path: PathOf<HourPath>,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Response {
+async fn hour(query: Query, Incoming { caller, path, parameters, headers, .. }: Incoming) -> Response {
     let parse = || {
-        let Path(path) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
-        let parameters: HourParameters = read_parameters(&uri)?;
-        let (app, hour) = (app(&caller, path.app_id, parameters.app_id)?, request::parse_hour(&path.hour)?);
-        request::parse_quantiles(parameters.q.as_deref())?;
-        let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
-        let outcome = request::parse_outcome(parameters.outcome.as_deref())?;
-        Ok((HourKey { app, hour, quantiles: parameters.q, outcome }, consistency))
+        let app_in_path = path.find(&APP_IN_PATH)?;
+        let given = parameters.read()?;
+        let (app, hour) =
+            (app(&caller, app_in_path, given.owned(&APP_IN_PATH))?, request::parse_hour(&path.get(&HOUR_IN_PATH)?)?);
+        request::parse_quantiles(given.get(&QUANTILES))?;
+        let consistency = consistency(&query, &given)?;
+        let outcome = request::parse_outcome(given.get(&OUTCOME))?;
+        Ok((HourKey { app, hour, quantiles: given.owned(&QUANTILES), outcome }, consistency))
     };
     match parse() {
         Ok((key, consistency)) => respond_with_hour(&query, &headers, key, &consistency).await,
@@ -277,46 +292,23 @@ async fn hour(
     }
 }
 
-/// Lists the hourly rollups of an app in a time range.
-///
-/// The result is paginated, oldest hour first. Hours without events, or without events of the selected `outcome`, are
-/// omitted. The hours are those of UTC. `/v1/series` also has local hours, and parts of hours.
-#[utoipa::path(
-    get,
-    path = "/v1/apps/{app_id}/hours",
-    tag = "query",
-    params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), HoursParameters),
-    responses(
-        (status = 200, description = "A page of rollups", body = HoursResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`unknown_app`", body = NotFound, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or the node has too many unread large responses", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn hours(
-    Limited(query): Limited,
-    caller: Caller,
-    path: PathOf<AppPath>,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Response {
+async fn hours(query: Query, Incoming { caller, path, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let With::<RangeParameters, HoursParameters> { shared: range, others: parameters } = With::read(&uri)?;
-        let app = app(&caller, app_path(path)?, parameters.app_id)?;
-        let requested = TimeRange::parse(&range, query.conditions().now())?;
-        let zone = range.tz.is_some().then(|| requested.zone().clone());
+        let given = parameters.read()?;
+        let app = app(&caller, path.find(&APP_IN_PATH)?, given.owned(&APP_IN_PATH))?;
+        let requested = time_range(&query, &given)?;
+        let zone = given.has(&TZ).then(|| requested.zone().clone());
         requested.check_fits(Resolution::Hour)?;
         let mut range = requested.hours();
-        if let Some(cursor) = &parameters.cursor {
+        if let Some(cursor) = given.get(&CURSOR) {
             range.start = range.start.max(request::parse_hour_cursor(cursor)?);
         }
         // Who loads a table into a spreadsheet does not see the header that says there is more.
         let usual = if exchange.encoding == Encoding::Csv { request::HOURS_MAX } else { request::HOURS_DEFAULT };
-        let limit = request::parse_limit(parameters.limit.as_deref(), usual, request::HOURS_MAX)?;
-        let quantiles = request::parse_quantiles(parameters.q.as_deref())?;
-        let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
+        let limit = given.count(&HOURS_LIMIT.by_default(usual))?;
+        let quantiles = request::parse_quantiles(given.get(&QUANTILES))?;
+        let consistency = consistency(&query, &given)?;
         let writer = HoursWriter::new(
             exchange.encoding,
             &app,
@@ -324,7 +316,7 @@ async fn hours(
             Caveats { cut: requested.cut(Resolution::Hour), ..Caveats::default() },
             &query.settings().sketch,
         );
-        let writer = writer.with_outcome(request::parse_outcome(parameters.outcome.as_deref())?).with_zone(zone);
+        let writer = writer.with_outcome(request::parse_outcome(given.get(&OUTCOME))?).with_zone(zone);
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
         match query.hours(selection, &consistency, writer).await {
             Ok((result, as_of)) => exchange.respond(result, as_of.as_ref()),
@@ -334,39 +326,17 @@ async fn hours(
     exchange.finish(response.await)
 }
 
-/// Merges an app's events in a time range into one rollup.
-///
-/// Each end of the range is exact to the minute if it still has minutes. Otherwise, it is rounded, and `cut` says how.
-#[utoipa::path(
-    get,
-    path = "/v1/apps/{app_id}/summary",
-    tag = "query",
-    params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), SummaryParameters),
-    responses(
-        (status = 200, description = "The rollup of the range", body = SummaryResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`unknown_app` or `no_events`", body = NotFound, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn summary(
-    Limited(query): Limited,
-    caller: Caller,
-    path: PathOf<AppPath>,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Response {
+async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let With { shared, others: given } = read_with_common::<SummaryParameters>(&uri)?;
-        let app = app(&caller, app_path(path)?, given.app_id)?;
-        let range = TimeRange::parse(&shared.range, query.conditions().now())?;
-        let (before, range) = range.with_selected(&shared.schedule)?.with_earlier(given.compare.as_deref())?;
-        let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
-        let measures = measures.with_histogram(given.histogram.as_deref())?;
-        let filter = shared.filter.parse()?;
-        let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
+        let given = read_breakdown(&parameters)?;
+        let app = app(&caller, path.find(&APP_IN_PATH)?, given.owned(&APP_IN_PATH))?;
+        let range = time_range(&query, &given)?;
+        let (before, range) = range.with_selected(&schedule(&given))?.with_earlier(given.get(&COMPARE))?;
+        let measures = measures(&query, &given)?;
+        let measures = measures.with_histogram(given.get(&HISTOGRAM))?;
+        let filter = event_filter(&given)?;
+        let consistency = consistency(&query, &given)?;
         let read_summary = async |grid: Grid| {
             let (mut summary, as_of) = query.summary(&app, &range, grid, &filter, &consistency).await?;
             let selected = range.selected_with(before.as_ref(), grid);
@@ -427,29 +397,14 @@ async fn summary(
     exchange.finish(response.await)
 }
 
-/// Lists the apps that have events.
-///
-/// The result is paginated and sorted by name.
-#[utoipa::path(
-    get,
-    path = "/v1/apps",
-    tag = "query",
-    params(AppsParameters),
-    responses(
-        (status = 200, description = "A page of apps", body = AppsResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or the node has too many unread large responses", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn apps(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+async fn apps(query: Query, Incoming { caller, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let parameters: AppsParameters = read_parameters(&uri)?;
-        let apps_max = request::parse_limit(parameters.limit.as_deref(), request::APPS_DEFAULT, request::APPS_MAX)?;
-        let after = parameters.cursor.as_deref().map(request::parse_app_cursor).transpose()?;
-        let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
-        let prefix = request::parse_prefix(parameters.prefix)?;
+        let given = parameters.read()?;
+        let apps_max = given.count(&APPS_LIMIT)?;
+        let after = given.get(&CURSOR).map(request::parse_app_cursor).transpose()?;
+        let consistency = consistency(&query, &given)?;
+        let prefix = request::parse_prefix(given.owned(&PREFIX))?;
         let selection = AppSelection { prefix, after, apps_max };
         let found = match caller.0.scope() {
             Some(scope) => query.apps_within(scope, &selection, &consistency).await,
@@ -466,7 +421,11 @@ async fn apps(Limited(query): Limited, caller: Caller, uri: Uri, headers: Header
 }
 
 /// Reads `consistency` and `after`. Rejects a token of another cluster.
-fn consistency(query: &Query, consistency: Option<&str>, after: Option<&str>) -> Result<Consistency, InvalidParameter> {
+fn parse_consistency(
+    query: &Query,
+    consistency: Option<&str>,
+    after: Option<&str>,
+) -> Result<Consistency, InvalidParameter> {
     let parsed = Consistency::parse(consistency, after)?;
     let token: Option<Token> = after.and_then(|text| text.parse().ok());
     match token.and_then(|token| query.foreign_partition(&token)) {

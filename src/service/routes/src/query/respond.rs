@@ -29,9 +29,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 pub const FROM_BUCKETS_HEADER: &str = "hourmark-from-buckets";
 
 /// Turns the parameter `format=csv` into the header `Accept`, because spreadsheets and `pandas.read_csv` are only given a URL.
-pub async fn accept_format(mut request: Request) -> Request {
+pub fn accept_format(request: &mut Request) {
     if !request.uri().query().is_some_and(|query| query.contains("format=csv")) {
-        return request;
+        return;
     }
     // The handler reports a query string that cannot be decoded.
     let mut others = pairs(request.uri()).unwrap_or_default();
@@ -44,7 +44,6 @@ pub async fn accept_format(mut request: Request) -> Request {
         *request.uri_mut() = uri;
         request.headers_mut().insert(header::ACCEPT, HeaderValue::from_static("text/csv"));
     }
-    request
 }
 
 /// A request in flight.

@@ -1,21 +1,23 @@
 //! `GET /v1/series`: an app, or several merged, step by step.
 
-use super::limited::Limited;
+use super::app;
+use super::parameters::{
+    AFTER, APDEX, BELOW, CONSISTENCY, CONTAINS, DATE, DAYS, FROM, HOUR, HOURS, IF_NONE_MATCH, LABEL, LAST, OUTCOME,
+    PREFIX, QUANTILES, ROUTE, SLO, TO, TZ, consistency, event_filter, measures, read_breakdown, schedule, time_range,
+};
+use super::replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use super::respond::{Exchange, to_problem};
-use super::shared::{With, read_with_common};
-use super::{app, consistency};
-use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::future::try_join_all;
+use hourmark_auth::Permission;
 use hourmark_model::domain::{Label, LabelName, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::InvalidParameter;
-use hourmark_query::request;
 use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
-use hourmark_query::request::{Consistency, ConsistencyName};
+use hourmark_query::request::{self, Consistency};
 use hourmark_query::response::body::{Body, Csv, Encoding, FIXED_COLUMNS, WithLocalTime};
 use hourmark_query::response::overview::{Point, SeriesResponse};
 use hourmark_query::scan::accumulator::Reduction;
@@ -24,11 +26,10 @@ use hourmark_query::scan::{Scan, filters};
 use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_server::access::Caller;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, Tag, Verb, boxed};
 use hourmark_server::http::Problem;
-use serde::Deserialize;
 use serde_json::value::to_raw_value;
 use std::time::Duration;
-use utoipa::IntoParams;
 
 /// Enough for a day in minutes. A histogram takes about 2 kB, and at most 15 kB.
 const HISTOGRAMS_MAX: usize = 1500;
@@ -36,74 +37,95 @@ const HISTOGRAMS_MAX: usize = 1500;
 /// Fewer points are written faster than another thread starts to work.
 const SHARE_POINTS_MIN: usize = 128;
 
-/// The parameters of a series.
-#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct SeriesParameters {
-    /// The app. If omitted, all apps that match `prefix` and `contains` are merged.
-    #[param(example = "checkout")]
-    pub app_id: Option<String>,
-    /// Filter apps by name prefix.
-    pub prefix: Option<String>,
-    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
-    pub contains: Option<String>,
-    /// The interval between points: `1m`, `5m`, `15m`, `hour` or `1h` (default), `day` or `1d`, `week` (starting on Monday) or `month`.
-    /// `1m` and `5m` require minutes, and `15m` requires minutes or 15-minute windows. A range can have up to 2500 steps.
-    #[param(pattern = "^(1m|5m|15m|hour|1h|day|1d|week|month)$")]
-    pub step: Option<String>,
-    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
-    #[param(example = "0.5,0.99")]
-    pub q: Option<String>,
-    /// The read consistency: `linearizable` (default) or `local`.
-    #[param(value_type = Option<ConsistencyName>)]
-    pub consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    pub after: Option<String>,
-    /// Add `histogram`, the distribution of the response times, to each set of statistics. CSV omits it. The range can then have
-    /// up to 1500 steps.
-    #[param(value_type = Option<bool>)]
-    pub histogram: Option<String>,
-    /// Return the outgoing calls to this target instead of the requests. `/v1/calls` lists the targets.
-    pub target: Option<String>,
-    /// Return only the calls to `target` that have this operation.
-    pub operation: Option<String>,
-}
+const APP_ID: Parameter =
+    Parameter::text("app_id", "The app. If omitted, all apps that match `prefix` and `contains` are merged.")
+        .example("checkout");
+const STEP: Parameter = Parameter::text(
+    "step",
+    "The interval between points: `1m`, `5m`, `15m`, `hour` or `1h` (default), `day` or `1d`, `week` (starting on \
+     Monday) or `month`.\n\
+     `1m` and `5m` require minutes, and `15m` requires minutes or 15-minute windows. A range can have up to 2500 \
+     steps.",
+)
+.matching("^(1m|5m|15m|hour|1h|day|1d|week|month)$");
+const HISTOGRAM: Parameter = Parameter::flag(
+    "histogram",
+    "Add `histogram`, the distribution of the response times, to each set of statistics. CSV omits it. The range can \
+     then have\n\
+     up to 1500 steps.",
+);
+const TARGET: Parameter = Parameter::text(
+    "target",
+    "Return the outgoing calls to this target instead of the requests. `/v1/calls` lists the targets.",
+);
+const OPERATION: Parameter =
+    Parameter::text("operation", "Return only the calls to `target` that have this operation.");
 
-/// Returns a time series of one app, or of several apps merged.
-///
-/// The series has one point per step. Hours, days, weeks and months follow the time zone `tz`, unless that needs
-/// minutes that have expired. `from` and `to` of each point are its real bounds. A series that is built from
-/// minutes starts after the last hour that has none, and `cut` says so.
-#[utoipa::path(
-    get,
-    path = "/v1/series",
-    tag = "query",
-    params(SeriesParameters),
-    responses(
-        (status = 200, description = "One point for each step that has events", body = SeriesResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+pub(super) const ROUTES: &[Endpoint<Query>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/series",
+    access: Access::its_apps(Permission::Read),
+    tag: Tag::Query,
+    id: "series",
+    summary: "Returns a time series of one app, or of several apps merged.",
+    description: "The series has one point per step. Hours, days, weeks and months follow the time zone `tz`, \
+                  unless that needs\n\
+                  minutes that have expired. `from` and `to` of each point are its real bounds. A series that is \
+                  built from\n\
+                  minutes starts after the last hour that has none, and `cut` says so.",
+    parameters: &[
+        APP_ID,
+        PREFIX,
+        CONTAINS,
+        FROM.noting("Default: a day before `to`."),
+        TO.noting("Default: now."),
+        LAST,
+        TZ,
+        STEP,
+        QUANTILES,
+        BELOW,
+        APDEX,
+        SLO,
+        CONSISTENCY,
+        AFTER,
+        IF_NONE_MATCH,
+        HISTOGRAM,
+        ROUTE,
+        OUTCOME,
+        LABEL,
+        TARGET,
+        OPERATION,
+        DATE,
+        HOUR,
+        HOURS,
+        DAYS,
+    ],
+    payload: None,
+    replies: &[
+        cacheable::<SeriesResponse>("One point for each step that has events"),
+        NOT_MODIFIED,
+        BAD_PARAMETER,
+        TIMED_OUT,
+    ],
+    handler: |query, request| boxed(series(query, request.into())),
+}];
+
+async fn series(query: Query, Incoming { caller, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let With { shared, others: given } = read_with_common::<SeriesParameters>(&uri)?;
-        let range = TimeRange::parse(&shared.range, query.conditions().now())?;
-        let range = range.or_last(Duration::from_hours(24)).or_until_now().with_selected(&shared.schedule)?;
-        let step = step(&query, given.step.as_deref().unwrap_or("hour"))?;
-        let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
-        let measures = measures.with_histogram(given.histogram.as_deref())?;
+        let given = read_breakdown(&parameters)?;
+        let range = time_range(&query, &given)?;
+        let range = range.or_last(Duration::from_hours(24)).or_until_now().with_selected(&schedule(&given))?;
+        let step = step(&query, given.get(&STEP).unwrap_or("hour"))?;
+        let measures = measures(&query, &given)?;
+        let measures = measures.with_histogram(given.get(&HISTOGRAM))?;
         if measures.has_histogram {
             check_step_count(&query, &range, step, "histogram", HISTOGRAMS_MAX)?;
         }
-        let mut filter = shared.filter.parse()?;
-        let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
-        let mut apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
-        if let Some(target) = &given.target {
+        let mut filter = event_filter(&given)?;
+        let consistency = consistency(&query, &given)?;
+        let mut apps = apps(&caller, given.owned(&APP_ID), given.owned(&PREFIX), given.owned(&CONTAINS))?;
+        if let Some(target) = given.get(&TARGET) {
             if filter.has_series() {
                 return Err(Problem::bad_parameter("target", "cannot be combined with `route` or `label`"));
             }
@@ -111,8 +133,8 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
             filter.route = Some(Route::new(target).ok_or_else(invalid)?);
             apps = apps.into_iter().map(AppFilter::calls).collect();
         }
-        if let Some(operation) = &given.operation {
-            if given.target.is_none() {
+        if let Some(operation) = given.get(&OPERATION) {
+            if !given.has(&TARGET) {
                 return Err(Problem::bad_parameter("operation", "requires `target`"));
             }
             let invalid = |_| Problem::bad_parameter("operation", "must be an operation that /v1/calls lists");
@@ -141,7 +163,7 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
                 Body::Json(query.compute(move || SerializedResponse::of(&series)).await)
             }
             Encoding::Csv => {
-                let zone = shared.range.tz.is_some().then(|| range.zone().clone());
+                let zone = given.has(&TZ).then(|| range.zone().clone());
                 let to_row = move |point| WithLocalTime::new(point, |point: &Point| &point.times.from, zone.as_ref());
                 let points = measure_points(&query, rows, &periods, &measures, to_row).await?;
                 let rows = query.compute(move || Csv::of(&points, &["from", "to", FIXED_COLUMNS])).await;

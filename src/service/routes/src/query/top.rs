@@ -1,23 +1,25 @@
 //! `GET /v1/top`: ranks the apps, routes or label values of a time range.
 
-use super::consistency;
-use super::limited::Limited;
+use super::parameters::{
+    AFTER, APDEX, APP_ID, BELOW, COMPARE, CONSISTENCY, CONTAINS, DATE, DAYS, FROM, HISTOGRAM, HOUR, HOURS,
+    IF_NONE_MATCH, LABEL, LAST, OUTCOME, PREFIX, QUANTILES, ROUTE, SLO, TO, TZ, consistency, event_filter, measures,
+    read_breakdown, schedule, time_range,
+};
+use super::replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use super::respond::{Exchange, to_problem};
 use super::series::{self, apps};
-use super::shared::{Common, With, read_with_common};
-use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::TryStreamExt as _;
+use hourmark_auth::Permission;
 use hourmark_model::domain::{AppId, Resolution, Route, Statistic};
 use hourmark_query::Query;
 use hourmark_query::changes::Changes;
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::gaps::OutOfScope;
-use hourmark_query::request;
 use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
-use hourmark_query::request::{Consistency, ConsistencyName, GroupBy};
+use hourmark_query::request::{Consistency, GroupBy};
 use hourmark_query::response::AsOf;
 use hourmark_query::response::body::{Body, Encoding};
 use hourmark_query::response::overview::{TopApp, TopGroup, TopResponse, TopRoute};
@@ -26,16 +28,16 @@ use hourmark_query::scan::{EventFilter, Scan, named};
 use hourmark_result_rows::{Caveats, Gap, Measured, Times};
 use hourmark_scan::{AppFilter, SeriesRollups, Spans};
 use hourmark_server::access::Caller;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Given, Incoming, Parameter, Tag, Verb, boxed};
 use hourmark_server::http::Problem;
-use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use utoipa::IntoParams;
 
-// The descriptions of the parameters name these numbers.
 const APPS_DEFAULT: usize = 10;
 const APPS_MAX: usize = 1000;
+
+// The descriptions of the parameters name these numbers.
 /// The curve of each app takes a request to a leader, and its histograms take up to 30 kB.
 const DETAILED_APPS_MAX: usize = 200;
 const CURVE_STEPS_MAX: usize = 400;
@@ -50,60 +52,6 @@ struct Curves {
     times: Option<Times>,
     /// A statistic for each step, by app and group.
     values: BTreeMap<(AppId, Option<Route>), Vec<Option<f64>>>,
-}
-
-/// The parameters of a ranking.
-#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct TopParameters {
-    /// Filter apps by name prefix.
-    pub prefix: Option<String>,
-    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
-    pub contains: Option<String>,
-    /// The statistic to rank by: `count`, `sum`, `average`, `min`, `max`, `median`, a percentile such as `p99`
-    /// (default), `below`, `apdex`, `error_rate`, `error_count` or `name`. With `compare`, append `_change` to rank by
-    /// the ratio to the earlier value, as in `p95_change`. Entries without the statistic come last.
-    #[param(example = "p95")]
-    pub by: Option<String>,
-    /// The sort order: `desc` or `asc`. By default, the worst app comes first, and names are in ascending order.
-    #[param(pattern = "^(asc|desc)$")]
-    pub order: Option<String>,
-    /// The number of apps or routes to return, at most 200 with `curve` or `histogram`. Use `/v1/export` to get all
-    /// of them.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 10)]
-    pub limit: Option<String>,
-    /// Exclude apps or routes with fewer events in the time range from the ranking. Without it or `app_id`, a ranking
-    /// by change discounts the changes of rows with few events.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1_000_000_000)]
-    pub count_min: Option<String>,
-    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
-    #[param(example = "0.5,0.99")]
-    pub q: Option<String>,
-    /// Compare with the same time range one `hour`, `day` or `week` earlier, or with the `previous` range of equal length.
-    #[param(pattern = "^(previous|hour|day|week)$")]
-    pub compare: Option<String>,
-    /// Add this statistic to each app or route, for each of the 24 hours up to the end of the time range, or
-    /// for each `curve_step`.
-    #[param(example = "p95")]
-    pub curve: Option<String>,
-    /// The read consistency: `linearizable` (default) or `local`.
-    #[param(value_type = Option<ConsistencyName>)]
-    pub consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    pub after: Option<String>,
-    /// Select only this app.
-    pub app_id: Option<String>,
-    /// With `route`, rank the routes of the selected apps instead of apps. With the name of a label, such as `version`,
-    /// rank its values in each selected app.
-    pub group_by: Option<String>,
-    /// Make `curve` cover the time range itself, in up to 400 steps of this length. See `step` of `/v1/series`.
-    #[param(pattern = "^(1m|5m|15m|hour|1h|day|1d|week|month)$")]
-    pub curve_step: Option<String>,
-    /// Add `histogram`, the distribution of the response times, to each set of statistics. CSV omits it.
-    #[param(value_type = Option<bool>)]
-    pub histogram: Option<String>,
 }
 
 /// A requested ranking.
@@ -124,26 +72,106 @@ struct Top {
     consistency: Consistency,
 }
 
-/// Ranks apps, routes or label values by a statistic.
-///
-/// The ranking covers the apps or routes that have events in the time range. The response also has the merged total of
-/// the selected apps.
-#[utoipa::path(
-    get,
-    path = "/v1/top",
-    tag = "query",
-    params(TopParameters),
-    responses(
-        (status = 200, description = "The top apps, routes or label values", body = TopResponse),
-        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn top(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+const BY: Parameter = Parameter::text(
+    "by",
+    "The statistic to rank by: `count`, `sum`, `average`, `min`, `max`, `median`, a percentile such as `p99`\n\
+     (default), `below`, `apdex`, `error_rate`, `error_count` or `name`. With `compare`, append `_change` to rank \
+     by\n\
+     the ratio to the earlier value, as in `p95_change`. Entries without the statistic come last.",
+)
+.example("p95");
+const ORDER: Parameter = Parameter::text(
+    "order",
+    "The sort order: `desc` or `asc`. By default, the worst app comes first, and names are in ascending order.",
+)
+.matching("^(asc|desc)$");
+const LIMIT: Parameter = Parameter::int32(
+    "limit",
+    "The number of apps or routes to return, at most 200 with `curve` or `histogram`. Use `/v1/export` to get all\n\
+     of them.",
+)
+.between(1, APPS_MAX)
+.by_default(APPS_DEFAULT);
+const COUNT_MIN: Parameter = Parameter::int32(
+    "count_min",
+    "Exclude apps or routes with fewer events in the time range from the ranking. Without it or `app_id`, a ranking\n\
+     by change discounts the changes of rows with few events.",
+)
+.between(1, 1_000_000_000);
+const CURVE: Parameter = Parameter::text(
+    "curve",
+    "Add this statistic to each app or route, for each of the 24 hours up to the end of the time range, or\n\
+     for each `curve_step`.",
+)
+.example("p95");
+const GROUP_BY: Parameter = Parameter::text(
+    "group_by",
+    "With `route`, rank the routes of the selected apps instead of apps. With the name of a label, such as \
+     `version`,\n\
+     rank its values in each selected app.",
+);
+const CURVE_STEP: Parameter = Parameter::text(
+    "curve_step",
+    "Make `curve` cover the time range itself, in up to 400 steps of this length. See `step` of `/v1/series`.",
+)
+.matching("^(1m|5m|15m|hour|1h|day|1d|week|month)$");
+
+pub(super) const ROUTES: &[Endpoint<Query>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/top",
+    access: Access::its_apps(Permission::Read),
+    tag: Tag::Query,
+    id: "top",
+    summary: "Ranks apps, routes or label values by a statistic.",
+    description: "The ranking covers the apps or routes that have events in the time range. The response also \
+                  has the merged total of\n\
+                  the selected apps.",
+    parameters: &[
+        FROM.noting("Default: an hour before `to`."),
+        TO.noting("Default: now, or no limit if `from` is set."),
+        LAST,
+        TZ,
+        PREFIX,
+        CONTAINS,
+        BY,
+        ORDER,
+        LIMIT,
+        COUNT_MIN,
+        QUANTILES,
+        BELOW,
+        APDEX,
+        SLO,
+        COMPARE,
+        CURVE,
+        CONSISTENCY,
+        AFTER,
+        IF_NONE_MATCH,
+        APP_ID,
+        GROUP_BY,
+        CURVE_STEP,
+        HISTOGRAM,
+        ROUTE,
+        OUTCOME,
+        LABEL,
+        DATE,
+        HOUR,
+        HOURS,
+        DAYS,
+    ],
+    payload: None,
+    replies: &[
+        cacheable::<TopResponse>("The top apps, routes or label values"),
+        NOT_MODIFIED,
+        BAD_PARAMETER,
+        TIMED_OUT,
+    ],
+    handler: |query, request| boxed(top(query, request.into())),
+}];
+
+async fn top(query: Query, Incoming { caller, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let top = Arc::new(Top::parse(&query, &caller, read_with_common(&uri)?)?);
+        let top = Arc::new(Top::parse(&query, &caller, &read_breakdown(&parameters)?)?);
         let execute = |grid| top.execute(&query, grid, exchange.encoding);
         let found = query.in_finest(&top.range, top.before.as_ref(), execute).await;
         let (body, as_of) = found.map_err(|error| to_problem(&error))?;
@@ -154,29 +182,28 @@ pub async fn top(Limited(query): Limited, caller: Caller, uri: Uri, headers: Hea
 }
 
 impl Top {
-    fn parse(query: &Query, caller: &Caller, parameters: With<Common, TopParameters>) -> Result<Top, Problem> {
-        let With { shared, others: given } = parameters;
-        let range = TimeRange::parse(&shared.range, query.conditions().now())?;
-        let range = range.or_last(Duration::from_hours(1)).with_selected(&shared.schedule)?;
-        let (before, range) = range.with_earlier(given.compare.as_deref())?;
-        let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
-        let mut measures = measures.with_histogram(given.histogram.as_deref())?;
-        let ranking = ranking(&given, &measures)?;
+    fn parse(query: &Query, caller: &Caller, given: &Given) -> Result<Top, Problem> {
+        let range = time_range(query, given)?;
+        let range = range.or_last(Duration::from_hours(1)).with_selected(&schedule(given))?;
+        let (before, range) = range.with_earlier(given.get(&COMPARE))?;
+        let measures = measures(query, given)?;
+        let mut measures = measures.with_histogram(given.get(&HISTOGRAM))?;
+        let ranking = ranking(given, &measures)?;
         // What the apps are ordered by is to be seen.
         if let Some(Criterion::Latency(Statistic::Quantile(quantile))) = ranking.criterion
-            && given.by.as_deref().is_none_or(|by| by.starts_with('p'))
+            && given.get(&BY).is_none_or(|by| by.starts_with('p'))
             && !measures.quantiles.contains(&quantile)
         {
             measures.quantiles.push(quantile);
         }
-        let curve = given.curve.as_deref().map(|name| measures.parse_criterion("curve", name)).transpose()?;
-        let curve_step = curve_step(query, &given, &range)?;
-        let consistency = consistency(query, given.consistency.as_deref(), given.after.as_deref())?;
-        let filter = shared.filter.parse()?;
-        let group_by = GroupBy::parse(given.group_by.as_deref(), &filter)?;
-        let groups_of = given.app_id.clone().filter(|_| group_by != GroupBy::App);
-        let out_of_scope = OutOfScope::Requests.gap(caller.0.scope()).filter(|_| given.app_id.is_none());
-        let apps = apps(caller, given.app_id, given.prefix, given.contains)?;
+        let curve = given.get(&CURVE).map(|name| measures.parse_criterion("curve", name)).transpose()?;
+        let curve_step = curve_step(query, given, &range)?;
+        let consistency = consistency(query, given)?;
+        let filter = event_filter(given)?;
+        let group_by = GroupBy::parse(given.get(&GROUP_BY), &filter)?;
+        let groups_of = given.owned(&APP_ID).filter(|_| group_by != GroupBy::App);
+        let out_of_scope = OutOfScope::Requests.gap(caller.0.scope()).filter(|_| !given.has(&APP_ID));
+        let apps = apps(caller, given.owned(&APP_ID), given.owned(&PREFIX), given.owned(&CONTAINS))?;
         Ok(Top {
             apps,
             out_of_scope,
@@ -356,9 +383,9 @@ fn curve_key(series: &SeriesRollups) -> (AppId, Option<Route>) {
     (series.app.clone(), series.route.clone())
 }
 
-fn curve_step(query: &Query, given: &TopParameters, range: &TimeRange) -> Result<Option<Step>, InvalidParameter> {
-    let Some(text) = given.curve_step.as_deref() else { return Ok(None) };
-    if given.curve.is_none() {
+fn curve_step(query: &Query, given: &Given, range: &TimeRange) -> Result<Option<Step>, InvalidParameter> {
+    let Some(text) = given.get(&CURVE_STEP) else { return Ok(None) };
+    if !given.has(&CURVE) {
         return Err(InvalidParameter::new("curve_step", "requires `curve`, such as curve=p95"));
     }
     let step = series::step(query, text).map_err(as_curve_step)?;
@@ -371,33 +398,33 @@ fn as_curve_step(invalid: InvalidParameter) -> InvalidParameter {
     InvalidParameter::new("curve_step", invalid.reason.replace("step=", "curve_step="))
 }
 
-fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Problem> {
-    let by = given.by.as_deref().unwrap_or("p99");
+fn ranking(given: &Given, measures: &Measures) -> Result<Ranking, Problem> {
+    let by = given.get(&BY).unwrap_or("p99");
     let changed = by.strip_suffix("_change");
-    if changed.is_some() && given.compare.is_none() {
+    if changed.is_some() && !given.has(&COMPARE) {
         return Err(Problem::bad_parameter("by", "ranking by change requires `compare`: previous, hour, day or week"));
     }
     let criterion = (by != "name").then(|| measures.parse_criterion("by", changed.unwrap_or(by))).transpose()?;
-    let is_ascending = match given.order.as_deref() {
+    let is_ascending = match given.get(&ORDER) {
         None => matches!(criterion, None | Some(Criterion::Latency(Statistic::Below(_) | Statistic::Apdex(_)))),
         Some(order @ ("asc" | "desc")) => order == "asc",
         Some(other) => return Err(Problem::bad_parameter("order", format!("must be asc or desc, not {other:?}"))),
     };
-    let small_series = match given.count_min.as_deref() {
+    let small_series = match given.get(&COUNT_MIN) {
         Some(text) => {
             text.parse().ok().filter(|count| (1..=1_000_000_000).contains(count)).map(SmallSeries::LeftOutBelow)
         }
-        None if given.app_id.is_none() => Some(SmallSeries::Discounted),
+        None if !given.has(&APP_ID) => Some(SmallSeries::Discounted),
         None => Some(SmallSeries::KEPT),
     };
-    let apps_max = if given.curve.is_some() || measures.has_histogram { DETAILED_APPS_MAX } else { APPS_MAX };
+    let apps_max = if given.has(&CURVE) || measures.has_histogram { DETAILED_APPS_MAX } else { APPS_MAX };
     Ok(Ranking {
-        period: usize::from(given.compare.is_some()),
+        period: usize::from(given.has(&COMPARE)),
         criterion,
         is_change: changed.is_some(),
         is_ascending,
         small_series: small_series
             .ok_or_else(|| Problem::bad_parameter("count_min", "must be a whole number from 1 to 1000000000"))?,
-        apps_max: request::parse_limit(given.limit.as_deref(), APPS_DEFAULT, apps_max)?,
+        apps_max: given.count(&LIMIT.between(1, apps_max))?,
     })
 }

@@ -1,19 +1,16 @@
 //! Records requests that change the cluster or erase: before they are carried out, and again with their outcome.
 
 use super::gate::{DECISION_TIMEOUT, KeyGate, RETRY_AFTER, written};
-use super::rules::Requirement;
-use crate::http::{Peer, Problem, read_parameters};
+use crate::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, Reply, Requirement, Tag, Verb, boxed};
+use crate::http::{Peer, Problem};
 use axum::Json;
-use axum::extract::{FromRequestParts, Request, State};
-use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::extract::Request;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use cluster::environment::lock;
 use cluster::{AUDIT_RECORDS_MAX, AppendError, AuditRecord, LOST_MAJORITY_ADVICE, SecretHash};
 use hourmark_admin_api::{AuditEntry, AuditResponse};
 use hourmark_auth::account::Account;
-use serde::Deserialize;
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -136,13 +133,21 @@ impl Entry {
     }
 }
 
-impl<S: Sync> FromRequestParts<S> for Audit {
-    type Rejection = Infallible;
+const LIMIT: Parameter = Parameter::number("limit", "The number of records to return. Default: 100").between(1, 4096);
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Audit, Infallible> {
-        Ok(parts.extensions.get::<Audit>().cloned().unwrap_or_default())
-    }
-}
+pub(super) const ROUTES: &[Endpoint<KeyGate>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/audit",
+    access: Access::ADMIN,
+    tag: Tag::Access,
+    id: "read_audit",
+    summary: "Lists the newest records of the audit log.",
+    description: "The audit log records who changed the cluster or erased data, and when.",
+    parameters: &[LIMIT],
+    payload: None,
+    replies: &[Reply::json::<AuditResponse>(200, "The records that this node knows"), BAD_PARAMETER],
+    handler: |gate, request| boxed(read_audit(gate, request.into())),
+}];
 
 /// Returns how a record refers to a name that can be erased. The audit log outlives erasures, so it must not have the name itself.
 pub fn hashed_name(name: &str) -> String {
@@ -168,24 +173,8 @@ fn bounded(what: &str) -> String {
     kept
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Parameters {
-    limit: Option<String>,
-}
-
-/// Lists the newest records of the audit log.
-///
-/// The audit log records who changed the cluster or erased data, and when.
-#[utoipa::path(get, path = "/v1/audit", tag = "access",
-    params(("limit" = Option<usize>, Query, minimum = 1, maximum = 4096, description = "The number of records to return. Default: 100")),
-    responses(
-        (status = 200, description = "The records that this node knows", body = AuditResponse),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub(super) async fn read_audit(State(gate): State<KeyGate>, uri: Uri) -> Result<Json<AuditResponse>, Problem> {
-    let limit = read_parameters::<Parameters>(&uri)?.limit.map_or(Some(RECORDS_DEFAULT), |text| text.parse().ok());
+async fn read_audit(gate: KeyGate, Incoming { parameters, .. }: Incoming) -> Result<Json<AuditResponse>, Problem> {
+    let limit = parameters.read()?.get(&LIMIT).map_or(Some(RECORDS_DEFAULT), |text| text.parse().ok());
     let refusal = || Problem::bad_parameter("limit", format!("must be a whole number from 1 to {AUDIT_RECORDS_MAX}"));
     let limit = limit.filter(|limit| (1..=AUDIT_RECORDS_MAX).contains(limit)).ok_or_else(refusal)?;
     let records = gate.cluster()?.access().audit(limit).into_iter().map(|record| {

@@ -1,14 +1,11 @@
 //! The key that a request shows, and what the gate tells handlers about it.
 
 use crate::http::Problem;
-use axum::extract::FromRequestParts;
-use axum::http::request::Parts;
 use axum::http::{Extensions, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hourmark_auth::account::{Account, Denied, RequestQuota};
 use std::borrow::Cow;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,14 +32,6 @@ impl Caller {
     /// Reads what the gate has left.
     pub fn of(extensions: &Extensions) -> Caller {
         Caller(RequestQuota::of(extensions.get::<Arc<Account>>().cloned()))
-    }
-}
-
-impl<S: Sync> FromRequestParts<S> for Caller {
-    type Rejection = Infallible;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Caller, Infallible> {
-        Ok(Caller::of(&parts.extensions))
     }
 }
 

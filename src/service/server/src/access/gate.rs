@@ -2,7 +2,7 @@
 
 use super::policy::Policy;
 use super::remote::Remote;
-use super::rules::Requirement;
+use crate::api::Requirement;
 use crate::http::Problem;
 use axum::http::StatusCode;
 use cluster::environment::{Environment, lock};

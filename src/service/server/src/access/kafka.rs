@@ -2,7 +2,7 @@
 
 use super::gate::{Arrival, KeyGate};
 use super::remote::Remote;
-use super::rules::Requirement;
+use crate::api::Requirement;
 use crate::http::Problem;
 use cluster::SecretHash;
 use hourmark_auth::Permission;

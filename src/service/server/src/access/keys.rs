@@ -1,21 +1,16 @@
 //! The routes that list, create and remove keys.
 
-use super::audit::Audit;
 use super::gate::{DECISION_TIMEOUT, KeyGate, RETRY_AFTER, written};
-use crate::http::{Problem, flag, read_json, read_parameters};
+use crate::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, Payload, Reply, Tag, Verb, boxed};
+use crate::http::{Problem, read_json};
 use axum::Json;
-use axum::body::Body;
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::StatusCode;
 use cluster::{Secret, SecretHash};
 use hourmark_admin_api::{KeyChange, KeyRequest, KeyResponse, KeysResponse};
-use hourmark_auth::key;
-use hourmark_auth::key::{KEY_PREFIX, KEYS_MAX, Key, Keys, Permission, check_name};
+use hourmark_auth::key::{self, KEY_PREFIX, KEYS_MAX, Key, Keys, Permission, check_name};
 use hourmark_auth::quota::Quota;
 use hourmark_auth::scope::Scope;
 use hourmark_model::domain::parse_duration;
-use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -26,11 +21,64 @@ const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause in which this node learns of newer keys.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Lists the API keys, without their secrets.
-#[utoipa::path(get, path = "/v1/keys", tag = "access", responses(
-    (status = 200, description = "The keys that this node knows", body = KeysResponse)
-))]
-pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysResponse>, Problem> {
+const NAME: Parameter = Parameter::text("name", "The key's name").in_path();
+const OPEN: Parameter =
+    Parameter::flag("open", "Remove the key even if it is the last admin key. This disables authentication");
+
+pub(super) const ROUTES: &[Endpoint<KeyGate>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/keys",
+        access: Access::ADMIN,
+        tag: Tag::Access,
+        id: "list_keys",
+        summary: "Lists the API keys, without their secrets.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<KeysResponse>(200, "The keys that this node knows")],
+        handler: |gate, _| boxed(list_keys(gate)),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/keys",
+        access: Access::ADMIN,
+        tag: Tag::Access,
+        id: "create_key",
+        summary: "Creates an API key.",
+        description: "The first admin key enables authentication. From then on, requests require a key.",
+        parameters: &[],
+        payload: Some(Payload::json::<KeyRequest>()),
+        replies: &[
+            Reply::json::<KeyChange>(200, "The key was created"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`key_exists`, `no_admin_key`, `too_many_keys`"),
+            Reply::problem(503, "`unavailable`: the key may or may not have been created"),
+        ],
+        handler: |gate, request| boxed(create_key(gate, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/keys/{name}",
+        access: Access::ADMIN,
+        tag: Tag::Access,
+        id: "remove_key",
+        summary: "Removes an API key.",
+        description: "",
+        parameters: &[NAME, OPEN],
+        payload: None,
+        replies: &[
+            Reply::json::<KeyChange>(200, "The key was removed"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_key`"),
+            Reply::problem(409, "`last_admin_key`"),
+            Reply::problem(503, "`unavailable`: the key may or may not have been removed"),
+        ],
+        handler: |gate, request| boxed(remove_key(gate, request.into())),
+    },
+];
+
+async fn list_keys(gate: KeyGate) -> Result<Json<KeysResponse>, Problem> {
     let table = gate.table()?;
     let keys = table.stored.iter().map(|(name, key)| KeyResponse {
         name: name.clone(),
@@ -50,20 +98,9 @@ pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysRe
     }))
 }
 
-/// Creates an API key.
-///
-/// The first admin key enables authentication. From then on, requests require a key.
-#[utoipa::path(post, path = "/v1/keys", tag = "access", request_body = KeyRequest, responses(
-    (status = 200, description = "The key was created", body = KeyChange),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`key_exists`, `no_admin_key`, `too_many_keys`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: the key may or may not have been created", body = Problem, content_type = "application/problem+json")
-))]
-pub(super) async fn create_key(
-    State(gate): State<KeyGate>,
-    audit: Audit,
-    headers: HeaderMap,
-    body: Body,
+async fn create_key(
+    gate: KeyGate,
+    Incoming { audit, headers, body, .. }: Incoming,
 ) -> Result<Json<KeyChange>, Problem> {
     let request: KeyRequest = read_json(&headers, body).await?;
     let (hash, secret) = match &request.secret_sha256 {
@@ -83,35 +120,13 @@ pub(super) async fn create_key(
     Ok(Json(KeyChange { secret, ..changed }))
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Removal {
-    open: Option<String>,
-}
-
-/// Removes an API key.
-#[utoipa::path(delete, path = "/v1/keys/{name}", tag = "access",
-    params(
-        ("name" = String, Path, description = "The key's name"),
-        ("open" = Option<bool>, Query, description = "Remove the key even if it is the last admin key. This disables authentication")
-    ),
-    responses(
-        (status = 200, description = "The key was removed", body = KeyChange),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`no_such_key`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`last_admin_key`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the key may or may not have been removed", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub(super) async fn remove_key(
-    State(gate): State<KeyGate>,
-    audit: Audit,
-    path: Result<Path<String>, PathRejection>,
-    uri: Uri,
+async fn remove_key(
+    gate: KeyGate,
+    Incoming { audit, path, parameters, .. }: Incoming,
 ) -> Result<Json<KeyChange>, Problem> {
-    let Path(name) = path.map_err(|_| Problem::unreadable_path("name"))?;
+    let name = path.get(&NAME)?;
     check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
-    let opens = flag("open", read_parameters::<Removal>(&uri)?.open.as_deref())?;
+    let opens = parameters.read()?.flag(&OPEN)?;
     audit.begin(&format!("remove key {name}"), false).await?;
     let now_ms = gate.environment().clock.now_ms();
     change(&gate, |keys| remove(keys, &name, opens, now_ms)).await.map(Json)

@@ -4,7 +4,7 @@ use super::audit::Audit;
 use super::caller::presented_secret;
 use super::gate::{Arrival, KeyGate, RETRY_AFTER};
 use super::remote::{Remote, withhold_from_nginx};
-use super::rules::{Requirement, asks_for_status, changes_something};
+use crate::api::{Purpose, Requirement};
 use crate::dashboard;
 use crate::http::{Gate, Peer, Problem, Routes, weight};
 use axum::extract::Request;
@@ -22,7 +22,8 @@ use std::sync::Arc;
 
 impl Gate for KeyGate {
     fn pass(&self, mut request: Request, peer: &Peer, routes: &Routes) -> BoxFuture<'static, Response> {
-        let need = Requirement::of(request.method(), request.uri().path());
+        let access = routes.rules().access(request.method(), request.uri().path());
+        let need = access.need;
         if need == Requirement::Nothing {
             return routes.answer(request);
         }
@@ -32,9 +33,7 @@ impl Gate for KeyGate {
         let arrival = Arrival { remote, is_encrypted: peer.is_encrypted };
         // Probes of Kubernetes and load balancers have neither a key nor a client certificate. They are not counted as clients that
         // still need a key or TLS.
-        let is_probe =
-            secret.is_none() && need == Requirement::AnyKey && matches!(request.uri().path(), "/readyz" | "/startupz");
-        if is_probe {
+        if secret.is_none() && access.purpose == Purpose::Probe {
             return self.answer_probe(request, arrival, routes);
         }
         let admitted = self.admit(secret, need, arrival).and_then(|account| {
@@ -53,12 +52,13 @@ impl Gate for KeyGate {
         }
         // Its empty results would pass for those of the real cluster. This response makes clients try another node.
         if let Some(reason) = self.cluster().ok().and_then(Cluster::conflict)
-            && !asks_for_status(request.method(), request.uri().path())
+            && !access.is_status()
         {
             let problem = Problem::unavailable(reason, RETRY_AFTER).caused_by(ErrorCause::OtherCluster);
             return ready(problem.into_response()).boxed();
         }
-        let audit = changes_something(request.method(), request.uri().path(), need)
+        let audit = access
+            .is_audited(request.method())
             .then(|| Audit::open(self, &request, peer, account.as_deref(), secret, need));
         let is_trusted_as_local = account.is_none() && !self.policy().is_insecure;
         if let Some(account) = account {

@@ -5,7 +5,7 @@
 //!               └─ if the request changes anything: an audit record before and after
 //! ```
 //!
-//! A route that `rules.rs` does not list requires an admin key for all apps, so a new route is protected by default.
+//! The row of each route says what it needs of a key: see [`Access`](crate::api::Access).
 
 mod audit;
 mod caller;
@@ -15,7 +15,6 @@ mod keys;
 mod middleware;
 mod policy;
 mod remote;
-mod rules;
 mod tokens;
 
 pub use audit::Audit;
@@ -24,26 +23,16 @@ pub use caller::{Caller, presented_secret};
 pub use gate::KeyGate;
 pub use policy::Policy;
 
-use crate::http::Endpoints;
-use axum::Router;
-use axum::routing::{delete, get, post};
-use utoipa::OpenApi;
+use crate::api::{Endpoint, Endpoints, Row};
+
+const TABLES: &[&[Endpoint<KeyGate>]] = &[keys::ROUTES, tokens::ROUTES, audit::ROUTES];
 
 /// The routes of this module.
 pub fn endpoints(gate: KeyGate) -> Endpoints {
-    let routes = Router::new()
-        .route("/v1/keys", get(keys::list_keys).post(keys::create_key))
-        .route("/v1/keys/{name}", delete(keys::remove_key))
-        .route("/v1/join-tokens", post(tokens::create_join_token).delete(tokens::revoke_join_tokens))
-        .route("/v1/audit", get(audit::read_audit))
-        .with_state(gate);
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(TABLES, gate)
 }
 
-#[derive(OpenApi)]
-#[openapi(
-    paths(keys::list_keys, keys::create_key, keys::remove_key, tokens::create_join_token, tokens::revoke_join_tokens,
-        audit::read_audit),
-    tags((name = "access", description = "API keys, join tokens and the audit log"))
-)]
-struct Api;
+/// Returns the rows of these routes.
+pub(crate) fn rows() -> Vec<&'static Row> {
+    crate::api::rows(TABLES)
+}

@@ -1,13 +1,11 @@
 //! The routes that make and revoke join tokens.
 
-use super::audit::Audit;
 use super::gate::{DECISION_TIMEOUT, KeyGate, RETRY_AFTER, written};
 use super::keys::expiry;
+use crate::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Payload, Reply, Tag, Verb, boxed};
 use crate::http::{Problem, read_json};
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use cluster::{AppendError, JoinToken, Secret};
 use hourmark_admin_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use tokio::time::Instant;
@@ -15,20 +13,46 @@ use tokio::time::Instant;
 /// What a join token begins with.
 const TOKEN_PREFIX: &str = "hm_join_";
 
-/// Creates a join token.
-///
-/// A join token lets new nodes join a cluster that uses TLS between nodes.
-#[utoipa::path(post, path = "/v1/join-tokens", tag = "access", request_body = JoinTokenRequest, responses(
-    (status = 200, description = "The token", body = JoinTokenResponse),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`not_encrypted`, `too_many_tokens`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
-))]
-pub(super) async fn create_join_token(
-    State(gate): State<KeyGate>,
-    audit: Audit,
-    headers: HeaderMap,
-    body: Body,
+pub(super) const ROUTES: &[Endpoint<KeyGate>] = &[
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/join-tokens",
+        access: Access::ADMIN,
+        tag: Tag::Access,
+        id: "create_join_token",
+        summary: "Creates a join token.",
+        description: "A join token lets new nodes join a cluster that uses TLS between nodes.",
+        parameters: &[],
+        payload: Some(Payload::json::<JoinTokenRequest>()),
+        replies: &[
+            Reply::json::<JoinTokenResponse>(200, "The token"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`not_encrypted`, `too_many_tokens`"),
+            Reply::problem(503, "`unavailable`: the cluster has no majority"),
+        ],
+        handler: |gate, request| boxed(create_join_token(gate, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/join-tokens",
+        access: Access::ADMIN,
+        tag: Tag::Access,
+        id: "revoke_join_tokens",
+        summary: "Revokes all join tokens.",
+        description: "Nodes that have already joined stay in the cluster.",
+        parameters: &[],
+        payload: None,
+        replies: &[
+            Reply::json::<TokensRevoked>(200, "All join tokens were revoked"),
+            Reply::problem(503, "`unavailable`: the cluster has no majority"),
+        ],
+        handler: |gate, request| boxed(revoke_join_tokens(gate, request.into())),
+    },
+];
+
+async fn create_join_token(
+    gate: KeyGate,
+    Incoming { audit, headers, body, .. }: Incoming,
 ) -> Result<Json<JoinTokenResponse>, Problem> {
     let JoinTokenRequest { expires, uses } = read_json(&headers, body).await?;
     let token = JoinToken { expires_ms: expiry(&expires, gate.environment().clock.now_ms())?, uses };
@@ -50,17 +74,7 @@ pub(super) async fn create_join_token(
     Ok(Json(JoinTokenResponse { token: secret.reveal().to_owned(), id, expires }))
 }
 
-/// Revokes all join tokens.
-///
-/// Nodes that have already joined stay in the cluster.
-#[utoipa::path(delete, path = "/v1/join-tokens", tag = "access", responses(
-    (status = 200, description = "All join tokens were revoked", body = TokensRevoked),
-    (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
-))]
-pub(super) async fn revoke_join_tokens(
-    State(gate): State<KeyGate>,
-    audit: Audit,
-) -> Result<Json<TokensRevoked>, Problem> {
+async fn revoke_join_tokens(gate: KeyGate, Incoming { audit, .. }: Incoming) -> Result<Json<TokensRevoked>, Problem> {
     let access = gate.cluster()?.access();
     audit.begin("revoke all join tokens", false).await?;
     let revoked = access.revoke_tokens(Instant::now() + DECISION_TIMEOUT).await.map_err(undecided)?;

@@ -6,4 +6,5 @@ mod document;
 mod routes;
 
 pub use document::report_page;
+pub(crate) use routes::ROUTES;
 pub use routes::{endpoints, page};

@@ -1,29 +1,32 @@
 //! `GET /`.
 
 use super::document::Document;
-use crate::http::Endpoints;
-use axum::Router;
+use crate::api::{Access, Content, Endpoint, Endpoints, Purpose, Reply, Requirement, Tag, Verb, boxed};
 use axum::http::header;
 use axum::response::{Html, IntoResponse, Response};
-use axum::routing::get;
 use std::sync::LazyLock;
-use utoipa::OpenApi;
 
 static DOCUMENT: LazyLock<Document> = LazyLock::new(Document::assemble);
 
+pub(crate) const ROUTES: &[Endpoint<()>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/",
+    access: Access::new(Requirement::AnyKey).with(Purpose::Status),
+    tag: Tag::Operation,
+    id: "index",
+    summary: "Returns the dashboard.",
+    description: "",
+    parameters: &[],
+    payload: None,
+    replies: &[Reply::new(200, "The dashboard's HTML page", &[Content::text("text/html")])],
+    handler: |_, _| boxed(index()),
+}];
+
 /// The route of this module.
 pub fn endpoints() -> Endpoints {
-    Endpoints { routes: Router::new().route("/", get(index)), openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(&[ROUTES], ())
 }
 
-#[derive(OpenApi)]
-#[openapi(paths(index))]
-struct Api;
-
-/// Returns the dashboard.
-#[utoipa::path(get, path = "/", tag = "operation", responses(
-    (status = 200, description = "The dashboard's HTML page", body = String, content_type = "text/html")
-))]
 async fn index() -> Response {
     page()
 }

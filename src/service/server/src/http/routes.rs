@@ -1,5 +1,6 @@
 //! All routes of the server: a router, and shortcuts past it for the most frequent requests.
 
+use crate::api::Rules;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, Response, StatusCode, header};
@@ -22,6 +23,7 @@ pub trait Shortcut: Send + Sync + 'static {
 pub struct Routes {
     router: TowerToHyperService<Router>,
     shortcuts: Arc<[Arc<dyn Shortcut>]>,
+    rules: Rules,
 }
 
 impl From<Router> for Routes {
@@ -33,7 +35,17 @@ impl From<Router> for Routes {
 impl Routes {
     /// Requests that no shortcut takes go to `router`.
     pub fn new(router: Router, shortcuts: Vec<Arc<dyn Shortcut>>) -> Routes {
-        Routes { router: TowerToHyperService::new(router), shortcuts: shortcuts.into() }
+        Routes { router: TowerToHyperService::new(router), shortcuts: shortcuts.into(), rules: Rules::default() }
+    }
+
+    /// Sets who may use the routes.
+    pub fn with_rules(self, rules: Rules) -> Routes {
+        Routes { rules, ..self }
+    }
+
+    /// Returns who may use the routes.
+    pub fn rules(&self) -> &Rules {
+        &self.rules
     }
 
     /// The answer of the first shortcut that takes the request, otherwise the router's.

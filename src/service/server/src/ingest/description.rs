@@ -1,43 +1,13 @@
-//! Types that only describe bodies and parameters in `/openapi.json`: the node reads and writes them by other means.
+//! Types that only describe bodies in `/openapi.json`: the node reads and writes these bodies by other means.
 
 #![allow(dead_code, reason = "only their schemas are used")]
 
-use super::parameters::{LOG_FORMAT_MAX, NAME_MAX};
 use super::response::LineError;
 use crate::http::Problem;
-use hourmark_readers::{OptionShape, ReaderOption};
 use std::collections::BTreeMap;
-use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
+use utoipa::ToSchema;
+use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, Type};
-use utoipa::openapi::{RefOr, Required};
-use utoipa::{IntoParams, ToSchema};
-
-/// The options of the readers, as query parameters.
-pub struct OptionParameters;
-
-impl IntoParams for OptionParameters {
-    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
-        ReaderOption::all().map(option_parameter).collect()
-    }
-}
-
-fn option_parameter(option: ReaderOption) -> Parameter {
-    let text = ObjectBuilder::new().schema_type(Type::String);
-    let schema = match option.shape {
-        OptionShape::FieldName => text.max_length(Some(NAME_MAX)),
-        OptionShape::LogFormat => text.max_length(Some(LOG_FORMAT_MAX)),
-        OptionShape::Short(bytes_max) => text.max_length(Some(bytes_max)),
-        OptionShape::Pattern(pattern) => text.pattern(Some(pattern)),
-        OptionShape::Other => text,
-    };
-    ParameterBuilder::new()
-        .name(option.name)
-        .parameter_in(ParameterIn::Query)
-        .description(Some(option.description))
-        .schema(Some(schema))
-        .required(Required::False)
-        .build()
-}
 
 /// An outgoing call. Unknown fields are ignored.
 #[derive(ToSchema)]

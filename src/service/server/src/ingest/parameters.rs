@@ -1,16 +1,79 @@
 //! Reads the query parameters of a request with events.
 
-use crate::http::parameters::{Pair, deserialize, pairs, repeated, take_all};
-use crate::http::{Problem, flag};
+use crate::api::{Given, Parameter, QueryString};
+use crate::http::Problem;
 use axum::http::Uri;
 use hourmark_readers::{OptionShape, OptionStyle, Options, REJECTIONS_LISTED_MAX, ReaderOption};
-use serde::Deserialize;
 
 /// The longest name of a field, in letters.
-pub const NAME_MAX: usize = 256;
+const NAME_MAX: usize = 256;
 
 /// The longest `log_format`, in characters.
-pub const LOG_FORMAT_MAX: usize = 2048;
+const LOG_FORMAT_MAX: usize = 2048;
+
+const DEDUPLICATE_CALLS: Parameter = Parameter::flag("deduplicate", "As for `/v1/events`");
+const IDEMPOTENCY_KEY: Parameter = Parameter::text(
+    "Idempotency-Key",
+    "Any text that is new for each request, such as a UUID. Identical requests with the same key count once",
+)
+.in_header()
+.not_empty();
+const PRODUCER: Parameter = Parameter::text("Hourmark-Producer", "An ID for the sender, 1 to 256 bytes")
+    .in_header()
+    .not_empty()
+    .no_longer_than(256)
+    .example("web-1");
+const SEQUENCE: Parameter = Parameter::number(
+    "Hourmark-Sequence",
+    "The request's sequence number. Never reuse a number for a different body, even after a restart",
+)
+.with_format("uint64")
+.in_header()
+.example("1");
+const CONTENT_ENCODING: Parameter =
+    Parameter::text("Content-Encoding", "The compression of the body: gzip or zstd").in_header();
+const ERRORS_MAX: Parameter = Parameter::number(
+    "errors_max",
+    "The maximum number of rejected lines to list. By default, up to 100 lines that fit into a response of 4 KB",
+)
+.between(0, 16384);
+const DEDUPLICATE: Parameter = Parameter::flag(
+    "deduplicate",
+    "By default, a repeated body counts once only if it could hardly occur twice by chance. With `true`, every \
+     repeated body counts once. With `false`, each one counts. A body is remembered with its URL and content type \
+     for two hours, unless its partition has received 630,000 such requests since",
+);
+const FILE: Parameter = Parameter::flag(
+    "file",
+    "The body is a whole file, which is recognized as `hourmark send` does it. The same file counts once, and one \
+     that has since grown or been corrected gets `sequence_reused`. The format is detected from the content, and the \
+     headers for retries are ignored",
+);
+const STRICT: Parameter = Parameter::flag("strict", "Reject the whole request with status 400 if any line is invalid");
+const READER_OPTIONS: Parameter = Parameter::table(reader_options);
+const PERIODIC: Parameter = Parameter::flag(
+    "Hourmark-Periodic",
+    "With `true`, a small request may wait for about a second, so that it shares a round of replication with those \
+     of other senders. Set it if a timer sends the request, and nothing waits for the response",
+)
+.in_header();
+
+/// The parameters of `POST /v1/events`.
+pub const EVENTS: &[Parameter] = &[
+    ERRORS_MAX,
+    DEDUPLICATE,
+    FILE,
+    STRICT,
+    READER_OPTIONS,
+    IDEMPOTENCY_KEY,
+    PRODUCER,
+    SEQUENCE,
+    PERIODIC,
+    CONTENT_ENCODING,
+];
+
+/// The parameters of `POST /v1/calls`.
+pub const CALLS: &[Parameter] = &[DEDUPLICATE_CALLS, IDEMPOTENCY_KEY, PRODUCER, SEQUENCE, CONTENT_ENCODING];
 
 /// The parameters, checked.
 #[derive(Default)]
@@ -29,39 +92,26 @@ pub struct Parameters {
     pub weight_field: Option<String>,
 }
 
-/// The parameters that are not options of the readers.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RawParameters {
-    errors_max: Option<String>,
-    strict: Option<String>,
-    deduplicate: Option<String>,
-    file: Option<String>,
-}
-
 impl Parameters {
     /// Reads the parameters. The refusal of an invalid value names its parameter.
     pub fn of(uri: &Uri) -> Result<Parameters, Problem> {
         let Some(query) = uri.query() else { return Ok(Parameters::default()) };
-        let mut pairs = pairs(uri)?;
-        let texts = take_options(&mut pairs)?;
-        let option_names: Vec<&str> = ReaderOption::all().map(|option| option.name).collect();
-        let given: RawParameters = deserialize(pairs, &option_names)?;
-        let errors_max = given.errors_max.as_ref().map(|text| {
+        let given = QueryString { declared: EVENTS, uri: uri.clone() }.read()?;
+        let errors_max = given.get(&ERRORS_MAX).map(|text| {
             let why = || format!("{text:?} is not a whole number from 0 to {REJECTIONS_LISTED_MAX}");
             let number = text.parse().ok().filter(|number| *number <= REJECTIONS_LISTED_MAX);
             number.ok_or_else(|| Problem::bad_parameter("errors_max", why()))
         });
         let errors_max = errors_max.transpose()?;
-        let is_strict = given.strict.as_deref().map_or(Ok(false), str::parse);
+        let is_strict = given.get(&STRICT).map_or(Ok(false), str::parse);
         let is_strict = is_strict.map_err(|_| Problem::bad_parameter("strict", "must be true or false"))?;
-        let deduplicate = deduplicate(given.deduplicate.as_deref())?;
-        let is_file = flag("file", given.file.as_deref())?;
+        let deduplicate = deduplicate(&given)?;
+        let is_file = given.flag(&FILE)?;
         // A rejected attempt would leave its claim on the file's beginning behind.
         if is_file && (is_strict || deduplicate.is_some()) {
             return Err(Problem::bad_parameter("file", "cannot be combined with strict or deduplicate"));
         }
-        let mut options = options(&texts)?;
+        let mut options = options(&given)?;
         let weight_field = options.weight_field.take();
         let options = (!options.is_empty()).then(|| Box::new(options));
         Ok(Parameters { errors_max, is_strict, deduplicate, is_file, query: query.into(), options, weight_field })
@@ -69,24 +119,28 @@ impl Parameters {
 }
 
 /// Reads the parameter `deduplicate`, whose absence differs from both of its values.
-pub fn deduplicate(text: Option<&str>) -> Result<Option<bool>, Problem> {
-    text.map(|text| flag("deduplicate", Some(text))).transpose()
+pub fn deduplicate(given: &Given) -> Result<Option<bool>, Problem> {
+    given.has(&DEDUPLICATE).then(|| given.flag(&DEDUPLICATE)).transpose()
 }
 
-/// Removes the options of the readers from the parameters, and returns each with its text.
-fn take_options(pairs: &mut Vec<Pair>) -> Result<Vec<(ReaderOption, String)>, Problem> {
-    let mut texts = Vec::new();
-    for option in ReaderOption::all() {
-        if option.count_max == 1 && pairs.iter().filter(|(name, _)| name == option.name).count() > 1 {
-            return Err(repeated(option.name));
-        }
-        texts.extend(take_all(pairs, option.name, option.count_max)?.into_iter().map(|text| (option, text)));
+fn reader_options() -> Vec<Parameter> {
+    ReaderOption::all().map(as_parameter).collect()
+}
+
+fn as_parameter(option: ReaderOption) -> Parameter {
+    let parameter = Parameter::text(option.name, option.description).repeatable(option.count_max);
+    match option.shape {
+        OptionShape::FieldName => parameter.no_longer_than(NAME_MAX),
+        OptionShape::LogFormat => parameter.no_longer_than(LOG_FORMAT_MAX),
+        OptionShape::Short(bytes_max) => parameter.no_longer_than(bytes_max),
+        OptionShape::Pattern(pattern) => parameter.matching(pattern),
+        OptionShape::Other => parameter,
     }
-    Ok(texts)
 }
 
-fn options(texts: &[(ReaderOption, String)]) -> Result<Options, Problem> {
+fn options(given: &Given) -> Result<Options, Problem> {
     let mut options = Options::new(OptionStyle::Parameters);
+    let texts = ReaderOption::all().flat_map(|option| given.all(&as_parameter(option)).map(move |text| (option, text)));
     for (option, text) in texts {
         let checked = match option.shape {
             OptionShape::FieldName if text.chars().count() > NAME_MAX => Err("is too long".to_owned()),

@@ -7,3 +7,10 @@ mod records;
 pub use bad_records::endpoints;
 pub use port::Server;
 pub use records::record_endpoints;
+
+use crate::api::{self, Row};
+
+/// Returns the rows of these routes.
+pub(crate) fn rows() -> Vec<&'static Row> {
+    [api::rows(&[bad_records::ROUTES]), api::rows(&[records::ROUTES])].concat()
+}

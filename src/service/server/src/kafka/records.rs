@@ -1,29 +1,32 @@
 //! `GET /v1/cluster/producer-records`.
 
-use crate::http::Endpoints;
-use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
+use crate::api::{Access, Endpoint, Endpoints, Purpose, Reply, Tag, Verb, boxed};
+use axum::Json;
 use hourmark_admin_api::ProducerRecords;
+use hourmark_auth::Permission;
 use std::sync::Arc;
-use utoipa::OpenApi;
 
 type Report = Arc<dyn Fn() -> ProducerRecords + Send + Sync>;
 
+pub(super) const ROUTES: &[Endpoint<Report>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/cluster/producer-records",
+    access: Access::all_apps(Permission::Read).with(Purpose::Status),
+    tag: Tag::Kafka,
+    id: "producer_records",
+    summary: "Returns this node's field mapping for Kafka producers, and counts their records.",
+    description: "",
+    parameters: &[],
+    payload: None,
+    replies: &[Reply::json::<ProducerRecords>(200, "The mapping and the counts")],
+    handler: |report, _| boxed(producer_records(report)),
+}];
+
 /// The routes of this module.
 pub fn record_endpoints(report: Report) -> Endpoints {
-    let routes = Router::new().route("/v1/cluster/producer-records", get(producer_records)).with_state(report);
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(&[ROUTES], report)
 }
 
-#[derive(OpenApi)]
-#[openapi(paths(producer_records))]
-struct Api;
-
-/// Returns this node's field mapping for Kafka producers, and counts their records.
-#[utoipa::path(get, path = "/v1/cluster/producer-records", tag = "kafka", responses(
-    (status = 200, description = "The mapping and the counts", body = ProducerRecords)
-))]
-async fn producer_records(State(report): State<Report>) -> Json<ProducerRecords> {
+async fn producer_records(report: Report) -> Json<ProducerRecords> {
     Json(report())
 }

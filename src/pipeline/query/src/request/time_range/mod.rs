@@ -22,32 +22,24 @@ use jiff::civil::{Date, DateTime, Time};
 use jiff::{Span, Timestamp, ToSpan as _};
 use std::ops::Range;
 use std::time::Duration;
-use utoipa::IntoParams;
 
 /// The length of a day on which the clocks go forward.
 const SHORTEST_DAY_MS: u64 = 23 * MS_PER_HOUR;
 
-/// The parameters that select a time range, as the client wrote them. The comments on the fields are published in `/openapi.json`.
-#[derive(Debug, Clone, Default, IntoParams)]
-#[into_params(parameter_in = Query)]
+/// The parameters that select a time range, as the client wrote them.
+#[derive(Debug, Clone, Default)]
 pub struct RangeParameters {
-    /// Windows that start at or after this time are included. Accepts RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`,
-    /// `YYYY-MM-DDThh:mm`, `hh:mm` of today, `today`, `yesterday`, `now`, or a relative time such as `-1h`.
-    #[param(example = "2026-11-22")]
+    /// The start.
     pub from: Option<String>,
-    /// Windows that start before this time are included.
-    #[param(example = "2026-11-23T00")]
+    /// The end.
     pub to: Option<String>,
-    /// A time range that ends now, rounded to whole windows. Use it instead of `from` and `to`.
-    #[param(example = "24h")]
+    /// The length of a range that ends now.
     pub last: Option<String>,
-    /// The time zone for dates, for times without an offset, and for day boundaries. Default: `UTC`.
-    #[param(example = "Europe/Paris")]
+    /// The time zone.
     pub tz: Option<String>,
-    /// `YYYY-MM-DD`, `today`, `yesterday`, `last-week` (Monday to Sunday) or `last-month`. Use it instead of `from` and `to`.
+    /// A day, a week or a month.
     pub date: Option<String>,
-    /// One hour of `date`, or of today.
-    #[param(value_type = Option<u8>, minimum = 0, maximum = 23)]
+    /// One hour of `date`.
     pub hour: Option<String>,
 }
 

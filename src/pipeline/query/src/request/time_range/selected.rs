@@ -13,7 +13,6 @@ use hourmark_result_rows::SelectedTime;
 use hourmark_scan::TimeFilter;
 use std::ops::Range;
 use std::str::FromStr;
-use utoipa::IntoParams;
 
 /// Each request to a leader lists the selected spans, which take about 3 kB for a year.
 const RANGE_YEARS_MAX: u64 = 10;
@@ -23,13 +22,12 @@ const RANGE_MS_MAX: u64 = RANGE_YEARS_MAX * 366 * 24 * MS_PER_HOUR;
 pub const HOURS_ROUNDED: &str = "Some selected hours begin and end at the next whole hour of UTC instead, because their minutes are \
                                  not stored. To keep new data of whole apps exact, run `hourmark settings --window 15m`.";
 
-/// The parameters that select a part of each week. The comments on the fields are published in `/openapi.json`.
-#[derive(Debug, Clone, Default, IntoParams)]
-#[into_params(parameter_in = Query)]
+/// The parameters that select a part of each week.
+#[derive(Debug, Clone, Default)]
 pub struct ScheduleParameters {
-    /// Select only these hours of the day in `tz`, such as `9-17`, `22-6` or `9-12,13-17`. The end is exclusive.
+    /// Hours of the day.
     pub hours: Option<String>,
-    /// Select only these days of the week in `tz`, such as `mon-fri` or `sat,sun`.
+    /// Days of the week.
     pub days: Option<String>,
 }
 

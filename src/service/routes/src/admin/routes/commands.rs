@@ -1,27 +1,18 @@
 //! What the routes that give commands share: how requests are read, and outcomes answered.
 
 use crate::admin::commands::Outcome;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use hourmark_admin_api::EraseResponse;
 use hourmark_model::domain::{Erased, ProducerId, Selection};
 use hourmark_model::format::Command;
-use hourmark_server::http::parameters::pairs;
-use hourmark_server::http::{Problem, read_parameters};
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
-
-/// The parameters of routes that have a body.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct DryRun {
-    pub dry_run: Option<String>,
-}
+use hourmark_server::api::{Given, QueryString};
+use hourmark_server::http::Problem;
 
 /// Reads the query string. An empty value is refused: a variable that a script has not set must not widen what is erased.
-pub fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
-    match pairs(uri)?.iter().find(|(_, value)| value.is_none()) {
-        Some((name, _)) => Err(Problem::bad_parameter(name, "must not be empty")),
-        None => read_parameters(uri),
+pub fn read(parameters: &QueryString) -> Result<Given, Problem> {
+    match parameters.empty_names()?.first() {
+        Some(name) => Err(Problem::bad_parameter(name, "must not be empty")),
+        None => parameters.read(),
     }
 }
 

@@ -4,182 +4,149 @@ use super::commands::{self, command, key, response};
 use super::settings;
 use crate::admin::commands::CommandSender;
 use crate::admin::settings::SettingsStore;
-use axum::body::Body;
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, Uri};
-use axum::routing::{delete, get, post};
-use axum::{Json, Router};
+use axum::Json;
 use hourmark_admin_api::{EraseRequest, EraseResponse, RANGES_MAX};
+use hourmark_auth::Permission;
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, ErasedSeries, EventTime, Hour, ProducerId, Route, Selection};
 use hourmark_query::request::time_range::TimeRange;
-use hourmark_server::access::{Audit, Caller, hashed_name};
-use hourmark_server::http::{Endpoints, Problem, flag, read_json};
-use serde::Deserialize;
+use hourmark_server::access::{Caller, hashed_name};
+use hourmark_server::api::{
+    Access, BAD_PARAMETER, Endpoint, Endpoints, Incoming, Parameter, Payload, Reply, Tag, Verb, boxed,
+};
+use hourmark_server::http::{Problem, read_json};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use utoipa::OpenApi;
 
 /// The audit names the first so many ranges of a request.
 const AUDITED_RANGES_MAX: usize = 20;
 
+const APP_IN_PATH: Parameter = Parameter::text("app_id", "The app, percent-encoded").in_path().example("checkout");
+const FROM: Parameter = Parameter::text("from", "The start of the first hour to erase");
+const TO: Parameter = Parameter::text("to", "The end of the last hour to erase");
+const ROUTE: Parameter = Parameter::text(
+    "route",
+    "Erase only the route with exactly this name. Its events move to `(other)`, and the totals stay",
+);
+const LABEL: Parameter = Parameter::text(
+    "label",
+    "Erase only one value of a label (`NAME:VALUE`), or all its values (`NAME`). Their events move to `(other)`, and \
+     the totals stay",
+);
+const DRY_RUN: Parameter = Parameter::flag("dry_run", "Count what would be erased, without erasing it");
+const IDEMPOTENCY_KEY: Parameter = Parameter::text(
+    "Idempotency-Key",
+    "Makes the request safe to retry: identical requests with the same key erase only once",
+)
+.in_header();
+const PREFIX: Parameter = Parameter::text("prefix", "Select the apps whose names start with this prefix");
+const ALL: Parameter = Parameter::flag("all", "Select all apps. Use this instead of `prefix`");
+
+pub(super) const ROUTES: &[Endpoint<Arc<dyn CommandSender>>] = &[
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/apps/{app_id}",
+        access: Access::its_apps(Permission::Admin),
+        tag: Tag::Erase,
+        id: "erase_app",
+        summary: "Erases an app, or a time range of an app.",
+        description: "All events that were acknowledged before the request are erased. Events that are sent after \
+                      the response are kept.",
+        parameters: &[APP_IN_PATH, FROM, TO, ROUTE, LABEL, DRY_RUN, IDEMPOTENCY_KEY],
+        payload: None,
+        replies: &[
+            Reply::json::<EraseResponse>(200, "The counts of erased data, which may be zero"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`cannot_count`"),
+            Reply::problem(503, "`unavailable`: the data may or may not have been erased"),
+        ],
+        handler: |sender, request| boxed(erase_app(sender, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/apps",
+        access: Access::its_apps(Permission::Admin),
+        tag: Tag::Erase,
+        id: "erase_apps",
+        summary: "Erases all apps with a name prefix, or a time range of all apps.",
+        description: "",
+        parameters: &[PREFIX, ALL, FROM, TO, ROUTE, LABEL, DRY_RUN, IDEMPOTENCY_KEY],
+        payload: None,
+        replies: &[
+            Reply::json::<EraseResponse>(200, "The counts of erased data, which may be zero"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`cannot_count`"),
+            Reply::problem(503, "`unavailable`: the data may or may not have been erased"),
+        ],
+        handler: |sender, request| boxed(erase_apps(sender, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/erase",
+        access: Access::its_apps(Permission::Admin),
+        tag: Tag::Erase,
+        id: "erase_ranges",
+        summary: "Erases a list of time ranges of any apps.",
+        description: "",
+        parameters: &[ROUTE, LABEL, DRY_RUN, IDEMPOTENCY_KEY],
+        payload: Some(Payload::json::<EraseRequest>()),
+        replies: &[
+            Reply::json::<EraseResponse>(200, "The counts of erased data, which may be zero"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`cannot_count`"),
+            Reply::problem(503, "`unavailable`: the data may or may not have been erased"),
+        ],
+        handler: |sender, request| boxed(erase_ranges(sender, request.into())),
+    },
+];
+
 /// Returns the routes that erase, and those of the settings, which erase what has expired.
 pub fn command_endpoints(sender: Arc<dyn CommandSender>, store: Arc<dyn SettingsStore>) -> Endpoints {
     let parts = settings::Parts { store, sender: sender.clone() };
-    let settings = get(settings::settings).put(settings::change_settings).with_state(parts);
-    let routes = Router::new()
-        .route("/v1/apps", delete(erase_apps))
-        .route("/v1/apps/{app_id}", delete(erase_app))
-        .route("/v1/erase", post(erase_ranges))
-        .route("/v1/settings", settings)
-        .with_state(sender);
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(&[ROUTES], sender).and(Endpoints::new(&[settings::ROUTES], parts))
 }
 
-#[derive(OpenApi)]
-#[openapi(
-    paths(erase_app, erase_apps, erase_ranges, settings::settings, settings::change_settings),
-    tags((name = "erase", description = "Erasing data, retention and time resolution"))
-)]
-struct Api;
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RangesParameters {
-    route: Option<String>,
-    label: Option<String>,
-    dry_run: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct AppParameters {
-    route: Option<String>,
-    label: Option<String>,
-    from: Option<String>,
-    to: Option<String>,
-    dry_run: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct AppsParameters {
-    route: Option<String>,
-    label: Option<String>,
-    prefix: Option<String>,
-    all: Option<String>,
-    from: Option<String>,
-    to: Option<String>,
-    dry_run: Option<String>,
-}
-
-/// Erases an app, or a time range of an app.
-///
-/// All events that were acknowledged before the request are erased. Events that are sent after the response are kept.
-#[utoipa::path(delete, path = "/v1/apps/{app_id}", tag = "erase",
-    params(
-        ("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"),
-        ("from" = Option<String>, Query, description = "The start of the first hour to erase"),
-        ("to" = Option<String>, Query, description = "The end of the last hour to erase"),
-        ("route" = Option<String>, Query, description = "Erase only the route with exactly this name. Its events move to `(other)`, and the totals stay"),
-        ("label" = Option<String>, Query, description = "Erase only one value of a label (`NAME:VALUE`), or all its values (`NAME`). Their events move to `(other)`, and the totals stay"),
-        ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
-    ),
-    responses(
-        (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`cannot_count`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn erase_app(
-    State(sender): State<Arc<dyn CommandSender>>,
-    Caller(allowance): Caller,
-    audit: Audit,
-    path: Result<Path<String>, PathRejection>,
-    uri: Uri,
-    headers: HeaderMap,
+    sender: Arc<dyn CommandSender>,
+    Incoming { caller: Caller(allowance), audit, path, parameters, headers, .. }: Incoming,
 ) -> Result<Json<EraseResponse>, Problem> {
-    let Path(name) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
-    let AppParameters { from, to, route, label, dry_run } = commands::parameters(&uri)?;
-    let series = parse_series(route.as_deref(), label.as_deref())?;
-    let (app, hours) = (app(&name)?, hours(from, to)?);
-    let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    let name = path.get(&APP_IN_PATH)?;
+    let given = commands::read(&parameters)?;
+    let series = parse_series(given.get(&ROUTE), given.get(&LABEL))?;
+    let (app, hours) = (app(&name)?, hours(given.owned(&FROM), given.owned(&TO))?);
+    let (dry_run, key) = (given.flag(&DRY_RUN)?, key(&headers)?);
     allowance.check_app(&name)?;
     let action = action(series.as_ref());
     audit.begin(&format!("{action} app {}", described(&name, &hours)), dry_run).await?;
     erase(&*sender, Selection::Named([(app, vec![hours])].into()), series, dry_run, key).await.map(Json)
 }
 
-/// Erases all apps with a name prefix, or a time range of all apps.
-#[utoipa::path(delete, path = "/v1/apps", tag = "erase",
-    params(
-        ("prefix" = Option<String>, Query, description = "Select the apps whose names start with this prefix"),
-        ("all" = Option<bool>, Query, description = "Select all apps. Use this instead of `prefix`"),
-        ("from" = Option<String>, Query, description = "The start of the first hour to erase"),
-        ("to" = Option<String>, Query, description = "The end of the last hour to erase"),
-        ("route" = Option<String>, Query, description = "Erase only the route with exactly this name. Its events move to `(other)`, and the totals stay"),
-        ("label" = Option<String>, Query, description = "Erase only one value of a label (`NAME:VALUE`), or all its values (`NAME`). Their events move to `(other)`, and the totals stay"),
-        ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
-    ),
-    responses(
-        (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`cannot_count`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn erase_apps(
-    State(sender): State<Arc<dyn CommandSender>>,
-    Caller(allowance): Caller,
-    audit: Audit,
-    uri: Uri,
-    headers: HeaderMap,
+    sender: Arc<dyn CommandSender>,
+    Incoming { caller: Caller(allowance), audit, parameters, headers, .. }: Incoming,
 ) -> Result<Json<EraseResponse>, Problem> {
-    let AppsParameters { prefix, all, from, to, route, label, dry_run } = commands::parameters(&uri)?;
-    let series = parse_series(route.as_deref(), label.as_deref())?;
-    if prefix.is_some() == flag("all", all.as_deref())? {
+    let given = commands::read(&parameters)?;
+    let series = parse_series(given.get(&ROUTE), given.get(&LABEL))?;
+    if given.has(&PREFIX) == given.flag(&ALL)? {
         return Err(Problem::bad_parameter("prefix", "set either a prefix or all=true"));
     }
-    let prefix = prefix.unwrap_or_default();
+    let prefix = given.owned(&PREFIX).unwrap_or_default();
     if prefix.len() > APP_ID_BYTES_MAX {
         return Err(Problem::bad_parameter("prefix", "is longer than the maximum length of an app ID"));
     }
-    let (hours, dry_run, key) = (hours(from, to)?, flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    let (hours, dry_run, key) = (hours(given.owned(&FROM), given.owned(&TO))?, given.flag(&DRY_RUN)?, key(&headers)?);
     allowance.check_prefix(&prefix)?;
     let action = action(series.as_ref());
     audit.begin(&format!("{action} apps with prefix {}", described(&prefix, &hours)), dry_run).await?;
     erase(&*sender, Selection::Prefix(prefix, hours), series, dry_run, key).await.map(Json)
 }
 
-/// Erases a list of time ranges of any apps.
-#[utoipa::path(post, path = "/v1/erase", tag = "erase", request_body = EraseRequest,
-    params(
-        ("route" = Option<String>, Query, description = "Erase only the route with exactly this name. Its events move to `(other)`, and the totals stay"),
-        ("label" = Option<String>, Query, description = "Erase only one value of a label (`NAME:VALUE`), or all its values (`NAME`). Their events move to `(other)`, and the totals stay"),
-        ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
-    ),
-    responses(
-        (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`cannot_count`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn erase_ranges(
-    State(sender): State<Arc<dyn CommandSender>>,
-    Caller(allowance): Caller,
-    audit: Audit,
-    uri: Uri,
-    headers: HeaderMap,
-    body: Body,
+    sender: Arc<dyn CommandSender>,
+    Incoming { caller: Caller(allowance), audit, parameters, headers, body, .. }: Incoming,
 ) -> Result<Json<EraseResponse>, Problem> {
-    let RangesParameters { route, label, dry_run } = commands::parameters(&uri)?;
-    let series = parse_series(route.as_deref(), label.as_deref())?;
+    let given = commands::read(&parameters)?;
+    let series = parse_series(given.get(&ROUTE), given.get(&LABEL))?;
     let EraseRequest { ranges } = read_json(&headers, body).await?;
     if ranges.len() > RANGES_MAX {
         return Err(Problem::bad_parameter(
@@ -192,7 +159,7 @@ async fn erase_ranges(
         apps.entry(app(&range.app_id)?).or_default().push(hours(range.from, range.to)?);
     }
     apps.values_mut().for_each(|ranges| ranges.sort_by_key(|range| range.start));
-    let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    let (dry_run, key) = (given.flag(&DRY_RUN)?, key(&headers)?);
     apps.keys().try_for_each(|app| allowance.check_app(app.as_str()))?;
     let named = apps.iter().flat_map(|(app, ranges)| ranges.iter().map(|hours| described(app.as_str(), hours)));
     let named: Vec<String> = named.take(AUDITED_RANGES_MAX).collect();

@@ -1,46 +1,56 @@
 //! `GET /metrics`: the inside of this node, and the busiest apps for who asks for them.
 
 use super::state::Admin;
-use axum::extract::State;
-use axum::http::{HeaderMap, Uri, header};
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
+use hourmark_auth::Permission;
 use hourmark_metrics::{Exposition, Metrics};
 use hourmark_model::domain::AppId;
-use hourmark_server::http::{Problem, read_parameters};
-use serde::Deserialize;
-use utoipa::IntoParams;
+use hourmark_server::api::{
+    Access, BAD_PARAMETER, Content, Endpoint, Incoming, Parameter, Purpose, Reply, Tag, Verb, boxed,
+};
+use hourmark_server::http::Problem;
 
 /// Each app has 15 series. The description of the parameter names this number.
 const APPS_MAX: usize = 1000;
 
-/// The parameters of a scrape. Unknown parameters are ignored, because scrapers and proxies add their own.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-struct Parameters {
-    /// Add the statistics of this many apps, starting with the app that has the most events in the current window.
-    /// Every node returns the same apps.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
-    apps: Option<String>,
-    /// Filter the apps that `apps` adds by name prefix.
-    prefix: Option<String>,
-}
+const APPS: Parameter = Parameter::int32(
+    "apps",
+    "Add the statistics of this many apps, starting with the app that has the most events in the current window.\n\
+     Every node returns the same apps.",
+)
+.between(1, APPS_MAX);
+const PREFIX: Parameter = Parameter::text("prefix", "Filter the apps that `apps` adds by name prefix.");
 
-/// Returns this node's metrics.
-///
-/// The format is Prometheus text, or OpenMetrics if the `Accept` header prefers it.
-#[utoipa::path(get, path = "/metrics", tag = "operation", params(Parameters), responses(
-    (status = 200, description = "Prometheus text 0.0.4 or OpenMetrics 1.0", content(
-        (String = "text/plain"),
-        (String = "application/openmetrics-text")
-    )),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
-))]
-pub async fn metrics_text(State(admin): State<Admin>, uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
-    let Parameters { apps, prefix } = read_parameters(&uri)?;
-    prefix.as_deref().map(AppId::check).transpose().map_err(|error| Problem::bad_parameter("prefix", error))?;
-    let apps = match apps.map(|text| text.parse()) {
+pub(super) const ROUTES: &[Endpoint<Admin>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/metrics",
+    access: Access::all_apps(Permission::Read).with(Purpose::Status),
+    tag: Tag::Operation,
+    id: "metrics_text",
+    summary: "Returns this node's metrics.",
+    description: "The format is Prometheus text, or OpenMetrics if the `Accept` header prefers it.",
+    parameters: &[APPS, PREFIX],
+    payload: None,
+    replies: &[
+        Reply::new(
+            200,
+            "Prometheus text 0.0.4 or OpenMetrics 1.0",
+            &[Content::text("text/plain"), Content::text("application/openmetrics-text")],
+        ),
+        BAD_PARAMETER,
+    ],
+    handler: |admin, request| boxed(metrics_text(admin, request.into())),
+}];
+
+async fn metrics_text(admin: Admin, Incoming { parameters, headers, .. }: Incoming) -> Result<Response, Problem> {
+    // Scrapers and proxies add their own parameters.
+    let given = parameters.read_known()?;
+    let prefix = given.get(&PREFIX);
+    prefix.map(AppId::check).transpose().map_err(|error| Problem::bad_parameter("prefix", error))?;
+    let apps = match given.get(&APPS).map(str::parse) {
         None => String::new(),
-        Some(Ok(count @ 1..=APPS_MAX)) => admin.source.busiest_apps(&prefix.unwrap_or_default(), count).await,
+        Some(Ok(count @ 1..=APPS_MAX)) => admin.source.busiest_apps(prefix.unwrap_or_default(), count).await,
         Some(_) => return Err(Problem::bad_parameter("apps", format!("must be a whole number from 1 to {APPS_MAX}"))),
     };
     let (gauges, health) = admin.source.gauges().await;

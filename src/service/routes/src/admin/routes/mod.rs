@@ -1,7 +1,4 @@
 //! The routes for operators.
-//!
-//! To add a route: write a handler with `#[utoipa::path]`, and name it in [`endpoints`] and in the `paths` of `Api`, from which
-//! `/openapi.json` is made. The routes for events are in `src/service/server/src/ingest`, those for questions in `src/service/routes/src/query`.
 
 mod commands;
 pub mod corrections;
@@ -19,50 +16,115 @@ mod state;
 pub mod templates;
 
 use super::source::{Progress, Source};
-use axum::extract::State;
-use axum::http::{StatusCode, Uri};
-use axum::routing::{delete, get, post, put};
-use axum::{Json, Router};
+use axum::Json;
+use axum::http::StatusCode;
 use cluster::{NodeId, PartitionStatus};
 use futures::future::join_all;
 use hourmark_admin_api::{ClusterResponse, DigestResponse, NodeResponse, PartitionResponse};
+use hourmark_auth::Permission;
 use hourmark_metrics::Metrics;
-use hourmark_server::http::{Endpoints, Problem, read_parameters};
-use serde::{Deserialize, Serialize};
+use hourmark_server::api::{
+    self, Access, BAD_PARAMETER, Endpoint, Endpoints, Incoming, Parameter, Purpose, Reply, Requirement, Row, Tag, Verb,
+    boxed,
+};
+use hourmark_server::http::Problem;
+use serde::Serialize;
 use state::{Admin, RETRY_AFTER, number, unreadable};
 use std::sync::Arc;
-use utoipa::{IntoParams, OpenApi, ToSchema};
+use utoipa::ToSchema;
+
+const CHECK: Parameter = Parameter::text(
+    "check",
+    "Also read the replicas' files. `new` starts a check, and the number of a running check waits up to a second for \
+     its result.",
+)
+.matching("^(new|[0-9]+)$");
+
+const ROUTES: &[Endpoint<Admin>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/healthz",
+        access: Access::new(Requirement::Nothing).with(Purpose::Status),
+        tag: Tag::Operation,
+        id: "health",
+        summary: "Checks whether the process is running.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<StateResponse>(200, "The process is running")],
+        handler: |_, _| boxed(health()),
+    },
+    Endpoint {
+        verb: Verb::Get,
+        path: "/readyz",
+        access: Access::new(Requirement::AnyKey).with(Purpose::Probe),
+        tag: Tag::Operation,
+        id: "readiness",
+        summary: "Checks whether this node can serve reads and writes.",
+        description: "This route needs neither an API key nor TLS, but it gives the reason only to requests that \
+                      meet the node's usual\n\
+                      requirements.",
+        parameters: &[],
+        payload: None,
+        replies: &[
+            Reply::json::<StateResponse>(200, "The node is ready"),
+            Reply::problem(503, "`not_ready`, with the reason"),
+        ],
+        handler: |admin, _| boxed(readiness(admin)),
+    },
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/cluster",
+        access: Access::all_apps(Permission::Read).with(Purpose::Status),
+        tag: Tag::Operation,
+        id: "cluster",
+        summary: "Returns the state of the cluster, as seen by this node.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<ClusterResponse>(200, "Nodes, partitions and settings")],
+        handler: |admin, _| boxed(cluster(admin)),
+    },
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/digest",
+        access: Access::all_apps(Permission::Read),
+        tag: Tag::Operation,
+        id: "digest",
+        summary: "Returns the digests of this node's replicas.",
+        description: "Replicas with the same consumed offset must have the same digest.",
+        parameters: &[CHECK],
+        payload: None,
+        replies: &[
+            Reply::json::<DigestResponse>(200, "The digests, sorted by partition"),
+            BAD_PARAMETER,
+            Reply::problem(500, "`internal`: a replica cannot be read"),
+        ],
+        handler: |admin, request| boxed(digest(admin, request.into())),
+    },
+];
+
+const TABLES: &[&[Endpoint<Admin>]] =
+    &[ROUTES, metrics::ROUTES, replication::ROUTES, quarantine::ROUTES, nodes::ROUTES];
 
 /// All routes of this module.
 pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
-    let routes = Router::new()
-        .route("/healthz", get(health))
-        .route("/readyz", get(readiness))
-        .route("/metrics", get(metrics::metrics_text))
-        .route("/v1/cluster", get(cluster))
-        .route("/v1/replication", get(replication::replication).put(replication::change_replication))
-        .route("/v1/digest", get(digest))
-        .route("/v1/quarantine", get(quarantine::quarantine))
-        .route(
-            "/v1/quarantine/{partition}/{offset}",
-            get(quarantine::quarantined_entry).delete(quarantine::discard_entry),
-        )
-        .route("/v1/quarantine/{partition}/{offset}/replay", post(quarantine::replay_entry))
-        .route("/v1/nodes/{id}", delete(nodes::remove))
-        .route("/v1/nodes/{id}/drain", put(nodes::drain).delete(nodes::undrain))
-        .with_state(Admin { source, metrics });
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(TABLES, Admin { source, metrics })
 }
 
-#[derive(OpenApi)]
-#[openapi(
-    paths(health, readiness, metrics::metrics_text, cluster, digest,
-        quarantine::quarantine, quarantine::quarantined_entry, quarantine::replay_entry, quarantine::discard_entry,
-        nodes::remove, nodes::drain, nodes::undrain,
-        replication::replication, replication::change_replication),
-    tags((name = "operation", description = "Health checks, monitoring and cluster administration"))
-)]
-struct Api;
+/// Returns the rows of the routes of this module and its submodules.
+pub(super) fn rows() -> Vec<&'static Row> {
+    [
+        api::rows(TABLES),
+        api::rows(&[startup::ROUTES]),
+        api::rows(&[erase::ROUTES]),
+        api::rows(&[settings::ROUTES]),
+        api::rows(&[otlp::ROUTES]),
+        api::rows(&[templates::ROUTES]),
+        api::rows(&[sources::ROUTES, sources::prometheus::ROUTES, corrections::ROUTES]),
+    ]
+    .concat()
+}
 
 /// The result of a health or readiness check.
 #[derive(Debug, Serialize, ToSchema)]
@@ -73,23 +135,11 @@ struct StateResponse {
     status: &'static str,
 }
 
-/// Checks whether the process is running.
-#[utoipa::path(get, path = "/healthz", tag = "operation", responses(
-    (status = 200, description = "The process is running", body = StateResponse)
-))]
 async fn health() -> Json<StateResponse> {
     Json(StateResponse { status: "ok" })
 }
 
-/// Checks whether this node can serve reads and writes.
-///
-/// This route needs neither an API key nor TLS, but it gives the reason only to requests that meet the node's usual
-/// requirements.
-#[utoipa::path(get, path = "/readyz", tag = "operation", responses(
-    (status = 200, description = "The node is ready", body = StateResponse),
-    (status = 503, description = "`not_ready`, with the reason", body = Problem, content_type = "application/problem+json")
-))]
-async fn readiness(State(admin): State<Admin>) -> Result<Json<StateResponse>, Problem> {
+async fn readiness(admin: Admin) -> Result<Json<StateResponse>, Problem> {
     probe_response(admin.source.ready())
 }
 
@@ -100,11 +150,7 @@ fn probe_response(result: Result<(), String>) -> Result<Json<StateResponse>, Pro
     }
 }
 
-/// Returns the state of the cluster, as seen by this node.
-#[utoipa::path(get, path = "/v1/cluster", tag = "operation", responses(
-    (status = 200, description = "Nodes, partitions and settings", body = ClusterResponse)
-))]
-async fn cluster(State(admin): State<Admin>) -> Json<ClusterResponse> {
+async fn cluster(admin: Admin) -> Json<ClusterResponse> {
     let status = admin.source.status();
     let progress = join_all(status.partitions.iter().map(|partition| admin.source.progress(partition.id))).await;
     let partitions = status.partitions.into_iter().zip(progress).map(|(status, progress)| partition(status, progress));
@@ -148,24 +194,8 @@ fn partition(status: PartitionStatus, progress: Option<Progress>) -> PartitionRe
     }
 }
 
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-struct DigestParameters {
-    /// Also read the replicas' files. `new` starts a check, and the number of a running check waits up to a second for its result.
-    #[param(pattern = "^(new|[0-9]+)$")]
-    check: Option<String>,
-}
-
-/// Returns the digests of this node's replicas.
-///
-/// Replicas with the same consumed offset must have the same digest.
-#[utoipa::path(get, path = "/v1/digest", tag = "operation", params(DigestParameters), responses(
-    (status = 200, description = "The digests, sorted by partition", body = DigestResponse),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
-))]
-async fn digest(State(admin): State<Admin>, uri: Uri) -> Result<Json<DigestResponse>, Problem> {
-    let check = match read_parameters::<DigestParameters>(&uri)?.check.as_deref() {
+async fn digest(admin: Admin, Incoming { parameters, .. }: Incoming) -> Result<Json<DigestResponse>, Problem> {
+    let check = match parameters.read_known()?.get(&CHECK) {
         None => None,
         Some("new") => admin.source.check_files(None).await,
         Some(text) => admin.source.check_files(number("check", text)?).await,
@@ -187,7 +217,8 @@ mod tests {
     use cluster::{ClusterId, NodeStatus, Offset, Status, Term};
     use hourmark_admin_api::{Digest, FileCheck, QuarantinedEntry, SettingsResponse};
     use hourmark_metrics::{Gauges, HealthGauges, MinuteGauges};
-    use hourmark_server::http::{Routes, assemble};
+    use hourmark_server::api::assemble;
+    use hourmark_server::http::Routes;
     use hourmark_server_testing::{ask, send};
     use serde_json::json;
     use std::collections::BTreeMap;

@@ -3,90 +3,103 @@
 use super::number;
 use super::state::{Admin, RETRY_AFTER};
 use axum::Json;
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
-use axum::http::{StatusCode, Uri};
+use axum::http::StatusCode;
 use cluster::label::NodeLabel;
 use cluster::{NodeId, Status};
 use hourmark_admin_api::{NodeChange, NodeState};
 use hourmark_server::access::Audit;
-use hourmark_server::http::{Problem, flag, read_parameters};
-use serde::Deserialize;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, PathValues, Reply, Tag, Verb, boxed};
+use hourmark_server::http::Problem;
 
-/// Parameters of a removal.
-#[derive(Debug, Deserialize)]
-struct Removal {
-    force: Option<String>,
-}
+const ID: Parameter = Parameter::number("id", "The node's ID").with_format("int64").in_path();
+const FORCE: Parameter = Parameter::flag("force", "Remove the node even if it still has replicas");
 
-/// Moves all replicas of a node to other nodes.
-///
-/// The node stays in the cluster and keeps serving requests. Draining is complete when `GET /v1/cluster` no longer
-/// lists the node in the `voters` or `learners` of any partition.
-#[utoipa::path(put, path = "/v1/nodes/{id}/drain", tag = "operation",
-    params(("id" = u64, Path, description = "The node's ID")),
-    responses(
-        (status = 200, description = "Draining has started, and the node gets no new replicas", body = NodeChange),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`unknown_node`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`last_node`: no other node can hold the replicas", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub(super) async fn drain(
-    State(admin): State<Admin>,
-    audit: Audit,
-    path: Result<Path<String>, PathRejection>,
-) -> Result<Json<NodeChange>, Problem> {
+pub(super) const ROUTES: &[Endpoint<Admin>] = &[
+    Endpoint {
+        verb: Verb::Put,
+        path: "/v1/nodes/{id}/drain",
+        access: Access::ADMIN,
+        tag: Tag::Operation,
+        id: "drain",
+        summary: "Moves all replicas of a node to other nodes.",
+        description: "The node stays in the cluster and keeps serving requests. Draining is complete when `GET \
+                      /v1/cluster` no longer\n\
+                      lists the node in the `voters` or `learners` of any partition.",
+        parameters: &[ID],
+        payload: None,
+        replies: &[
+            Reply::json::<NodeChange>(200, "Draining has started, and the node gets no new replicas"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`unknown_node`"),
+            Reply::problem(409, "`last_node`: no other node can hold the replicas"),
+            Reply::problem(503, "`unavailable`: the cluster has no majority"),
+        ],
+        handler: |admin, request| boxed(drain(admin, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/nodes/{id}/drain",
+        access: Access::ADMIN,
+        tag: Tag::Operation,
+        id: "undrain",
+        summary: "Cancels the draining of a node, so that the node gets replicas again.",
+        description: "",
+        parameters: &[ID],
+        payload: None,
+        replies: &[
+            Reply::json::<NodeChange>(200, "The node gets replicas again"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`unknown_node`"),
+            Reply::problem(503, "`unavailable`: the cluster has no majority"),
+        ],
+        handler: |admin, request| boxed(undrain(admin, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/nodes/{id}",
+        access: Access::ADMIN,
+        tag: Tag::Operation,
+        id: "remove",
+        summary: "Removes a node permanently.",
+        description: "The node stops, and its data directory can never join the cluster again. If the node still has \
+                      replicas, the request\n\
+                      is rejected unless `force=true`. With `force`, the replicas are rebuilt from the remaining \
+                      ones. A removal\n\
+                      that would leave a partition without a live majority is always rejected.\n\n\
+                      The request succeeds only when the cluster no longer needs the node. Until then, the node is \
+                      draining and can restart.",
+        parameters: &[ID, FORCE],
+        payload: None,
+        replies: &[
+            Reply::json::<NodeChange>(200, "The node was removed, by this request or an earlier one"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`unknown_node`"),
+            Reply::problem(
+                409,
+                "`holds_partitions`: drain the node first; `no_majority`: start the nodes that are down first; \
+                 `last_node`: no other node can hold the replicas",
+            ),
+            Reply::problem(
+                503,
+                "`removal_pending`: the replicas are still moving, so repeat the request; `unavailable`: the cluster \
+                 has no majority",
+            ),
+        ],
+        handler: |admin, request| boxed(remove(admin, request.into())),
+    },
+];
+
+async fn drain(admin: Admin, Incoming { audit, path, .. }: Incoming) -> Result<Json<NodeChange>, Problem> {
     set_draining(&admin, &audit, node(path)?, true).await
 }
 
-/// Cancels the draining of a node, so that the node gets replicas again.
-#[utoipa::path(delete, path = "/v1/nodes/{id}/drain", tag = "operation",
-    params(("id" = u64, Path, description = "The node's ID")),
-    responses(
-        (status = 200, description = "The node gets replicas again", body = NodeChange),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`unknown_node`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub(super) async fn undrain(
-    State(admin): State<Admin>,
-    audit: Audit,
-    path: Result<Path<String>, PathRejection>,
-) -> Result<Json<NodeChange>, Problem> {
+async fn undrain(admin: Admin, Incoming { audit, path, .. }: Incoming) -> Result<Json<NodeChange>, Problem> {
     set_draining(&admin, &audit, node(path)?, false).await
 }
 
-/// Removes a node permanently.
-///
-/// The node stops, and its data directory can never join the cluster again. If the node still has replicas, the request
-/// is rejected unless `force=true`. With `force`, the replicas are rebuilt from the remaining ones. A removal
-/// that would leave a partition without a live majority is always rejected.
-///
-/// The request succeeds only when the cluster no longer needs the node. Until then, the node is draining and can restart.
-#[utoipa::path(delete, path = "/v1/nodes/{id}", tag = "operation",
-    params(
-        ("id" = u64, Path, description = "The node's ID"),
-        ("force" = Option<bool>, Query, description = "Remove the node even if it still has replicas")
-    ),
-    responses(
-        (status = 200, description = "The node was removed, by this request or an earlier one", body = NodeChange),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`unknown_node`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`holds_partitions`: drain the node first; `no_majority`: start the nodes that are down first; `last_node`: no other node can hold the replicas", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`removal_pending`: the replicas are still moving, so repeat the request; `unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub(super) async fn remove(
-    State(admin): State<Admin>,
-    audit: Audit,
-    path: Result<Path<String>, PathRejection>,
-    uri: Uri,
-) -> Result<Json<NodeChange>, Problem> {
+async fn remove(admin: Admin, Incoming { audit, path, parameters, .. }: Incoming) -> Result<Json<NodeChange>, Problem> {
     let id = node(path)?;
-    let force = flag("force", read_parameters::<Removal>(&uri)?.force.as_deref())?;
+    let force = parameters.read_known()?.flag(&FORCE)?;
     let status = admin.source.status();
     let holds = |partition: &&cluster::PartitionStatus| {
         partition.leader.is_none() || partition.voters.contains(&id) || partition.learners.contains(&id)
@@ -138,8 +151,8 @@ async fn set_draining(admin: &Admin, audit: &Audit, id: NodeId, drains: bool) ->
     }
 }
 
-fn node(path: Result<Path<String>, PathRejection>) -> Result<NodeId, Problem> {
-    let Path(text) = path.map_err(|_| Problem::unreadable_path("id"))?;
+fn node(path: PathValues) -> Result<NodeId, Problem> {
+    let text = path.get(&ID)?;
     number("id", &text)?.map(NodeId).ok_or_else(|| unknown_node(text))
 }
 

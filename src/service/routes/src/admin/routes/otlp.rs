@@ -1,18 +1,14 @@
 //! The routes of the cluster's settings for OTLP, and of the services whose telemetry has no requests.
 
 use async_trait::async_trait;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::HeaderMap;
-use axum::routing::get;
-use axum::{Json, Router};
+use axum::Json;
 use hourmark_admin_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
-use hourmark_auth::RequestQuota;
-use hourmark_server::access::{Audit, Caller};
-use hourmark_server::http::{Endpoints, Problem, read_json};
+use hourmark_auth::{Permission, RequestQuota};
+use hourmark_server::access::Caller;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Endpoints, Incoming, Payload, Reply, Tag, Verb, boxed};
+use hourmark_server::http::{Problem, read_json};
 use serde_json::Value;
 use std::sync::Arc;
-use utoipa::OpenApi;
 
 /// What these routes need from the cluster. `src/service/node` implements it.
 #[async_trait]
@@ -27,42 +23,70 @@ pub trait OtlpAdmin: Send + Sync + 'static {
     async fn metrics_only(&self, key: &RequestQuota) -> MetricsOnlyResponse;
 }
 
+pub(super) const ROUTES: &[Endpoint<Arc<dyn OtlpAdmin>>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/otlp/settings",
+        access: Access::all_apps(Permission::Read),
+        tag: Tag::Otlp,
+        id: "otlp_settings",
+        summary: "Returns the exclusions and sampling rates for spans, and the apps that are counted from histograms.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<OtlpResponse>(200, "The settings that this node knows")],
+        handler: |admin, _| boxed(otlp_settings(admin)),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/otlp/settings",
+        access: Access::ADMIN,
+        tag: Tag::Otlp,
+        id: "change_otlp_settings",
+        summary: "Changes the exclusions and sampling rates for spans, or switches apps to histograms and back.",
+        description: "Exclusions and rates apply to the exports that arrive afterwards, and a switch applies by \
+                      event time.\n\
+                      A retried export still counts once.",
+        parameters: &[],
+        payload: Some(Payload::json::<OtlpChange>()),
+        replies: &[
+            Reply::json::<OtlpResponse>(200, "The settings after the change"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`settings_changed`"),
+            Reply::problem(503, "`unavailable`: the settings may or may not have changed"),
+        ],
+        handler: |admin, request| boxed(change_otlp_settings(admin, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/otlp/metrics-only",
+        access: Access::its_apps(Permission::Read),
+        tag: Tag::Otlp,
+        id: "metrics_only",
+        summary: "Lists the services that send only metrics, or only spans that are not requests.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<MetricsOnlyResponse>(
+            200,
+            "The services, without those of nodes or partitions that do not respond",
+        )],
+        handler: |admin, request| boxed(metrics_only(admin, request.into())),
+    },
+];
+
 /// The routes below `/v1/otlp`.
 pub fn otlp_endpoints(admin: Arc<dyn OtlpAdmin>) -> Endpoints {
-    let routes = Router::new()
-        .route("/v1/otlp/settings", get(otlp_settings).post(change_otlp_settings))
-        .route("/v1/otlp/metrics-only", get(metrics_only))
-        .with_state(admin);
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(&[ROUTES], admin)
 }
 
-#[derive(OpenApi)]
-#[openapi(paths(otlp_settings, change_otlp_settings, metrics_only))]
-struct Api;
-
-/// Returns the exclusions and sampling rates for spans, and the apps that are counted from histograms.
-#[utoipa::path(get, path = "/v1/otlp/settings", tag = "otlp", responses(
-    (status = 200, description = "The settings that this node knows", body = OtlpResponse)
-))]
-async fn otlp_settings(State(admin): State<Arc<dyn OtlpAdmin>>) -> Json<OtlpResponse> {
+async fn otlp_settings(admin: Arc<dyn OtlpAdmin>) -> Json<OtlpResponse> {
     Json(admin.settings())
 }
 
-/// Changes the exclusions and sampling rates for spans, or switches apps to histograms and back.
-///
-/// Exclusions and rates apply to the exports that arrive afterwards, and a switch applies by event time.
-/// A retried export still counts once.
-#[utoipa::path(post, path = "/v1/otlp/settings", tag = "otlp", request_body = OtlpChange, responses(
-    (status = 200, description = "The settings after the change", body = OtlpResponse),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`settings_changed`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: the settings may or may not have changed", body = Problem, content_type = "application/problem+json")
-))]
 async fn change_otlp_settings(
-    State(admin): State<Arc<dyn OtlpAdmin>>,
-    audit: Audit,
-    headers: HeaderMap,
-    body: Body,
+    admin: Arc<dyn OtlpAdmin>,
+    Incoming { audit, headers, body, .. }: Incoming,
 ) -> Result<Json<OtlpResponse>, Problem> {
     // Serde would also read a struct from an array, which no field is.
     let fields: serde_json::Map<String, Value> = read_json(&headers, body).await?;
@@ -82,10 +106,9 @@ async fn change_otlp_settings(
     admin.change(&change).await.map(Json)
 }
 
-/// Lists the services that send only metrics, or only spans that are not requests.
-#[utoipa::path(get, path = "/v1/otlp/metrics-only", tag = "otlp", responses(
-    (status = 200, description = "The services, without those of nodes or partitions that do not respond", body = MetricsOnlyResponse)
-))]
-async fn metrics_only(State(admin): State<Arc<dyn OtlpAdmin>>, Caller(key): Caller) -> Json<MetricsOnlyResponse> {
+async fn metrics_only(
+    admin: Arc<dyn OtlpAdmin>,
+    Incoming { caller: Caller(key), .. }: Incoming,
+) -> Json<MetricsOnlyResponse> {
     Json(admin.metrics_only(&key).await)
 }

@@ -3,25 +3,57 @@
 use super::nodes::label;
 use super::state::{Admin, RETRY_AFTER};
 use axum::Json;
-use axum::extract::State;
-use axum::http::{StatusCode, Uri};
+use axum::http::StatusCode;
 use cluster::{FactorChange, REPLICATION_FACTOR_MAX};
 use hourmark_admin_api::{Replication, ZoneStatus};
-use hourmark_server::access::Audit;
-use hourmark_server::http::{Problem, flag, read_parameters};
-use serde::Deserialize;
+use hourmark_auth::Permission;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, Purpose, Reply, Tag, Verb, boxed};
+use hourmark_server::http::Problem;
 
-#[derive(Debug, Deserialize)]
-struct Change {
-    factor: Option<String>,
-    force: Option<String>,
-}
+const FACTOR: Parameter = Parameter::int32("factor", "The number of replicas per partition").required().between(1, 7);
+const FORCE: Parameter = Parameter::flag("force", "Allow a lower factor, which deletes replicas");
 
-/// Returns the replication factor, the progress of moves, and whether the cluster would survive the loss of each zone.
-#[utoipa::path(get, path = "/v1/replication", tag = "operation", responses(
-    (status = 200, description = "The replicas and the zones", body = Replication)
-))]
-pub(super) async fn replication(State(admin): State<Admin>) -> Json<Replication> {
+pub(super) const ROUTES: &[Endpoint<Admin>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/replication",
+        access: Access::all_apps(Permission::Read).with(Purpose::Status),
+        tag: Tag::Operation,
+        id: "replication",
+        summary: "Returns the replication factor, the progress of moves, and whether the cluster would survive the \
+                  loss of each zone.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<Replication>(200, "The replicas and the zones")],
+        handler: |admin, _| boxed(replication(admin)),
+    },
+    Endpoint {
+        verb: Verb::Put,
+        path: "/v1/replication",
+        access: Access::ADMIN,
+        tag: Tag::Operation,
+        id: "change_replication",
+        summary: "Changes the replication factor.",
+        description: "Replicas are added or deleted in the background, until `settled_partitions` equals \
+                      `partitions`.",
+        parameters: &[FACTOR, FORCE],
+        payload: None,
+        replies: &[
+            Reply::json::<Replication>(200, "The factor has changed"),
+            BAD_PARAMETER,
+            Reply::problem(
+                409,
+                "`fewer_replicas`: a lower factor needs `force`; `nodes_down`: it also needs all nodes that have \
+                 replicas",
+            ),
+            Reply::problem(503, "`unavailable`: the cluster has no majority, or another change came first"),
+        ],
+        handler: |admin, request| boxed(change_replication(admin, request.into())),
+    },
+];
+
+async fn replication(admin: Admin) -> Json<Replication> {
     let (settings, replication) = (admin.source.settings(), admin.source.replication());
     let zones = replication.zones.into_iter().map(|(name, zone)| ZoneStatus {
         name,
@@ -36,30 +68,14 @@ pub(super) async fn replication(State(admin): State<Admin>) -> Json<Replication>
     })
 }
 
-/// Changes the replication factor.
-///
-/// Replicas are added or deleted in the background, until `settled_partitions` equals `partitions`.
-#[utoipa::path(put, path = "/v1/replication", tag = "operation",
-    params(
-        ("factor" = u8, Query, description = "The number of replicas per partition", minimum = 1, maximum = 7),
-        ("force" = Option<bool>, Query, description = "Allow a lower factor, which deletes replicas")
-    ),
-    responses(
-        (status = 200, description = "The factor has changed", body = Replication),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`fewer_replicas`: a lower factor needs `force`; `nodes_down`: it also needs all nodes that have replicas", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the cluster has no majority, or another change came first", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub(super) async fn change_replication(
-    State(admin): State<Admin>,
-    audit: Audit,
-    uri: Uri,
+async fn change_replication(
+    admin: Admin,
+    Incoming { audit, parameters, .. }: Incoming,
 ) -> Result<Json<Replication>, Problem> {
-    let change: Change = read_parameters(&uri)?;
-    let force = flag("force", change.force.as_deref())?;
-    let to = change
-        .factor
+    let given = parameters.read_known()?;
+    let force = given.flag(&FORCE)?;
+    let to = given
+        .get(&FACTOR)
         .and_then(|factor| factor.parse().ok())
         .filter(|factor| (1..=REPLICATION_FACTOR_MAX).contains(factor));
     let to = to.ok_or_else(|| {
@@ -76,7 +92,7 @@ pub(super) async fn change_replication(
     }
     audit.begin(&format!("change the replication factor from {from} to {to}"), false).await?;
     match admin.source.change_replication_factor(from, to).await {
-        Ok(FactorChange::Decided) => Ok(replication(State(admin)).await),
+        Ok(FactorChange::Decided) => Ok(replication(admin).await),
         Ok(FactorChange::Missing(nodes)) => {
             let names = Vec::from_iter(nodes.iter().map(|id| label(&status, *id).to_string())).join(", ");
             let detail = format!(

@@ -1,24 +1,20 @@
 //! The routes of the settings that can change while a cluster runs.
 
-use super::commands::{self, DryRun, command, key, response};
+use super::commands::{self, command, key, response};
 use crate::admin::commands::CommandSender;
 use crate::admin::settings::SettingsStore;
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, Uri};
+use hourmark_auth::Permission;
 use hourmark_cluster_settings::table::{EVENT_RETENTION, EXEMPLAR_DISK_MAX, SECTIONS, SECTIONS_DESCRIPTION};
 use hourmark_cluster_settings::{Document, Edit, Request, Revision, Section, Settings, SettingsChange};
 use hourmark_model::domain::{Expiry, Selection};
 use hourmark_model::format::Command;
-use hourmark_server::access::Audit;
-use hourmark_server::http::parameters::{pairs, repeated};
-use hourmark_server::http::{Problem, flag, read_json};
+use hourmark_server::api::{
+    Access, BAD_PARAMETER, Endpoint, Given, Incoming, Parameter, Payload, Reply, Tag, Verb, boxed,
+};
+use hourmark_server::http::{Problem, read_json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use utoipa::openapi::Required;
-use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
-use utoipa::{IntoParams, PartialSchema as _};
 
 /// What these routes use. A change of the retention is followed by a command that erases what has expired.
 #[derive(Clone)]
@@ -27,60 +23,61 @@ pub(super) struct Parts {
     pub sender: Arc<dyn CommandSender>,
 }
 
-/// The parameters of `GET /v1/settings`.
-struct Sections;
+const SECTION_FLAGS: Parameter = Parameter::table(section_flags);
+const DRY_RUN: Parameter = Parameter::flag("dry_run", "Count what would expire, without changing anything");
+const IDEMPOTENCY_KEY: Parameter = Parameter::text(
+    "Idempotency-Key",
+    "Makes the request safe to retry: a retry with the same key returns the same counts. Requires `revision`",
+)
+.in_header();
 
-impl IntoParams for Sections {
-    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
-        let parameter = |section: &&Section| {
-            ParameterBuilder::from(Parameter::new(section.parameter))
-                .parameter_in(ParameterIn::Query)
-                .description(Some(section.description))
-                .schema(Some(bool::schema()))
-                .required(Required::False)
-                .build()
-        };
-        SECTIONS.iter().map(parameter).collect()
-    }
-}
+pub(super) const ROUTES: &[Endpoint<Parts>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/settings",
+        access: Access::all_apps(Permission::Read),
+        tag: Tag::Erase,
+        id: "settings",
+        summary: "Returns the retention and time resolution settings.",
+        description: SECTIONS_DESCRIPTION,
+        parameters: &[SECTION_FLAGS],
+        payload: None,
+        replies: &[Reply::json::<Document>(200, "The settings that this node knows"), BAD_PARAMETER],
+        handler: |parts, request| boxed(settings(parts, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Put,
+        path: "/v1/settings",
+        access: Access::ADMIN,
+        tag: Tag::Erase,
+        id: "change_settings",
+        summary: "Replaces the settings, and erases the data that is older than the new retention.",
+        description: "A lower `minute_retention` or `minute_disk_max` also deletes minutes, which `expired` does not \
+                      count. Their events stay in\n\
+                      the hours. It does not count the instances that a lower `instance_retention` merges either.",
+        parameters: &[DRY_RUN, IDEMPOTENCY_KEY],
+        payload: Some(Payload::json::<Document>()),
+        replies: &[
+            Reply::json::<SettingsChange>(200, "All partitions have applied the settings"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`settings_changed`, `cannot_count`"),
+            Reply::problem(503, "`unavailable`: the settings may or may not have changed"),
+        ],
+        handler: |parts, request| boxed(change_settings(parts, request.into())),
+    },
+];
 
-/// Returns the retention and time resolution settings.
-#[utoipa::path(get, path = "/v1/settings", tag = "erase", description = SECTIONS_DESCRIPTION, params(Sections),
-    responses(
-        (status = 200, description = "The settings that this node knows", body = Document),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Json<Document>, Problem> {
+async fn settings(parts: Parts, Incoming { parameters, .. }: Incoming) -> Result<Json<Document>, Problem> {
     let Revision { expiry, settings } = parts.store.current();
-    Ok(Json(Document::new(&settings, expiry.revision, &requested_sections(&uri)?)))
+    Ok(Json(Document::new(&settings, expiry.revision, &requested_sections(&parameters.read_known()?)?)))
 }
 
-/// Replaces the settings, and erases the data that is older than the new retention.
-///
-/// A lower `minute_retention` or `minute_disk_max` also deletes minutes, which `expired` does not count. Their events stay in
-/// the hours. It does not count the instances that a lower `instance_retention` merges either.
-#[utoipa::path(put, path = "/v1/settings", tag = "erase", request_body = Document,
-    params(
-        ("dry_run" = Option<bool>, Query, description = "Count what would expire, without changing anything"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: a retry with the same key returns the same counts. Requires `revision`")
-    ),
-    responses(
-        (status = 200, description = "All partitions have applied the settings", body = SettingsChange),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`settings_changed`, `cannot_count`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the settings may or may not have changed", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub(super) async fn change_settings(
-    State(parts): State<Parts>,
-    audit: Audit,
-    uri: Uri,
-    headers: HeaderMap,
-    body: Body,
+async fn change_settings(
+    parts: Parts,
+    Incoming { audit, parameters, headers, body, .. }: Incoming,
 ) -> Result<Json<SettingsChange>, Problem> {
-    let DryRun { dry_run } = commands::parameters(&uri)?;
-    let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    let given = commands::read(&parameters)?;
+    let (dry_run, key) = (given.flag(&DRY_RUN)?, key(&headers)?);
     let Request(wanted) = read_json(&headers, body).await?;
     if key.is_some() && wanted.revision.is_none() && !dry_run {
         // Only partitions remember keys. A late repeat would put its retention back, and so erase what has come since.
@@ -109,17 +106,18 @@ pub(super) async fn change_settings(
     Ok(Json(SettingsChange { settings, expired: response(outcome, dry_run) }))
 }
 
-/// Returns the sections that the parameters request. Unknown parameters are ignored.
-fn requested_sections(uri: &Uri) -> Result<Vec<&'static Section>, Problem> {
-    let pairs = pairs(uri)?;
+fn section_flags() -> Vec<Parameter> {
+    SECTIONS.iter().copied().map(section_flag).collect()
+}
+
+fn section_flag(section: &Section) -> Parameter {
+    Parameter::flag(section.parameter, section.description)
+}
+
+fn requested_sections(given: &Given) -> Result<Vec<&'static Section>, Problem> {
     let mut requested = Vec::new();
     for &section in SECTIONS {
-        let mut values = pairs.iter().filter(|(name, _)| name == section.parameter).map(|(_, value)| value.as_deref());
-        let value = values.next().flatten();
-        if values.next().is_some() {
-            return Err(repeated(section.parameter));
-        }
-        if flag(section.parameter, value)? {
+        if given.flag(&section_flag(section))? {
             requested.push(section);
         }
     }

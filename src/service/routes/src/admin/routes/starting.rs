@@ -9,7 +9,7 @@ use axum::routing::get;
 use cluster::environment::lock;
 use hourmark_metrics::Metrics;
 use hourmark_server::dashboard;
-use hourmark_server::http::Problem;
+use hourmark_server::http::{Problem, Routes};
 use std::future::ready;
 use std::sync::{Arc, Mutex};
 
@@ -37,15 +37,17 @@ impl Starting {
 
     /// The routes until the node is ready: `/`, `/healthz` and `/metrics` answer. All others, also `/readyz`, answer what
     /// the node waits for.
-    pub fn routes(self, metrics: Metrics) -> Router {
+    pub fn routes(self, metrics: Metrics) -> Routes {
         let figures = move |headers: HeaderMap| ready(metrics_answer(&headers, &metrics, ""));
         let not_ready = move || ready(self.problem());
-        Router::new()
+        let router = Router::new()
             .route("/", get(|| ready(dashboard::page())))
             .route("/healthz", get(health))
             .route("/metrics", get(figures))
             .fallback(not_ready.clone())
-            .method_not_allowed_fallback(not_ready)
+            .method_not_allowed_fallback(not_ready);
+        // A key gets the same errors as it will when the node is ready.
+        Routes::from(router).with_rules(crate::rules())
     }
 }
 

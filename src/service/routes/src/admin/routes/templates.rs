@@ -1,17 +1,13 @@
 //! The routes that list and change the route templates.
 
 use async_trait::async_trait;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::HeaderMap;
-use axum::routing::get;
-use axum::{Json, Router};
+use axum::Json;
 use hourmark_admin_api::{TemplatesChange, TemplatesResponse};
+use hourmark_auth::Permission;
 use hourmark_model::domain::RouteTemplates;
-use hourmark_server::access::Audit;
-use hourmark_server::http::{Endpoints, Problem, read_json};
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Endpoints, Incoming, Payload, Reply, Tag, Verb, boxed};
+use hourmark_server::http::{Problem, read_json};
 use std::sync::Arc;
-use utoipa::OpenApi;
 
 /// Stores the cluster's templates. `src/service/node` implements it.
 #[async_trait]
@@ -23,38 +19,52 @@ pub trait TemplateStore: Send + Sync + 'static {
     async fn change(&self, change: &TemplatesChange) -> Result<TemplatesResponse, Problem>;
 }
 
+pub(super) const ROUTES: &[Endpoint<Arc<dyn TemplateStore>>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/templates",
+        access: Access::all_apps(Permission::Read),
+        tag: Tag::Templates,
+        id: "list_templates",
+        summary: "Lists the route templates.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<TemplatesResponse>(200, "The templates that this node knows")],
+        handler: |store, _| boxed(list_templates(store)),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/templates",
+        access: Access::ADMIN,
+        tag: Tag::Templates,
+        id: "change_templates",
+        summary: "Adds and removes route templates.",
+        description: "They apply to the new events of all apps. Stored routes keep their names.",
+        parameters: &[],
+        payload: Some(Payload::json::<TemplatesChange>()),
+        replies: &[
+            Reply::json::<TemplatesResponse>(200, "The templates after the change"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`settings_changed`"),
+            Reply::problem(503, "`unavailable`: the templates may or may not have changed"),
+        ],
+        handler: |store, request| boxed(change_templates(store, request.into())),
+    },
+];
+
 /// The routes for templates.
 pub fn template_endpoints(store: Arc<dyn TemplateStore>) -> Endpoints {
-    let routes = Router::new().route("/v1/templates", get(list_templates).post(change_templates)).with_state(store);
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(&[ROUTES], store)
 }
 
-#[derive(OpenApi)]
-#[openapi(paths(list_templates, change_templates), tags((name = "templates", description = "Templates that name routes")))]
-struct Api;
-
-/// Lists the route templates.
-#[utoipa::path(get, path = "/v1/templates", tag = "templates", responses(
-    (status = 200, description = "The templates that this node knows", body = TemplatesResponse)
-))]
-async fn list_templates(State(store): State<Arc<dyn TemplateStore>>) -> Json<TemplatesResponse> {
+async fn list_templates(store: Arc<dyn TemplateStore>) -> Json<TemplatesResponse> {
     Json(TemplatesResponse { templates: store.get().into(), pending_nodes: Vec::new() })
 }
 
-/// Adds and removes route templates.
-///
-/// They apply to the new events of all apps. Stored routes keep their names.
-#[utoipa::path(post, path = "/v1/templates", tag = "templates", request_body = TemplatesChange, responses(
-    (status = 200, description = "The templates after the change", body = TemplatesResponse),
-    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "`settings_changed`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: the templates may or may not have changed", body = Problem, content_type = "application/problem+json")
-))]
 async fn change_templates(
-    State(store): State<Arc<dyn TemplateStore>>,
-    audit: Audit,
-    headers: HeaderMap,
-    body: Body,
+    store: Arc<dyn TemplateStore>,
+    Incoming { audit, headers, body, .. }: Incoming,
 ) -> Result<Json<TemplatesResponse>, Problem> {
     let change: TemplatesChange = read_json(&headers, body).await?;
     audit.begin(&format!("add {} and remove {} route templates", change.add.len(), change.remove.len()), false).await?;

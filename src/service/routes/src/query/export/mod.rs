@@ -7,22 +7,20 @@ mod file;
 #[cfg(test)]
 mod tests;
 
-use super::consistency;
+use super::parameters::{
+    AFTER, APDEX, BELOW, CONSISTENCY, CONTAINS, DATE, DAYS, FROM, HOUR, HOURS, LABEL, LAST, OUTCOME, PREFIX, QUANTILES,
+    ROUTE, SLO, TO, TZ, consistency, event_filter, measures, read_breakdown, schedule, time_range,
+};
 use super::respond::{Exchange, FROM_BUCKETS_HEADER, check_can_stream, to_problem};
 use super::series::{self, apps};
-use super::shared::{Common, With, read_with_common};
-use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, Uri, Version};
 use axum::response::Response;
-use axum::routing::get;
 use bytes::Bytes;
 use file::{File, FileType};
 use futures::StreamExt as _;
 use futures::future::try_join;
 use futures::stream::{self, TryStreamExt as _};
-use hourmark_auth::{Reservation, SharedLimit};
+use hourmark_auth::{Permission, Reservation, SharedLimit};
 use hourmark_metrics::Resource;
 use hourmark_model::domain::{Hour, Label, LabelValue, Minute, Resolution, Route};
 use hourmark_query::Query;
@@ -30,59 +28,25 @@ use hourmark_query::error::Error;
 use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
-use hourmark_query::request::{Consistency, ConsistencyName, GroupBy};
+use hourmark_query::request::{Consistency, GroupBy};
 use hourmark_query::response::AsOf;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{EventFilter, PERIODS_MAX, Scan};
 use hourmark_result_rows::{Cut, SelectedTime, Times};
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_server::access::Caller;
+use hourmark_server::api::{
+    Access, Binary, Content, Endpoint, Endpoints, Given, Incoming, Parameter, Reply, Tag, Verb, boxed,
+};
 use hourmark_server::http::Problem;
-use hourmark_server::http::description::Binary;
-use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use utoipa::{IntoParams, OpenApi};
 
 /// Exports that a node sends at a time, four for each API key. Each holds a slot for large queries for as long as its client takes,
 /// so this must stay well below the number of those slots.
 const EXPORTS_MAX: u32 = 8;
-
-/// The parameters of an export.
-#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct ExportParameters {
-    /// The file format: `csv` (default), `ndjson` or `parquet`.
-    #[param(pattern = "^(csv|ndjson|parquet)$")]
-    format: Option<String>,
-    /// Export only this app.
-    app_id: Option<String>,
-    /// Filter apps by name prefix.
-    prefix: Option<String>,
-    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
-    contains: Option<String>,
-    /// With `total` (default), the export has one row per app. Otherwise, it has one row per app and `1m`, `5m`, `15m`,
-    /// `hour`, `day`, `week` (starting on Monday) or `month`. `1m` and `5m` require minutes, and `15m` requires minutes
-    /// or 15-minute windows. A range can have up to 2500 steps.
-    #[param(pattern = "^(total|1m|5m|15m|hour|1h|day|1d|week|month)$")]
-    step: Option<String>,
-    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
-    #[param(example = "0.5,0.99")]
-    q: Option<String>,
-    /// The read consistency: `linearizable` (default) or `local`.
-    #[param(value_type = Option<ConsistencyName>)]
-    consistency: Option<String>,
-    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
-    /// that write.
-    after: Option<String>,
-    /// With `route`, the export has rows for each route of an app, with the additional column `route`. With the name of a
-    /// label, it has rows for each value, with the columns `label` and `value`. Events without a route, or without the
-    /// label, are in no row.
-    group_by: Option<String>,
-}
 
 /// A requested export.
 struct Export {
@@ -107,54 +71,104 @@ struct Plan {
     selected: Option<SelectedTime>,
 }
 
-/// The description of the export route. It is separate from the other queries because an export has no `ETag`.
-#[derive(OpenApi)]
-#[openapi(paths(export))]
-pub struct Api;
+const FORMAT: Parameter = Parameter::text("format", "The file format: `csv` (default), `ndjson` or `parquet`.")
+    .matching("^(csv|ndjson|parquet)$");
+const APP_ID: Parameter = Parameter::text("app_id", "Export only this app.");
+const STEP: Parameter = Parameter::text(
+    "step",
+    "With `total` (default), the export has one row per app. Otherwise, it has one row per app and `1m`, `5m`, \
+     `15m`,\n\
+     `hour`, `day`, `week` (starting on Monday) or `month`. `1m` and `5m` require minutes, and `15m` requires \
+     minutes\n\
+     or 15-minute windows. A range can have up to 2500 steps.",
+)
+.matching("^(total|1m|5m|15m|hour|1h|day|1d|week|month)$");
+const GROUP_BY: Parameter = Parameter::text(
+    "group_by",
+    "With `route`, the export has rows for each route of an app, with the additional column `route`. With the name \
+     of a\n\
+     label, it has rows for each value, with the columns `label` and `value`. Events without a route, or without \
+     the\n\
+     label, are in no row.",
+);
+
+pub(super) const ROUTES: &[Endpoint<(Query, Arc<SharedLimit>)>] = &[Endpoint {
+    verb: Verb::Get,
+    path: "/v1/export",
+    access: Access::its_apps(Permission::Read),
+    tag: Tag::Query,
+    id: "export",
+    summary: "Exports a file with one row per app, or one row per app and step.",
+    description: "The rows of an app are consecutive, oldest first. Apps are unordered, and apps without events \
+                  in the time range are\n\
+                  omitted. `from` and `to` are in UTC. With `tz`, the last column `day` has the local day on \
+                  which the row begins. The\n\
+                  rows are streamed, so an aborted response is incomplete.",
+    parameters: &[
+        FORMAT,
+        APP_ID,
+        PREFIX,
+        CONTAINS,
+        FROM.noting("Default: a day before `to`."),
+        TO.noting("Default: now."),
+        LAST,
+        TZ.noting("The times in the rows are always in UTC."),
+        STEP,
+        QUANTILES,
+        BELOW,
+        APDEX,
+        SLO,
+        CONSISTENCY,
+        AFTER,
+        GROUP_BY,
+        ROUTE,
+        OUTCOME,
+        LABEL,
+        DATE,
+        HOUR,
+        HOURS,
+        DAYS,
+    ],
+    payload: None,
+    replies: &[
+        Reply::new(
+            200,
+            "The rows. In NDJSON, each line is a `Point` with an `app_id`. The header `Hourmark-Range` contains \
+             the time range as JSON, `Hourmark-Cut` contains the `Cut` if the range was rounded, \
+             `Hourmark-Selected` contains the `SelectedTime` of `hours` and `days`, and `Hourmark-As-Of` \
+             contains the `as_of` of a local query. With `app_id`, and `route`, `label` or `group_by`, \
+             `Hourmark-Overflowed` says whether the app had too many routes or label values. \
+             `Hourmark-From-Buckets` is present if rows may come from histograms, and \
+             `Hourmark-Lacks-Quarantined` if they may lack quarantined events",
+            &[
+                Content::text("text/csv"),
+                Content::text("application/x-ndjson"),
+                Content::of::<Binary>("application/vnd.apache.parquet"),
+            ],
+        ),
+        Reply::problem(400, "`bad_parameter` or `http_version`"),
+        Reply::problem(
+            503,
+            "`unavailable`: there is no majority, the query timed out, or too many exports are running",
+        ),
+    ],
+    handler: |state, request| boxed(export(state, request.into())),
+}];
 
 /// Its route.
-pub fn routes(query: Query) -> Router {
-    Router::new().route("/v1/export", get(export)).with_state((query, Arc::new(SharedLimit::new(EXPORTS_MAX))))
+pub fn endpoints(query: Query) -> Endpoints {
+    Endpoints::new(&[ROUTES], (query, Arc::new(SharedLimit::new(EXPORTS_MAX))))
 }
 
-/// Exports a file with one row per app, or one row per app and step.
-///
-/// The rows of an app are consecutive, oldest first. Apps are unordered, and apps without events in the time range are
-/// omitted. `from` and `to` are in UTC. With `tz`, the last column `day` has the local day on which the row begins. The
-/// rows are streamed, so an aborted response is incomplete.
-#[utoipa::path(
-    get,
-    path = "/v1/export",
-    tag = "query",
-    params(ExportParameters),
-    responses(
-        (
-            status = 200,
-            description = "The rows. In NDJSON, each line is a `Point` with an `app_id`. The header `Hourmark-Range` \
-                           contains the time range as JSON, `Hourmark-Cut` contains the `Cut` if the range was \
-                           rounded, `Hourmark-Selected` contains the `SelectedTime` of `hours` and `days`, and \
-                           `Hourmark-As-Of` contains the `as_of` of a local query. With `app_id`, and \
-                           `route`, `label` or `group_by`, `Hourmark-Overflowed` says whether the app had too many \
-                           routes or label values. `Hourmark-From-Buckets` is present if rows may come from histograms, \
-                           and `Hourmark-Lacks-Quarantined` if they may lack quarantined events",
-            content((String = "text/csv"), (String = "application/x-ndjson"), (Binary = "application/vnd.apache.parquet"))
-        ),
-        (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or too many exports are running", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn export(
-    State((query, places)): State<(Query, Arc<SharedLimit>)>,
-    caller: Caller,
-    version: Version,
-    uri: Uri,
-    headers: HeaderMap,
+    (query, places): (Query, Arc<SharedLimit>),
+    Incoming { caller, version, parameters, headers, .. }: Incoming,
 ) -> Response {
     let key = caller.0.key_name();
     let query = query.for_request(key);
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let export = Export::parse(&query, &caller, read_with_common(&uri)?)?;
+        let export = Export::parse(&query, &caller, &read_breakdown(&parameters)?)?;
         check_can_stream(version)?;
         let Some(place) = places.try_reserve(key, 1) else {
             query.overload().report(Resource::Exports, key);
@@ -167,24 +181,23 @@ async fn export(
 }
 
 impl Export {
-    fn parse(query: &Query, caller: &Caller, parameters: With<Common, ExportParameters>) -> Result<Export, Problem> {
-        let With { shared, others: given } = parameters;
-        let range = TimeRange::parse(&shared.range, query.conditions().now())?;
-        let step = given.step.as_deref().filter(|step| *step != "total");
-        let filter = shared.filter.parse()?;
-        let mut measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
+    fn parse(query: &Query, caller: &Caller, given: &Given) -> Result<Export, Problem> {
+        let range = time_range(query, given)?;
+        let step = given.get(&STEP).filter(|step| *step != "total");
+        let filter = event_filter(given)?;
+        let mut measures = measures(query, given)?;
         // Parquet readers reject two columns with the same name.
         let mut seen = BTreeSet::new();
         measures.quantiles.retain(|quantile| seen.insert(quantile.value().to_bits()));
         Ok(Export {
-            format: FileType::parse(given.format.as_deref())?,
-            range: range.or_last(Duration::from_hours(24)).or_until_now().with_selected(&shared.schedule)?,
-            has_zone: shared.range.tz.is_some(),
+            format: FileType::parse(given.get(&FORMAT))?,
+            range: range.or_last(Duration::from_hours(24)).or_until_now().with_selected(&schedule(given))?,
+            has_zone: given.has(&TZ),
             step: step.map(|step| series::step(query, step)).transpose()?,
             measures,
-            consistency: consistency(query, given.consistency.as_deref(), given.after.as_deref())?,
-            apps: apps(caller, given.app_id, given.prefix, given.contains)?,
-            group_by: GroupBy::parse(given.group_by.as_deref(), &filter)?,
+            consistency: consistency(query, given)?,
+            apps: apps(caller, given.owned(&APP_ID), given.owned(&PREFIX), given.owned(&CONTAINS))?,
+            group_by: GroupBy::parse(given.get(&GROUP_BY), &filter)?,
             filter,
         })
     }

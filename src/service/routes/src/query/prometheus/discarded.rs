@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use axum::Extension;
 use hourmark_admin_api::RejectedPoints;
-use hourmark_server::http::Endpoints;
+use hourmark_server::api::Endpoints;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -12,24 +12,25 @@ mod tests;
 
 pub use discarded::{DiscardSource, warn_of_discards};
 
-use super::limited::Limited;
 use super::respond::{Exchange, to_problem};
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, Request};
+use axum::Json;
+use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodFilter, MethodRouter, on};
-use axum::{Json, Router};
 use form::Form;
-use hourmark_auth::Scope;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use hourmark_auth::{Permission, Scope};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
 use hourmark_query::gaps::OutOfScope;
 use hourmark_query::promql::{DISTRIBUTION, METRICS, REQUEST_METRICS};
 use hourmark_query::request::Consistency;
 use hourmark_server::access::Caller;
+use hourmark_server::api::{Access, Endpoint, Endpoints, Parameter, PathValues, Responding, Verb, boxed};
 use hourmark_server::http::Problem;
 use serde_json::{Value, json};
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -68,44 +69,41 @@ impl ApiRequest {
     }
 }
 
+const fn route(path: &'static str, handler: fn(Query, Request) -> Responding) -> Endpoint<Query> {
+    Endpoint::omitted(Verb::GetOrPost, path, Access::its_apps(Permission::Read), handler)
+}
+
+const LABEL_NAME: Parameter = Parameter::hidden("name");
+
+pub(super) const ROUTES: &[Endpoint<Query>] = &[
+    route("/api/v1/query", |query, request| boxed(serve(query, request, |asked| run::instant(asked).boxed()))),
+    route("/api/v1/query_range", |query, request| boxed(serve(query, request, |asked| run::range(asked).boxed()))),
+    route("/api/v1/labels", |query, request| boxed(serve(query, request, |asked| lists::labels(asked).boxed()))),
+    route("/api/v1/label/{name}/values", |query, request| boxed(label_values(query, request))),
+    route("/api/v1/series", |query, request| boxed(serve(query, request, |asked| lists::series(asked).boxed()))),
+    route("/api/v1/metadata", |query, request| {
+        boxed(serve(query, request, |asked| ready(metadata(&asked.form)).boxed()))
+    }),
+    route("/api/v1/status/buildinfo", |_, _| {
+        always(json!({"version": API_VERSION, "revision": concat!("hourmark-", env!("CARGO_PKG_VERSION"))}))
+    }),
+    route("/api/v1/query_exemplars", |_, _| always(json!([]))),
+    route("/api/v1/rules", |_, _| always(json!({"groups": []}))),
+    route("/api/v1/alerts", |_, _| always(json!({"alerts": []}))),
+];
+
 /// The routes.
-pub fn routes(query: Query) -> Router {
-    let about = json!({"version": API_VERSION, "revision": concat!("hourmark-", env!("CARGO_PKG_VERSION"))});
-    Router::new()
-        .route("/api/v1/query", route(run::instant))
-        .route("/api/v1/query_range", route(run::range))
-        .route("/api/v1/labels", route(lists::labels))
-        .route("/api/v1/label/{name}/values", on(methods(), label_values))
-        .route("/api/v1/series", route(lists::series))
-        .route("/api/v1/metadata", route(|api_request| async move { metadata(&api_request.form) }))
-        .route("/api/v1/status/buildinfo", always(about))
-        .route("/api/v1/query_exemplars", always(json!([])))
-        .route("/api/v1/rules", always(json!({"groups": []})))
-        .route("/api/v1/alerts", always(json!({"alerts": []})))
-        .with_state(query)
+pub fn endpoints(query: Query) -> Endpoints {
+    Endpoints::prepared(&[ROUTES], Arc::new(move |request| super::limited(&query, request)))
 }
 
-fn methods() -> MethodFilter {
-    MethodFilter::GET.or(MethodFilter::POST)
+fn always(data: Value) -> Responding {
+    boxed(ready(Json(json!({"status": "success", "data": data}))))
 }
 
-fn route<F: Future<Output = Result<String, Error>> + Send + 'static>(
-    handler: fn(ApiRequest) -> F,
-) -> MethodRouter<Query> {
-    on(methods(), move |Limited(query): Limited, request: Request| serve(query, request, handler))
-}
-
-fn always(data: Value) -> MethodRouter<Query> {
-    on(methods(), move || std::future::ready(Json(json!({"status": "success", "data": data}))))
-}
-
-async fn label_values(
-    Limited(query): Limited,
-    name: Result<Path<String>, PathRejection>,
-    request: Request,
-) -> Response {
-    let name = name.map(|Path(name)| name).unwrap_or_default();
-    serve(query, request, move |api_request| lists::values(api_request, name)).await
+async fn label_values(query: Query, request: Request) -> Response {
+    let name = PathValues::of(&request).get(&LABEL_NAME).unwrap_or_default();
+    serve(query, request, move |asked| lists::values(asked, name).boxed()).await
 }
 
 fn metadata(form: &Form) -> Result<String, Error> {
@@ -120,10 +118,10 @@ fn metadata(form: &Form) -> Result<String, Error> {
     Ok(json!({"status": "success", "data": data}).to_string())
 }
 
-async fn serve<F: Future<Output = Result<String, Error>>>(
+async fn serve(
     query: Query,
     request: Request,
-    handler: impl FnOnce(ApiRequest) -> F,
+    handler: impl FnOnce(ApiRequest) -> BoxFuture<'static, Result<String, Error>>,
 ) -> Response {
     let no_headers = HeaderMap::new();
     let exchange = Exchange::begin(&query, &no_headers);
@@ -132,7 +130,7 @@ async fn serve<F: Future<Output = Result<String, Error>>>(
         let scope = Caller::of(request.extensions()).0.scope().cloned();
         let discards = request.extensions().get().cloned();
         let form = Form::read(request).await?;
-        let consistency = super::consistency(&query, form.get("consistency"), form.get("after"))?;
+        let consistency = super::parse_consistency(&query, form.get("consistency"), form.get("after"))?;
         query.admit(&consistency, start + ADMISSION_WAIT_MAX).await?;
         let alive = Arc::new(());
         let body = handler(ApiRequest { query: query.clone(), form, scope, consistency, discards, alive }).await?;

@@ -2,6 +2,7 @@
 
 mod attention;
 mod breakdowns;
+mod description;
 mod limits;
 mod overviews;
 mod quarantine;
@@ -38,7 +39,7 @@ pub trait Router {
 
 impl Router for Fake {
     fn router(&self) -> Routes {
-        hourmark_server::http::assemble([endpoints(self.query(), Attention::new(self.query()))])
+        hourmark_server::api::assemble([endpoints(self.query(), Attention::new(self.query()))])
     }
 }
 

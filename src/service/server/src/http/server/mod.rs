@@ -163,7 +163,9 @@ impl Server {
 
     /// Serves `routes` from the next request on, also on open connections.
     pub fn switch(&self, routes: Routes) {
-        *write_lock(&self.routes) = routes;
+        let mut current = write_lock(&self.routes);
+        debug_assert_eq!(current.rules().count(), routes.rules().count(), "a function `rows` lacks a table of routes");
+        *current = routes;
     }
 
     /// Stops accepting connections, waits at most `grace` for requests in progress, and returns whether all have finished.

@@ -3,20 +3,19 @@
 #[cfg(test)]
 mod tests;
 
-use super::{errors, headers, receive};
+use super::receive;
+use super::{errors, headers};
 use crate::access::Caller;
-use crate::http::description::Binary;
+use crate::api::{Access, Binary, Content, Endpoint, Endpoints, Parameter, Payload, Reply, Tag, Verb, boxed};
+use crate::http::Problem;
 use crate::http::otlp::Transport;
 use crate::http::pacing::{Paced, Periodic};
-use crate::http::{Endpoints, Problem};
 use async_trait::async_trait;
-use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
-use axum::routing::post;
 use bytes::Bytes;
-use hourmark_auth::RequestQuota;
+use hourmark_auth::{Permission, RequestQuota};
 use hourmark_ingest::intake::catching_panics;
 use hourmark_ingest::{Confirmation, Error, Intake, Permit, decompress};
 use hourmark_metrics::OtlpMetrics;
@@ -28,7 +27,7 @@ use hourmark_readers::Encoding as Compression;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
-use utoipa::{OpenApi, ToSchema};
+use utoipa::ToSchema;
 
 /// The header with the [`AppTemplate`].
 const APP_HEADER: &str = "Hourmark-App";
@@ -67,23 +66,113 @@ pub trait Host: Send + Sync + 'static {
     fn note_spans(&self, apps: BTreeSet<String>);
 }
 
+const APP: Parameter = Parameter::text("Hourmark-App", "A template for app names, with resource attributes in braces")
+    .in_header()
+    .not_empty()
+    .no_longer_than(256)
+    .example("{service.name}");
+const WEIGHTS: Parameter = Parameter::flag(
+    "Hourmark-Weights",
+    "Whether the sampling threshold in `tracestate` becomes a weight. By default it does unless a caller may have \
+     chosen it; see the setting `otlp_weights`",
+)
+.in_header();
+
+const FORMS: &[Content] =
+    &[Content::of::<OtlpMessage>("application/json"), Content::of::<Binary>("application/x-protobuf")];
+const ERROR_FORMS: &[Content] = &[FORMS[0], FORMS[1], Content::of::<Problem>("application/problem+json")];
+
+pub(super) const ROUTES: &[Endpoint<Receiver>] = &[
+    Endpoint {
+        verb: Verb::Post,
+        path: Signal::Traces.http_path(),
+        access: Access::its_apps(Permission::Write),
+        tag: Tag::Otlp,
+        id: "export_traces",
+        summary: "Ingests OpenTelemetry spans.",
+        description: "The body is an `ExportTraceServiceRequest` as `application/x-protobuf` or `application/json`. \
+                      Each span that is a\n\
+                      request becomes one event. A body that is sent again counts once.",
+        parameters: &[APP, WEIGHTS],
+        payload: Some(Payload::json::<OtlpMessage>()),
+        replies: &[
+            Reply::new(200, "All valid spans are stored durably. `partialSuccess` counts the others", FORMS),
+            Reply::otherwise(
+                "A `google.rpc.Status` in the request's encoding. Retry after `429` and `503`",
+                ERROR_FORMS,
+            ),
+        ],
+        handler: |receiver, request| boxed(export_traces(receiver, request)),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: Signal::Metrics.http_path(),
+        access: Access::its_apps(Permission::Write),
+        tag: Tag::Otlp,
+        id: "export_metrics",
+        summary: "Ingests the request histograms of switched apps, and discards all other OpenTelemetry metrics.",
+        description: "The histograms describe the same requests as the spans, so an app counts either of them. Use \
+                      `/v1/otlp/settings` to\n\
+                      switch it. Each request in a delta point then becomes one event. A body that is sent again \
+                      counts once.",
+        parameters: &[],
+        payload: None,
+        replies: &[
+            Reply::new(
+                200,
+                "The valid points of switched apps are stored durably. `partialSuccess` counts their other points",
+                FORMS,
+            ),
+            Reply::otherwise(
+                "A `google.rpc.Status` in the request's encoding. Retry after `429` and `503`",
+                ERROR_FORMS,
+            ),
+        ],
+        handler: |receiver, request| boxed(export_metrics(receiver, request)),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: Signal::Logs.http_path(),
+        access: Access::its_apps(Permission::Write),
+        tag: Tag::Otlp,
+        id: "export_logs",
+        summary: "Acknowledges and discards OpenTelemetry logs.",
+        description: "SDKs send them to the same address as spans.",
+        parameters: &[],
+        payload: None,
+        replies: &[
+            Reply::new(200, "The body was discarded", FORMS),
+            Reply::otherwise("A `google.rpc.Status` in the request's encoding", ERROR_FORMS),
+        ],
+        handler: |receiver, request| boxed(export_logs(receiver, request)),
+    },
+    Endpoint::omitted(
+        Verb::Post,
+        Signal::Traces.grpc_path(),
+        Access::its_apps(Permission::Write),
+        |receiver, request| boxed(export_traces(receiver, request)),
+    ),
+    Endpoint::omitted(
+        Verb::Post,
+        Signal::Metrics.grpc_path(),
+        Access::its_apps(Permission::Write),
+        |receiver, request| boxed(export_metrics(receiver, request)),
+    ),
+    Endpoint::omitted(
+        Verb::Post,
+        Signal::Logs.grpc_path(),
+        Access::its_apps(Permission::Write),
+        |receiver, request| boxed(export_logs(receiver, request)),
+    ),
+];
+
 /// The routes of this module.
 pub fn endpoints(intake: Intake, host: Arc<dyn Host>, metrics: OtlpMetrics) -> Endpoints {
-    let mut routes = Router::new();
-    for signal in Signal::ALL {
-        let handler = match signal {
-            Signal::Traces => post(export_traces),
-            Signal::Metrics => post(export_metrics),
-            Signal::Logs => post(export_logs),
-        };
-        routes = routes.route(signal.http_path(), handler.clone()).route(signal.grpc_path(), handler);
-    }
-    let routes = routes.with_state(Receiver { intake, host, namespaces: Arc::default(), metrics });
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(&[ROUTES], Receiver { intake, host, namespaces: Arc::default(), metrics })
 }
 
 #[derive(Clone)]
-struct Receiver {
+pub(super) struct Receiver {
     intake: Intake,
     host: Arc<dyn Host>,
     namespaces: Arc<Namespaces>,
@@ -99,39 +188,12 @@ struct Received {
     permit: Permit,
 }
 
-#[derive(OpenApi)]
-#[openapi(
-    paths(export_traces, export_metrics, export_logs),
-    components(schemas(OtlpMessage)),
-    tags((name = "otlp", description = "Receiving from OpenTelemetry exporters"))
-)]
-struct Api;
-
 /// A message as the OTLP specification defines it.
 #[derive(ToSchema)]
 struct OtlpMessage {}
 
-/// Ingests OpenTelemetry spans.
-///
-/// The body is an `ExportTraceServiceRequest` as `application/x-protobuf` or `application/json`. Each span that is a
-/// request becomes one event. A body that is sent again counts once.
-#[utoipa::path(post, path = "/v1/traces", tag = "otlp", request_body = OtlpMessage,
-    params(
-        ("Hourmark-App" = Option<String>, Header, min_length = 1, max_length = 256, example = "{service.name}", description = "A template for app names, with resource attributes in braces"),
-        ("Hourmark-Weights" = Option<bool>, Header, description = "Whether the sampling threshold in `tracestate` becomes a weight. By default it does unless a caller may have chosen it; see the setting `otlp_weights`")
-    ),
-    responses(
-        (status = 200, description = "All valid spans are stored durably. `partialSuccess` counts the others",
-            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"))),
-        (status = "default", description = "A `google.rpc.Status` in the request's encoding. Retry after `429` and `503`",
-            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"), (Problem = "application/problem+json")))
-    )
-)]
-async fn export_traces(
-    State(receiver): State<Receiver>,
-    Caller(key): Caller,
-    request: Request,
-) -> Result<Response, Problem> {
+async fn export_traces(receiver: Receiver, request: Request) -> Result<Response, Problem> {
+    let Caller(key) = Caller::of(request.extensions());
     let transport = transport(&request)?;
     confirm_settings(&receiver.intake, &key).await?;
     let outcome = accept(&receiver, transport, request).await.map_err(|problem| advise_exporter(problem, "spans"));
@@ -153,23 +215,8 @@ async fn export_traces(
     Ok(response)
 }
 
-/// Ingests the request histograms of switched apps, and discards all other OpenTelemetry metrics.
-///
-/// The histograms describe the same requests as the spans, so an app counts either of them. Use `/v1/otlp/settings` to
-/// switch it. Each request in a delta point then becomes one event. A body that is sent again counts once.
-#[utoipa::path(post, path = "/v1/metrics", tag = "otlp",
-    responses(
-        (status = 200, description = "The valid points of switched apps are stored durably. `partialSuccess` counts their other points",
-            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"))),
-        (status = "default", description = "A `google.rpc.Status` in the request's encoding. Retry after `429` and `503`",
-            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"), (Problem = "application/problem+json")))
-    )
-)]
-async fn export_metrics(
-    State(receiver): State<Receiver>,
-    Caller(key): Caller,
-    request: Request,
-) -> Result<Response, Problem> {
+async fn export_metrics(receiver: Receiver, request: Request) -> Result<Response, Problem> {
+    let Caller(key) = Caller::of(request.extensions());
     let transport = transport(&request)?;
     confirm_settings(&receiver.intake, &key).await?;
     // Without switched apps, all metrics are discarded anyway, so their sender need not hear of an error.
@@ -187,18 +234,7 @@ async fn export_metrics(
     }
 }
 
-/// Acknowledges and discards OpenTelemetry logs.
-///
-/// SDKs send them to the same address as spans.
-#[utoipa::path(post, path = "/v1/logs", tag = "otlp",
-    responses(
-        (status = 200, description = "The body was discarded",
-            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"))),
-        (status = "default", description = "A `google.rpc.Status` in the request's encoding",
-            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"), (Problem = "application/problem+json")))
-    )
-)]
-async fn export_logs(State(receiver): State<Receiver>, request: Request) -> Result<Response, Problem> {
+async fn export_logs(receiver: Receiver, request: Request) -> Result<Response, Problem> {
     let transport = transport(&request)?;
     receiver.metrics.logs_discarded.inc();
     Ok(transport.success(&PartialSuccess::default()))

@@ -1,9 +1,10 @@
 //! OTLP requests and responses as exporters see them.
 
 use super::*;
+use crate::api::assemble;
+use crate::http::Routes;
 use crate::http::otlp::translate_error;
 use crate::http::testing::with_key;
-use crate::http::{Routes, assemble};
 use axum::body::Body;
 use axum::response::IntoResponse;
 use hourmark_auth::{Account, Scope};

@@ -5,8 +5,9 @@ mod files;
 mod shippers;
 
 use super::*;
+use crate::api::assemble;
+use crate::http::Routes;
 use crate::http::testing::{Seen, send};
-use crate::http::{Routes, assemble};
 use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
 use bytes::Bytes;

@@ -1,22 +1,20 @@
 //! The routes that manage sources. No error and no audit record repeats a value that may be a credential.
 
-mod prometheus;
+pub(super) mod prometheus;
 
 use super::state::RETRY_AFTER;
 use crate::admin::sources::{SourceAction, SourceError, SourceManager, TopicSharing};
-use axum::body::Body;
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode, Uri};
-use axum::routing::{get, post, put};
-use axum::{Json, Router};
+use axum::Json;
+use axum::http::StatusCode;
 use hourmark_admin_api::{SourceChange, SourceRequest, SourceStatuses, SourcesResponse};
-use hourmark_auth::check_name;
+use hourmark_auth::{Permission, check_name};
 use hourmark_server::access::Audit;
-use hourmark_server::http::{Endpoints, Problem, flag, read_json, read_parameters};
-use serde::Deserialize;
+use hourmark_server::api::{
+    Access, BAD_PARAMETER, Endpoint, Endpoints, Incoming, Parameter, PathValues, Payload, Purpose, Reply, Tag, Verb,
+    boxed,
+};
+use hourmark_server::http::{Problem, read_json};
 use std::sync::Arc;
-use utoipa::OpenApi;
 
 // The definitions of all sources are one entry of the metadata log, so each part has a limit.
 const BROKERS_MAX: usize = 16;
@@ -26,78 +24,149 @@ const CREDENTIAL_BYTES_MAX: usize = 4096;
 const NAME_BYTES_MAX: usize = 249;
 
 type Manager = Arc<dyn SourceManager>;
-pub(super) type Name = Result<Path<String>, PathRejection>;
+pub(super) const NAME: Parameter = Parameter::text("name", "The source's name").in_path();
+const ALLOW_SAME_TOPIC: Parameter = Parameter::flag(
+    "allow_same_topic",
+    "Add the source although another one reads the topic with another field mapping. Each record then counts once \
+     for each source",
+);
+const SKIP_MISSING: Parameter = Parameter::flag(
+    "skip_missing",
+    "Where Kafka has deleted unread records, continue at the oldest record that it has",
+);
+const SKIP_TO: Parameter = Parameter::text(
+    "skip_to",
+    "A partition and an offset, such as `0:120`. The unread records of that partition before the offset never count",
+);
+
+pub(super) const ROUTES: &[Endpoint<Manager>] = &[
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/cluster/sources",
+        access: Access::all_apps(Permission::Read).with(Purpose::Status),
+        tag: Tag::Sources,
+        id: "source_statuses",
+        summary: "Returns the state and the lag of each source.",
+        description: "Unlike the other routes for sources, this one needs no admin key.",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<SourceStatuses>(200, "The sources, sorted by name")],
+        handler: |manager, _| boxed(source_statuses(manager)),
+    },
+    Endpoint {
+        verb: Verb::Get,
+        path: "/v1/sources",
+        access: Access::ADMIN,
+        tag: Tag::Sources,
+        id: "list_sources",
+        summary: "Lists the sources with their settings and offsets, without their credentials.",
+        description: "",
+        parameters: &[],
+        payload: None,
+        replies: &[Reply::json::<SourcesResponse>(200, "The sources, sorted by name")],
+        handler: |manager, _| boxed(list_sources(manager)),
+    },
+    Endpoint {
+        verb: Verb::Put,
+        path: "/v1/sources/{name}",
+        access: Access::ADMIN,
+        tag: Tag::Sources,
+        id: "add_source",
+        summary: "Adds a source that reads a Kafka topic.",
+        description: "The node first connects to the brokers and looks the topic up. If the source exists with the \
+                      same topic and field mapping, its\n\
+                      brokers and credentials are replaced, and it keeps its offsets.",
+        parameters: &[NAME, ALLOW_SAME_TOPIC],
+        payload: Some(Payload::json::<SourceRequest>()),
+        replies: &[
+            Reply::json::<SourceChange>(200, "The source was added or updated"),
+            BAD_PARAMETER,
+            Reply::problem(409, "`source_exists`, `too_many_sources`"),
+            Reply::problem(422, "`kafka_failed`: the topic cannot be read"),
+            Reply::problem(503, "`unavailable`: the source may or may not have been added"),
+        ],
+        handler: |manager, request| boxed(add_source(manager, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/sources/{name}/pause",
+        access: Access::ADMIN,
+        tag: Tag::Sources,
+        id: "pause_source",
+        summary: "Pauses a source. It keeps its offsets.",
+        description: "",
+        parameters: &[NAME],
+        payload: None,
+        replies: &[
+            Reply::json::<SourceChange>(200, "The source is paused"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_source`"),
+            Reply::problem(503, "`unavailable`: the source may or may not be paused"),
+        ],
+        handler: |manager, request| boxed(pause_source(manager, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Post,
+        path: "/v1/sources/{name}/resume",
+        access: Access::ADMIN,
+        tag: Tag::Sources,
+        id: "resume_source",
+        summary: "Resumes a source that is paused or has stopped.",
+        description: "",
+        parameters: &[NAME, SKIP_MISSING, SKIP_TO],
+        payload: None,
+        replies: &[
+            Reply::json::<SourceChange>(200, "The source is resumed"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_source`"),
+            Reply::problem(
+                422,
+                "`kafka_failed`: the topic has diverged, the offsets cannot be looked up, or the topic does not have \
+                 the offset of `skip_to`",
+            ),
+            Reply::problem(503, "`unavailable`: the source may or may not be resumed"),
+        ],
+        handler: |manager, request| boxed(resume_source(manager, request.into())),
+    },
+    Endpoint {
+        verb: Verb::Delete,
+        path: "/v1/sources/{name}",
+        access: Access::ADMIN,
+        tag: Tag::Sources,
+        id: "remove_source",
+        summary: "Removes a source. The events that it has read stay.",
+        description: "",
+        parameters: &[NAME],
+        payload: None,
+        replies: &[
+            Reply::json::<SourceChange>(200, "The source was removed"),
+            BAD_PARAMETER,
+            Reply::problem(404, "`no_such_source`"),
+            Reply::problem(503, "`unavailable`: the source may or may not have been removed"),
+        ],
+        handler: |manager, request| boxed(remove_source(manager, request.into())),
+    },
+];
 
 /// The routes for sources.
 pub fn source_endpoints(manager: Arc<dyn SourceManager>) -> Endpoints {
-    let routes = Router::new()
-        .route("/v1/cluster/sources", get(source_statuses))
-        .route("/v1/sources", get(list_sources))
-        .route("/v1/sources/{name}", put(add_source).delete(remove_source))
-        .route("/v1/sources/{name}/prometheus", put(prometheus::add_prometheus_source))
-        .route("/v1/sources/{name}/pause", post(pause_source))
-        .route("/v1/sources/{name}/resume", post(resume_source))
-        .with_state(manager);
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints::new(&[ROUTES, prometheus::ROUTES], manager)
 }
 
-#[derive(OpenApi)]
-#[openapi(
-    paths(source_statuses, list_sources, add_source, prometheus::add_prometheus_source, pause_source, resume_source, remove_source),
-    tags((name = "sources", description = "Kafka topics and Prometheus servers that the cluster reads"))
-)]
-struct Api;
-
-/// Returns the state and the lag of each source.
-///
-/// Unlike the other routes for sources, this one needs no admin key.
-#[utoipa::path(get, path = "/v1/cluster/sources", tag = "sources", responses(
-    (status = 200, description = "The sources, sorted by name", body = SourceStatuses)
-))]
-async fn source_statuses(State(manager): State<Manager>) -> Json<SourceStatuses> {
+async fn source_statuses(manager: Manager) -> Json<SourceStatuses> {
     Json(SourceStatuses { sources: manager.list().await.into_iter().map(|source| source.status).collect() })
 }
 
-/// Lists the sources with their settings and offsets, without their credentials.
-#[utoipa::path(get, path = "/v1/sources", tag = "sources", responses(
-    (status = 200, description = "The sources, sorted by name", body = SourcesResponse)
-))]
-async fn list_sources(State(manager): State<Manager>) -> Json<SourcesResponse> {
+async fn list_sources(manager: Manager) -> Json<SourcesResponse> {
     Json(SourcesResponse { sources: manager.list().await })
 }
 
-#[derive(Debug, Deserialize)]
-struct Addition {
-    allow_same_topic: Option<String>,
-}
-
-/// Adds a source that reads a Kafka topic.
-///
-/// The node first connects to the brokers and looks the topic up. If the source exists with the same topic and field mapping, its
-/// brokers and credentials are replaced, and it keeps its offsets.
-#[utoipa::path(put, path = "/v1/sources/{name}", tag = "sources", request_body = SourceRequest,
-    params(
-        ("name" = String, Path, description = "The source's name"),
-        ("allow_same_topic" = Option<bool>, Query, description = "Add the source although another one reads the topic with another field mapping. Each record then counts once for each source")
-    ),
-    responses(
-        (status = 200, description = "The source was added or updated", body = SourceChange),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`source_exists`, `too_many_sources`", body = Problem, content_type = "application/problem+json"),
-        (status = 422, description = "`kafka_failed`: the topic cannot be read", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the source may or may not have been added", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn add_source(
-    State(manager): State<Manager>,
-    audit: Audit,
-    path: Name,
-    uri: Uri,
-    headers: HeaderMap,
-    body: Body,
+    manager: Manager,
+    Incoming { audit, path, parameters, headers, body, .. }: Incoming,
 ) -> Result<Json<SourceChange>, Problem> {
     let name = checked_name(path)?;
-    let shares_topic = flag("allow_same_topic", read_parameters::<Addition>(&uri)?.allow_same_topic.as_deref())?;
+    let shares_topic = parameters.read_known()?.flag(&ALLOW_SAME_TOPIC)?;
     let request: SourceRequest = read_json(&headers, body).await?;
     check(&request)?;
     let what = format!("add source {name}: topic {} at {}", request.topic, request.brokers.join(","));
@@ -106,84 +175,36 @@ async fn add_source(
     Ok(Json(manager.add(&name, request, sharing).await?))
 }
 
-/// Pauses a source. It keeps its offsets.
-#[utoipa::path(post, path = "/v1/sources/{name}/pause", tag = "sources",
-    params(("name" = String, Path, description = "The source's name")),
-    responses(
-        (status = 200, description = "The source is paused", body = SourceChange),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`no_such_source`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the source may or may not be paused", body = Problem, content_type = "application/problem+json")
-    )
-)]
-async fn pause_source(State(manager): State<Manager>, audit: Audit, path: Name) -> Result<Json<SourceChange>, Problem> {
+async fn pause_source(manager: Manager, Incoming { audit, path, .. }: Incoming) -> Result<Json<SourceChange>, Problem> {
     change(manager, audit, path, SourceAction::Pause).await
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Resumption {
-    skip_missing: Option<String>,
-    skip_to: Option<String>,
-}
-
-impl Resumption {
-    fn action(&self) -> Result<SourceAction, Problem> {
-        match (flag("skip_missing", self.skip_missing.as_deref())?, &self.skip_to) {
-            (false, None) => Ok(SourceAction::Resume),
-            (true, None) => Ok(SourceAction::ResumeSkippingMissing),
-            (true, Some(_)) => Err(Problem::bad_parameter("skip_to", "cannot be combined with skip_missing")),
-            (false, Some(position)) => {
-                let action = position.split_once(':').and_then(|(partition, offset)| {
-                    Some(SourceAction::ResumeAt { partition: partition.parse().ok()?, offset: offset.parse().ok()? })
-                });
-                action.ok_or_else(|| {
-                    Problem::bad_parameter("skip_to", "must be a partition and an offset, such as 0:120")
-                })
-            }
+fn resumption(skips_missing: bool, skip_to: Option<&str>) -> Result<SourceAction, Problem> {
+    match (skips_missing, skip_to) {
+        (false, None) => Ok(SourceAction::Resume),
+        (true, None) => Ok(SourceAction::ResumeSkippingMissing),
+        (true, Some(_)) => Err(Problem::bad_parameter("skip_to", "cannot be combined with skip_missing")),
+        (false, Some(position)) => {
+            let action = position.split_once(':').and_then(|(partition, offset)| {
+                Some(SourceAction::ResumeAt { partition: partition.parse().ok()?, offset: offset.parse().ok()? })
+            });
+            action.ok_or_else(|| Problem::bad_parameter("skip_to", "must be a partition and an offset, such as 0:120"))
         }
     }
 }
 
-/// Resumes a source that is paused or has stopped.
-#[utoipa::path(post, path = "/v1/sources/{name}/resume", tag = "sources",
-    params(
-        ("name" = String, Path, description = "The source's name"),
-        ("skip_missing" = Option<bool>, Query, description = "Where Kafka has deleted unread records, continue at the oldest record that it has"),
-        ("skip_to" = Option<String>, Query, description = "A partition and an offset, such as `0:120`. The unread records of that partition before the offset never count")
-    ),
-    responses(
-        (status = 200, description = "The source is resumed", body = SourceChange),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`no_such_source`", body = Problem, content_type = "application/problem+json"),
-        (status = 422, description = "`kafka_failed`: the topic has diverged, the offsets cannot be looked up, or the topic does not have the offset of `skip_to`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the source may or may not be resumed", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn resume_source(
-    State(manager): State<Manager>,
-    audit: Audit,
-    path: Name,
-    uri: Uri,
+    manager: Manager,
+    Incoming { audit, path, parameters, .. }: Incoming,
 ) -> Result<Json<SourceChange>, Problem> {
-    let action = read_parameters::<Resumption>(&uri)?.action()?;
+    let given = parameters.read()?;
+    let action = resumption(given.flag(&SKIP_MISSING)?, given.get(&SKIP_TO))?;
     change(manager, audit, path, action).await
 }
 
-/// Removes a source. The events that it has read stay.
-#[utoipa::path(delete, path = "/v1/sources/{name}", tag = "sources",
-    params(("name" = String, Path, description = "The source's name")),
-    responses(
-        (status = 200, description = "The source was removed", body = SourceChange),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`no_such_source`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the source may or may not have been removed", body = Problem, content_type = "application/problem+json")
-    )
-)]
 async fn remove_source(
-    State(manager): State<Manager>,
-    audit: Audit,
-    path: Name,
+    manager: Manager,
+    Incoming { audit, path, .. }: Incoming,
 ) -> Result<Json<SourceChange>, Problem> {
     change(manager, audit, path, SourceAction::Remove).await
 }
@@ -191,7 +212,7 @@ async fn remove_source(
 async fn change(
     manager: Manager,
     audit: Audit,
-    path: Name,
+    path: PathValues,
     action: SourceAction,
 ) -> Result<Json<SourceChange>, Problem> {
     let name = checked_name(path)?;
@@ -209,8 +230,8 @@ async fn change(
     Ok(Json(SourceChange::default()))
 }
 
-pub(super) fn checked_name(path: Name) -> Result<String, Problem> {
-    let Path(name) = path.map_err(|_| Problem::unreadable_path("name"))?;
+pub(super) fn checked_name(path: PathValues) -> Result<String, Problem> {
+    let name = path.get(&NAME)?;
     check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
     Ok(name)
 }
@@ -281,7 +302,7 @@ mod tests {
 
     #[test]
     fn skip_to_needs_a_partition_and_an_offset() {
-        let action = |text: &str| Resumption { skip_missing: None, skip_to: Some(text.to_owned()) }.action().ok();
+        let action = |text: &str| resumption(false, Some(text)).ok();
         assert_eq!(action("2:120"), Some(SourceAction::ResumeAt { partition: 2, offset: 120 }));
         assert_eq!(["120", "2:", "2:-1", "2:1:0"].map(action), [None; 4]);
     }

@@ -1,12 +1,10 @@
 //! The route that adds a source which reads Prometheus.
 
-use super::{CA_BYTES_MAX, Manager, Name, checked_name};
+use super::{CA_BYTES_MAX, Manager, NAME, checked_name};
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
+use axum::http::{HeaderName, HeaderValue, header};
 use hourmark_admin_api::{PrometheusChange, PrometheusRequest};
-use hourmark_server::access::Audit;
+use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Payload, Reply, Tag, Verb, boxed};
 use hourmark_server::http::{Problem, read_json};
 
 const HEADERS_MAX: usize = 16;
@@ -19,26 +17,31 @@ const TEXT_BYTES_MAX: usize = 1024;
 const OWN_HEADERS: [HeaderName; 5] =
     [header::HOST, header::CONNECTION, header::ACCEPT_ENCODING, header::CONTENT_LENGTH, header::TRANSFER_ENCODING];
 
-/// Adds a source that reads request histograms from Prometheus.
-///
-/// The node first reads a sample, and returns it as a preview. If the source exists, it continues at its offsets with the settings of
-/// this request, apart from `from`.
-#[utoipa::path(put, path = "/v1/sources/{name}/prometheus", tag = "sources", request_body = PrometheusRequest,
-    params(("name" = String, Path, description = "The source's name")),
-    responses(
-        (status = 200, description = "The source was added or updated, unless this was a dry run", body = PrometheusChange),
-        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`source_exists`, `too_many_sources`, or some nodes run an older release", body = Problem, content_type = "application/problem+json"),
-        (status = 422, description = "`prometheus_failed`: the server cannot be read, or has no usable histogram", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the source may or may not have been added", body = Problem, content_type = "application/problem+json")
-    )
-)]
-pub async fn add_prometheus_source(
-    State(manager): State<Manager>,
-    audit: Audit,
-    path: Name,
-    headers: HeaderMap,
-    body: Body,
+pub const ROUTES: &[Endpoint<Manager>] = &[Endpoint {
+    verb: Verb::Put,
+    path: "/v1/sources/{name}/prometheus",
+    access: Access::ADMIN,
+    tag: Tag::Sources,
+    id: "add_prometheus_source",
+    summary: "Adds a source that reads request histograms from Prometheus.",
+    description: "The node first reads a sample, and returns it as a preview. If the source exists, it continues \
+                  at its offsets with the settings of\n\
+                  this request, apart from `from`.",
+    parameters: &[NAME],
+    payload: Some(Payload::json::<PrometheusRequest>()),
+    replies: &[
+        Reply::json::<PrometheusChange>(200, "The source was added or updated, unless this was a dry run"),
+        BAD_PARAMETER,
+        Reply::problem(409, "`source_exists`, `too_many_sources`, or some nodes run an older release"),
+        Reply::problem(422, "`prometheus_failed`: the server cannot be read, or has no usable histogram"),
+        Reply::problem(503, "`unavailable`: the source may or may not have been added"),
+    ],
+    handler: |manager, request| boxed(add_prometheus_source(manager, request.into())),
+}];
+
+async fn add_prometheus_source(
+    manager: Manager,
+    Incoming { audit, path, headers, body, .. }: Incoming,
 ) -> Result<Json<PrometheusChange>, Problem> {
     let name = checked_name(path)?;
     let request: PrometheusRequest = read_json(&headers, body).await?;
