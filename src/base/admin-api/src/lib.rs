@@ -16,7 +16,6 @@ mod prometheus;
 mod records;
 mod replicas;
 mod replication;
-mod settings;
 mod sources;
 mod templates;
 mod warnings;
@@ -37,9 +36,9 @@ pub use error_cause::ErrorCause;
 pub use histograms::{HistogramPeriodView, HistogramSender, HistogramSwitch, RejectedPoints};
 pub use incidents::{
     AlertingRequest, AlertingResponse, AppBudget, CreatedReceiver, DetectionWarning, Difference, ErrorBudget,
-    FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver, NotificationHealth,
-    ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList, ReceiverStatus, ReceiverTest,
-    ServiceHours, Severity, UncoveredApps,
+    FailingReceiver, Link, LinkList, Mute, MuteList, NewMute, NewReceiver, NotificationHealth, ObjectiveDefinition,
+    ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList, ReceiverStatus, ReceiverTest, ServiceHours, Severity,
+    UncoveredApps,
 };
 pub use otlp::{MetricsOnlyResponse, OtlpChange, OtlpResponse, SpanPatterns};
 pub use prometheus::{
@@ -48,7 +47,6 @@ pub use prometheus::{
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};
 pub use replicas::{ReplicaPosition, ReplicaPositions};
 pub use replication::{Replication, ZoneStatus};
-pub use settings::{OFF, Settings, SettingsChange};
 pub use sources::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
     SourceStatuses, SourcesResponse,
