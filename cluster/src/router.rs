@@ -18,6 +18,7 @@ use bytes::Bytes;
 use cluster_base::environment::Backoff;
 use cluster_base::history::{self, Observation};
 use cluster_base::{GroupId, NodeId, Offset, PartitionId};
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -125,45 +126,47 @@ impl Node {
     }
 
     /// Appends at the group's leader, wherever it is.
-    pub async fn append_with(
+    pub fn append_with(
         &self,
         group: GroupId,
         priority: Priority,
         payload: Bytes,
         deadline: Instant,
-    ) -> Result<Appended, AppendError> {
-        if payload.len() > self.context.payload_bytes_max() {
-            return Err(AppendError::TooLarge);
-        }
-        let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
-        let mut hint = None;
-        let mut may_have_arrived = false;
-        loop {
-            let attempt = match self.hop_to_leader(group, hint.take()) {
-                Some(hop) => {
-                    let append = self.append_at(hop, group, priority, payload.clone(), deadline);
-                    self.while_leading(group, hop.node, append).await?
+    ) -> BoxFuture<'_, Result<Appended, AppendError>> {
+        Box::pin(async move {
+            if payload.len() > self.context.payload_bytes_max() {
+                return Err(AppendError::TooLarge);
+            }
+            let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
+            let mut hint = None;
+            let mut may_have_arrived = false;
+            loop {
+                let attempt = match self.hop_to_leader(group, hint.take()) {
+                    Some(hop) => {
+                        let append = self.append_at(hop, group, priority, payload.clone(), deadline);
+                        self.while_leading(group, hop.node, append).await?
+                    }
+                    None => Attempt::Elsewhere(None),
+                };
+                let is_unknown = matches!(attempt, Attempt::Again);
+                may_have_arrived |= is_unknown;
+                match attempt {
+                    Attempt::Done(appended) => return Ok(appended),
+                    // A hint overrides `leader_of` in the next attempt, so it is kept only if it names a different node.
+                    Attempt::Elsewhere(leader) => hint = leader.filter(|leader| Some(*leader) != self.leader_of(group)),
+                    Attempt::Again => {}
                 }
-                None => Attempt::Elsewhere(None),
-            };
-            let is_unknown = matches!(attempt, Attempt::Again);
-            may_have_arrived |= is_unknown;
-            match attempt {
-                Attempt::Done(appended) => return Ok(appended),
-                // A hint overrides `leader_of` in the next attempt, so it is kept only if it names a different node.
-                Attempt::Elsewhere(leader) => hint = leader.filter(|leader| Some(*leader) != self.leader_of(group)),
-                Attempt::Again => {}
+                if !self.wait_to_retry(&mut backoff, deadline).await {
+                    // One attempt with an unknown outcome is enough for the entry to be in the log, whatever later attempts report.
+                    return Err(if may_have_arrived { AppendError::Deadline } else { AppendError::Unavailable });
+                }
+                if is_unknown && group.partition().is_some() {
+                    tracing::debug!(%group, "retrying an append");
+                    history::record(Observation::AppendRetried);
+                    self.append_retries.fetch_add(1, Ordering::Relaxed);
+                }
             }
-            if !self.wait_to_retry(&mut backoff, deadline).await {
-                // One attempt with an unknown outcome is enough for the entry to be in the log, whatever later attempts report.
-                return Err(if may_have_arrived { AppendError::Deadline } else { AppendError::Unavailable });
-            }
-            if is_unknown && group.partition().is_some() {
-                tracing::debug!(%group, "retrying an append");
-                history::record(Observation::AppendRetried);
-                self.append_retries.fetch_add(1, Ordering::Relaxed);
-            }
-        }
+        })
     }
 
     /// Chooses the way to a group's leader. `hint`: the leader that the response to the last attempt has named.

@@ -79,18 +79,21 @@ impl Cluster {
 
     /// Replaces revision `base` of the changeable settings, and returns the revision that has the new settings. Returns `None` if another
     /// change has set different settings in the meantime.
-    pub async fn change_settings(
+    pub fn change_settings(
         &self,
         base: u64,
         settings: Bytes,
         deadline: Instant,
-    ) -> Result<Option<u64>, AppendError> {
-        let command = machine::encode_command(&Command::ChangeSettings { base, settings });
-        let appended = self.node.append(GroupId::METADATA, command, deadline).await?;
-        let Ok(Outcome::Revision(revision)) = machine::decode_outcome(&appended.answer) else { return Ok(None) };
-        let mut states = self.node.machine.watch();
-        let is_known = timeout_at(deadline, states.wait_for(|state| state.features.revision >= revision)).await.is_ok();
-        if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
+    ) -> BoxFuture<'_, Result<Option<u64>, AppendError>> {
+        Box::pin(async move {
+            let command = machine::encode_command(&Command::ChangeSettings { base, settings });
+            let appended = self.node.append(GroupId::METADATA, command, deadline).await?;
+            let Ok(Outcome::Revision(revision)) = machine::decode_outcome(&appended.answer) else { return Ok(None) };
+            let mut states = self.node.machine.watch();
+            let is_known =
+                timeout_at(deadline, states.wait_for(|state| state.features.revision >= revision)).await.is_ok();
+            if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
+        })
     }
 
     /// Waits until all live members use this revision of the settings, and returns the members that are still pending. Does not wait for
@@ -110,18 +113,21 @@ impl Cluster {
     }
 
     /// Like [`Cluster::change_settings`], for the sources. The caller must check that the feature level is at least 6.
-    pub async fn change_sources(
+    pub fn change_sources(
         &self,
         base: u64,
         sources: Bytes,
         deadline: Instant,
-    ) -> Result<Option<u64>, AppendError> {
-        let command = machine::encode_command(&Command::ChangeSources { base, sources: Confidential(sources) });
-        let appended = self.node.append(GroupId::METADATA, command, deadline).await?;
-        let Ok(Outcome::Revision(revision)) = machine::decode_outcome(&appended.answer) else { return Ok(None) };
-        let mut states = self.node.machine.watch();
-        let is_known = timeout_at(deadline, states.wait_for(|state| state.sources.revision >= revision)).await.is_ok();
-        if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
+    ) -> BoxFuture<'_, Result<Option<u64>, AppendError>> {
+        Box::pin(async move {
+            let command = machine::encode_command(&Command::ChangeSources { base, sources: Confidential(sources) });
+            let appended = self.node.append(GroupId::METADATA, command, deadline).await?;
+            let Ok(Outcome::Revision(revision)) = machine::decode_outcome(&appended.answer) else { return Ok(None) };
+            let mut states = self.node.machine.watch();
+            let is_known =
+                timeout_at(deadline, states.wait_for(|state| state.sources.revision >= revision)).await.is_ok();
+            if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
+        })
     }
 
     /// Returns the revision and this node's copy of the product's records. At first 0 and empty.
@@ -135,21 +141,23 @@ impl Cluster {
     ///
     /// `base`: a revision that this node has returned. A change without a value deletes the record. [`AppendError::TooLarge`] if the
     /// changes exceed one entry, or all records would exceed 32 MiB. The caller must check that the feature level is at least 10.
-    pub async fn change_records(
+    pub fn change_records(
         &self,
         base: u64,
         changes: Vec<(String, Option<Bytes>)>,
         deadline: Instant,
-    ) -> Result<Option<u64>, AppendError> {
-        if !self.node.state().records.have_room_for(&changes) {
-            return Err(AppendError::TooLarge);
-        }
-        let id = self.node.environment().entropy.next_u64();
-        let changes = changes.into_iter().map(|(key, value)| (key, value.map(Confidential))).collect();
-        let is_done = self.decide(&Command::ChangeRecords { id, base, changes }, deadline).await?;
-        let mut states = self.node.machine.watch();
-        let is_known = timeout_at(deadline, states.wait_for(|state| state.records.revision > base)).await.is_ok();
-        if is_known { Ok(is_done.then_some(base + 1)) } else { Err(AppendError::Deadline) }
+    ) -> BoxFuture<'_, Result<Option<u64>, AppendError>> {
+        Box::pin(async move {
+            if !self.node.state().records.have_room_for(&changes) {
+                return Err(AppendError::TooLarge);
+            }
+            let id = self.node.environment().entropy.next_u64();
+            let changes = changes.into_iter().map(|(key, value)| (key, value.map(Confidential))).collect();
+            let is_done = self.decide(&Command::ChangeRecords { id, base, changes }, deadline).await?;
+            let mut states = self.node.machine.watch();
+            let is_known = timeout_at(deadline, states.wait_for(|state| state.records.revision > base)).await.is_ok();
+            if is_known { Ok(is_done.then_some(base + 1)) } else { Err(AppendError::Deadline) }
+        })
     }
 
     /// Returns whether this node leads the metadata group, and has applied the entries of all earlier leaders. During a network
@@ -275,20 +283,20 @@ impl Cluster {
 
     /// Sends a request to the product ([`Host::serve`]) at a replica. The request may be served more than once, and goes through at most
     /// one relay. The request and the response have the same size limit as an append.
-    pub async fn call(
+    pub fn call(
         &self,
         partition: PartitionId,
         target: Target,
         request: Bytes,
         deadline: Instant,
-    ) -> Result<Bytes, CallError> {
-        self.node.call(partition, target, request, deadline).await
+    ) -> BoxFuture<'_, Result<Bytes, CallError>> {
+        Box::pin(async move { self.node.call(partition, target, request, deadline).await })
     }
 
     /// Like [`Cluster::call`], at any node and without retries. The node's host gets the request for partition 0, of which it may have no
     /// replica. Returns `None` without a response.
-    pub async fn call_node(&self, node: NodeId, request: Bytes, deadline: Instant) -> Option<Bytes> {
-        self.node.call_node(node, request, deadline).await
+    pub fn call_node(&self, node: NodeId, request: Bytes, deadline: Instant) -> BoxFuture<'_, Option<Bytes>> {
+        Box::pin(async move { self.node.call_node(node, request, deadline).await })
     }
 
     /// This node's replica of a partition, if it has one that is open.
@@ -439,32 +447,34 @@ impl Cluster {
 
     /// Stops the node. Transfers its leaderships to members that have caught up, stops its groups, and then closes the log and the
     /// connections. Acknowledged entries stay, and nothing uses the state machines afterwards.
-    pub async fn shutdown(&self) {
-        let replicas = self.node.replicas();
-        let deadline = Instant::now() + self.node.config().stall_timeout;
-        for replica in &replicas {
-            self.start_hand_over(replica).await;
-        }
-        for replica in &replicas {
-            wait_for_successor(replica, deadline).await;
-        }
-        // The next start reads this node's name and addresses from the file, before it replays the log.
-        if let Err(error) = self.node.machine.persist_if_behind().await {
-            tracing::warn!(%error, "cannot save the cluster metadata; it will be recovered from the log");
-        }
-        self.node.end_tasks();
-        if let Err(error) = self.node.incarnations.write(self.node.environment(), true).await {
-            tracing::warn!(
-                %error,
-                "cannot write the `incarnations` file, so an outdated copy of another node may go undetected"
-            );
-        }
-        for replica in replicas {
-            self.node.take_replica(replica.inner.group.id());
-            replica.close().await;
-        }
-        self.node.context.log.close().await;
-        self.node.transport().shutdown();
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let replicas = self.node.replicas();
+            let deadline = Instant::now() + self.node.config().stall_timeout;
+            for replica in &replicas {
+                self.start_hand_over(replica).await;
+            }
+            for replica in &replicas {
+                wait_for_successor(replica, deadline).await;
+            }
+            // The next start reads this node's name and addresses from the file, before it replays the log.
+            if let Err(error) = self.node.machine.persist_if_behind().await {
+                tracing::warn!(%error, "cannot save the cluster metadata; it will be recovered from the log");
+            }
+            self.node.end_tasks();
+            if let Err(error) = self.node.incarnations.write(self.node.environment(), true).await {
+                tracing::warn!(
+                    %error,
+                    "cannot write the `incarnations` file, so an outdated copy of another node may go undetected"
+                );
+            }
+            for replica in replicas {
+                self.node.take_replica(replica.inner.group.id());
+                replica.close().await;
+            }
+            self.node.context.log.close().await;
+            self.node.transport().shutdown();
+        })
     }
 
     /// Transfers the leadership to the voter with the longest log, among the live voters with free disk space. Distant voters come last.

@@ -61,6 +61,7 @@ pub use state::Space;
 use bytes::Bytes;
 use cluster_base::environment::{Environment, lock};
 use cluster_base::{GroupId, LogPosition, Offset};
+use futures::future::BoxFuture;
 use index::Change;
 use segment::Segment;
 use shared::{Running, Shared};
@@ -110,46 +111,48 @@ impl Log {
     /// Opens the log in `config.directory`. An empty or missing directory gives a new log. A directory must not be opened twice at a time.
     ///
     /// [`Error::Damaged`] means that this node's history cannot be trusted. [`Error::Io`] means that a retry may help.
-    pub async fn open(environment: &Environment, config: LogConfig) -> Result<Log, Error> {
-        let bounds = config.check()?;
-        let salt = environment.entropy.next_u64();
-        let disk = Arc::clone(&environment.disk);
-        let directory = config.directory.clone();
-        let opened = environment.tasks.blocking(move || {
-            let found = recovery::recover(&*disk, &directory, bounds.segment_bytes)?;
-            Ok(match found {
-                Some(found) => {
-                    let ends = (found.position, found.next_lsn, found.changed_lsn);
-                    State::new(found.groups, found.segments, found.spares, ends, bounds)
-                }
-                None => {
-                    let first =
-                        Segment::create(&*disk, &directory, 1, bounds.segment_bytes, salt).map_err(|source| {
-                            Error::Io { action: "create the first log segment in", path: directory, source }
-                        })?;
-                    let segments = BTreeMap::from([(1, Arc::new(first))]);
-                    State::new(BTreeMap::new(), segments, VecDeque::new(), (segment::FIRST_RECORD, 1, 0), bounds)
-                }
-            })
-        });
-        let state = opened.await?;
-        let shared = Arc::new(Shared {
-            state: Mutex::new(state),
-            environment: environment.clone(),
-            config,
-            bounds,
-            work: Notify::new(),
-            chores: Notify::new(),
-            room: Notify::new(),
-            running: watch::channel(2).0,
-            activity: Mutex::default(),
-            allowance: Allowance::default(),
-        });
-        let running = Running(Arc::clone(&shared));
-        environment.tasks.spawn("log writer", async move { writer::run(&running.0).await });
-        let running = Running(Arc::clone(&shared));
-        environment.tasks.spawn("log segments", async move { purge::run(&running.0).await });
-        Ok(Log { shared })
+    pub fn open(environment: &Environment, config: LogConfig) -> BoxFuture<'_, Result<Log, Error>> {
+        Box::pin(async move {
+            let bounds = config.check()?;
+            let salt = environment.entropy.next_u64();
+            let disk = Arc::clone(&environment.disk);
+            let directory = config.directory.clone();
+            let opened = environment.tasks.blocking(move || {
+                let found = recovery::recover(&*disk, &directory, bounds.segment_bytes)?;
+                Ok(match found {
+                    Some(found) => {
+                        let ends = (found.position, found.next_lsn, found.changed_lsn);
+                        State::new(found.groups, found.segments, found.spares, ends, bounds)
+                    }
+                    None => {
+                        let first =
+                            Segment::create(&*disk, &directory, 1, bounds.segment_bytes, salt).map_err(|source| {
+                                Error::Io { action: "create the first log segment in", path: directory, source }
+                            })?;
+                        let segments = BTreeMap::from([(1, Arc::new(first))]);
+                        State::new(BTreeMap::new(), segments, VecDeque::new(), (segment::FIRST_RECORD, 1, 0), bounds)
+                    }
+                })
+            });
+            let state = opened.await?;
+            let shared = Arc::new(Shared {
+                state: Mutex::new(state),
+                environment: environment.clone(),
+                config,
+                bounds,
+                work: Notify::new(),
+                chores: Notify::new(),
+                room: Notify::new(),
+                running: watch::channel(2).0,
+                activity: Mutex::default(),
+                allowance: Allowance::default(),
+            });
+            let running = Running(Arc::clone(&shared));
+            environment.tasks.spawn("log writer", async move { writer::run(&running.0).await });
+            let running = Running(Arc::clone(&shared));
+            environment.tasks.spawn("log segments", async move { purge::run(&running.0).await });
+            Ok(Log { shared })
+        })
     }
 
     /// A group's share of the log; empty if the group has written nothing yet.

@@ -6,6 +6,7 @@ use crate::error::SendError;
 use crate::notification::{Entry, Notification};
 use crate::{alertmanager, discord, google_chat, pagerduty, slack, teams, webhook};
 use cluster_base::environment::Environment;
+use futures::future::BoxFuture;
 use hourmark_model::domain::EventTime;
 use hourmark_outbound_http::{Client, Request, address};
 use hyper::body::Bytes;
@@ -41,28 +42,30 @@ impl Sender {
     /// Makes one attempt to deliver up to [`Destination::batch_max`] notifications, oldest first.
     ///
     /// A heartbeat ignores `notifications`. Links start with `dashboard_url`.
-    pub async fn send(
-        &self,
-        destination: &Destination,
-        dashboard_url: &str,
-        notifications: &[Notification],
-    ) -> Result<(), SendError> {
-        self.send_within(DELIVERY_TIMEOUT, destination, dashboard_url, notifications).await
+    pub fn send<'a>(
+        &'a self,
+        destination: &'a Destination,
+        dashboard_url: &'a str,
+        notifications: &'a [Notification],
+    ) -> BoxFuture<'a, Result<(), SendError>> {
+        Box::pin(async move { self.send_within(DELIVERY_TIMEOUT, destination, dashboard_url, notifications).await })
     }
 
     /// Makes one attempt to deliver an email to some of its recipients, and returns those that the server has refused.
     ///
     /// Attempts with the same `serial` have the same `Message-ID`.
-    pub async fn send_mail(
-        &self,
-        mail: &Mail,
-        to: &[String],
-        dashboard_url: &str,
-        notification: &Notification,
+    pub fn send_mail<'a>(
+        &'a self,
+        mail: &'a Mail,
+        to: &'a [String],
+        dashboard_url: &'a str,
+        notification: &'a Notification,
         serial: u64,
-    ) -> Result<Vec<Refusal>, SendError> {
-        let message = mail.message(&Entry::new(notification, dashboard_url, self.now()), serial)?;
-        mail.send(&self.environment, &message, to, DELIVERY_TIMEOUT, CONFIRMATION_TIMEOUT).await
+    ) -> BoxFuture<'a, Result<Vec<Refusal>, SendError>> {
+        Box::pin(async move {
+            let message = mail.message(&Entry::new(notification, dashboard_url, self.now()), serial)?;
+            mail.send(&self.environment, &message, to, DELIVERY_TIMEOUT, CONFIRMATION_TIMEOUT).await
+        })
     }
 
     /// Sends a test message. PagerDuty's alert is resolved by a second request, and Alertmanager's expires after a minute.

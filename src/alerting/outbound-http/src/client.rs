@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use cluster_base::Secret;
 use cluster_base::environment::{Environment, Stream};
 use cluster_base::tls_client::TlsClient;
+use futures::future::BoxFuture;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use hyper::body::Bytes;
 use hyper::client::conn::http1;
@@ -108,9 +109,16 @@ impl Client {
     }
 
     /// `url` must come from [`address::parse`]. `limit` is the time from the DNS lookup to the response.
-    pub async fn send(&self, url: &Url, request: Request, limit: Duration) -> Result<Response<Bytes>, String> {
-        let response = timeout(limit, self.connect_and_send(url, request)).await;
-        response.unwrap_or_else(|_| Err(format!("no response within {} seconds", limit.as_secs())))
+    pub fn send<'a>(
+        &'a self,
+        url: &'a Url,
+        request: Request,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Response<Bytes>, String>> {
+        Box::pin(async move {
+            let response = timeout(limit, self.connect_and_send(url, request)).await;
+            response.unwrap_or_else(|_| Err(format!("no response within {} seconds", limit.as_secs())))
+        })
     }
 
     async fn connect_and_send(&self, url: &Url, request: Request) -> Result<Response<Bytes>, String> {

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 /// The fields that limit the meaning of a result. A response has them among its own fields, and only if they are set.
 ///
-/// A response marks them with `#[schema(ignore)]`, because most responses can have only some. `hourmark-routes` describes those.
+/// A response marks them with `#[schema(ignore)]`, because most responses can have only some. `hourmark-query-routes` describes those.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, ToSchema)]
 pub struct Caveats {
     /// Why something may be missing from the result. Present only if there is a reason.

@@ -35,6 +35,7 @@ use actors::node_supervisor::{NodeArguments, NodeSupervisor};
 use actors::registry::Registry;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, PartitionId, Term};
+use futures::future::BoxFuture;
 use hourmark_metrics::AggregateMetrics;
 use hourmark_scan::{AppFilter, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
 use ractor::{Actor, ActorRef, RpcReplyPort};
@@ -67,33 +68,36 @@ pub enum ReadError {
 
 impl Aggregation {
     /// Starts the supervisors; they follow `leaderships` from now on.
-    pub async fn start(
+    pub fn start(
         environment: Environment,
         settings: Settings,
         metrics: AggregateMetrics,
         partitions: FindPartition,
         mut leaderships: watch::Receiver<BTreeMap<PartitionId, Term>>,
-    ) -> Result<Aggregation, ractor::SpawnErr> {
-        let registry = Registry::default();
-        let previews = Previews::new(environment.clone(), settings.clone(), metrics.clone(), partitions.clone());
-        let arguments = NodeArguments {
-            partitions,
-            settings,
-            registry: registry.clone(),
-            environment: environment.clone(),
-            metrics,
-        };
-        let (supervisor, _) = Actor::spawn(None, NodeSupervisor, arguments).await?;
-        let receiver = supervisor.clone();
-        environment.tasks.spawn("leaderships to aggregation", async move {
-            loop {
-                let current = leaderships.borrow_and_update().clone();
-                if receiver.cast(NodeMessage::Leaderships(current)).is_err() || leaderships.changed().await.is_err() {
-                    return;
+    ) -> BoxFuture<'static, Result<Aggregation, ractor::SpawnErr>> {
+        Box::pin(async move {
+            let registry = Registry::default();
+            let previews = Previews::new(environment.clone(), settings.clone(), metrics.clone(), partitions.clone());
+            let arguments = NodeArguments {
+                partitions,
+                settings,
+                registry: registry.clone(),
+                environment: environment.clone(),
+                metrics,
+            };
+            let (supervisor, _) = Actor::spawn(None, NodeSupervisor, arguments).await?;
+            let receiver = supervisor.clone();
+            environment.tasks.spawn("leaderships to aggregation", async move {
+                loop {
+                    let current = leaderships.borrow_and_update().clone();
+                    if receiver.cast(NodeMessage::Leaderships(current)).is_err() || leaderships.changed().await.is_err()
+                    {
+                        return;
+                    }
                 }
-            }
-        });
-        Ok(Aggregation { supervisor, registry, previews })
+            });
+            Ok(Aggregation { supervisor, registry, previews })
+        })
     }
 
     /// Returns what local reads add to the stored rollups.

@@ -10,7 +10,7 @@ use crate::read::replica::{AppsPage, ReadError};
 use crate::request::{APPS_MAX, Consistency};
 use crate::response::AsOf;
 use cluster_base::PartitionId;
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use hourmark_auth::Scope;
 use hourmark_model::domain::{AppId, slot_of};
 use hourmark_scan::AppSelection;
@@ -22,53 +22,57 @@ const APPS_MERGED_INLINE_MAX: usize = 256;
 impl Query {
     /// The apps of all partitions, in the order of their names. A local result has those of the partitions that this node has
     /// replicas of, and an `as_of` for each.
-    pub async fn apps(
-        &self,
-        selection: &AppSelection,
-        consistency: &Consistency,
-    ) -> Result<(AppsPage, Vec<AsOf>), Error> {
-        let partitions = self.inner.partitions.all();
-        if let Consistency::Local(token) = consistency {
-            try_join_all(partitions.iter().map(|id| self.wait_consumed(*id, token.offset(*id)))).await?;
-        }
-        let deadline = Instant::now() + self.inner.settings.read_timeout;
-        self.admit(consistency, deadline).await?;
-        let pages = try_join_all(partitions.into_iter().map(|id| self.apps_of(id, selection, consistency))).await?;
-        let is_cut = pages.iter().any(|(page, _)| page.has_more);
-        let (mut apps, mut as_of) = (Vec::new(), Vec::new());
-        for (page, page_as_of) in pages {
-            apps.extend(page.apps);
-            as_of.extend(page_as_of);
-        }
-        let apps_max = selection.apps_max;
-        let is_short = apps.len() <= APPS_MERGED_INLINE_MAX;
-        let merge = move || merge_apps(apps.into_iter(), apps_max);
-        let merged = if is_short { merge() } else { self.compute(merge).await };
-        Ok((AppsPage { has_more: merged.has_more || is_cut, ..merged }, as_of))
+    pub fn apps<'a>(
+        &'a self,
+        selection: &'a AppSelection,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<(AppsPage, Vec<AsOf>), Error>> {
+        Box::pin(async move {
+            let partitions = self.inner.partitions.all();
+            if let Consistency::Local(token) = consistency {
+                try_join_all(partitions.iter().map(|id| self.wait_consumed(*id, token.offset(*id)))).await?;
+            }
+            let deadline = Instant::now() + self.inner.settings.read_timeout;
+            self.admit(consistency, deadline).await?;
+            let pages = try_join_all(partitions.into_iter().map(|id| self.apps_of(id, selection, consistency))).await?;
+            let is_cut = pages.iter().any(|(page, _)| page.has_more);
+            let (mut apps, mut as_of) = (Vec::new(), Vec::new());
+            for (page, page_as_of) in pages {
+                apps.extend(page.apps);
+                as_of.extend(page_as_of);
+            }
+            let apps_max = selection.apps_max;
+            let is_short = apps.len() <= APPS_MERGED_INLINE_MAX;
+            let merge = move || merge_apps(apps.into_iter(), apps_max);
+            let merged = if is_short { merge() } else { self.compute(merge).await };
+            Ok((AppsPage { has_more: merged.has_more || is_cut, ..merged }, as_of))
+        })
     }
 
     /// Like [`Query::apps`], with only the apps of a scope. `as_of` is that of the first read, which is the oldest.
-    pub async fn apps_within(
-        &self,
-        scope: &Scope,
-        selection: &AppSelection,
-        consistency: &Consistency,
-    ) -> Result<(AppsPage, Vec<AsOf>), Error> {
-        let (mut all, mut as_of) = (AppsPage::default(), None);
-        for pattern in scope.within(&selection.prefix) {
-            // An app comes first among those that begin with its name. One more than is wanted tells whether there is another page.
-            let apps_max = if pattern.is_prefix { (selection.apps_max - all.apps.len()).max(1) } else { 1 };
-            let part = AppSelection { prefix: pattern.text.clone(), after: selection.after.clone(), apps_max };
-            let (page, read_as_of) = self.apps(&part, consistency).await?;
-            as_of.get_or_insert(read_as_of);
-            all.apps.extend(page.apps.into_iter().filter(|found| pattern.fits(found.app.as_str())));
-            all.has_more = all.apps.len() > selection.apps_max || (page.has_more && pattern.is_prefix);
-            if all.has_more {
-                all.apps.truncate(selection.apps_max);
-                break;
+    pub fn apps_within<'a>(
+        &'a self,
+        scope: &'a Scope,
+        selection: &'a AppSelection,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<(AppsPage, Vec<AsOf>), Error>> {
+        Box::pin(async move {
+            let (mut all, mut as_of) = (AppsPage::default(), None);
+            for pattern in scope.within(&selection.prefix) {
+                // An app comes first among those that begin with its name. One more than is wanted tells whether there is another page.
+                let apps_max = if pattern.is_prefix { (selection.apps_max - all.apps.len()).max(1) } else { 1 };
+                let part = AppSelection { prefix: pattern.text.clone(), after: selection.after.clone(), apps_max };
+                let (page, read_as_of) = self.apps(&part, consistency).await?;
+                as_of.get_or_insert(read_as_of);
+                all.apps.extend(page.apps.into_iter().filter(|found| pattern.fits(found.app.as_str())));
+                all.has_more = all.apps.len() > selection.apps_max || (page.has_more && pattern.is_prefix);
+                if all.has_more {
+                    all.apps.truncate(selection.apps_max);
+                    break;
+                }
             }
-        }
-        Ok((all, as_of.unwrap_or_default()))
+            Ok((all, as_of.unwrap_or_default()))
+        })
     }
 
     /// The next names of all apps with acknowledged events; none at the end.

@@ -11,6 +11,7 @@ use crate::request::measures::Measures;
 use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::scan::{Scan, SeriesKey, named};
 use crate::significance::Threshold;
+use futures::future::BoxFuture;
 use hourmark_model::domain::Rollup;
 use hourmark_result_rows::{Comparison, Verdict};
 use hourmark_scan::SeriesRollups;
@@ -33,37 +34,42 @@ pub struct Changes {
 
 impl Query {
     /// Compares the two periods of a scan, whose result is `found`. The second covers `span_ratio` times as much time as the first.
-    pub async fn changes(
-        &self,
+    pub fn changes<'a>(
+        &'a self,
         mut scan: Scan,
-        found: &Arc<Accumulator>,
-        measures: &Measures,
+        found: &'a Arc<Accumulator>,
+        measures: &'a Measures,
         span_ratio: f64,
-        consistency: &Consistency,
-    ) -> Result<Changes, Error> {
-        let independent = self.changes_beyond(Default::default(), found, measures, span_ratio).await;
-        let marked =
-            found.series.iter().zip(&independent.series).filter(|(_, change)| change.as_ref().is_some_and(is_marked));
-        let wanted: Vec<SeriesKey> = marked.map(|(series, _)| key_of(series)).collect();
-        // The number of routes says nothing about the number of apps, some of which may have none.
-        let counts_all = !scan.labels.has_groups_with(&scan.routes)
-            && !matches!(&scan.reduction, Reduction::TopK(ranking) if ranking.small_series.count_min() > 1);
-        let has_few_apps =
-            scan.apps.iter().all(|apps| !apps.is_prefix) || (counts_all && found.series_count <= TOTAL_APPS_MAX);
-        let needs_total = has_few_apps && independent.total.as_ref().is_some_and(is_marked);
-        if !needs_total {
-            scan.apps = named(wanted.iter().map(|(app, _)| app));
-        }
-        if scan.apps.is_empty() {
-            return Ok(independent);
-        }
-        let read = |place: usize| {
-            let periods = divide(&scan.periods.0[place], PERIODS);
-            Box::pin(self.periods(Scan { periods, ..scan.clone() }, wanted.clone(), consistency))
-        };
-        let periods = [read(0).await?, read(1).await?];
-        let measured = self.changes_beyond(periods, found, measures, span_ratio).await;
-        Ok(if needs_total { measured } else { Changes { total: independent.total, ..measured } })
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<Changes, Error>> {
+        Box::pin(async move {
+            let independent = self.changes_beyond(Default::default(), found, measures, span_ratio).await;
+            let marked = found
+                .series
+                .iter()
+                .zip(&independent.series)
+                .filter(|(_, change)| change.as_ref().is_some_and(is_marked));
+            let wanted: Vec<SeriesKey> = marked.map(|(series, _)| key_of(series)).collect();
+            // The number of routes says nothing about the number of apps, some of which may have none.
+            let counts_all = !scan.labels.has_groups_with(&scan.routes)
+                && !matches!(&scan.reduction, Reduction::TopK(ranking) if ranking.small_series.count_min() > 1);
+            let has_few_apps =
+                scan.apps.iter().all(|apps| !apps.is_prefix) || (counts_all && found.series_count <= TOTAL_APPS_MAX);
+            let needs_total = has_few_apps && independent.total.as_ref().is_some_and(is_marked);
+            if !needs_total {
+                scan.apps = named(wanted.iter().map(|(app, _)| app));
+            }
+            if scan.apps.is_empty() {
+                return Ok(independent);
+            }
+            let read = |place: usize| {
+                let periods = divide(&scan.periods.0[place], PERIODS);
+                Box::pin(self.periods(Scan { periods, ..scan.clone() }, wanted.clone(), consistency))
+            };
+            let periods = [read(0).await?, read(1).await?];
+            let measured = self.changes_beyond(periods, found, measures, span_ratio).await;
+            Ok(if needs_total { measured } else { Changes { total: independent.total, ..measured } })
+        })
     }
 
     async fn changes_beyond(

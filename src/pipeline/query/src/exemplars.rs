@@ -8,6 +8,7 @@ use crate::read::quarantine::Extent;
 use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
+use futures::future::BoxFuture;
 use hourmark_model::domain::{Exemplar, OutcomeKind, error_group, ms_from_ns};
 use hourmark_result_rows::{Caveats, Cell, Milliseconds, Row, Times, Value};
 use hourmark_scan::{ExemplarList, ExemplarSelection};
@@ -112,21 +113,27 @@ impl Row for ExemplarView {
 
 impl Query {
     /// Returns the selected exemplars, and for a local read how current they are.
-    pub async fn exemplars(
-        &self,
-        selection: &ExemplarSelection,
-        consistency: &Consistency,
-    ) -> Result<(ExemplarList, Option<AsOf>), Error> {
-        let source = self.source(&selection.app, consistency).await?;
-        self.admit(consistency, source.deadline).await?;
-        if source.is_local {
-            let read = Box::pin(self.inner.local.exemplars(source.partition, selection, source.deadline));
-            let (list, at) = self.read_local(source.partition, Extent::of_exemplars(selection), read, |_| true).await?;
-            return Ok((list, Some(AsOf::new(source.partition, &at))));
-        }
-        match self.call_leader(source.partition, LeaderRequest::Exemplars(selection.clone()), source.deadline).await? {
-            LeaderResponse::Exemplars(list) => Ok((list, None)),
-            other => Err(mismatch(&other)),
-        }
+    pub fn exemplars<'a>(
+        &'a self,
+        selection: &'a ExemplarSelection,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<(ExemplarList, Option<AsOf>), Error>> {
+        Box::pin(async move {
+            let source = self.source(&selection.app, consistency).await?;
+            self.admit(consistency, source.deadline).await?;
+            if source.is_local {
+                let read = Box::pin(self.inner.local.exemplars(source.partition, selection, source.deadline));
+                let (list, at) =
+                    self.read_local(source.partition, Extent::of_exemplars(selection), read, |_| true).await?;
+                return Ok((list, Some(AsOf::new(source.partition, &at))));
+            }
+            match self
+                .call_leader(source.partition, LeaderRequest::Exemplars(selection.clone()), source.deadline)
+                .await?
+            {
+                LeaderResponse::Exemplars(list) => Ok((list, None)),
+                other => Err(mismatch(&other)),
+            }
+        })
     }
 }

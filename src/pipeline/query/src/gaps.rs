@@ -7,6 +7,7 @@ use crate::request::grid::Grid;
 use crate::request::time_range::TimeRange;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{EventFilter, Scan};
+use futures::future::BoxFuture;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{AppId, MINUTES, Minute};
 use hourmark_result_rows::{Gap, GapReason, Incomplete, IncompleteReason};
@@ -66,47 +67,52 @@ impl LeftOut {
 
 impl Query {
     /// Returns the window that the rounding of a range has left out, if it has selected events. Only empty results ask for it.
-    pub async fn left_out(
-        &self,
-        apps: &[AppFilter],
-        filter: &EventFilter,
-        range: &TimeRange,
+    pub fn left_out<'a>(
+        &'a self,
+        apps: &'a [AppFilter],
+        filter: &'a EventFilter,
+        range: &'a TimeRange,
         grid: Grid,
-        consistency: &Consistency,
-    ) -> Result<Option<LeftOut>, Error> {
-        let Some(mut window) = range.left_out(grid) else { return Ok(None) };
-        let query = self.unmarked();
-        loop {
-            let scan = Scan::new(apps.to_vec(), Spans(vec![window.clone()]), Reduction::Totals).filtered(filter);
-            match Box::pin(query.run_scan(range.restrict(scan, grid), consistency)).await {
-                // A range that was rounded up to a whole hour has not found out that the hour before it has no finer windows.
-                Err(Error::Undivided(hour)) if window != Minute::all_of(hour) => window = Minute::all_of(hour),
-                result => {
-                    let has_events = result?.0.totals.iter().any(|(_, rollup)| rollup.count() > 0);
-                    return Ok(has_events.then(|| LeftOut { window, end: range.period(grid).end }));
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<Option<LeftOut>, Error>> {
+        Box::pin(async move {
+            let Some(mut window) = range.left_out(grid) else { return Ok(None) };
+            let query = self.unmarked();
+            loop {
+                let scan = Scan::new(apps.to_vec(), Spans(vec![window.clone()]), Reduction::Totals).filtered(filter);
+                match query.run_scan(range.restrict(scan, grid), consistency).await {
+                    // A range that was rounded up to a whole hour has not found out that the hour before it has no finer windows.
+                    Err(Error::Undivided(hour)) if window != Minute::all_of(hour) => window = Minute::all_of(hour),
+                    result => {
+                        let has_events = result?.0.totals.iter().any(|(_, rollup)| rollup.count() > 0);
+                        return Ok(has_events.then(|| LeftOut { window, end: range.period(grid).end }));
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Returns the gap of a range from `start` on, if it begins before the data of these apps. It reads the list of apps, so only empty
     /// results ask for it.
-    pub async fn data_gap(
-        &self,
-        apps: &[AppFilter],
+    pub fn data_gap<'a>(
+        &'a self,
+        apps: &'a [AppFilter],
         start: Minute,
-        consistency: &Consistency,
-    ) -> Result<Option<Gap>, Error> {
-        let query = self.unmarked();
-        let incomplete = Box::pin(query.incomplete(apps, start, consistency)).await?;
-        Ok(incomplete.map(|Incomplete { reason, data_from }| match reason {
-            IncompleteReason::FirstData => {
-                Gap::new(GapReason::Recording, format!("The data begins at {data_from}, so nothing is known before."))
-            }
-            IncompleteReason::Retention => {
-                Gap::new(GapReason::Retention, format!("The retention has removed the data before {data_from}."))
-            }
-        }))
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<Option<Gap>, Error>> {
+        Box::pin(async move {
+            let query = self.unmarked();
+            let incomplete = query.incomplete(apps, start, consistency).await?;
+            Ok(incomplete.map(|Incomplete { reason, data_from }| match reason {
+                IncompleteReason::FirstData => Gap::new(
+                    GapReason::Recording,
+                    format!("The data begins at {data_from}, so nothing is known before."),
+                ),
+                IncompleteReason::Retention => {
+                    Gap::new(GapReason::Retention, format!("The retention has removed the data before {data_from}."))
+                }
+            }))
+        })
     }
 
     /// Returns the gap of an app's exemplars from `start` on. They are kept as long as minutes.

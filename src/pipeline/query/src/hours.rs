@@ -17,6 +17,7 @@ use crate::response::body::Body;
 use crate::response::hours_writer::HoursWriter;
 use crate::state::HourRow;
 use cluster_base::PartitionId;
+use futures::future::BoxFuture;
 use hourmark_model::domain::{AppId, Hour, Marking, Minute};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::HourSelection;
@@ -72,45 +73,47 @@ impl Query {
 
     /// Adds the selected hours to `writer`, oldest first, and completes its response. Hours without events of the writer's
     /// outcome are skipped, and do not count toward `hours_max`.
-    pub async fn hours(
-        &self,
+    pub fn hours<'a>(
+        &'a self,
         selection: HourSelection,
-        consistency: &Consistency,
+        consistency: &'a Consistency,
         mut writer: HoursWriter,
-    ) -> Result<(Body, Option<AsOf>), Error> {
-        let HourSelection { app, hours: Range { start: mut from, end }, hours_max } = selection;
-        let source = self.source(&app, consistency).await?;
-        self.admit(consistency, source.deadline).await?;
-        let (mut found, mut as_of) = (0, None);
-        loop {
-            let missing = hours_max - found;
-            // Failures may be rare. Reading only as many hours as are missing could take a request for each hour.
-            let read_max =
-                if writer.outcome().is_some() { RESPONSE_HOURS_MAX } else { missing.min(RESPONSE_HOURS_MAX) };
-            let rest = HourSelection { app: app.clone(), hours: from..end, hours_max: read_max };
-            let (mut page, page_as_of) = self.read_hours(&source, rest).await?;
-            if !page.is_known {
-                return Err(Error::NoEvents { is_known: false, as_of: page_as_of });
+    ) -> BoxFuture<'a, Result<(Body, Option<AsOf>), Error>> {
+        Box::pin(async move {
+            let HourSelection { app, hours: Range { start: mut from, end }, hours_max } = selection;
+            let source = self.source(&app, consistency).await?;
+            self.admit(consistency, source.deadline).await?;
+            let (mut found, mut as_of) = (0, None);
+            loop {
+                let missing = hours_max - found;
+                // Failures may be rare. Reading only as many hours as are missing could take a request for each hour.
+                let read_max =
+                    if writer.outcome().is_some() { RESPONSE_HOURS_MAX } else { missing.min(RESPONSE_HOURS_MAX) };
+                let rest = HourSelection { app: app.clone(), hours: from..end, hours_max: read_max };
+                let (mut page, page_as_of) = self.read_hours(&source, rest).await?;
+                if !page.is_known {
+                    return Err(Error::NoEvents { is_known: false, as_of: page_as_of });
+                }
+                // Replicas only move forward, so the first page's state is the oldest: the whole result is at least as new.
+                as_of = as_of.or(page_as_of);
+                let next = trim_page(&mut page, &writer, missing);
+                found += page.rows.len();
+                assert!(found <= hours_max, "the response has {found} hours, but the limit is {hours_max}");
+                let is_short = page.rows.len() <= ROWS_PER_TURN;
+                let write = move || {
+                    writer.add(&page.rows);
+                    writer
+                };
+                writer = if is_short { write() } else { self.compute(write).await };
+                if !is_short {
+                    self.reserve(writer.bytes())?;
+                }
+                match next {
+                    Some(next) if found < hours_max => from = next,
+                    _ => return Ok((writer.finish(next), as_of)),
+                }
             }
-            // Replicas only move forward, so the first page's state is the oldest: the whole result is at least as new.
-            as_of = as_of.or(page_as_of);
-            let next = trim_page(&mut page, &writer, missing);
-            found += page.rows.len();
-            assert!(found <= hours_max, "the response has {found} hours, but the limit is {hours_max}");
-            let is_short = page.rows.len() <= ROWS_PER_TURN;
-            let write = move || {
-                writer.add(&page.rows);
-                writer
-            };
-            writer = if is_short { write() } else { self.compute(write).await };
-            if !is_short {
-                self.reserve(writer.bytes())?;
-            }
-            match next {
-                Some(next) if found < hours_max => from = next,
-                _ => return Ok((writer.finish(next), as_of)),
-            }
-        }
+        })
     }
 
     /// Returns where to read an app. For a local query, waits first until this node's replica has the write that the token names.

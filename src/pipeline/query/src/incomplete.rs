@@ -7,6 +7,7 @@ use crate::execute::Query;
 use crate::request::{APPS_MAX, Consistency};
 use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
+use futures::future::BoxFuture;
 use hourmark_model::domain::{Hour, Minute};
 use hourmark_result_rows::{Incomplete, IncompleteReason};
 use hourmark_scan::{AppFilter, AppSelection, Spans};
@@ -24,24 +25,27 @@ struct Beginning {
 
 impl Query {
     /// Returns why a range from `start` on is incomplete for these apps; `None` if it is complete, or if there are no such apps.
-    pub async fn incomplete(
-        &self,
-        apps: &[AppFilter],
+    pub fn incomplete<'a>(
+        &'a self,
+        apps: &'a [AppFilter],
         start: Minute,
-        consistency: &Consistency,
-    ) -> Result<Option<Incomplete>, Error> {
-        // The list of apps depends on all hours, which must not mark a result that has only some.
-        let Some(Beginning { first, kept }) = self.unmarked().beginning(apps, start.hour(), consistency).await? else {
-            return Ok(None);
-        };
-        let (reason, data_from) = if kept > start.hour() && kept >= first {
-            (IncompleteReason::Retention, Minute::of(kept))
-        } else if first >= start.hour() {
-            (IncompleteReason::FirstData, self.first_minute(apps, first, consistency).await?)
-        } else {
-            return Ok(None);
-        };
-        Ok((data_from > start).then(|| Incomplete { reason, data_from: data_from.to_string() }))
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<Option<Incomplete>, Error>> {
+        Box::pin(async move {
+            // The list of apps depends on all hours, which must not mark a result that has only some.
+            let Some(Beginning { first, kept }) = self.unmarked().beginning(apps, start.hour(), consistency).await?
+            else {
+                return Ok(None);
+            };
+            let (reason, data_from) = if kept > start.hour() && kept >= first {
+                (IncompleteReason::Retention, Minute::of(kept))
+            } else if first >= start.hour() {
+                (IncompleteReason::FirstData, self.first_minute(apps, first, consistency).await?)
+            } else {
+                return Ok(None);
+            };
+            Ok((data_from > start).then(|| Incomplete { reason, data_from: data_from.to_string() }))
+        })
     }
 
     /// Goes through the apps until further ones cannot change the result for a range that begins in the hour `start`.

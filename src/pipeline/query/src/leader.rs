@@ -5,6 +5,7 @@ use crate::execute::Query;
 use crate::read::message::{LeaderRequest, LeaderResponse, Request, Unreadable, decode_response};
 use crate::read::replica::{Progress, ReadError};
 use cluster_base::{LOST_MAJORITY_ADVICE, PartitionId};
+use futures::future::BoxFuture;
 use hourmark_model::domain::Hour;
 use hourmark_scan::Forgotten;
 use std::time::Duration;
@@ -18,23 +19,27 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Query {
     /// How far a partition's events are aggregated: at this node's replica, or else at the leader's, if the leader responds in time.
-    pub async fn progress(&self, partition: PartitionId) -> Option<Progress> {
-        if let Some(progress) = self.inner.local.progress(partition) {
-            return Some(progress);
-        }
-        match self.call_leader(partition, LeaderRequest::Progress, Instant::now() + PROGRESS_TIMEOUT).await {
-            Ok(LeaderResponse::Progress(progress)) => Some(progress),
-            _ => None,
-        }
+    pub fn progress(&self, partition: PartitionId) -> BoxFuture<'_, Option<Progress>> {
+        Box::pin(async move {
+            if let Some(progress) = self.inner.local.progress(partition) {
+                return Some(progress);
+            }
+            match self.call_leader(partition, LeaderRequest::Progress, Instant::now() + PROGRESS_TIMEOUT).await {
+                Ok(LeaderResponse::Progress(progress)) => Some(progress),
+                _ => None,
+            }
+        })
     }
 
     /// Returns which minutes a partition has lost, if the loss includes `hour`.
-    pub async fn forgotten(&self, partition: PartitionId, hour: Hour) -> Result<Option<Forgotten>, Error> {
-        let deadline = Instant::now() + self.settings().read_timeout;
-        match self.call_leader(partition, LeaderRequest::Forgotten(hour), deadline).await? {
-            LeaderResponse::Forgotten(forgotten) => Ok(forgotten),
-            other => Err(mismatch(&other)),
-        }
+    pub fn forgotten(&self, partition: PartitionId, hour: Hour) -> BoxFuture<'_, Result<Option<Forgotten>, Error>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.settings().read_timeout;
+            match self.call_leader(partition, LeaderRequest::Forgotten(hour), deadline).await? {
+                LeaderResponse::Forgotten(forgotten) => Ok(forgotten),
+                other => Err(mismatch(&other)),
+            }
+        })
     }
 
     /// Calls the partition's leader, and retries until it responds or the deadline passes. The leader may change, and a new leader has

@@ -1,4 +1,4 @@
-//! The read path: runs queries over rollups on any node. The HTTP routes are in `hourmark-routes`.
+//! The read path: runs queries over rollups on any node. The HTTP routes are in `hourmark-query-routes`.
 //!
 //! ```text
 //!   node that receives the query                   leader of the partition

@@ -26,7 +26,7 @@ impl Query {
             return Ok(());
         }
         let scan = Scan::new(vec![AppFilter::named(app)], spans_of(periods), Reduction::Totals);
-        let (found, _) = Box::pin(self.run_scan(scan, consistency)).await?;
+        let (found, _) = self.run_scan(scan, consistency).await?;
         // The scan has applied the marking, so the unknown outcomes are gone if they are successes.
         if !found.totals.iter().any(|(_, total)| total.has_unknown_outcomes()) {
             rollups.into_iter().for_each(|rollup| Marking::OnlyFailures.apply(rollup, &self.settings().sketch));

@@ -13,6 +13,7 @@ use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{EventFilter, Scan};
+use futures::future::BoxFuture;
 use hourmark_model::domain::{AppId, Hour, MINUTES, Marking, Minute, OutcomeKind, Rollup};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{AppFilter, Spans, TimeFilter};
@@ -23,32 +24,35 @@ impl Query {
     ///
     /// The summary counts the hours in which the app has events, whether they pass the filter or not. It has no hours if none do.
     /// If the range selects hours or days, it counts the selected hours instead.
-    pub async fn summary(
-        &self,
-        app: &AppId,
-        range: &TimeRange,
+    pub fn summary<'a>(
+        &'a self,
+        app: &'a AppId,
+        range: &'a TimeRange,
         grid: Grid,
-        filter: &EventFilter,
-        consistency: &Consistency,
-    ) -> Result<(Summary, Option<AsOf>), Error> {
-        let period = range.period(grid);
-        let times = range.times_in(&period, grid);
-        if !times.is_all() {
-            return Box::pin(self.summary_of_times(app, period, times, filter, consistency)).await;
-        }
-        let (mut summary, as_of) = self.summary_of_app(app, period.clone(), consistency).await?;
-        if filter.has_series() && summary.hours > 0 {
-            let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals).filtered(filter);
-            let (mut found, _) = Box::pin(self.run_scan(scan, consistency)).await?;
-            summary.rollup = found.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();
-            summary.has_overflow = found.has_overflow;
-        } else if let Some(kind) = filter.outcome {
-            summary.rollup = summary.rollup.only(kind).unwrap_or_default();
-        }
-        if summary.rollup.count() == 0 {
-            summary.hours = 0;
-        }
-        Ok((summary, as_of))
+        filter: &'a EventFilter,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<(Summary, Option<AsOf>), Error>> {
+        Box::pin(async move {
+            let period = range.period(grid);
+            let times = range.times_in(&period, grid);
+            if !times.is_all() {
+                return Box::pin(self.summary_of_times(app, period, times, filter, consistency)).await;
+            }
+            let (mut summary, as_of) = self.summary_of_app(app, period.clone(), consistency).await?;
+            if filter.has_series() && summary.hours > 0 {
+                let scan =
+                    Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals).filtered(filter);
+                let (mut found, _) = self.run_scan(scan, consistency).await?;
+                summary.rollup = found.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();
+                summary.has_overflow = found.has_overflow;
+            } else if let Some(kind) = filter.outcome {
+                summary.rollup = summary.rollup.only(kind).unwrap_or_default();
+            }
+            if summary.rollup.count() == 0 {
+                summary.hours = 0;
+            }
+            Ok((summary, as_of))
+        })
     }
 
     /// Uses only a scan, because a lookup would read all the other hours too.
@@ -89,7 +93,7 @@ impl Query {
         let (mut summary, as_of) = self.summary_of_hours(app, hours, consistency).await?;
         if !periods.0.is_empty() {
             let scan = Scan::new(vec![AppFilter::named(app)], periods, Reduction::Totals);
-            let (ends, _) = Box::pin(self.run_scan(scan, consistency)).await?;
+            let (ends, _) = self.run_scan(scan, consistency).await?;
             ends.totals.iter().for_each(|(_, rollup)| summary.add(rollup, &self.settings().sketch));
             // The ends have their own marking, but the whole period must decide. Marked ends have failures and no unknown outcomes.
             let ends = || ends.totals.iter().map(|(_, rollup)| rollup);
@@ -97,7 +101,7 @@ impl Query {
                 ends().any(|end| end.count_of(OutcomeKind::Error) > 0) && !ends().any(Rollup::has_unknown_outcomes);
             if may_be_marked && summary.rollup.has_unknown_outcomes() {
                 let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period.clone()]), Reduction::Totals);
-                let (mut whole, _) = Box::pin(self.run_scan(scan, consistency)).await?;
+                let (mut whole, _) = self.run_scan(scan, consistency).await?;
                 summary.rollup = whole.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();
             }
         }

@@ -23,6 +23,7 @@ use crate::state::recent::{Amount, Changes, Recent, SeriesRows};
 use crate::state::summary::StateSummary;
 use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
+use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -247,8 +248,8 @@ impl PartitionState {
     }
 
     /// Flushes this partition alone; see [`super::Store::flush`].
-    pub async fn flush(&self) -> Result<(), Error> {
-        flush(lock_rows(vec![self.clone()]).await).await.map(|_| ())
+    pub fn flush(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move { flush(lock_rows(vec![self.clone()]).await).await.map(|_| ()) })
     }
 }
 

@@ -14,6 +14,7 @@ use crate::snapshot::install::Checker;
 use crate::state::load::encode_current;
 use crate::state::summary::Digest;
 use cluster_base::environment::is_exhausted;
+use futures::future::BoxFuture;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,8 +70,8 @@ impl PartitionState {
 
     /// Reads the whole state in the background, and compares the state with the digest that is updated at every change. A mismatch means
     /// that the rows are damaged, and stops the node.
-    pub async fn verify(&self) -> Result<Digest, Error> {
-        self.verify_with(|_, _| {}).await
+    pub fn verify(&self) -> BoxFuture<'_, Result<Digest, Error>> {
+        Box::pin(async move { self.verify_with(|_, _| {}).await })
     }
 
     /// Like [`PartitionState::verify`], but `prepare` may account for parts of the state, which are then not read.

@@ -259,18 +259,18 @@ impl Client {
     ///
     /// `timeout`: how long to try, and how long the answer may pause.
     pub async fn download(&self, path: &str, timeout: Duration) -> Result<Download, Error> {
-        let give_up = Instant::now() + timeout;
         let build = |http: &reqwest::Client, base: &str| http.get(format!("{base}{path}"));
-        self.try_servers(Kind::Download, 0, 0, build, || give_up).await?.download(timeout)
+        self.try_servers(Kind::Download, 0, 0, &build, after(timeout)).await?.download(timeout)
     }
 
     /// Like [`Client::download`], for one of many responses that any node begins within seconds. The client stays with one server until
     /// that fails or is silent.
     pub async fn download_page(&self, path: &str, timeout: Duration) -> Result<Download, Error> {
-        let give_up = Instant::now() + timeout;
         let build = |http: &reqwest::Client, base: &str| http.get(format!("{base}{path}"));
         let first = self.page_server.load(Ordering::Relaxed);
-        self.try_servers(Kind::Page, first, 0, build, || give_up).await?.download(timeout.min(self.attempt_timeout))
+        self.try_servers(Kind::Page, first, 0, &build, after(timeout))
+            .await?
+            .download(timeout.min(self.attempt_timeout))
     }
 
     /// Sends a request that changes something to any server, and parses the JSON answer. It may be carried out more than
@@ -303,21 +303,19 @@ impl Client {
         body: Bytes,
         timeout: Duration,
     ) -> Result<Bytes, Error> {
-        let give_up = Instant::now() + timeout;
         let build = |http: &reqwest::Client, base: &str| {
             http.post(format!("{base}{path}")).header(header::CONTENT_TYPE, media_type).body(body.clone())
         };
-        self.try_servers(Kind::Change, 0, body.len(), build, || give_up).await?.bytes()
+        self.try_servers(Kind::Change, 0, body.len(), &build, after(timeout)).await?.bytes()
     }
 
     async fn exchange<T: DeserializeOwned>(
         &self,
         kind: Kind,
-        build: impl Fn(&reqwest::Client, &str) -> RequestBuilder,
+        build: impl Fn(&reqwest::Client, &str) -> RequestBuilder + Sync,
         timeout: Duration,
     ) -> Result<T, Error> {
-        let give_up = Instant::now() + timeout;
-        self.try_servers(kind, 0, 0, build, || give_up).await?.success()
+        self.try_servers(kind, 0, 0, &build, after(timeout)).await?.success()
     }
 
     /// Sends events until a server acks or refuses them.
@@ -348,7 +346,7 @@ impl Client {
             }
         };
         let first = usize::try_from(events.sequence % self.servers.count() as u64).expect("below a usize");
-        let reply = self.try_servers(Kind::Change, first, events.body.len(), build, give_up).await?;
+        let reply = self.try_servers(Kind::Change, first, events.body.len(), &build, give_up).await?;
         match reply.status {
             // If no line of a body is an event, the status is 400, but the body is still a receipt.
             StatusCode::OK => reply.json().map(Ok),
@@ -363,7 +361,7 @@ impl Client {
         kind: Kind,
         first: usize,
         body_bytes: usize,
-        build: impl Fn(&reqwest::Client, &str) -> RequestBuilder,
+        build: &(dyn Fn(&reqwest::Client, &str) -> RequestBuilder + Sync),
         give_up: impl Fn() -> Instant,
     ) -> Result<Reply, Error> {
         let started = Instant::now();
@@ -499,3 +497,9 @@ pub fn join_tokens<'a>(tokens: impl Iterator<Item = &'a str>) -> String {
 
 #[cfg(test)]
 mod tests;
+
+/// Returns a deadline that never moves. All such closures have one type, so they share one copy of the loop of attempts.
+fn after(timeout: Duration) -> impl Fn() -> Instant {
+    let give_up = Instant::now() + timeout;
+    move || give_up
+}

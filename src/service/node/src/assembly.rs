@@ -159,8 +159,8 @@ impl Node {
         let admin = hourmark_routes::admin::endpoints(Arc::new(source), metrics);
         let stored_settings = Arc::new(StoredSettings { cluster: cluster.clone(), current: current.clone() });
 
-        let queries = hourmark_routes::query::endpoints(query.clone(), attention.clone());
-        let queries = hourmark_routes::query::warn_of_discards(queries, otlp.clone());
+        let queries = hourmark_query_routes::endpoints(query.clone(), attention.clone());
+        let queries = hourmark_query_routes::warn_of_discards(queries, otlp.clone());
         let incidents = hourmark_routes::incidents::endpoints(incidents, query.clone(), attention);
         let otlp_admin = hourmark_routes::admin::otlp_endpoints(otlp.clone());
         let read_by_tools = queries.routes.clone().merge(incidents.routes.clone()).merge(otlp_admin.routes.clone());

@@ -1,4 +1,4 @@
-//! The routes that do no work for each event: [`query`], [`incidents`], [`admin`], [`backup`] and [`mcp`].
+//! The routes whose speed does not matter: [`incidents`], [`admin`], [`backup`] and [`mcp`].
 //!
 //! Each module provides a group of routes as [`Endpoints`](hourmark_server::api::Endpoints), which `hourmark-server` serves. A handler
 //! translates between HTTP and the crate that does the work. These routes have their own crate so that they can be optimized for size,
@@ -6,10 +6,8 @@
 
 pub mod admin;
 pub mod backup;
-mod caveats;
 pub mod incidents;
 pub mod mcp;
-pub mod query;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +17,14 @@ use hourmark_server::api::{self, Rules};
 fn rules() -> Rules {
     let mcp = api::rows(&[mcp::ROUTES]);
     Rules::new(
-        &[hourmark_server::rows(), query::rows(), incidents::rows(), admin::rows(), backup::rows(), mcp].concat(),
+        &[
+            hourmark_server::rows(),
+            hourmark_query_routes::rows(),
+            incidents::rows(),
+            admin::rows(),
+            backup::rows(),
+            mcp,
+        ]
+        .concat(),
     )
 }

@@ -2,7 +2,7 @@
 //!
 //! [`http`] is the server itself: connections, limits, compression, CORS and error responses. Every request then passes the gate in
 //! [`access`], which checks its API key. [`ingest`], [`kafka`] and [`dashboard`] each provide a group of routes that
-//! [`api`] declares. The other routes are in `hourmark-routes`.
+//! [`api`] declares. The other routes are in `hourmark-query-routes` and `hourmark-routes`.
 
 // `testing` is also compiled as a crate of its own, so it calls this crate by its name.
 #[cfg(test)]

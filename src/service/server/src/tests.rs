@@ -18,7 +18,7 @@ const INDIRECT_CODES: [(&str, &str); 8] = [
 #[test]
 fn reference_lists_exactly_the_http_error_codes() {
     let mut used = BTreeSet::new();
-    let crates = ["src/service/server/src", "src/service/routes/src"];
+    let crates = ["src/service/server/src", "src/service/query-routes/src", "src/service/routes/src"];
     for path in crates.into_iter().flat_map(|folder| source_files(&in_repository(folder))) {
         let text = std::fs::read_to_string(&path).unwrap();
         let source = text.split("#[cfg(test)]\nmod tests {").next().unwrap();

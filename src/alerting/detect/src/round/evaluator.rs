@@ -51,7 +51,7 @@ impl Evaluator {
     /// Checks all apps.
     pub async fn round(&mut self, source: &dyn RollupSource, at: EventTime, known: &Known) -> Result<Round, Error> {
         let all = [AppFilter::all()];
-        let report = Box::pin(stages::run(source, &all, at, known, Purpose::Round, &mut self.cache)).await?;
+        let report = stages::run(source, &all, at, known, Purpose::Round, &mut self.cache).await?;
         let notices = Notice::of(&report.unchecked);
         let is_idle = report.apps.is_empty() && notices.is_empty() && !known.has_receivers;
         let mut round = Round {

@@ -15,7 +15,7 @@ use crate::round::turns::{SPARE_WORK, Turns, Urgency};
 use crate::screening::all_routes::Sweep;
 use crate::screening::calls::BadCalls;
 use crate::screening::suspects::{Screen, Suspicion};
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use hourmark_model::domain::{AppId, EventTime, Minute};
 use hourmark_scan::AppFilter;
 use std::cmp::Reverse;
@@ -106,71 +106,73 @@ pub async fn check(
 }
 
 /// Runs a check that continues the earlier checks with the same cache and apps. The future may be cancelled at any point.
-pub async fn run(
-    source: &dyn RollupSource,
-    apps: &[AppFilter],
+pub fn run<'a>(
+    source: &'a dyn RollupSource,
+    apps: &'a [AppFilter],
     at: EventTime,
-    known: &Known,
+    known: &'a Known,
     purpose: Purpose,
-    cache: &mut Cache,
-) -> Result<Report, Error> {
-    let now = Now(at);
-    if now.ago((WEEK_DAYS + 1) * DAY_MINUTES) == 0 {
-        return Err(Error::NoMinutes(at.hour()));
-    }
-    if std::mem::replace(&mut cache.erasures, known.erasures) != known.erasures {
-        cache.routes.forget_baselines();
-        cache.calls.forget_names();
-    }
-    let reader = &Reader::new(source, now, known);
-    let screen = &Screen::new(now);
-    let totals = reader.screen_totals(apps, screen).await;
-    // A query can be about a time before the backup.
-    let is_restored = known.is_restored && purpose == Purpose::Round;
-    let check = Check {
-        reader,
-        apps,
-        purpose,
-        confirmation: Confirmation { reader, screen, sending: &totals.sending, is_restored },
-    };
+    cache: &'a mut Cache,
+) -> BoxFuture<'a, Result<Report, Error>> {
+    Box::pin(async move {
+        let now = Now(at);
+        if now.ago((WEEK_DAYS + 1) * DAY_MINUTES) == 0 {
+            return Err(Error::NoMinutes(at.hour()));
+        }
+        if std::mem::replace(&mut cache.erasures, known.erasures) != known.erasures {
+            cache.routes.forget_baselines();
+            cache.calls.forget_names();
+        }
+        let reader = &Reader::new(source, now, known);
+        let screen = &Screen::new(now);
+        let totals = reader.screen_totals(apps, screen).await;
+        // A query can be about a time before the backup.
+        let is_restored = known.is_restored && purpose == Purpose::Round;
+        let check = Check {
+            reader,
+            apps,
+            purpose,
+            confirmation: Confirmation { reader, screen, sending: &totals.sending, is_restored },
+        };
 
-    for (partition, hour) in totals.undivided {
-        reader.skip_apps_without_minutes(partition, apps, hour).await;
-    }
-    cache.routes.advance(reader, screen, apps, &totals.versions, check.limit(ROUTINE_WORK_MAX)).await;
-    let suspects = with_worst_routes(totals.suspects, &cache.routes, known);
+        for (partition, hour) in totals.undivided {
+            reader.skip_apps_without_minutes(partition, apps, hour).await;
+        }
+        cache.routes.advance(reader, screen, apps, &totals.versions, check.limit(ROUTINE_WORK_MAX)).await;
+        let suspects = with_worst_routes(totals.suspects, &cache.routes, known);
 
-    let mut followed = check.follow_all(&mut cache.following).await;
-    let mut findings = check.examine_all(&suspects, &followed, &mut cache.examination).await;
-    if cache.costly_objectives != Some(Minute::at(at)) {
-        let begun = reader.work();
-        findings.extend(check.follow_budgets(&mut followed).await);
-        cache.costly_objectives = (reader.work() - begun > SPARE_WORK).then(|| Minute::at(at));
-    }
-    let problems = followed.iter().map(|incident| &incident.finding).chain(&findings);
-    let listed: BTreeSet<AppId> = problems.map(|finding| finding.app.clone()).collect();
-    let watched = check.describe_unconfirmed(&listed).await;
-    let mut new_calls = cache.calls.advance(reader, screen, apps, &listed, check.limit(ROUTINE_WORK_MAX)).await;
+        let mut followed = check.follow_all(&mut cache.following).await;
+        let mut findings = check.examine_all(&suspects, &followed, &mut cache.examination).await;
+        if cache.costly_objectives != Some(Minute::at(at)) {
+            let begun = reader.work();
+            findings.extend(check.follow_budgets(&mut followed).await);
+            cache.costly_objectives = (reader.work() - begun > SPARE_WORK).then(|| Minute::at(at));
+        }
+        let problems = followed.iter().map(|incident| &incident.finding).chain(&findings);
+        let listed: BTreeSet<AppId> = problems.map(|finding| finding.app.clone()).collect();
+        let watched = check.describe_unconfirmed(&listed).await;
+        let mut new_calls = cache.calls.advance(reader, screen, apps, &listed, check.limit(ROUTINE_WORK_MAX)).await;
 
-    let new = findings.iter_mut().chain(&mut new_calls).collect();
-    let open = if purpose == Purpose::Round { followed.as_mut_slice() } else { &mut [] };
-    reader.trace(new, open, &mut cache.tracing, check.limit(FINDING_WORK_MAX)).await;
-    if purpose == Purpose::Round {
-        reader.notice_common_silence(apps, &mut findings).await;
-        check.name_remedies(&mut followed).await;
-    }
+        let new = findings.iter_mut().chain(&mut new_calls).collect();
+        let open = if purpose == Purpose::Round { followed.as_mut_slice() } else { &mut [] };
+        reader.trace(new, open, &mut cache.tracing, check.limit(FINDING_WORK_MAX)).await;
+        if purpose == Purpose::Round {
+            reader.notice_common_silence(apps, &mut findings).await;
+            check.name_remedies(&mut followed).await;
+        }
 
-    let unchecked = reader.unchecked().clone();
-    Ok(Report {
-        apps: totals.versions.into_keys().filter(|app| reader.is_checked(app)).collect(),
-        sending: totals.sending,
-        followed,
-        findings,
-        watched,
-        bad_calls: cache.calls.with(new_calls, at),
-        unchecked,
-        partition_count: partitions_of(source, apps).len(),
-        work: reader.work(),
+        let unchecked = reader.unchecked().clone();
+        Ok(Report {
+            apps: totals.versions.into_keys().filter(|app| reader.is_checked(app)).collect(),
+            sending: totals.sending,
+            followed,
+            findings,
+            watched,
+            bad_calls: cache.calls.with(new_calls, at),
+            unchecked,
+            partition_count: partitions_of(source, apps).len(),
+            work: reader.work(),
+        })
     })
 }
 

@@ -45,7 +45,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
         );
     }
     // One task drives all connections, so one thread avoids that threads wake each other.
-    block_on_runtime(&mut Builder::new_current_thread(), execute(arguments))
+    block_on_runtime(&mut Builder::new_current_thread(), std::pin::pin!(execute(arguments)))
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {

@@ -20,6 +20,7 @@ use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{SCAN_TIME_MAX, Scan, named};
 use futures::TryStreamExt as _;
+use futures::future::BoxFuture;
 use hourmark_analysis::topology::{Edge, places};
 use hourmark_auth::Scope;
 use hourmark_model::domain::{AppId, Route};
@@ -63,14 +64,17 @@ struct Listing {
 
 impl Query {
     /// Returns the selected calls, and for a local read how current they are.
-    pub async fn calls(
-        &self,
-        selection: &CallSelection,
-        consistency: &Consistency,
-    ) -> Result<(CallsResponse, Vec<AsOf>), Error> {
-        let read = self.in_finest(&selection.range, None, |grid| Box::pin(self.calls_in(grid, selection, consistency)));
-        let too_long = |_| Error::Unavailable("the query timed out: use a shorter time range".to_owned());
-        tokio::time::timeout(SCAN_TIME_MAX, read).await.map_err(too_long)?
+    pub fn calls<'a>(
+        &'a self,
+        selection: &'a CallSelection,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<(CallsResponse, Vec<AsOf>), Error>> {
+        Box::pin(async move {
+            let read =
+                self.in_finest(&selection.range, None, |grid| Box::pin(self.calls_in(grid, selection, consistency)));
+            let too_long = |_| Error::Unavailable("the query timed out: use a shorter time range".to_owned());
+            tokio::time::timeout(SCAN_TIME_MAX, read).await.map_err(too_long)?
+        })
     }
 
     async fn calls_in(

@@ -7,6 +7,7 @@ use crate::request::Consistency;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{Scan, filters};
 use futures::TryStreamExt as _;
+use futures::future::BoxFuture;
 use hourmark_analysis::topology::Edge;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{AppId, Hour, Minute, OWN_APP_TARGET, Route};
@@ -77,37 +78,43 @@ impl Query {
     }
 
     /// Returns the targets of all apps, the busiest first.
-    pub async fn edges(&self, hours: Range<Hour>, consistency: &Consistency) -> Result<Vec<Edge>, Error> {
-        let period = Minute::of(hours.start)..Minute::of(hours.end);
-        let periods = Spans(vec![period]);
-        let companions: Vec<_> = filters(None, "", "").into_iter().map(AppFilter::calls).collect();
-        let scan =
-            Scan { routes: RouteFilter::Each, ..Scan::new(companions.clone(), periods.clone(), Reduction::Apps) };
-        let mut pages = self.pages(scan, consistency).await?;
-        let mut targets = Vec::new();
-        while let Some((page, _)) = pages.try_next().await? {
-            targets.extend(
-                page.series
-                    .into_iter()
-                    .filter_map(|series| Some((Reverse(series.of(0)?.count()), series.app, series.route?))),
-            );
-            self.reserve(targets.len() * EDGE_BYTES)?;
-        }
-        if targets.is_empty() {
-            return Ok(Vec::new());
-        }
-        let mut resolver = self.resolver(&companions, &Scope::all(), periods, consistency).await?;
-        let names =
-            targets.iter().flat_map(|(_, companion, target)| resolver.needed_names(companion, target)).collect();
-        self.look_up(&mut resolver, names, consistency).await?;
-        let resolve = move || {
-            targets.sort_unstable();
-            let edges = targets.into_iter().filter_map(|(_, companion, target)| {
-                Some(Edge { caller: companion.owner(), apps: resolver.apps(&companion, &target)?, target })
-            });
-            edges.collect()
-        };
-        Ok(self.compute(resolve).await)
+    pub fn edges<'a>(
+        &'a self,
+        hours: Range<Hour>,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<Vec<Edge>, Error>> {
+        Box::pin(async move {
+            let period = Minute::of(hours.start)..Minute::of(hours.end);
+            let periods = Spans(vec![period]);
+            let companions: Vec<_> = filters(None, "", "").into_iter().map(AppFilter::calls).collect();
+            let scan =
+                Scan { routes: RouteFilter::Each, ..Scan::new(companions.clone(), periods.clone(), Reduction::Apps) };
+            let mut pages = self.pages(scan, consistency).await?;
+            let mut targets = Vec::new();
+            while let Some((page, _)) = pages.try_next().await? {
+                targets.extend(
+                    page.series
+                        .into_iter()
+                        .filter_map(|series| Some((Reverse(series.of(0)?.count()), series.app, series.route?))),
+                );
+                self.reserve(targets.len() * EDGE_BYTES)?;
+            }
+            if targets.is_empty() {
+                return Ok(Vec::new());
+            }
+            let mut resolver = self.resolver(&companions, &Scope::all(), periods, consistency).await?;
+            let names =
+                targets.iter().flat_map(|(_, companion, target)| resolver.needed_names(companion, target)).collect();
+            self.look_up(&mut resolver, names, consistency).await?;
+            let resolve = move || {
+                targets.sort_unstable();
+                let edges = targets.into_iter().filter_map(|(_, companion, target)| {
+                    Some(Edge { caller: companion.owner(), apps: resolver.apps(&companion, &target)?, target })
+                });
+                edges.collect()
+            };
+            Ok(self.compute(resolve).await)
+        })
     }
 }
 

@@ -19,6 +19,7 @@ use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{PERIODS_MAX, SCAN_TIME_MAX, Scan};
 use futures::TryStreamExt as _;
+use futures::future::BoxFuture;
 use hourmark_analysis::deploys::{self, Found, Traffic};
 use hourmark_model::domain::{AppId, Hour, LabelName, LabelValue, MINUTES, Minute, Resolution};
 use hourmark_result_rows::{Caveats, Times};
@@ -61,20 +62,22 @@ struct Search<'a> {
 
 impl Query {
     /// Lists the deploys of an app that began in a time range, which must have both ends.
-    pub async fn deploys(
-        &self,
-        app: &AppId,
-        range: &TimeRange,
-        consistency: &Consistency,
-    ) -> Result<DeploysResponse, Error> {
-        let grid = Grid::new(Resolution::Hour, self.conditions().minutes_from());
-        range.check_fits(grid)?;
-        let period = range.period(grid);
-        // The clocks of senders may be ahead.
-        let end = period.end.next_hour().min(Hour(self.conditions().now().hour().0 + 2));
-        let search = Search { query: self, app, consistency, windows: Vec::new(), first: end, as_of: None };
-        let too_long = |_| Error::Unavailable("the query timed out: use a shorter time range".to_owned());
-        tokio::time::timeout(SCAN_TIME_MAX, search.finish(period)).await.map_err(too_long)?
+    pub fn deploys<'a>(
+        &'a self,
+        app: &'a AppId,
+        range: &'a TimeRange,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<DeploysResponse, Error>> {
+        Box::pin(async move {
+            let grid = Grid::new(Resolution::Hour, self.conditions().minutes_from());
+            range.check_fits(grid)?;
+            let period = range.period(grid);
+            // The clocks of senders may be ahead.
+            let end = period.end.next_hour().min(Hour(self.conditions().now().hour().0 + 2));
+            let search = Search { query: self, app, consistency, windows: Vec::new(), first: end, as_of: None };
+            let too_long = |_| Error::Unavailable("the query timed out: use a shorter time range".to_owned());
+            tokio::time::timeout(SCAN_TIME_MAX, search.finish(period)).await.map_err(too_long)?
+        })
     }
 }
 

@@ -18,7 +18,7 @@ use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::request::Consistency;
 use bytes::Bytes;
 use cluster_base::{Offset, PartitionId};
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::{RetainedEntry, Token};
 use hourmark_scan::{EventGap, EventRun, EventSelection, EventStart};
@@ -100,46 +100,50 @@ struct Lane {
 
 impl Query {
     /// Returns the next page of retained events.
-    pub async fn events(&self, request: PageRequest) -> Result<MergedPage, PageError> {
-        let began = Instant::now();
-        let mut lanes = self.open_lanes(&request.start, request.until.as_ref()).await?;
-        let known_ms = match &request.start {
-            Start::Cursor(cursor) => cursor.passed_ms,
-            Start::From(_) => None,
-        };
-        if let Some(time_ms) = known_ms
-            && self.skips_entries_after(&lanes, time_ms).await?
-        {
-            return Err(PageError::Gap(EventGap::Foreign));
-        }
-        while lanes.iter().all(|lane| lane.arrival_ms().is_none()) {
-            let least = if lanes.iter().any(Lane::has_more) { CHECKPOINT_WAIT } else { Duration::ZERO };
-            if began.elapsed() >= request.wait.max(least) {
-                break;
+    pub fn events(&self, request: PageRequest) -> BoxFuture<'_, Result<MergedPage, PageError>> {
+        Box::pin(async move {
+            let began = Instant::now();
+            let mut lanes = self.open_lanes(&request.start, request.until.as_ref()).await?;
+            let known_ms = match &request.start {
+                Start::Cursor(cursor) => cursor.passed_ms,
+                Start::From(_) => None,
+            };
+            if let Some(time_ms) = known_ms
+                && self.skips_entries_after(&lanes, time_ms).await?
+            {
+                return Err(PageError::Gap(EventGap::Foreign));
             }
-            sleep(POLL_INTERVAL).await;
-            lanes = self.open_lanes(&Start::Cursor(self.cursor_of(&lanes)), request.until.as_ref()).await?;
-        }
-        self.admit(&Consistency::Linearizable, Instant::now() + self.settings().read_timeout).await?;
-        let batches = self.merge_lanes(&mut lanes).await?;
-        let passed_ms = self.passed_ms(&lanes, known_ms).await;
-        let next = Cursor { passed_ms, ..self.cursor_of(&lanes) };
-        Ok(MergedPage { batches, next, has_more: lanes.iter().any(Lane::has_more) })
+            while lanes.iter().all(|lane| lane.arrival_ms().is_none()) {
+                let least = if lanes.iter().any(Lane::has_more) { CHECKPOINT_WAIT } else { Duration::ZERO };
+                if began.elapsed() >= request.wait.max(least) {
+                    break;
+                }
+                sleep(POLL_INTERVAL).await;
+                lanes = self.open_lanes(&Start::Cursor(self.cursor_of(&lanes)), request.until.as_ref()).await?;
+            }
+            self.admit(&Consistency::Linearizable, Instant::now() + self.settings().read_timeout).await?;
+            let batches = self.merge_lanes(&mut lanes).await?;
+            let passed_ms = self.passed_ms(&lanes, known_ms).await;
+            let next = Cursor { passed_ms, ..self.cursor_of(&lanes) };
+            Ok(MergedPage { batches, next, has_more: lanes.iter().any(Lane::has_more) })
+        })
     }
 
     /// Returns how far back the events of all partitions reach.
-    pub async fn retained_events(&self) -> Result<RetainedEvents, Error> {
-        if !self.conditions().event_settings().retains_events() {
-            return Ok(RetainedEvents::default());
-        }
-        match self.open_lanes(&Start::From(EventStart::Latest), None).await {
-            Ok(lanes) => Ok(RetainedEvents {
-                since: lanes.iter().map(|lane| lane.rest.usage.since_ms).max().map(|ms| EventTime(ms).to_string()),
-                bytes: lanes.iter().map(|lane| lane.rest.usage.bytes).sum(),
-            }),
-            Err(PageError::Gap(_)) => Ok(RetainedEvents::default()),
-            Err(PageError::Query(error)) => Err(error),
-        }
+    pub fn retained_events(&self) -> BoxFuture<'_, Result<RetainedEvents, Error>> {
+        Box::pin(async move {
+            if !self.conditions().event_settings().retains_events() {
+                return Ok(RetainedEvents::default());
+            }
+            match self.open_lanes(&Start::From(EventStart::Latest), None).await {
+                Ok(lanes) => Ok(RetainedEvents {
+                    since: lanes.iter().map(|lane| lane.rest.usage.since_ms).max().map(|ms| EventTime(ms).to_string()),
+                    bytes: lanes.iter().map(|lane| lane.rest.usage.bytes).sum(),
+                }),
+                Err(PageError::Gap(_)) => Ok(RetainedEvents::default()),
+                Err(PageError::Query(error)) => Err(error),
+            }
+        })
     }
 
     /// Finds the position in each partition, without fetching any entry.

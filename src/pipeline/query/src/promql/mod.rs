@@ -1,4 +1,4 @@
-//! PromQL over the rollups. No I/O: `query::prometheus` in `hourmark-routes` does the reading.
+//! PromQL over the rollups. No I/O: `prometheus` in `hourmark-query-routes` does the reading.
 //!
 //! ```text
 //!   text ──▶ syntax ──▶ lower ──▶ Plan ──▶ Columns ──▶ a Reading for each selector ──▶ evaluate ──▶ result

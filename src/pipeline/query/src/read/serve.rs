@@ -13,6 +13,7 @@ use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::state::{HourRow, Version};
 use bytes::Bytes;
 use cluster_base::PartitionId;
+use futures::future::BoxFuture;
 use hourmark_model::domain::{Hour, Quantile};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::SeriesSelection;
@@ -35,19 +36,21 @@ enum RowForm {
 
 impl PartitionReader {
     /// Serves an encoded [`Request`] for a partition that this node leads. A failure is also encoded as a response.
-    pub async fn serve(&self, partition: PartitionId, request: &[u8]) -> Bytes {
-        let response = match Request::decode(request) {
-            Ok(request) => {
-                let deadline = Instant::now() + Duration::from_millis(request.timeout_ms).min(TIMEOUT_MAX);
-                self.respond(partition, request.query, deadline).await.map_err(|error| match error {
-                    // A retry can succeed: a read error may pass, and a leader with damaged data stops and is replaced.
-                    ReadError::Failed(_) => ReadError::Unavailable(error.to_string()),
-                    other => other,
-                })
-            }
-            Err(unreadable) => Err(ReadError::Failed(unreadable.to_string())),
-        };
-        encode_response(&response)
+    pub fn serve<'a>(&'a self, partition: PartitionId, request: &'a [u8]) -> BoxFuture<'a, Bytes> {
+        Box::pin(async move {
+            let response = match Request::decode(request) {
+                Ok(request) => {
+                    let deadline = Instant::now() + Duration::from_millis(request.timeout_ms).min(TIMEOUT_MAX);
+                    self.respond(partition, request.query, deadline).await.map_err(|error| match error {
+                        // A retry can succeed: a read error may pass, and a leader with damaged data stops and is replaced.
+                        ReadError::Failed(_) => ReadError::Unavailable(error.to_string()),
+                        other => other,
+                    })
+                }
+                Err(unreadable) => Err(ReadError::Failed(unreadable.to_string())),
+            };
+            encode_response(&response)
+        })
     }
 
     /// Serves a request, and marks a response that may lack quarantined events.

@@ -40,6 +40,9 @@ pub const SCAN_TIME_MAX: Duration = Duration::from_secs(30);
 /// What was kept of a page, and how far this node's replica was if that was read.
 pub type ReducedPage = (Accumulator, Option<AsOf>);
 
+/// What a scan has read in each of its rounds.
+pub type Rounds<T> = BoxStream<'static, Result<Vec<T>, Error>>;
+
 /// A page that may lack events.
 pub struct PartialPage {
     /// The events that it has.
@@ -86,7 +89,7 @@ pub(super) fn rounds<Page, Read>(
     parts: Vec<Part>,
     pages_max: usize,
     read: impl Fn(Part) -> Read + Send + 'static,
-) -> BoxStream<'static, Result<Vec<Page>, Error>>
+) -> Rounds<Page>
 where
     Page: Send + 'static,
     Read: Future<Output = Result<(Page, Option<Cursor>), Error>> + Send + 'static,
@@ -121,94 +124,110 @@ where
 
 impl Query {
     /// What a scan keeps of all its pages. `as_of` has the oldest state of each partition that was read at this node.
-    pub async fn run_scan(&self, scan: Scan, consistency: &Consistency) -> Result<(Accumulator, Vec<AsOf>), Error> {
-        let (reduction, begin) = (scan.reduction.clone(), Instant::now());
-        let mut pages = self.pages(scan, consistency).await?;
-        let (mut all, mut as_of) = (Accumulator::default(), BTreeMap::new());
-        let too_long = |_| {
-            let seconds = SCAN_TIME_MAX.as_secs();
-            Error::Unavailable(format!(
-                "the query timed out after {seconds} s: use a shorter time range, or select fewer apps with `prefix`"
-            ))
-        };
-        while let Some((page, at)) = timeout_at(begin + SCAN_TIME_MAX, pages.try_next()).await.map_err(too_long)?? {
-            let (reduction, sketch) = (reduction.clone(), self.settings().sketch.clone());
-            let add = move || {
-                all.add(page, &reduction, &sketch);
-                all
+    pub fn run_scan<'a>(
+        &'a self,
+        scan: Scan,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<(Accumulator, Vec<AsOf>), Error>> {
+        Box::pin(async move {
+            let (reduction, begin) = (scan.reduction.clone(), Instant::now());
+            let mut pages = self.pages(scan, consistency).await?;
+            let (mut all, mut as_of) = (Accumulator::default(), BTreeMap::new());
+            let too_long = |_| {
+                let seconds = SCAN_TIME_MAX.as_secs();
+                Error::Unavailable(format!(
+                    "the query timed out after {seconds} s: use a shorter time range, or select fewer apps with `prefix`"
+                ))
             };
-            all = self.compute(add).await;
-            if let Some(at) = at {
-                as_of.entry(at.partition).or_insert(at);
+            while let Some((page, at)) =
+                timeout_at(begin + SCAN_TIME_MAX, pages.try_next()).await.map_err(too_long)??
+            {
+                let (reduction, sketch) = (reduction.clone(), self.settings().sketch.clone());
+                let add = move || {
+                    all.add(page, &reduction, &sketch);
+                    all
+                };
+                all = self.compute(add).await;
+                if let Some(at) = at {
+                    as_of.entry(at.partition).or_insert(at);
+                }
             }
-        }
-        Ok((all, as_of.into_values().collect()))
+            Ok((all, as_of.into_values().collect()))
+        })
     }
 
     /// The pages of a scan, in no order. They are read as they are taken.
-    pub async fn pages(
-        &self,
+    pub fn pages<'a>(
+        &'a self,
         scan: Scan,
-        consistency: &Consistency,
-    ) -> Result<BoxStream<'static, Result<ReducedPage, Error>>, Error> {
-        // An app that is counted from histograms marks the response, even if it has no groups.
-        let needs_apps = scan.reduction == Reduction::Groups && self.may_have_buckets(&scan);
-        let reduction = if needs_apps { Reduction::Apps } else { scan.reduction.clone() };
-        let pages = self.read_parts(self.parts(scan, consistency).await?, reduction, consistency);
-        Ok(pages.map(|page| page?.complete()).boxed())
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<BoxStream<'static, Result<ReducedPage, Error>>, Error>> {
+        Box::pin(async move {
+            // An app that is counted from histograms marks the response, even if it has no groups.
+            let needs_apps = scan.reduction == Reduction::Groups && self.may_have_buckets(&scan);
+            let reduction = if needs_apps { Reduction::Apps } else { scan.reduction.clone() };
+            let pages = self.read_parts(self.parts(scan, consistency).await?, reduction, consistency);
+            Ok(pages.map(|page| page?.complete()).boxed())
+        })
     }
 
     /// Like [`Query::pages`], but reads only the wanted groups of each app. The pages may still have others.
     ///
     /// Looking up all their names in each app would take time in the square of their number.
-    pub async fn pages_of(
-        &self,
+    pub fn pages_of<'a>(
+        &'a self,
         scan: Scan,
-        wanted: &[SeriesKey],
-        consistency: &Consistency,
-    ) -> Result<BoxStream<'static, Result<ReducedPage, Error>>, Error> {
-        let mut groups: BTreeMap<&str, BTreeSet<_>> = BTreeMap::new();
-        for (app, group) in wanted {
-            groups.entry(app.as_str()).or_default().extend(group.clone());
-        }
-        let reduction = scan.reduction.clone();
-        let mut parts = self.parts(scan, consistency).await?;
-        for Part { selection, .. } in parts.iter_mut().filter(|part| !part.selection.apps.is_prefix) {
-            selection.groups = groups.get(selection.apps.text.as_str()).into_iter().flatten().cloned().collect();
-        }
-        Ok(self.read_parts(parts, reduction, consistency).map(|page| page?.complete()).boxed())
+        wanted: &'a [SeriesKey],
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<BoxStream<'static, Result<ReducedPage, Error>>, Error>> {
+        Box::pin(async move {
+            let mut groups: BTreeMap<&str, BTreeSet<_>> = BTreeMap::new();
+            for (app, group) in wanted {
+                groups.entry(app.as_str()).or_default().extend(group.clone());
+            }
+            let reduction = scan.reduction.clone();
+            let mut parts = self.parts(scan, consistency).await?;
+            for Part { selection, .. } in parts.iter_mut().filter(|part| !part.selection.apps.is_prefix) {
+                selection.groups = groups.get(selection.apps.text.as_str()).into_iter().flatten().cloned().collect();
+            }
+            Ok(self.read_parts(parts, reduction, consistency).map(|page| page?.complete()).boxed())
+        })
     }
 
     /// Like [`Query::pages`], but reads only the apps of one partition that come after `after`, and continues after a page that lacks
     /// minutes.
-    pub async fn partial_pages(
-        &self,
+    pub fn partial_pages<'a>(
+        &'a self,
         partition: PartitionId,
         scan: Scan,
         after: Option<AppId>,
-        consistency: &Consistency,
-    ) -> Result<BoxStream<'static, Result<PartialPage, Error>>, Error> {
-        let reduction = scan.reduction.clone();
-        let mut parts = self.parts(scan, consistency).await?;
-        parts.retain(|part| part.partition == partition);
-        parts.iter_mut().for_each(|part| part.selection.after = after.clone().map(Cursor::after_app));
-        Ok(self.read_parts(parts, reduction, consistency))
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<BoxStream<'static, Result<PartialPage, Error>>, Error>> {
+        Box::pin(async move {
+            let reduction = scan.reduction.clone();
+            let mut parts = self.parts(scan, consistency).await?;
+            parts.retain(|part| part.partition == partition);
+            parts.iter_mut().for_each(|part| part.selection.after = after.clone().map(Cursor::after_app));
+            Ok(self.read_parts(parts, reduction, consistency))
+        })
     }
 
     /// Finds out whether these apps [lack quarantined events](Query::lacks_quarantined) in some hours, without reading their rollups.
-    pub async fn check_quarantine(
-        &self,
+    pub fn check_quarantine<'a>(
+        &'a self,
         apps: Vec<AppFilter>,
         hours: Range<Hour>,
-        consistency: &Consistency,
-    ) -> Result<(), Error> {
-        let period = Some(Minute::of(hours.start)..Minute::of(hours.end)).filter(|period| !period.is_empty());
-        let mut parts =
-            self.parts(Scan::new(apps, Spans(Vec::from_iter(period)), Reduction::Totals), consistency).await?;
-        // Every page of a scan is checked as a whole, and the page after the last app is empty.
-        let last = AppId::new(&char::MAX.to_string()).expect("it is no control character");
-        parts.iter_mut().for_each(|part| part.selection.after = Some(Cursor::after_app(last.clone())));
-        self.read_parts(parts, Reduction::Totals, consistency).try_for_each(|_| std::future::ready(Ok(()))).await
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let period = Some(Minute::of(hours.start)..Minute::of(hours.end)).filter(|period| !period.is_empty());
+            let mut parts =
+                self.parts(Scan::new(apps, Spans(Vec::from_iter(period)), Reduction::Totals), consistency).await?;
+            // Every page of a scan is checked as a whole, and the page after the last app is empty.
+            let last = AppId::new(&char::MAX.to_string()).expect("it is no control character");
+            parts.iter_mut().for_each(|part| part.selection.after = Some(Cursor::after_app(last.clone())));
+            self.read_parts(parts, Reduction::Totals, consistency).try_for_each(|_| std::future::ready(Ok(()))).await
+        })
     }
 
     fn read_parts(
@@ -236,21 +255,23 @@ impl Query {
 
     /// Like [`Query::pages`], but the series of an app are consecutive, and no page is in flight between two rounds. Such a page would
     /// run into its deadline while a slow client takes the earlier ones.
-    pub async fn rounds_of_pages(
-        &self,
+    pub fn rounds_of_pages<'a>(
+        &'a self,
         scan: Scan,
-        consistency: &Consistency,
-    ) -> Result<BoxStream<'static, Result<Vec<ReducedPage>, Error>>, Error> {
-        let (query, reduction, is_local) =
-            (self.clone(), scan.reduction.clone(), matches!(consistency, Consistency::Local(_)));
-        let read = move |part: Part| {
-            let (query, reduction) = (query.clone(), reduction.clone());
-            async move {
-                let (page, through) = query.read_part(&part, &reduction, is_local).await?;
-                Ok((page.complete()?, through))
-            }
-        };
-        Ok(rounds(self.parts(scan, consistency).await?, ROUND_PAGES, read))
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<Rounds<ReducedPage>, Error>> {
+        Box::pin(async move {
+            let (query, reduction, is_local) =
+                (self.clone(), scan.reduction.clone(), matches!(consistency, Consistency::Local(_)));
+            let read = move |part: Part| {
+                let (query, reduction) = (query.clone(), reduction.clone());
+                async move {
+                    let (page, through) = query.read_part(&part, &reduction, is_local).await?;
+                    Ok((page.complete()?, through))
+                }
+            };
+            Ok(rounds(self.parts(scan, consistency).await?, ROUND_PAGES, read))
+        })
     }
 
     /// Returns the partitions that can have these apps.

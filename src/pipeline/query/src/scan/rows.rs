@@ -6,7 +6,7 @@
 
 use super::Scan;
 use super::accumulator::{Accumulator, Reduction};
-use super::pages::{Part, rounds};
+use super::pages::{Part, Rounds, rounds};
 use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
@@ -17,8 +17,8 @@ use crate::request::Consistency;
 use crate::request::measures::Measures;
 use crate::response::AsOf;
 use bytes::Bytes;
-use futures::future::try_join_all;
-use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
+use futures::future::{BoxFuture, try_join_all};
+use futures::stream::{StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, Quantile, Rollup, Route};
 use hourmark_result_rows::Measured;
 use tokio::time::Instant;
@@ -88,64 +88,68 @@ impl Row {
 
 impl Query {
     /// Like [`Query::rounds_of_pages`] for a scan of each series, but returns rows.
-    pub async fn rounds_of_rows(
-        &self,
+    pub fn rounds_of_rows<'a>(
+        &'a self,
         scan: Scan,
-        measures: &Measures,
-        consistency: &Consistency,
-    ) -> Result<BoxStream<'static, Result<Vec<SeriesRows>, Error>>, Error> {
-        assert_eq!(scan.reduction, Reduction::Apps);
-        if !self.can_leaders_measure(&scan, measures, consistency) {
-            let rounds = self.rounds_of_pages(scan, consistency).await?.map_ok(|pages| {
-                let series = pages.into_iter().flat_map(|(page, _)| page.series);
-                series
-                    .map(|found| SeriesRows {
-                        app: found.app,
-                        group: found.route,
-                        rows: Row::of_rollups(found.rollups),
-                    })
-                    .collect()
-            });
-            return Ok(rounds.boxed());
-        }
-        let (query, quantiles) = (self.clone(), measures.quantiles.clone());
-        let read = move |part: Part| {
-            let (query, quantiles) = (query.clone(), quantiles.clone());
-            async move {
-                let mut page = query.read_numbers(&part, Reduction::Apps, quantiles).await?;
-                let through = page.through.take();
-                let series = page.into_series();
-                let series =
-                    series.map(|(app, group, rows)| SeriesRows { app, group, rows: Row::of_numbers(rows, &part) });
-                Ok((series.collect::<Vec<_>>(), through))
+        measures: &'a Measures,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<Rounds<SeriesRows>, Error>> {
+        Box::pin(async move {
+            assert_eq!(scan.reduction, Reduction::Apps);
+            if !self.can_leaders_measure(&scan, measures, consistency) {
+                let rounds = self.rounds_of_pages(scan, consistency).await?.map_ok(|pages| {
+                    let series = pages.into_iter().flat_map(|(page, _)| page.series);
+                    series
+                        .map(|found| SeriesRows {
+                            app: found.app,
+                            group: found.route,
+                            rows: Row::of_rollups(found.rollups),
+                        })
+                        .collect()
+                });
+                return Ok(rounds.boxed());
             }
-        };
-        let rounds = rounds(self.parts(scan, consistency).await?, ROUND_PAGES, read);
-        Ok(rounds.map_ok(|pages| pages.into_iter().flatten().collect()).boxed())
+            let (query, quantiles) = (self.clone(), measures.quantiles.clone());
+            let read = move |part: Part| {
+                let (query, quantiles) = (query.clone(), quantiles.clone());
+                async move {
+                    let mut page = query.read_numbers(&part, Reduction::Apps, quantiles).await?;
+                    let through = page.through.take();
+                    let series = page.into_series();
+                    let series =
+                        series.map(|(app, group, rows)| SeriesRows { app, group, rows: Row::of_numbers(rows, &part) });
+                    Ok((series.collect::<Vec<_>>(), through))
+                }
+            };
+            let rounds = rounds(self.parts(scan, consistency).await?, ROUND_PAGES, read);
+            Ok(rounds.map_ok(|pages| pages.into_iter().flatten().collect()).boxed())
+        })
     }
 
     /// Like [`Query::run_scan`] for a scan of totals, but returns rows.
-    pub async fn total_rows(
-        &self,
+    pub fn total_rows<'a>(
+        &'a self,
         scan: Scan,
-        measures: &Measures,
-        consistency: &Consistency,
-    ) -> Result<TotalRows, Error> {
-        assert_eq!(scan.reduction, Reduction::Totals);
-        let is_one_app = matches!(&scan.apps[..], [apps] if !apps.is_prefix);
-        if !is_one_app || !self.can_leaders_measure(&scan, measures, consistency) {
-            let (Accumulator { totals, has_overflow, .. }, as_of) = self.run_scan(scan, consistency).await?;
-            return Ok(TotalRows { rows: Row::of_rollups(totals), has_overflow, as_of });
-        }
-        // The parts have consecutive periods, and each has one page, because no page ends within the total of an app.
-        let parts = self.parts(scan, consistency).await?;
-        let reads = parts.iter().map(|part| self.read_numbers(part, Reduction::Totals, measures.quantiles.clone()));
-        let mut all = TotalRows { rows: Vec::new(), has_overflow: false, as_of: Vec::new() };
-        for (page, part) in try_join_all(reads).await?.into_iter().zip(&parts) {
-            all.has_overflow |= page.has_overflow;
-            all.rows.extend(Row::of_numbers(page.into_totals(), part));
-        }
-        Ok(all)
+        measures: &'a Measures,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<TotalRows, Error>> {
+        Box::pin(async move {
+            assert_eq!(scan.reduction, Reduction::Totals);
+            let is_one_app = matches!(&scan.apps[..], [apps] if !apps.is_prefix);
+            if !is_one_app || !self.can_leaders_measure(&scan, measures, consistency) {
+                let (Accumulator { totals, has_overflow, .. }, as_of) = self.run_scan(scan, consistency).await?;
+                return Ok(TotalRows { rows: Row::of_rollups(totals), has_overflow, as_of });
+            }
+            // The parts have consecutive periods, and each has one page, because no page ends within the total of an app.
+            let parts = self.parts(scan, consistency).await?;
+            let reads = parts.iter().map(|part| self.read_numbers(part, Reduction::Totals, measures.quantiles.clone()));
+            let mut all = TotalRows { rows: Vec::new(), has_overflow: false, as_of: Vec::new() };
+            for (page, part) in try_join_all(reads).await?.into_iter().zip(&parts) {
+                all.has_overflow |= page.has_overflow;
+                all.rows.extend(Row::of_numbers(page.into_totals(), part));
+            }
+            Ok(all)
+        })
     }
 
     fn can_leaders_measure(&self, scan: &Scan, measures: &Measures, consistency: &Consistency) -> bool {

@@ -9,6 +9,7 @@ use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{PERIODS_MAX, Scan};
+use futures::future::BoxFuture;
 use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
 use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans, TimeFilter};
@@ -44,45 +45,51 @@ struct Reader<'a> {
 
 impl Query {
     /// Reads the totals and all routes of a baseline and a new version, which `versions` has in this order.
-    pub async fn version_pair(
-        &self,
-        app: &AppId,
-        versions: [&Label; 2],
-        range: &TimeRange,
+    pub fn version_pair<'a>(
+        &'a self,
+        app: &'a AppId,
+        versions: [&'a Label; 2],
+        range: &'a TimeRange,
         window: Resolution,
-        consistency: &Consistency,
-    ) -> Result<(VersionPair, Option<AsOf>), Error> {
-        let period = range.period(window);
-        let times = &range.times_in(&period, window.into());
-        let [old, new] = versions.map(|version| Reader { query: self, app, version, times, consistency });
-        let (new_windows, as_of) = new.windows(&period, window).await?;
-        let (old_windows, _) = old.windows(&period, window).await?;
-        let [old_span, mut new_span] =
-            [&old_windows, &new_windows].map(|windows| span_of(windows).unwrap_or(period.clone()));
-        let is_paired = if new_windows.iter().any(|(window, _)| window.end.0 - window.start.0 > 1) {
-            // The range was read in hours, but the new version's part of it may be short enough for minutes.
-            let (old_minutes, _) = old.windows(&new_span, Resolution::Minute).await?;
-            let (new_minutes, _) = new.windows(&new_span, Resolution::Minute).await?;
-            new_span = span_of(&new_minutes).unwrap_or(new_span);
-            ran_side_by_side(&old_minutes, &new_minutes, &new_span)
-        } else {
-            ran_side_by_side(&old_windows, &new_windows, &new_span)
-        };
-        let current = new.rollups(&new_span, if is_paired { PAIRED_PERIODS } else { SEPARATE_PERIODS }).await?;
-        let baseline = old.rollups(&old_span, SEPARATE_PERIODS).await?;
-        let totals = current.total.iter().chain(&baseline.total);
-        let mut pair = VersionPair {
-            buckets: totals.filter_map(|total| total.0.buckets().cloned()).reduce(|all, next| all.union(&next)),
-            app_id: app.to_string(),
-            times: Times::from(&period),
-            caveats: Caveats { cut: range.cut(window), selected: range.selected(window.into()), ..Caveats::default() },
-            relative_accuracy: self.settings().sketch.relative_accuracy(),
-            current: VersionRollups { windows_ms: self.so_far_ms(&new_windows, times), ..current },
-            baseline: VersionRollups { windows_ms: self.so_far_ms(&old_windows, times), ..baseline },
-            concurrent: if is_paired { Some(old.rollups(&new_span, PAIRED_PERIODS).await?) } else { None },
-        };
-        self.mark_sides(app, [old_span, new_span], pair.rollups_mut(), consistency).await?;
-        Ok((pair, as_of))
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<(VersionPair, Option<AsOf>), Error>> {
+        Box::pin(async move {
+            let period = range.period(window);
+            let times = &range.times_in(&period, window.into());
+            let [old, new] = versions.map(|version| Reader { query: self, app, version, times, consistency });
+            let (new_windows, as_of) = new.windows(&period, window).await?;
+            let (old_windows, _) = old.windows(&period, window).await?;
+            let [old_span, mut new_span] =
+                [&old_windows, &new_windows].map(|windows| span_of(windows).unwrap_or(period.clone()));
+            let is_paired = if new_windows.iter().any(|(window, _)| window.end.0 - window.start.0 > 1) {
+                // The range was read in hours, but the new version's part of it may be short enough for minutes.
+                let (old_minutes, _) = old.windows(&new_span, Resolution::Minute).await?;
+                let (new_minutes, _) = new.windows(&new_span, Resolution::Minute).await?;
+                new_span = span_of(&new_minutes).unwrap_or(new_span);
+                ran_side_by_side(&old_minutes, &new_minutes, &new_span)
+            } else {
+                ran_side_by_side(&old_windows, &new_windows, &new_span)
+            };
+            let current = new.rollups(&new_span, if is_paired { PAIRED_PERIODS } else { SEPARATE_PERIODS }).await?;
+            let baseline = old.rollups(&old_span, SEPARATE_PERIODS).await?;
+            let totals = current.total.iter().chain(&baseline.total);
+            let mut pair = VersionPair {
+                buckets: totals.filter_map(|total| total.0.buckets().cloned()).reduce(|all, next| all.union(&next)),
+                app_id: app.to_string(),
+                times: Times::from(&period),
+                caveats: Caveats {
+                    cut: range.cut(window),
+                    selected: range.selected(window.into()),
+                    ..Caveats::default()
+                },
+                relative_accuracy: self.settings().sketch.relative_accuracy(),
+                current: VersionRollups { windows_ms: self.so_far_ms(&new_windows, times), ..current },
+                baseline: VersionRollups { windows_ms: self.so_far_ms(&old_windows, times), ..baseline },
+                concurrent: if is_paired { Some(old.rollups(&new_span, PAIRED_PERIODS).await?) } else { None },
+            };
+            self.mark_sides(app, [old_span, new_span], pair.rollups_mut(), consistency).await?;
+            Ok((pair, as_of))
+        })
     }
 
     fn so_far_ms(&self, windows: &Windows, times: &TimeFilter) -> Vec<Range<u64>> {

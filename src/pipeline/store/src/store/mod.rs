@@ -19,6 +19,7 @@ use crate::state::open::StoredPartition;
 use cluster_base::environment::{Environment, is_exhausted, lock};
 use cluster_base::history::{self, Observation};
 use cluster_base::{Offset, PartitionId};
+use futures::future::BoxFuture;
 use hourmark_metrics::StoreMetrics;
 use hourmark_model::domain::{MS_PER_HOUR, Selection, SketchConfig};
 use std::collections::BTreeMap;
@@ -85,45 +86,47 @@ impl Store {
     ///
     /// If the files do not open, they are moved aside and an empty store is opened.
     /// All partitions are then rebuilt from the log or from peers.
-    pub async fn open(
+    pub fn open(
         environment: &Environment,
         engine: Engine,
         sketch: SketchConfig,
         policy: Policy,
         metrics: StoreMetrics,
-    ) -> Result<Store, Error> {
-        let (opening, counters) = (environment.clone(), metrics.clone());
-        let OpenRows { rows, sled } =
-            environment.tasks.blocking(move || engine::open(&opening, &engine, &counters)).await?;
-        let shared = StoreShared {
-            environment: environment.clone(),
-            rows,
-            sled,
-            damaged_file: Mutex::default(),
-            has_swept: AtomicBool::new(true),
-            sketch,
-            policy,
-            metrics,
-            partitions: Mutex::default(),
-            requested: Notify::new(),
-            is_disk_full: AtomicBool::new(false),
-            used_up: Arc::default(),
-            upkeep: tokio::sync::Mutex::default(),
-            upkeeps_left: AtomicUsize::new(0),
-            is_closing: AtomicBool::new(false),
-        };
-        let store = Store { shared: Arc::new(shared) };
-        let writer = store.clone();
-        environment.tasks.spawn("rollup write-out", async move { writer.run_flushes().await });
-        environment.tasks.spawn("segment compaction", store.clone().run_compactions());
-        environment.tasks.spawn("rollup checks", store.clone().run_checks());
-        Ok(store)
+    ) -> BoxFuture<'_, Result<Store, Error>> {
+        Box::pin(async move {
+            let (opening, counters) = (environment.clone(), metrics.clone());
+            let OpenRows { rows, sled } =
+                environment.tasks.blocking(move || engine::open(&opening, &engine, &counters)).await?;
+            let shared = StoreShared {
+                environment: environment.clone(),
+                rows,
+                sled,
+                damaged_file: Mutex::default(),
+                has_swept: AtomicBool::new(true),
+                sketch,
+                policy,
+                metrics,
+                partitions: Mutex::default(),
+                requested: Notify::new(),
+                is_disk_full: AtomicBool::new(false),
+                used_up: Arc::default(),
+                upkeep: tokio::sync::Mutex::default(),
+                upkeeps_left: AtomicUsize::new(0),
+                is_closing: AtomicBool::new(false),
+            };
+            let store = Store { shared: Arc::new(shared) };
+            let writer = store.clone();
+            environment.tasks.spawn("rollup write-out", async move { writer.run_flushes().await });
+            environment.tasks.spawn("segment compaction", store.clone().run_compactions());
+            environment.tasks.spawn("rollup checks", store.clone().run_checks());
+            Ok(store)
+        })
     }
 
     /// Opens a partition as of its last durable flush. If the partition is already open, the old state is closed first, without a flush. A
     /// damaged partition opens empty, and is rebuilt from the log or from another replica.
-    pub async fn open_partition(&self, id: PartitionId) -> Result<PartitionState, Error> {
-        self.open_before_log(id, None).await
+    pub fn open_partition(&self, id: PartitionId) -> BoxFuture<'_, Result<PartitionState, Error>> {
+        Box::pin(async move { self.open_before_log(id, None).await })
     }
 
     pub(crate) async fn open_partition_with(
@@ -182,16 +185,18 @@ impl Store {
 
     /// Returns the space of removed rows to the file system, if most of the store is unused and the disk has room for a copy. Checking
     /// these conditions reads up to a quarter of the store.
-    pub async fn compact(&self) {
-        let _turn = self.shared.upkeep.lock().await;
-        let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
-        let compact = move || shared.rows.compact(shared.environment.disk.free_bytes()?);
-        if let Err(error) = tasks.blocking(compact).await
-            && !is_exhausted(&error)
-            && !self.shared.is_closing.load(Ordering::Relaxed)
-        {
-            tasks.fail(format!("cannot compact the rollups: {error}"));
-        }
+    pub fn compact(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let _turn = self.shared.upkeep.lock().await;
+            let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
+            let compact = move || shared.rows.compact(shared.environment.disk.free_bytes()?);
+            if let Err(error) = tasks.blocking(compact).await
+                && !is_exhausted(&error)
+                && !self.shared.is_closing.load(Ordering::Relaxed)
+            {
+                tasks.fail(format!("cannot compact the rollups: {error}"));
+            }
+        })
     }
 
     /// Closes a partition, so that its state can no longer change rows. Waits for a flush that is in flight. No flush can begin while the
@@ -242,8 +247,8 @@ impl Store {
     }
 
     /// Flushes all partitions that have changed; durable on return. Returns the number of rows.
-    pub async fn flush(&self) -> Result<usize, Error> {
-        self.flush_partitions(lock_rows(self.partitions()).await).await
+    pub fn flush(&self) -> BoxFuture<'_, Result<usize, Error>> {
+        Box::pin(async move { self.flush_partitions(lock_rows(self.partitions()).await).await })
     }
 
     /// Asks for a flush soon, so that the log can be purged. Cheap, may be called often.
@@ -254,22 +259,26 @@ impl Store {
     /// Removes the erased and expired rollups of all partitions, except those that are still needed.
     ///
     /// Returns the selections of the explicit erasures that were swept completely.
-    pub async fn sweep(&self) -> Vec<Selection> {
-        let mut erased = Vec::new();
-        for state in self.partitions() {
-            let oldest_tombstone = || state.shared.lock().tombstones.0.first().map(|tombstone| tombstone.offset);
-            let before = oldest_tombstone();
-            let swept = state.sweep().await;
-            self.shared.has_swept.fetch_or(before.is_some() && before != oldest_tombstone(), Ordering::Relaxed);
-            match swept {
-                Ok(selections) => erased.extend(selections),
-                Err(Error::Rows(error)) if !is_exhausted(&error) && !self.shared.is_closing.load(Ordering::Relaxed) => {
-                    self.shared.environment.tasks.fail(format!("cannot delete erased rollups: {error}"));
+    pub fn sweep(&self) -> BoxFuture<'_, Vec<Selection>> {
+        Box::pin(async move {
+            let mut erased = Vec::new();
+            for state in self.partitions() {
+                let oldest_tombstone = || state.shared.lock().tombstones.0.first().map(|tombstone| tombstone.offset);
+                let before = oldest_tombstone();
+                let swept = state.sweep().await;
+                self.shared.has_swept.fetch_or(before.is_some() && before != oldest_tombstone(), Ordering::Relaxed);
+                match swept {
+                    Ok(selections) => erased.extend(selections),
+                    Err(Error::Rows(error))
+                        if !is_exhausted(&error) && !self.shared.is_closing.load(Ordering::Relaxed) =>
+                    {
+                        self.shared.environment.tasks.fail(format!("cannot delete erased rollups: {error}"));
+                    }
+                    Err(error) => tracing::info!(partition = state.id().0, %error, "postponed deleting erased rollups"),
                 }
-                Err(error) => tracing::info!(partition = state.id().0, %error, "postponed deleting erased rollups"),
             }
-        }
-        erased
+            erased
+        })
     }
 
     /// If rows were erased since the last scrub, rewrites the store's files without the erased bytes, and returns `true`. Each call repeats
@@ -346,16 +355,18 @@ impl Store {
     }
 
     /// Flushes all partitions and closes the files.
-    pub async fn close(&self) -> Result<(), Error> {
-        let written = self.flush().await;
-        self.shared.is_closing.store(true, Ordering::Relaxed);
-        for state in self.partitions() {
-            self.close_partition(state.id()).await;
-        }
-        let rows = Arc::clone(&self.shared.rows);
-        let closed = self.shared.environment.tasks.blocking(move || rows.close()).await;
-        written?;
-        Ok(closed?)
+    pub fn close(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let written = self.flush().await;
+            self.shared.is_closing.store(true, Ordering::Relaxed);
+            for state in self.partitions() {
+                self.close_partition(state.id()).await;
+            }
+            let rows = Arc::clone(&self.shared.rows);
+            let closed = self.shared.environment.tasks.blocking(move || rows.close()).await;
+            written?;
+            Ok(closed?)
+        })
     }
 
     async fn flush_partitions(&self, states: Vec<Exclusive>) -> Result<usize, Error> {
@@ -436,20 +447,28 @@ impl Store {
 
     /// Reads all stored data of a partition, and compares it with its checksums and its digest. Damaged rows stop the node, but damaged
     /// segment files do not.
-    pub async fn check(&self, id: PartitionId) -> Result<(), Error> {
-        let _turn = self.shared.upkeep.lock().await;
-        let state = self.find(id).ok_or(Error::Closed)?;
-        state.check_stored().await
+    pub fn check(&self, id: PartitionId) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let _turn = self.shared.upkeep.lock().await;
+            let state = self.find(id).ok_or(Error::Closed)?;
+            state.check_stored().await
+        })
     }
 
     /// Like [`Store::open_partition`], for a log that was purged up to `purged`. A state that ends before that offset counts as damaged.
-    pub async fn open_before_log(&self, id: PartitionId, purged: Option<Offset>) -> Result<PartitionState, Error> {
-        let open = move |stored: &StoredPartition| match stored.open_before_log(purged) {
-            // Nothing has used the damaged state, so the node need not stop to rebuild it.
-            Err(Error::Damaged { .. }) => stored.open(),
-            opened => opened,
-        };
-        self.open_partition_with(id, open).await
+    pub fn open_before_log(
+        &self,
+        id: PartitionId,
+        purged: Option<Offset>,
+    ) -> BoxFuture<'_, Result<PartitionState, Error>> {
+        Box::pin(async move {
+            let open = move |stored: &StoredPartition| match stored.open_before_log(purged) {
+                // Nothing has used the damaged state, so the node need not stop to rebuild it.
+                Err(Error::Damaged { .. }) => stored.open(),
+                opened => opened,
+            };
+            self.open_partition_with(id, open).await
+        })
     }
 
     /// Reads sled's files from the disk, and repairs them if possible. [`Store::damaged_row_file`] returns the result.

@@ -12,7 +12,7 @@ use hourmark_admin_api::RejectedPoints;
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::NodeRequest;
 use hourmark_query::Conditions as _;
-use hourmark_routes::query::DiscardSource;
+use hourmark_query_routes::DiscardSource;
 use hourmark_server::ingest::otlp::{Host as _, Unreported};
 use std::sync::Arc;
 use std::time::Duration;

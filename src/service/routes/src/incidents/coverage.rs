@@ -1,12 +1,12 @@
 //! `/v1/notifications/uncovered`: finds the apps whose incidents would reach nobody.
 
 use super::Shared;
-use crate::query::replies::TIMED_OUT;
-use crate::query::respond::to_problem;
 use axum::Json;
 use hourmark_admin_api::UncoveredApps;
 use hourmark_auth::{Permission, Scope};
 use hourmark_query::request::{APPS_MAX, Consistency};
+use hourmark_query_routes::replies::TIMED_OUT;
+use hourmark_query_routes::respond::to_problem;
 use hourmark_scan::AppSelection;
 use hourmark_server::api::{Access, Endpoint, Incoming, Reply, Tag, Verb, boxed};
 use hourmark_server::http::Problem;

@@ -1,8 +1,6 @@
 //! `/v1/incidents`: lists open and past incidents, and acknowledges or closes one.
 
 use super::{Shared, UNDECIDED, failure};
-use crate::query::parameters::{APP_ID, CONTAINS, PREFIX};
-use crate::query::series::apps;
 use axum::Json;
 use hourmark_attention::IncidentList;
 use hourmark_auth::Permission;
@@ -11,6 +9,8 @@ use hourmark_incidents::{Error, Incidents};
 use hourmark_model::domain::{EventTime, Minute, Resolution};
 use hourmark_query::gaps::OutOfScope;
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
+use hourmark_query_routes::parameters::{APP_ID, CONTAINS, PREFIX};
+use hourmark_query_routes::series::apps;
 use hourmark_result_rows::Caveats;
 use hourmark_server::access::{Caller, who};
 use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, PathValues, Reply, Tag, Verb, boxed};

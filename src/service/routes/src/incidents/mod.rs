@@ -10,12 +10,12 @@ mod mutes;
 mod objectives;
 mod receivers;
 
-use crate::query::limited;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use hourmark_attention::Attention;
 use hourmark_incidents::{Error, Incidents};
 use hourmark_query::Query;
+use hourmark_query_routes::limited;
 use hourmark_server::api::{Endpoint, Endpoints, Reply, Row};
 use hourmark_server::http::Problem;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub fn endpoints(incidents: Incidents, query: Query, attention: Attention) -> En
         query: limited(&query, request),
         attention: attention.clone(),
     };
-    Endpoints::prepared(TABLES, Arc::new(prepare)).with_amendment(crate::caveats::describe)
+    Endpoints::prepared(TABLES, Arc::new(prepare)).with_amendment(hourmark_query_routes::caveats::describe)
 }
 
 /// Returns the rows of these routes.

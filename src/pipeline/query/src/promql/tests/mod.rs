@@ -1,4 +1,4 @@
-//! Properties of all queries and selectors. Results are tested in `query::prometheus` of `hourmark-routes`, and against Prometheus in
+//! Properties of all queries and selectors. Results are tested in `prometheus` of `hourmark-query-routes`, and against Prometheus in
 //! `tests/clients`.
 
 mod labels;

@@ -97,11 +97,11 @@ impl BoundServer {
     }
 
     /// Serves `routes` until [`Server::shutdown`].
-    pub fn serve(self, routes: impl Into<Routes>, limits: Limits, guard: Guard) -> Server {
+    pub fn serve(self, routes: Routes, limits: Limits, guard: Guard) -> Server {
         let Guard { tls, origins, gate } = guard;
         let (stop, stopped) = watch::channel(false);
         let connections = Arc::new(Semaphore::new(limits.connections_max));
-        let routes: Arc<RwLock<Routes>> = Arc::new(RwLock::new(routes.into()));
+        let routes: Arc<RwLock<Routes>> = Arc::new(RwLock::new(routes));
         let server = Server {
             address: self.address,
             stop,

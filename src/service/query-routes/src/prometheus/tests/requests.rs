@@ -1,7 +1,7 @@
 //! The request metrics: `rate` and `increase` by minute, outcome, status and route.
 
 use super::{HOUR, check, post, short};
-use crate::query::tests::Router as _;
+use crate::tests::Router as _;
 use hourmark_model::domain::{Details, Event, EventTime, Hour, NS_PER_MS, Outcome, ResponseTime, Route, Weight};
 use hourmark_query_testing::Fake;
 use hourmark_server_testing::ask;

@@ -1,5 +1,7 @@
 //! The parameters that several routes share, and the functions that read groups of them.
 
+#![allow(missing_docs, reason = "each parameter has its description")]
+
 use hourmark_query::Query;
 use hourmark_query::error::InvalidParameter;
 use hourmark_query::request::measures::{MeasureParameters, Measures};

@@ -45,7 +45,7 @@ fn parse(path: &str, parameters: Option<&str>) -> Option<(AppId, Hour, Consisten
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::tests::Router as _;
+    use crate::tests::Router as _;
     use axum::http::Uri;
     use hourmark_query_testing::Fake;
     use hourmark_server_testing::{ask, ask_router};

@@ -3,7 +3,7 @@
 mod requests;
 
 use super::form::Form;
-use crate::query::tests::Router as _;
+use crate::tests::Router as _;
 use axum::body::Body;
 use axum::http::{Request, header};
 use hourmark_auth::key::Key;
@@ -332,8 +332,8 @@ async fn metrics_of_apps_that_the_documentation_names_exist() {
         words.filter(|word| word.starts_with("hourmark_") && *word != DISTRIBUTION).map(String::from).collect()
     };
     let pages = [
-        include_str!("../../../../../../../docs/guides/grafana.md"),
-        include_str!("../../../../../../../docs/guides/alerting.md"),
+        include_str!("../../../../../../docs/guides/grafana.md"),
+        include_str!("../../../../../../docs/guides/alerting.md"),
     ];
     let (scraped, named) = (names(&fake().query().scrape("", 2).await), names(&pages.concat()));
     assert!(!named.is_empty());

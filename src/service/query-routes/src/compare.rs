@@ -114,7 +114,7 @@ impl Compare {
 
     async fn read(&self, query: &Query, window: Resolution) -> Result<(VersionPair, Option<AsOf>), Error> {
         let versions = [&self.baseline, &self.version];
-        Box::pin(query.version_pair(&self.app, versions, &self.range, window, &self.consistency)).await
+        query.version_pair(&self.app, versions, &self.range, window, &self.consistency).await
     }
 }
 

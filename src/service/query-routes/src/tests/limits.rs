@@ -1,6 +1,6 @@
 //! The limits on large queries, as clients see them.
 
-use crate::query::tests::Router as _;
+use crate::tests::Router as _;
 use axum::body::Body;
 use axum::http::Request;
 use futures::FutureExt as _;

@@ -7,17 +7,18 @@
 
 mod attention;
 mod calls;
+pub mod caveats;
 mod compare;
 mod deploys;
 mod events;
 mod exemplars;
 mod export;
 mod labels;
-pub(crate) mod parameters;
+pub mod parameters;
 mod prometheus;
-pub(crate) mod replies;
-pub(crate) mod respond;
-pub(crate) mod series;
+pub mod replies;
+pub mod respond;
+pub mod series;
 mod shortcut;
 #[cfg(test)]
 mod tests;
@@ -252,13 +253,13 @@ pub fn endpoints(query: Query, attention: Attention) -> Endpoints {
 }
 
 /// Returns the rows of these routes.
-pub(crate) fn rows() -> Vec<&'static Row> {
+pub fn rows() -> Vec<&'static Row> {
     let others = [events::ROUTES, prometheus::ROUTES];
     [api::rows(STATISTICS), api::rows(&others), api::rows(&[attention::ROUTES]), api::rows(&[export::ROUTES])].concat()
 }
 
 /// Returns a handle that counts what a request uses against the limits of its API key.
-pub(crate) fn limited(query: &Query, request: &Request) -> Query {
+pub fn limited(query: &Query, request: &Request) -> Query {
     query.for_request(Caller::of(request.extensions()).0.key_name())
 }
 
@@ -352,7 +353,7 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
             let mut compared_incomplete = None;
             if let Some((before, period)) = before.as_ref().zip(compared.clone()) {
                 let apps = vec![AppFilter::named(&app)];
-                compared_incomplete = Box::pin(query.incomplete(&apps, period.start, &consistency)).await?;
+                compared_incomplete = query.incomplete(&apps, period.start, &consistency).await?;
                 let (mut earlier, ..) = query.summary(&app, before, grid, &filter, &consistency).await?;
                 let span_ratio = range.span_ratio(before, grid);
                 if earlier.hours > 0 {
@@ -363,7 +364,7 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
                     let scan = range.restrict(scan, grid);
                     let totals = vec![(0, earlier.rollup), (1, summary.rollup.clone())];
                     let found = Arc::new(Accumulator { totals, ..Accumulator::default() });
-                    change = Box::pin(query.changes(scan, &found, &measures, span_ratio, &consistency)).await?.total;
+                    change = query.changes(scan, &found, &measures, span_ratio, &consistency).await?.total;
                 }
                 has_overflow |= earlier.has_overflow;
             }

@@ -1,7 +1,7 @@
 //! Exports as clients see them, through the router.
 
 use super::EXPORTS_MAX;
-use crate::query::tests::Router as _;
+use crate::tests::Router as _;
 use axum::body::Body;
 use axum::http::{Request, Response, Version};
 use hourmark_model::domain::{EventTime, Hour, QuarterHour, Window};
