@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes a data directory whose log's clock was corrected while events were retained, and a backup, for `tests/e2e/upgrade/mod.rs`.
+"""Makes a data directory whose log's clock was corrected while events were retained, and a backup, for `tests/e2e/upgrade`.
 
     HOURMARK_BINARY=RELEASE tests/data/golden/corrected_directory.py | zstd -19 > tests/data/golden/data-VERSION-corrected.tar.zst
 

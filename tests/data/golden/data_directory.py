@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes the data directory of a release that `tests/e2e/upgrade/mod.rs` opens, with that release's answers.
+"""Makes the data directory of a release that `tests/e2e/upgrade` opens, with that release's answers.
 
     HOURMARK_BINARY=RELEASE tests/data/golden/data_directory.py [--settings] | zstd -19 > tests/data/golden/data-VERSION.tar.zst
 

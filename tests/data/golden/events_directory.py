@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes a data directory with exemplars, calls, retained events, a zone and acknowledged pages, and a backup, for `tests/e2e/upgrade/mod.rs`.
+"""Makes a data directory with exemplars, calls, retained events, a zone and acknowledged pages, and a backup, for `tests/e2e/upgrade`.
 
     HOURMARK_BINARY=RELEASE tests/data/golden/events_directory.py | zstd -19 > tests/data/golden/data-VERSION.tar.zst
 

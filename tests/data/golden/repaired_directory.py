@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes a data directory whose log's clock has a lead and a correction that was undone, and a backup, for `tests/e2e/upgrade/mod.rs`.
+"""Makes a data directory whose log's clock has a lead and a correction that was undone, and a backup, for `tests/e2e/upgrade`.
 
     HOURMARK_BINARY=RELEASE tests/data/golden/repaired_directory.py | zstd -19 > tests/data/golden/data-VERSION-repaired.tar.zst
 

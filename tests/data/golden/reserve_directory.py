@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes a data directory in which an app has used up its share of the reserve for producers, and a backup, for `tests/e2e/upgrade/mod.rs`.
+"""Makes a data directory in which an app has used up its share of the reserve for producers, and a backup, for `tests/e2e/upgrade`.
 
     HOURMARK_BINARY=RELEASE tests/data/golden/reserve_directory.py | zstd -19 > tests/data/golden/data-VERSION-reserve.tar.zst
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes a data directory with routes and minutes and a backup of it, for `tests/e2e/upgrade/mod.rs`, with the release's responses.
+"""Makes a data directory with routes and minutes and a backup of it, for `tests/e2e/upgrade`, with the release's responses.
 
     HOURMARK_BINARY=RELEASE tests/data/golden/routes_directory.py | zstd -19 > tests/data/golden/data-VERSION.tar.zst
 
