@@ -1,6 +1,7 @@
 //! A client that creates a key with a scope and a quota, sends with it, and removes it while it sends.
 
 use super::actor::{Actor, may_try_again};
+use super::operator::id_of;
 use super::values::ndjson;
 use crate::client::{Answer, Client};
 use crate::coverage;
@@ -35,7 +36,7 @@ pub(super) async fn run(mut actor: Actor) {
             json!({"name": name, "can": ["write"], "apps": ["app-*"], "events_per_second": 30, "secret_sha256": hash});
         let (admin, hosts) = (actor.client.clone(), actor.shared.hosts());
         // A repeat changes nothing, and says again who has not confirmed.
-        while !is_confirmed(&decided(&admin, &hosts, "POST", "/v1/keys", &key.to_string()).await) {
+        while !is_confirmed(&decided(&admin, &hosts, "POST", "/v1/keys", &key.to_string()).await, &mut actor).await {
             sleep(Duration::from_millis(500)).await;
         }
         let client = admin.with_key(&secret);
@@ -55,15 +56,26 @@ pub(super) async fn run(mut actor: Actor) {
                 holder.send(true).await;
             }
         };
-        if is_confirmed(&join(removal, load).await.0) {
+        let (removed, ()) = join(removal, load).await;
+        if is_confirmed(&removed, holder.actor).await {
             coverage::reached("key_removed");
             holder.try_everywhere("app-0", "a removed API key").await;
         }
     }
 }
 
-fn is_confirmed(answer: &Answer) -> bool {
-    answer.body["pending_nodes"].as_array().is_some_and(Vec::is_empty)
+/// Returns whether every node that clients still use has the change. A lost node stays pending until an operator removes it.
+async fn is_confirmed(answer: &Answer, actor: &mut Actor) -> bool {
+    let Some(mut pending) = answer.body["pending_nodes"].as_array().cloned() else { return false };
+    let lost = actor.shared.lost.borrow().clone();
+    for number in lost {
+        if !pending.is_empty()
+            && let Some(id) = id_of(actor, number).await
+        {
+            pending.retain(|other| *other != id);
+        }
+    }
+    pending.is_empty()
 }
 
 /// Repeats a change at one node after the other until one has decided.
