@@ -26,5 +26,6 @@ pub use endpoint::{Endpoint, Responding, Row, Tag, Verb, boxed, rows};
 pub use endpoints::Endpoints;
 pub use incoming::{Given, Incoming, PathValues, QueryString};
 pub use parameter::Parameter;
+pub(crate) use parameter::expanded;
 pub use reply::{BAD_PARAMETER, Binary, Content, Payload, Reply, ReplyHeader};
 pub use rules::Rules;

@@ -169,7 +169,7 @@ impl Parameter {
 }
 
 /// Replaces each [table](Parameter::table) with its parameters.
-pub(super) fn expanded(declared: &[Parameter]) -> Cow<'_, [Parameter]> {
+pub(crate) fn expanded(declared: &[Parameter]) -> Cow<'_, [Parameter]> {
     if !declared.iter().any(|parameter| matches!(parameter.place, Place::Table(_))) {
         return declared.into();
     }

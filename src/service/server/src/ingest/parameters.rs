@@ -1,9 +1,10 @@
 //! Reads the query parameters of a request with events.
 
-use crate::api::{Given, Parameter, QueryString};
+use crate::api::{Given, Parameter, QueryString, expanded};
 use crate::http::Problem;
 use axum::http::Uri;
 use hourmark_readers::{OptionShape, OptionStyle, Options, REJECTIONS_LISTED_MAX, ReaderOption};
+use std::sync::LazyLock;
 
 /// The longest name of a field, in letters.
 const NAME_MAX: usize = 256;
@@ -72,6 +73,9 @@ pub const EVENTS: &[Parameter] = &[
     CONTENT_ENCODING,
 ];
 
+/// [`EVENTS`] with each reader option. Building this list would take a twentieth of the time of a single event.
+static ALL_OF_EVENTS: LazyLock<Vec<Parameter>> = LazyLock::new(|| expanded(EVENTS).into_owned());
+
 /// The parameters of `POST /v1/calls`.
 pub const CALLS: &[Parameter] = &[DEDUPLICATE_CALLS, IDEMPOTENCY_KEY, PRODUCER, SEQUENCE, CONTENT_ENCODING];
 
@@ -96,7 +100,7 @@ impl Parameters {
     /// Reads the parameters. The refusal of an invalid value names its parameter.
     pub fn of(uri: &Uri) -> Result<Parameters, Problem> {
         let Some(query) = uri.query() else { return Ok(Parameters::default()) };
-        let given = QueryString { declared: EVENTS, uri: uri.clone() }.read()?;
+        let given = QueryString { declared: &ALL_OF_EVENTS, uri: uri.clone() }.read()?;
         let errors_max = given.get(&ERRORS_MAX).map(|text| {
             let why = || format!("{text:?} is not a whole number from 0 to {REJECTIONS_LISTED_MAX}");
             let number = text.parse().ok().filter(|number| *number <= REJECTIONS_LISTED_MAX);
