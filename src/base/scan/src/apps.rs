@@ -1,6 +1,6 @@
-//! Which apps a read selects: by name, and by whether it wants their requests or their outgoing calls.
+//! Which apps a read selects: by name, and by whether it wants their requests, their outgoing calls or their losses.
 
-use hourmark_model::domain::{AppId, COMPANION_SUFFIX, is_companion, owner_of};
+use hourmark_model::domain::{AppId, AppKind, is_companion, owner_of};
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 
@@ -16,15 +16,6 @@ pub struct AppFilter {
     pub part: String,
     /// Which events of the apps.
     pub kind: AppKind,
-}
-
-/// Which events of an app a read selects.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AppKind {
-    /// The requests that it has served.
-    Requests,
-    /// Its outgoing calls, which are stored in its companion.
-    Calls,
 }
 
 impl AppFilter {
@@ -44,11 +35,21 @@ impl AppFilter {
     }
 
     /// Returns the filter for the outgoing calls of its apps.
-    pub fn calls(mut self) -> AppFilter {
-        if self.kind == AppKind::Requests && !self.is_prefix {
-            self.text.push(COMPANION_SUFFIX);
+    pub fn calls(self) -> AppFilter {
+        self.of_kind(AppKind::Calls)
+    }
+
+    /// Returns the filter for the lost requests of its apps.
+    pub fn losses(self) -> AppFilter {
+        self.of_kind(AppKind::Losses)
+    }
+
+    fn of_kind(mut self, kind: AppKind) -> AppFilter {
+        if !self.is_prefix {
+            self.text.truncate(owner_of(&self.text).len());
+            self.text.extend(kind.suffix());
         }
-        AppFilter { kind: AppKind::Calls, ..self }
+        AppFilter { kind, ..self }
     }
 
     /// Whether the name is `text` or, for a prefix, begins with it. Such names are next to each other.
@@ -58,8 +59,8 @@ impl AppFilter {
 
     /// Whether it has this app.
     pub fn has(&self, name: &str) -> bool {
-        let is_of_kind = is_companion(name) == (self.kind == AppKind::Calls)
-            || (is_companion(name) && cluster_base::planted::has("lists-companions"));
+        let is_of_kind =
+            AppKind::of(name) == self.kind || (is_companion(name) && cluster_base::planted::has("lists-companions"));
         let part = self.part.as_bytes();
         let has_part = || name.as_bytes().windows(part.len()).any(|found| found.eq_ignore_ascii_case(part));
         is_of_kind && self.spans(name) && (part.is_empty() || has_part())
@@ -74,7 +75,7 @@ impl AppFilter {
     }
 }
 
-/// An [`AppFilter`] in a message. A filter for calls has the suffix of companions at the end of `part`.
+/// An [`AppFilter`] in a message. A filter for companions has their suffix at the end of `part`.
 #[derive(Serialize, Deserialize)]
 struct WireFilter {
     text: String,
@@ -84,14 +85,14 @@ struct WireFilter {
 
 impl From<AppFilter> for WireFilter {
     fn from(AppFilter { text, is_prefix, mut part, kind }: AppFilter) -> WireFilter {
-        part.extend((kind == AppKind::Calls).then_some(COMPANION_SUFFIX));
+        part.extend(kind.suffix());
         WireFilter { text, is_prefix, part }
     }
 }
 
 impl From<WireFilter> for AppFilter {
     fn from(WireFilter { text, is_prefix, part }: WireFilter) -> AppFilter {
-        let kind = if is_companion(&part) { AppKind::Calls } else { AppKind::Requests };
+        let kind = AppKind::of(&part);
         AppFilter { text, is_prefix, part: owner_of(&part).to_owned(), kind }
     }
 }

@@ -16,7 +16,7 @@ mod series;
 mod shortlist;
 mod stored_at;
 
-pub use apps::{AppFilter, AppKind};
+pub use apps::AppFilter;
 pub use events::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 pub use exemplars::{ExemplarList, ExemplarSelection, FoundExemplar, OpenExemplars};
 pub use forgotten::Forgotten;

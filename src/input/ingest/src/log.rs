@@ -43,6 +43,9 @@ pub trait EventLog: Send + Sync + 'static {
     /// Returns whether the cluster stores outgoing calls.
     fn stores_calls(&self) -> bool;
 
+    /// Returns whether all nodes can store lost requests.
+    fn stores_losses(&self) -> bool;
+
     /// Returns whether new requests name their apps `ENVIRONMENT/APP`.
     fn splits_environments(&self) -> bool;
 

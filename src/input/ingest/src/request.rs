@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{EventTime, TimeLimits, slot_of};
+use hourmark_model::domain::{AppKind, EventTime, Hour, TimeLimits, owner_of, slot_of};
 use hourmark_model::format::{BATCH_BYTES_MAX, Batch, BatchBuilder, WEIGHTED_BATCH_BYTES_MAX};
 use hourmark_readers::{Expired, Format, Rejections, Sink, TextReader};
 use std::collections::BTreeSet;
@@ -14,8 +14,27 @@ pub struct PartitionEvents {
     pub partition: PartitionId,
     /// The number of events.
     pub events: u32,
+    /// How many of them stand for [losses](hourmark_model::domain::Loss).
+    pub losses: u32,
     /// The events as a [batch](hourmark_model::format::Batch); empty if there are none.
     pub batch: Bytes,
+}
+
+impl PartitionEvents {
+    /// Returns the app and the hour of each of its losses.
+    pub(crate) fn lost_hours(&self) -> Vec<(String, Hour)> {
+        let mut hours = Vec::new();
+        if self.losses > 0
+            && let Ok(batch) = Batch::decode(&self.batch)
+        {
+            batch.for_each_app(|name, rows| {
+                if AppKind::of(name) == AppKind::Losses {
+                    hours.extend(rows.iter().map(|(time, _)| (owner_of(name).to_owned(), time.hour())));
+                }
+            });
+        }
+        hours
+    }
 }
 
 /// The events and the refused lines of one request.
@@ -36,13 +55,14 @@ impl Request {
 
     /// The time of its oldest event.
     pub(crate) fn oldest(&self) -> Option<EventTime> {
-        self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().min()).min()
+        self.times().map(|[first, _]| first)
     }
 
     /// Returns the times of its first and its last event.
     pub(crate) fn times(&self) -> Option<[EventTime; 2]> {
-        let newest = self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().max()).max();
-        Some([self.oldest()?, newest?])
+        let batches = Vec::from_iter(self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()));
+        let times = || batches.iter().flat_map(Batch::sent_rows).map(|(_, time, _)| time);
+        Some([times().min()?, times().max()?])
     }
 
     /// Removes all events if a line was refused. Returns whether one was.
@@ -64,7 +84,7 @@ impl Request {
     pub(crate) fn take(&mut self, partition: PartitionId) -> PartitionEvents {
         match self.partitions.iter().position(|part| part.partition == partition) {
             Some(place) => self.partitions.remove(place),
-            None => PartitionEvents { partition, events: 0, batch: Bytes::new() },
+            None => PartitionEvents { partition, events: 0, losses: 0, batch: Bytes::new() },
         }
     }
 }
@@ -100,9 +120,13 @@ impl Request {
 
     /// Encodes the events that a sink has accepted.
     pub(crate) fn finish(sink: Sink<'_>) -> Result<Request, BatchTooLarge> {
+        let has_losses = sink.has_losses();
         let (batches, rejections) = sink.finish();
         batches.iter().try_for_each(|(_, _, batch)| check_size(batch))?;
-        let of = |(partition, events, batch)| PartitionEvents { partition: PartitionId(partition), events, batch };
+        let of = |(partition, events, batch): (u16, u32, Bytes)| {
+            let losses = if has_losses { Batch::rows_of_own(&batch, AppKind::Losses) } else { 0 };
+            PartitionEvents { partition: PartitionId(partition), events, losses, batch }
+        };
         Ok(Request { partitions: batches.into_iter().map(of).collect(), rejections })
     }
 }

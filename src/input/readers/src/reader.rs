@@ -5,7 +5,7 @@ use crate::formats::wrappers::{OuterFields, Wrapper};
 use crate::kinds::{Forms, Kinds, Verdict};
 use crate::left_out::LeftOut;
 use crate::mapped::{Attempt, Line, Mapped, TextState, Unread, trimmed};
-use crate::reason::Reason;
+use crate::reason::{Field, Reason};
 use crate::record::Each;
 use crate::sink::Sink;
 
@@ -36,8 +36,7 @@ impl State<'_> {
 impl Reader {
     /// Calls `each` with the record of a line without its line feed, and tells `sink` if it is rejected or left out.
     pub fn read_line(&self, number: u64, line: &[u8], state: &mut State<'_>, sink: &mut Sink<'_>, each: &mut Each<'_>) {
-        let reject =
-            |sink: &mut Sink<'_>, why: String| sink.rejections.add_explained(number, Reason::InvalidRow, "", why);
+        let reject = |sink: &mut Sink<'_>, why: String| sink.reject_explained(number, Reason::InvalidRow, "", why);
         let Some(mut text) = trimmed(line) else { return };
         if self.main.has_request_rows && is_placeholder(text) {
             return sink.leave_out(LeftOut::SameRequest);
@@ -62,6 +61,10 @@ impl Reader {
             self.kinds.as_ref().map_or(Verdict::Main, |kinds| kinds.judge(&self.main, text, &unread, &mut state.forms));
         let result = match (verdict, unread) {
             (Verdict::Main, Unread::Incomplete) => self.main.read(line, Attempt::Second, &mut state.main, sink, each),
+            // The request may be a failure without a duration.
+            (Verdict::Main, Unread::Invalid { error, .. }) if error.reason.field() == Some(Field::ResponseTime) => {
+                self.main.read(line, Attempt::Second, &mut state.main, sink, each)
+            }
             (Verdict::Main, unread) => Err(unread),
             (Verdict::Wrapped(inner), _) => {
                 self.main.read(Line { text: &inner, ..line }, Attempt::Second, &mut state.main, sink, each)
@@ -85,7 +88,7 @@ impl Reader {
             Ok(()) => {}
             Err(Unread::Invalid { error, app, .. }) => {
                 sink.needed_option = sink.needed_option.or(Some(number).zip(error.needs));
-                sink.rejections.add_explained(number, error.reason, &app, error.message)
+                sink.reject_explained(number, error.reason, &app, error.message)
             }
             Err(Unread::Message) => sink.leave_out_line(LeftOut::Message, text),
             Err(Unread::Incomplete) => unreachable!("only a first attempt declines an incomplete line"),

@@ -1,6 +1,6 @@
 //! The reference reader, which defines what a line means. It interprets each line from scratch, and only it rejects malformed lines.
 
-use crate::ndjson::{Neighbors, exact_line, warn_of_lookalikes};
+use crate::ndjson::{Neighbors, accept_untimed_failure, exact_line, warn_of_lookalikes};
 use crate::reader::{Reader, State};
 use crate::record::{Each, Record};
 use crate::sink::Sink;
@@ -46,21 +46,26 @@ impl<'a> Reference<'a> {
         let content = line.strip_suffix(b"\n").unwrap_or(line);
         match self.syntax {
             Syntax::Mapped(reader) => reader.read_line(number, content, &mut self.state, sink, each),
-            Syntax::Native { weight_field } => match &mut exact_line(content, &sink.limits(), weight_field) {
-                Ok(Some(record)) => {
-                    warn_of_lookalikes(record, content, &mut sink.rejections);
-                    record.optional.route_kind = sink.route_kind();
-                    let needs_neighbors = self.neighbors.complete(&mut record.optional, content, &mut sink.rejections);
-                    let optional = &record.optional;
-                    let is_repeatable = optional.has_whole_weight() && !needs_neighbors;
-                    each(
-                        sink,
-                        &Record { number, event: Ok(record.event(number)), optional, profile: None, is_repeatable },
-                    );
+            Syntax::Native { weight_field } => {
+                let mut read = exact_line(content, &sink.limits(), weight_field);
+                accept_untimed_failure(&mut read, content, weight_field, &self.neighbors, sink);
+                match &mut read {
+                    Ok(Some(record)) => {
+                        warn_of_lookalikes(record, content, &mut sink.rejections);
+                        record.optional.route_kind = sink.route_kind();
+                        let needs_neighbors =
+                            self.neighbors.complete(&mut record.optional, content, &mut sink.rejections);
+                        let optional = &record.optional;
+                        let is_repeatable = optional.has_whole_weight() && !needs_neighbors && !record.is_untimed;
+                        each(
+                            sink,
+                            &Record { number, event: Ok(record.event(number)), optional, profile: None, is_repeatable },
+                        );
+                    }
+                    Ok(None) => {}
+                    Err(reason) => sink.reject_text(number, *reason, "the line", line),
                 }
-                Ok(None) => {}
-                Err(reason) => sink.rejections.add_text(number, *reason, "the line", line),
-            },
+            }
         }
     }
 }

@@ -5,8 +5,8 @@ use crate::call_labels;
 use crate::cells::record::shown_line;
 use crate::charset::text;
 use crate::expired::Expired;
-use crate::labels::RawLabels;
 use crate::left_out::{LeftOut, LeftOutSummary};
+use crate::losses::{self, Losses, Rejected};
 use crate::ndjson::check_time;
 use crate::option_values::NeededOption;
 use crate::optional::Optional;
@@ -14,9 +14,8 @@ use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
 use hourmark_model::domain::{
-    Annotation, AnnotationPolicy, AppId, Attribution, COMPANION_SUFFIX, Details, Event, EventTime,
-    LABEL_NAME_BYTES_MAX, LossRisk, Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight,
-    app_in_environment,
+    Annotation, AnnotationPolicy, AppId, Attribution, CALLS_SUFFIX, Details, Event, EventTime, Loss, LossReason,
+    LossRisk, Minute, Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight, app_in_environment,
 };
 use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets, Overflow, Repetitions};
 use std::collections::BTreeMap;
@@ -35,16 +34,22 @@ pub struct KeptFields {
 
 /// Receives the records of one request in ascending order. They are numbered from 1, as the client would count them.
 pub struct Sink<'s> {
-    builder: &'s mut BatchBuilder,
+    pub(crate) builder: &'s mut BatchBuilder,
     limits: TimeLimits,
     expired: Expired<'s>,
     partition_of: &'s dyn Fn(&str) -> u16,
-    keeps_details: bool,
+    pub(crate) keeps_details: bool,
+    /// See [`Layout::legacy`](crate::Layout::legacy).
+    pub(crate) is_legacy: bool,
     annotations: AnnotationPolicy,
     /// Says whose calls are kept; `None` if nobody's are.
     admits_caller: Option<&'s dyn Fn(&str) -> bool>,
     is_known: &'s dyn Fn(&str) -> bool,
-    splits_environments: bool,
+    /// `None` if losses are not kept.
+    pub(crate) losses: Option<Losses>,
+    /// Says whose losses are kept, among the apps without an accepted event.
+    admits_loser: &'s dyn Fn(&str) -> bool,
+    pub(crate) splits_environments: bool,
     has_renamed_apps: bool,
     /// Scratch memory for the name of an app with its environment.
     app_name: String,
@@ -77,9 +82,12 @@ impl<'s> Sink<'s> {
             expired,
             partition_of,
             keeps_details: true,
+            is_legacy: false,
             annotations: AnnotationPolicy::All,
             admits_caller: None,
             is_known: &|_| false,
+            losses: None,
+            admits_loser: &|_| false,
             splits_environments: false,
             has_renamed_apps: false,
             app_name: String::new(),
@@ -147,7 +155,8 @@ impl<'s> Sink<'s> {
     /// Returns the number of its route, 0 if it has none, or `None` if the record was rejected.
     #[inline(always)]
     pub fn push(&mut self, record: u64, event: &Event<'_>) -> Option<u32> {
-        let Event { app_id, time, response_time, details, labels, annotation, link } = *event;
+        let Event { app_id, time, response_time: _, is_untimed: _, details, labels, annotation, link } = *event;
+        let response_time = if self.is_legacy { event.response_time } else { event.stored_time() };
         let index = self.builder.len();
         if labels != LabelSet::EMPTY && self.splits_environments {
             self.add_in_environment(record, app_id, time, response_time, &details, labels);
@@ -173,13 +182,18 @@ impl<'s> Sink<'s> {
         let labels = self.label_set(&optional.labels);
         let raw = &optional.annotation;
         let annotation = Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) };
-        self.push(record, &Event { labels, annotation, ..*event });
+        if self.push(record, &Event { labels, annotation, ..*event }).is_some() && optional.lacks_weight() {
+            self.lose_weight_of_last();
+        }
     }
 
     /// Like [`Sink::push`] for equal events, whose route has a number from [`Sink::route_number`]. Returns whether they were accepted.
+    /// If not, the caller must [lose](Sink::lose) them.
     #[inline]
     pub fn push_repeated(&mut self, record: u64, event: &Event<'_>, route: u32, repetitions: Repetitions) -> bool {
+        let losses = self.losses.take();
         let is_accepted = self.push(record, event).is_some();
+        self.losses = losses;
         if is_accepted {
             self.builder.route_last(route);
             self.builder.repeat_last(repetitions);
@@ -189,15 +203,16 @@ impl<'s> Sink<'s> {
 
     #[inline]
     fn add(&mut self, record: u64, app_id: &str, time: EventTime, response_time: ResponseTime, details: &Details<'_>) {
+        let known = || Rejected { app: app_id, time: Some(time), weight: Some(details.weight) };
         if response_time > ResponseTime::MAX {
-            return self.reject(record, Reason::ResponseTimeOutOfRange, app_id);
+            return self.reject_known(record, Reason::ResponseTimeOutOfRange, known());
         }
         if self.check(app_id.as_bytes(), time).is_err()
             || !self.builder.add_known(app_id.as_bytes(), time, response_time)
         {
             let checked = AppId::check(app_id).map_err(|_| Reason::BadAppId);
             if let Err(reason) = checked.and_then(|()| self.check(app_id.as_bytes(), time)) {
-                return self.reject(record, reason, app_id);
+                return self.reject_known(record, reason, known());
             }
             self.builder.add(app_id, time, response_time);
         }
@@ -236,7 +251,8 @@ impl<'s> Sink<'s> {
     /// request. All requests must be pushed before any call, because a request's app name could otherwise be accepted as the name of a
     /// known companion.
     pub fn push_call(&mut self, call: &Event<'_>, request: Option<Attribution>) -> Result<(), Reason> {
-        let Event { app_id, time, response_time, details, labels, annotation: _, link } = *call;
+        let Event { app_id, time, response_time: _, is_untimed: _, details, labels, annotation: _, link } = *call;
+        let response_time = call.stored_time();
         if response_time > ResponseTime::MAX {
             return Err(Reason::ResponseTimeOutOfRange);
         }
@@ -250,7 +266,7 @@ impl<'s> Sink<'s> {
         }
         self.check(self.app_name.as_bytes(), time)?;
         let caller = ..self.app_name.len();
-        self.app_name.push(COMPANION_SUFFIX);
+        self.app_name.push(CALLS_SUFFIX);
         if !self.builder.add_known(self.app_name.as_bytes(), time, response_time) {
             AppId::check(&self.app_name[caller]).map_err(|_| Reason::BadAppId)?;
             if !self.admits_caller.is_some_and(|admits| admits(&self.app_name[caller])) {
@@ -295,12 +311,73 @@ impl<'s> Sink<'s> {
     /// Rejects a record that is not an event. `app` is empty if it is unknown.
     #[cold]
     pub fn reject(&mut self, record: u64, reason: Reason, app: &str) {
-        self.rejections.add(record, reason, app);
+        self.reject_known(record, reason, Rejected { app, ..Rejected::default() });
     }
 
-    /// Adds a warning, unless there is one of its kind.
-    pub fn warn(&mut self, kind: &str, advice: &str) {
-        self.rejections.warn(kind, || advice.to_owned());
+    /// Like [`Sink::reject`] for a record of which more is known.
+    #[cold]
+    pub fn reject_known(&mut self, record: u64, reason: Reason, known: Rejected<'_>) {
+        self.rejections.add(record, reason, known.app);
+        self.lose_record(reason, known, LabelSet::EMPTY);
+    }
+
+    /// Like [`Sink::reject`] with a message of its own.
+    #[cold]
+    pub(crate) fn reject_explained(&mut self, record: u64, reason: Reason, app: &str, message: String) {
+        self.rejections.add_explained(record, reason, app, message);
+        self.lose_record(reason, Rejected { app, ..Rejected::default() }, LabelSet::EMPTY);
+    }
+
+    /// Counts rejected records as lost requests. `admits` accepts the apps that may have losses without an accepted event.
+    pub fn keep_losses(&mut self, now: EventTime, admits: &'s dyn Fn(&str) -> bool) {
+        self.losses = Some(Losses::new(now));
+        self.admits_loser = admits;
+    }
+
+    /// Adds lost requests that are no rejected record, if losses are kept. A minute that is too far ahead becomes the present one.
+    pub fn lose(&mut self, loss: Loss, requests: u64) {
+        if let Some(losses) = self.losses.as_mut().filter(|_| requests > 0 && AppId::check(&loss.app).is_ok()) {
+            let minute = if loss.minute.start() > self.limits.latest { losses.present() } else { loss.minute };
+            losses.add(Loss { minute, ..loss }, requests);
+        }
+    }
+
+    /// Adds the loss of the event that was just accepted, which is a span whose sampling rate is not trusted.
+    pub fn lose_weight_of_last(&mut self) {
+        if let Some((app, time, _)) = self.builder.event(self.builder.len().wrapping_sub(1)) {
+            self.lose(Loss::new(app, Minute::at(time), LossReason::Sampled), 1);
+        }
+    }
+
+    /// Returns whether [`Sink::finish`] may encode losses.
+    pub fn has_losses(&self) -> bool {
+        self.losses.as_ref().is_some_and(|losses| !losses.is_empty())
+    }
+
+    /// Removes the losses that would be stored, and returns them with their numbers of requests.
+    pub fn take_losses(&mut self) -> BTreeMap<Loss, u64> {
+        let mut losses = self.losses.as_mut().map(|losses| losses.take(self.builder)).unwrap_or_default();
+        losses.retain(|loss, _| {
+            !self.expired.contains(loss.app.as_bytes(), loss.minute.start())
+                && (self.builder.has_app(&loss.app) || (self.admits_loser)(&loss.app))
+        });
+        losses
+    }
+
+    /// Counts a rejected record with these labels as a loss.
+    pub(crate) fn lose_record(&mut self, reason: Reason, known: Rejected<'_>, labels: LabelSet) {
+        let Some(losses) = &mut self.losses else { return };
+        let mut name = String::new();
+        let mut app = known.app;
+        if self.splits_environments {
+            let renamed = app_in_environment(app, self.builder.label_sets().environment(labels), &mut name);
+            // Most formats do not say which labels a rejected line has, so the line before it decides.
+            let before = self.builder.event(self.builder.len().wrapping_sub(1)).map(|(name, ..)| name);
+            let is_same = |name: &&str| name.strip_suffix(app).is_some_and(|rest| rest.ends_with('/'));
+            app = renamed.or(before.filter(is_same)).unwrap_or(app);
+        }
+        let time = known.time.filter(|time| *time <= self.limits.latest);
+        losses.add_rejected(reason, Rejected { app, time, ..known }, self.builder);
     }
 
     /// Returns how many records of each kind were valid, but did not become events.
@@ -342,13 +419,16 @@ impl<'s> Sink<'s> {
         }
         batch.restrict_annotations(self.annotations);
         batch.set_overflow(self.builder.overflow());
-        if self.splits_environments && batch.labels().has_environments() {
+        if self.has_losses() || (self.splits_environments && batch.labels().has_environments()) {
             return self.push_each(&batch);
         }
         let templates = self.builder.routes().templates.clone();
         if batch.times().all(|time| check_time(&self.limits, time.0).is_ok() && !self.expired.may_contain(time)) {
             self.split = batch.name_and_split(&templates, self.route_kind, self.partition_of, |_, _| true);
             return;
+        }
+        if self.losses.is_some() && batch.times().any(|time| check_time(&self.limits, time.0).is_err()) {
+            return self.push_each(&batch);
         }
         let mut record = 0;
         batch.for_each_app(|app, events| {
@@ -364,8 +444,11 @@ impl<'s> Sink<'s> {
         });
     }
 
-    /// Encodes the accepted events, and leaves the builder empty.
-    pub fn finish(self) -> (Batches, Rejections) {
+    /// Encodes the accepted events and the losses, and leaves the builder empty.
+    pub fn finish(mut self) -> (Batches, Rejections) {
+        for (loss, requests) in self.take_losses() {
+            losses::write(&loss, requests, self.builder);
+        }
         if self.builder.is_empty() {
             return (self.split, self.rejections);
         }
@@ -418,7 +501,7 @@ impl<'s> Sink<'s> {
             std::hint::cold_path();
             detail = Detail::default();
         }
-        self.builder.add_numbered(app, time, value, detail);
+        self.builder.add_numbered(app, time, self.stored_time(value, detail.outcome), detail);
         if labels != LabelSet::EMPTY && self.keeps_details {
             self.builder.label_last(labels);
         }
@@ -442,24 +525,24 @@ impl<'s> Sink<'s> {
         self.app_name = name;
     }
 
-    /// Pushes the events of a batch with labels one by one, because the events of one app may belong to several environments.
+    /// Pushes the events of a batch one by one, because those of one app may belong to several environments, or because losses join them.
     fn push_each(&mut self, batch: &Batch<'_>) {
         let table = batch.labels();
         let mut own_sets: BTreeMap<&[u32], LabelSet> = BTreeMap::new();
         let mut record = 0;
         batch.for_each_app_with_labels(|app_id, events, details, sets| {
-            for (place, &(time, response_time)) in events.iter().enumerate() {
+            for (place, &(time, stored)) in events.iter().enumerate() {
                 let Detail { route, outcome, weight } = details.get(place).copied().unwrap_or_default();
                 let route = (route as usize).checked_sub(1).map_or("", |index| batch.routes()[index]);
                 let details = Details { method: "", route, outcome, weight };
-                let set = sets[place];
+                let set = sets.get(place).copied().unwrap_or(LabelSet::EMPTY);
                 let labels =
                     *own_sets.entry(table.members(set)).or_insert_with(|| self.label_sets().number(table.of(set)));
                 let (trace_id, message) = batch.annotation(record as usize);
                 let trace_id = if trace_id.is_none() { String::new() } else { trace_id.to_string() };
                 let annotation = Annotation { trace_id: trace_id.as_bytes(), message };
                 record += 1;
-                self.push(record, &Event { app_id, time, response_time, details, labels, annotation, link: None });
+                self.push(record, &Event { labels, annotation, ..Event::of_stored(app_id, time, stored, details) });
             }
         });
     }
@@ -473,35 +556,24 @@ impl<'s> Sink<'s> {
         }
     }
 
-    /// Returns the number of a record's labels, and warns if some are malformed.
-    #[inline(always)]
-    pub(crate) fn label_set(&mut self, labels: &RawLabels<'_>) -> LabelSet {
-        if labels.is_empty() || !(self.keeps_details || self.splits_environments) {
-            LabelSet::EMPTY
-        } else {
-            self.number_labels(labels)
+    /// Forgets all events and rejections. The events become losses.
+    pub fn clear(&mut self) {
+        if let Some(losses) = &mut self.losses {
+            for (app, time, weight) in (0..).map_while(|place| self.builder.event(place)) {
+                let known = Rejected { app, time: Some(time), weight: Some(weight) };
+                losses.add_rejected(Reason::InvalidJson, known, self.builder);
+            }
         }
-    }
-
-    /// Not inlined, to keep the loops for events without labels small.
-    #[inline(never)]
-    fn number_labels(&mut self, labels: &RawLabels<'_>) -> LabelSet {
-        let advice = || {
-            format!(
-                "`labels` must be an object of strings, numbers or booleans, with names of 1 to \
-                 {LABEL_NAME_BYTES_MAX} bytes. The events still count."
-            )
-        };
-        labels.number(self.builder.label_sets(), || self.rejections.warn("malformed labels are ignored", advice))
-    }
-
-    /// Forgets all events and rejections.
-    pub(crate) fn clear(&mut self) {
         self.builder.clear();
         self.has_renamed_apps = false;
         self.left_out = LeftOutSummary::default();
         self.needed_option = None;
         self.rejections = Rejections::default();
+    }
+
+    #[inline(always)]
+    fn stored_time(&self, duration: ResponseTime, outcome: Outcome) -> ResponseTime {
+        if duration.0 > 0 || self.is_legacy { duration } else { duration.stored(outcome) }
     }
 
     #[inline(always)]

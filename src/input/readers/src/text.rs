@@ -4,7 +4,7 @@
 //! elements of an array count one by one, and a single object is line 1.
 
 use super::executor::Pool;
-use super::ndjson::{Neighbors, exact_line, warn_of_lookalikes};
+use super::ndjson::{Neighbors, accept_untimed_failure, exact_line, warn_of_lookalikes};
 use super::reference::Syntax;
 use super::sink::Sink;
 use super::syntax::BYTE_ORDER_MARK;
@@ -60,14 +60,16 @@ impl<'r, 's> TextReader<'r, 's> {
     /// Gives the sink the event of a record, or its rejection. `what` is how the message names the record's `text`.
     #[inline]
     fn read_object(&mut self, number: u64, object: &[u8], what: &str, text: &[u8], neighbors: &Neighbors<'_>) {
-        match &mut exact_line(object, &self.sink.limits(), self.weight_field.as_deref()) {
+        let mut read = exact_line(object, &self.sink.limits(), self.weight_field.as_deref());
+        accept_untimed_failure(&mut read, object, self.weight_field.as_deref(), neighbors, self.sink);
+        match &mut read {
             Ok(Some(record)) => {
                 warn_of_lookalikes(record, object, &mut self.sink.rejections);
                 neighbors.complete(&mut record.optional, object, &mut self.sink.rejections);
                 self.sink.push_parsed(number, &record.event(number), &record.optional);
             }
             Ok(None) => {}
-            Err(reason) => self.sink.rejections.add_text(number, *reason, what, text),
+            Err(reason) => self.sink.reject_text(number, *reason, what, text),
         }
     }
 

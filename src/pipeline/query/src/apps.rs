@@ -3,8 +3,8 @@
 use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
+use crate::read::extent::Extent;
 use crate::read::message::{LeaderRequest, LeaderResponse};
-use crate::read::quarantine::Extent;
 use crate::read::reader::merge_apps;
 use crate::read::replica::{AppsPage, ReadError};
 use crate::request::{APPS_MAX, Consistency};

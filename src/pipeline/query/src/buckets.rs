@@ -6,8 +6,8 @@ use crate::execute::{Query, ReadUntil};
 use crate::read::reader::HoursPage;
 use crate::scan::Scan;
 use crate::scan::accumulator::Accumulator;
-use hourmark_model::domain::{AppId, EventTime, HistogramPeriod, Minute, OtlpSettings, Rollup, is_companion};
-use hourmark_scan::{AppFilter, AppKind, SeriesSelection};
+use hourmark_model::domain::{AppId, AppKind, EventTime, HistogramPeriod, Minute, OtlpSettings, Rollup, is_companion};
+use hourmark_scan::{AppFilter, SeriesSelection};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -23,6 +23,19 @@ impl Query {
     pub fn app_read_until(&self, app: &AppId) -> Option<EventTime> {
         let source = self.histogram_settings()?.source_of(app.as_str(), Minute::at(self.conditions().now()))?;
         self.read_until.as_ref()?(source)
+    }
+
+    /// Returns [`Query::app_read_until`] of each app whose source has reported how far it is.
+    pub fn apps_read_until(&self) -> Vec<(String, EventTime)> {
+        let (Some(settings), Some(read_until)) = (self.histogram_settings(), &self.read_until) else {
+            return Vec::new();
+        };
+        let now = Minute::at(self.conditions().now());
+        let of_period = |period: &HistogramPeriod| {
+            let until = read_until(period.source.as_ref()?.id).filter(|until| until.0 > 0)?;
+            Some((period.apps.clone(), until.max(period.from.start())))
+        };
+        settings.histograms.iter().filter(|period| period.minutes().contains(&now)).filter_map(of_period).collect()
     }
 
     /// Returns whether the result of a scan may include events from histograms.
@@ -88,15 +101,18 @@ impl Query {
         }
     }
 
-    fn histogram_settings(&self) -> Option<Arc<OtlpSettings>> {
+    pub(crate) fn histogram_settings(&self) -> Option<Arc<OtlpSettings>> {
         self.conditions().otlp_settings().filter(|settings| !settings.histograms.is_empty())
     }
 }
 
-/// Returns the periods that may apply to the apps of a filter. Calls always come from spans.
-fn periods_of<'a>(settings: &'a OtlpSettings, apps: &AppFilter) -> impl Iterator<Item = &'a HistogramPeriod> {
+/// Returns the periods that may apply to the apps of a filter. Companions have no histograms.
+pub(crate) fn periods_of<'a>(
+    settings: &'a OtlpSettings,
+    apps: &AppFilter,
+) -> impl Iterator<Item = &'a HistogramPeriod> {
     settings.histograms.iter().filter(move |period| match period.apps.strip_suffix('*') {
-        _ if apps.kind == AppKind::Calls => false,
+        _ if apps.kind != AppKind::Requests => false,
         None => apps.has(&period.apps),
         Some(_) if apps.is_prefix => period.has_app_with(&apps.text),
         Some(_) => period.has_app(&apps.text),

@@ -8,13 +8,13 @@ use super::state::HourRow;
 use crate::cache::responses::ResponseCache;
 use crate::cache::rollups::RollupCache;
 use crate::cache::single_flight::SharedReads;
+use crate::read::extent::{Extent, Marks};
 use crate::read::partitions::{Conditions, Partitions};
-use crate::read::quarantine::Extent;
 use crate::read::reader::PartitionReader;
 use crate::read::replica::{ReadError, StoredReads};
 use crate::response::{AppResponse, AsOf};
 use bytes::Bytes;
-use cluster_base::environment::Tasks;
+use cluster_base::environment::{Tasks, lock};
 use cluster_base::{Offset, PartitionId};
 use hourmark_metrics::{Metrics, Overload, QueryMetrics};
 use hourmark_model::domain::slot_of;
@@ -22,8 +22,8 @@ use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::Token;
 use hourmark_scan::AppHours;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
 
 /// The share of the cache's bytes that serialized responses get: a response takes a tenth of its rollup's bytes.
@@ -35,8 +35,8 @@ pub struct Query {
     pub(crate) inner: Arc<Inner>,
     /// `None` for the node's own queries, which are not subject to admission control.
     ticket: Option<Arc<Ticket>>,
-    /// Whether a result of this handle or of its clones may lack quarantined events.
-    lacks_quarantined: Arc<AtomicBool>,
+    /// What the results of this handle and of its clones may lack.
+    marks: Arc<Mutex<Marks>>,
     pub(crate) read_until: Option<ReadUntil>,
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct OneHour {
     /// Whether the app has events in any hour.
     pub(crate) is_known: bool,
     pub(crate) as_of: Option<AsOf>,
-    pub(crate) lacks_quarantined: bool,
+    pub(crate) marks: Marks,
 }
 
 impl Query {
@@ -97,7 +97,7 @@ impl Query {
             metrics: metrics.query.clone(),
             overload: metrics.overload.clone(),
         };
-        Query { inner: Arc::new(inner), ticket: None, lacks_quarantined: Arc::default(), read_until: None }
+        Query { inner: Arc::new(inner), ticket: None, marks: Arc::default(), read_until: None }
     }
 
     /// Returns a handle for one request with this API key. What the request reserves is released when all clones are dropped.
@@ -105,21 +105,25 @@ impl Query {
         Query { ticket: Some(Arc::new(Ticket::new(key))), ..self.unmarked() }
     }
 
-    /// Returns a handle that keeps its own record of [`Query::lacks_quarantined`].
+    /// Returns a handle that keeps its own record of what its results may lack.
     pub fn unmarked(&self) -> Query {
-        Query { lacks_quarantined: Arc::default(), ..self.clone() }
+        Query { marks: Arc::default(), ..self.clone() }
     }
 
     /// Returns whether anything that this request has read may lack quarantined events.
     pub fn lacks_quarantined(&self) -> bool {
-        self.lacks_quarantined.load(Ordering::Relaxed)
+        lock(&self.marks).lacks_quarantined
     }
 
-    pub(crate) fn note_quarantined(&self) {
-        self.lacks_quarantined.store(true, Ordering::Relaxed);
+    pub(crate) fn marks(&self) -> Marks {
+        lock(&self.marks).clone()
     }
 
-    /// Runs a read of this node's replica, and notes if it may lack quarantined events. See [`PartitionReader::check_quarantine`].
+    pub(crate) fn note(&self, marks: Marks) {
+        lock(&self.marks).add(marks);
+    }
+
+    /// Runs a read of this node's replica, and notes what it may lack. See [`PartitionReader::marked`].
     pub(crate) async fn read_local<T>(
         &self,
         partition: PartitionId,
@@ -127,10 +131,8 @@ impl Query {
         read: impl Future<Output = Result<T, ReadError>>,
         is_known: impl FnOnce(&T) -> bool,
     ) -> Result<T, ReadError> {
-        let (found, is_lacking) = self.inner.local.check_quarantine(partition, extent, read, is_known).await?;
-        if is_lacking {
-            self.note_quarantined();
-        }
+        let (found, marks) = self.inner.local.marked(partition, extent, read, is_known).await?;
+        self.note(marks);
         Ok(found)
     }
 

@@ -7,8 +7,8 @@
 use crate::error::Error;
 use crate::execute::{OneHour, Query};
 use crate::leader::mismatch;
+use crate::read::extent::Extent;
 use crate::read::message::{HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_HOURS_MAX};
-use crate::read::quarantine::Extent;
 use crate::read::reader::HoursPage;
 use crate::read::serve::ROWS_PER_TURN;
 use crate::request::Consistency;
@@ -20,7 +20,7 @@ use cluster_base::PartitionId;
 use futures::future::BoxFuture;
 use hourmark_model::domain::{AppId, Hour, Marking, Minute};
 use hourmark_model::format::StoredRollup;
-use hourmark_scan::HourSelection;
+use hourmark_scan::{AppFilter, HourSelection, Spans, TimeFilter};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -50,21 +50,14 @@ impl Query {
                 let selection = HourSelection { app: app.clone(), hours, hours_max: 1 };
                 let (page, as_of) = self.read_hours(&source, selection).await?;
                 let row = page.rows.into_iter().next();
-                Ok::<_, Error>(OneHour {
-                    row,
-                    is_known: page.is_known,
-                    as_of,
-                    lacks_quarantined: self.lacks_quarantined(),
-                })
+                Ok::<_, Error>(OneHour { row, is_known: page.is_known, as_of, marks: self.marks() })
             })
         };
         let found = match source.is_local {
             true => read().await?,
             false => self.inner.shared_hours.get(&(app.clone(), hour), read).await?,
         };
-        if found.lacks_quarantined {
-            self.note_quarantined();
-        }
+        self.note(found.marks);
         match found.row {
             Some(row) => Ok((row, found.as_of)),
             None => Err(Error::NoEvents { is_known: found.is_known, as_of: found.as_of }),
@@ -80,7 +73,10 @@ impl Query {
         mut writer: HoursWriter,
     ) -> BoxFuture<'a, Result<(Body, Option<AsOf>), Error>> {
         Box::pin(async move {
-            let HourSelection { app, hours: Range { start: mut from, end }, hours_max } = selection;
+            let HourSelection { app, hours: Range { start, end }, hours_max } = selection;
+            let apps = [AppFilter::named(&app)];
+            let times = TimeFilter::default();
+            let mut from = start;
             let source = self.source(&app, consistency).await?;
             self.admit(consistency, source.deadline).await?;
             let (mut found, mut as_of) = (0, None);
@@ -100,8 +96,10 @@ impl Query {
                 found += page.rows.len();
                 assert!(found <= hours_max, "the response has {found} hours, but the limit is {hours_max}");
                 let is_short = page.rows.len() <= ROWS_PER_TURN;
+                let periods = Spans(page.rows.iter().map(|row| Minute::all_of(row.hour)).collect());
+                let lacks = self.lacks(&apps, &periods, &times, consistency).await?;
                 let write = move || {
-                    writer.add(&page.rows);
+                    writer.add(&page.rows, &lacks);
                     writer
                 };
                 writer = if is_short { write() } else { self.compute(write).await };
@@ -110,7 +108,12 @@ impl Query {
                 }
                 match next {
                     Some(next) if found < hours_max => from = next,
-                    _ => return Ok((writer.finish(next), as_of)),
+                    _ => {
+                        // An hour whose requests were all lost has no row.
+                        let covered = Minute::of(start)..Minute::of(next.unwrap_or(end));
+                        let lacks = self.lacks_in(&apps, covered, &times, consistency).await?;
+                        return Ok((writer.finish(next, &lacks), as_of));
+                    }
                 }
             }
         })

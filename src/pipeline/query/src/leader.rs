@@ -2,6 +2,7 @@
 
 use crate::error::Error;
 use crate::execute::Query;
+use crate::read::extent::Marks;
 use crate::read::message::{LeaderRequest, LeaderResponse, Request, Unreadable, decode_response};
 use crate::read::replica::{Progress, ReadError};
 use cluster_base::{LOST_MAJORITY_ADVICE, PartitionId};
@@ -73,12 +74,16 @@ impl Query {
         }
     }
 
-    /// Decodes a leader's response, and notes if it may lack quarantined events.
+    /// Decodes a leader's response, and notes what it may lack.
     fn decode(&self, bytes: &[u8]) -> Result<Result<LeaderResponse, ReadError>, Unreadable> {
         match decode_response(bytes)? {
             Ok(LeaderResponse::LacksQuarantined(inner)) => {
-                self.note_quarantined();
-                decode_response(&inner)
+                self.note(Marks { lacks_quarantined: true, ..Marks::default() });
+                self.decode(&inner)
+            }
+            Ok(LeaderResponse::LacksRequests(lossy_apps, inner)) => {
+                self.note(Marks { lossy_apps, ..Marks::default() });
+                self.decode(&inner)
             }
             response => Ok(response),
         }
@@ -97,7 +102,7 @@ pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
         LeaderResponse::Forgotten(_) => "expired minutes",
         LeaderResponse::RetiredScan(_) | LeaderResponse::Series(_) => "a scan",
         LeaderResponse::Numbers(_) => "statistics",
-        LeaderResponse::LacksQuarantined(_) => "another response",
+        LeaderResponse::LacksQuarantined(_) | LeaderResponse::LacksRequests(..) => "another response",
     };
     Error::Failed(format!("the leader's response does not match the query: it contains {kind}"))
 }

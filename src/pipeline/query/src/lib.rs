@@ -22,6 +22,7 @@
 //! | `hours`, `apps` | look up the hours of one app, and list the names of apps |
 //! | `summary` | merges the events of one app in a time range |
 //! | `buckets` | marks the rollups of apps that are counted from histograms |
+//! | [`lacks`] | finds what a result lacks: lost requests, and time that a source has not read yet |
 //! | `leader` | calls a partition's leader, and retries |
 //! | `read` | reads one partition: the messages between nodes, and the leader's side of them |
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
@@ -32,6 +33,7 @@
 //! | [`noise`] | estimates how much a statistic varies within a run and between runs |
 //! | [`route_mix`] | weights a baseline to the mix of routes of a new version |
 //! | [`judge`] | decides from these three whether a statistic is worse, better, the same or undecided |
+//! | [`cases`] | finds out whether that verdict holds in spite of missing requests |
 //! | `periods`, [`changes`] | read the periods that show this noise; compare two time ranges with them |
 //! | `incomplete` | finds out whether the earlier range of a comparison begins before the data |
 //! | [`promql`] | turns PromQL into scans, and evaluates their results |
@@ -49,6 +51,7 @@ mod apps;
 mod buckets;
 pub mod cache;
 pub mod calls;
+pub mod cases;
 pub mod changes;
 pub mod deploys;
 pub mod error;
@@ -59,6 +62,7 @@ pub mod gaps;
 mod hours;
 mod incomplete;
 pub mod judge;
+pub mod lacks;
 mod leader;
 pub mod limits;
 pub mod noise;

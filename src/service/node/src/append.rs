@@ -10,6 +10,7 @@ use hourmark_auth::KnownApps;
 use hourmark_cluster_settings::{CurrentSettings, Settings};
 use hourmark_ingest::{AppendError, Confirmation, EventLog, KeptFields, Lane};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
+use hourmark_model::features::FEATURE_LEVEL;
 use hourmark_model::format::{RESTORING_MESSAGE, RESTORING_RESPONSE};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -71,6 +72,10 @@ impl EventLog for ClusterAppend {
         };
         let is_retained = self.settings.get().is_some_and(|current| current.settings.events.retains_events());
         KeptFields { annotations, is_retained }
+    }
+
+    fn stores_losses(&self) -> bool {
+        self.cluster.feature_level() >= FEATURE_LEVEL
     }
 
     fn stores_calls(&self) -> bool {

@@ -270,6 +270,17 @@ impl StoredReads for StoreReads {
         state.reader().quarantined_hours().await.map_err(|error| failed(&error))
     }
 
+    async fn lossy_apps(
+        &self,
+        partition: PartitionId,
+        apps: &AppFilter,
+        hours: &[Range<Hour>],
+        limit: usize,
+    ) -> Result<Vec<AppId>, ReadError> {
+        let state = self.store.find(partition).ok_or(ReadError::NoReplica)?;
+        state.reader().lossy_apps(apps, hours, limit).await.map_err(|error| failed(&error))
+    }
+
     async fn preview(&self, partition: PartitionId) -> Result<Option<Box<dyn Preview>>, ReadError> {
         let previews = self.aggregation.previews();
         let is_needed = |state: PartitionState| state.deferred_for() > PROMPT_INTERVAL || previews.has(partition);

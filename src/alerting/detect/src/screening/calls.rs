@@ -92,7 +92,7 @@ impl BadCalls {
 
 impl Reader<'_> {
     async fn examine_calls(&self, caller: &AppId, suspicion: &Suspicion) -> Result<Option<Finding>, Error> {
-        let finding = match self.examine(&caller.companion(), suspicion).await {
+        let finding = match self.examine(&caller.calls(), suspicion).await {
             Ok(Some(finding)) => finding,
             // The app is not skipped if its calls lack minutes, because its requests may still have them.
             Ok(None) | Err(Error::NoMinutes(_)) => return Ok(None),

@@ -69,7 +69,7 @@ impl<'a> Graph<'a> {
         let mut calls = BTreeMap::new();
         if self.topology.has(app) {
             calls = self
-                .groups(Selection { routes: RouteFilter::Each, ..periods.select(&app.companion(), None) }, periods)
+                .groups(Selection { routes: RouteFilter::Each, ..periods.select(&app.calls(), None) }, periods)
                 .await?;
         }
         // The calls of a sidecar to its app explain all of its requests. If the app sends no spans, these calls would hide the other
@@ -91,14 +91,14 @@ impl<'a> Graph<'a> {
         target: &Route,
         periods: Periods,
     ) -> Result<BTreeMap<Route, Shift>, Error> {
-        let calls = periods.select(&app.companion(), Some(&Group::Route(target.clone())));
+        let calls = periods.select(&app.calls(), Some(&Group::Route(target.clone())));
         self.groups(Selection { labels: LabelFilter::Each(LabelName::operation()), ..calls }, periods).await
     }
 
     /// Returns the label `environment` of most of an app's requests, or else the environment in its name.
     pub async fn environment(&mut self, app: &AppId, periods: Periods) -> Result<String, Error> {
         if !self.environments.contains_key(app) {
-            let labels = LabelFilter::Each(LabelName::ENVIRONMENT.parse().expect("the name is valid"));
+            let labels = LabelFilter::Each(LabelName::environment());
             let both = periods.before.0..periods.during.1;
             let all = self.reader.series(Selection { labels, ..select(app, None, &[both]) }).await?;
             let values = all.iter().filter_map(|series| Some((series.of(0)?.count(), series.route.as_ref()?.as_str())));

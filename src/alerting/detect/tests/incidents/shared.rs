@@ -131,7 +131,7 @@ fn each_ring_of_failing_apps_is_one_page_whatever_its_size() {
                 for _ in 0..30 {
                     shop.memory.record(&app, Minute(minute), None, &[], ResponseTime(9_000_000), outcome);
                     shop.memory.record(
-                        &app.companion(),
+                        &app.calls(),
                         Minute(minute),
                         Route::new(&next).as_ref(),
                         &[],

@@ -110,7 +110,7 @@ impl System {
             took += delay(call_has(Slow) || has(handler, Starved));
             is_error |= call_has(Fails) || (has(handler, Impatient) && took > 300.0);
             is_error |= call_has(Flaky) && self.shop.log_normal(1.0) > 1.54;
-            self.record(&app.companion(), Some(target), operation.map(|name| ("operation", name)), took, is_error);
+            self.record(&app.calls(), Some(target), operation.map(|name| ("operation", name)), took, is_error);
             ms += took;
             has_failed = is_error && !has(handler, Tolerant);
         }

@@ -95,7 +95,7 @@ fn span(line: &str) -> Option<Span> {
     let app = AppId::new(app).ok()?;
     let (app, route, labels) = match target {
         "" => (app, name, vec![("version", version), ("instance", instance)]),
-        _ => (app.companion(), target, vec![("operation", name)]),
+        _ => (app.calls(), target, vec![("operation", name)]),
     };
     Some(Span {
         offset_ms: offset_ms.parse().ok()?,

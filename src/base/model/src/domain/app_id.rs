@@ -1,6 +1,6 @@
 //! An app's name, and the slot that it belongs to.
 
-use super::companion::{COMPANION_SUFFIX, owner_of};
+use super::companion::{CALLS_SUFFIX, LOSSES_SUFFIX, is_companion, owner_of};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::borrow::Borrow;
 use std::fmt;
@@ -56,13 +56,18 @@ impl AppId {
     }
 
     /// Returns the app that has its outgoing calls.
-    pub fn companion(&self) -> AppId {
-        AppId(format!("{}{COMPANION_SUFFIX}", owner_of(&self.0)).into())
+    pub fn calls(&self) -> AppId {
+        AppId(format!("{}{CALLS_SUFFIX}", owner_of(&self.0)).into())
+    }
+
+    /// Returns the app that has its lost requests.
+    pub fn losses(&self) -> AppId {
+        AppId(format!("{}{LOSSES_SUFFIX}", owner_of(&self.0)).into())
     }
 
     /// Returns the app whose companion it is, or else itself.
     pub fn owner(&self) -> AppId {
-        self.0.strip_suffix(COMPANION_SUFFIX).map_or_else(|| self.clone(), |name| AppId(name.into()))
+        if is_companion(&self.0) { AppId(owner_of(&self.0).into()) } else { self.clone() }
     }
 
     /// The name.

@@ -115,14 +115,14 @@ impl fmt::Display for CallSite<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{AppId, COMPANION_SUFFIX, Label, Route};
+    use crate::domain::{AppId, CALLS_SUFFIX, Label, Route};
     use crate::segment::SeriesKey;
 
     const SITE: CallSite<'_> =
         CallSite { route: "GET /orders", target: "mysql", operation: "SELECT items", risk: LossRisk(2) };
 
     fn key(site: &str) -> Vec<u8> {
-        format!("shop{COMPANION_SUFFIX}\0{CALL_SITE_LABEL}\u{1}{site}\0").into_bytes()
+        format!("shop{CALLS_SUFFIX}\0{CALL_SITE_LABEL}\u{1}{site}\0").into_bytes()
     }
 
     #[test]
@@ -142,7 +142,7 @@ mod tests {
     fn an_erasure_removes_its_part_of_a_site_and_keeps_the_others() {
         let route = |name| ErasedSeries::Route(Route::new(name).unwrap());
         let stored = key(&SITE.to_string());
-        let companion = AppId::new("shop").unwrap().companion();
+        let companion = AppId::new("shop").unwrap().calls();
         for (erased, rest) in [
             (route("GET /orders"), Some(CallSite { route: "(other)", ..SITE })),
             (route("mysql"), Some(CallSite { target: "(other)", ..SITE })),

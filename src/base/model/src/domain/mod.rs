@@ -20,6 +20,7 @@ mod identity;
 mod label;
 mod label_settings;
 mod link;
+mod loss;
 mod minute;
 mod otlp_settings;
 mod outcome;
@@ -34,6 +35,7 @@ mod route;
 mod sketch;
 mod statistic;
 mod time;
+mod trusted_weights;
 mod units;
 
 pub use annotation::{Annotation, AnnotationPolicy, TraceId, pattern_of};
@@ -42,7 +44,7 @@ pub use below::Below;
 pub use buckets::BucketBounds;
 pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year};
 pub use call_site::{Attribution, CALL_SITE_LABEL, CALL_SITES_MAX, CallSite, LossRisk};
-pub use companion::{COMPANION_SUFFIX, is_companion, owner_of};
+pub use companion::{AppKind, CALLS_SUFFIX, LOSSES_SUFFIX, is_companion, owner_of};
 pub use coverage::{COVERAGE_PARTITIONS_MAX, Coverage};
 pub use distribution::{Estimate, table_quantiles};
 pub use environments::{Environments, Tier};
@@ -62,6 +64,7 @@ pub use label::{
 };
 pub use label_settings::{LabelSettings, app_in_environment};
 pub use link::{LINKS_KEPT, Link, OWN_APP_TARGET};
+pub use loss::{CAUSE_LABEL, Loss, LossReason};
 pub use minute::{MINUTES, MS_PER_MINUTE, Minute, MinuteRetention, Resolution};
 pub use otlp_settings::{OtlpSettings, SamplingRate};
 pub use outcome::{GRPC_CODE_MAX, Outcome, OutcomeKind, STATUS_MAX};
@@ -78,4 +81,5 @@ pub use route::{
 pub use sketch::{BINS_MAX, RELATIVE_ACCURACY_DEFAULT, Sketch, SketchConfig, value_of_bin};
 pub use statistic::{Bounded, Statistic};
 pub use time::{CLOCK_AHEAD_MAX_MS, EventTime, Hour, MS_PER_HOUR, TimeLimits};
+pub use trusted_weights::{TrustedWeights, WeightLimit};
 pub use units::{format_bytes, format_duration, parse_bytes, parse_duration};

@@ -2,8 +2,8 @@
 
 use super::chunk::WindowSet;
 use crate::domain::{
-    APP_ID_BYTES_MAX, AppId, COMPANION_SUFFIX, CallSite, ErasedSeries, Hour, Label, LabelName, LabelValue, MINUTES,
-    ROUTE_BYTES_MAX, Route, is_companion,
+    APP_ID_BYTES_MAX, AppId, CALLS_SUFFIX, CallSite, ErasedSeries, Hour, LOSSES_SUFFIX, Label, LabelName, LabelValue,
+    MINUTES, ROUTE_BYTES_MAX, Route, is_companion,
 };
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -196,10 +196,11 @@ impl<'a> SeriesKey<'a> {
 
     /// Returns whether the bytes have the layout of a key. The other methods need that.
     pub fn is_valid(self) -> bool {
-        let of_companion = || {
-            take_text(self.0, COMPANION_SUFFIX as u8).and_then(|(app, rest)| Some((app, rest.strip_prefix(&[END])?)))
+        let of_companion = |suffix: char| {
+            take_text(self.0, suffix as u8).and_then(|(app, rest)| Some((app, rest.strip_prefix(&[END])?)))
         };
-        let Some((app, mut rest)) = take_text(self.0, END).or_else(of_companion) else { return false };
+        let app = take_text(self.0, END).or_else(|| of_companion(CALLS_SUFFIX)).or_else(|| of_companion(LOSSES_SUFFIX));
+        let Some((app, mut rest)) = app else { return false };
         let mut last_name = None;
         while !rest.is_empty() {
             let Some((name, after_name)) = take_text(rest, EQUALS) else { return false };

@@ -170,7 +170,7 @@ impl Pipeline {
 
     /// Encodes and decodes the events as a log would, and aggregates what was decoded.
     fn fold(&self, part: PartitionEvents, index: usize) -> Result<(), hourmark_model::format::Error> {
-        let PartitionEvents { partition, events, batch } = part;
+        let PartitionEvents { partition, events, batch, .. } = part;
         let part = Part { identity: None, events, batch };
         let entry = EventsEntry { edge: 0, edge_sequence: index as u64, stamp_ms: u64::MAX, parts: vec![part] };
         let bytes = Entry::Events(entry).encode();

@@ -35,12 +35,13 @@ use cluster_base::environment::lock;
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
 use hourmark_auth::Denied;
-use hourmark_model::domain::{Coverage, Expiry, SLOTS, TimeLimits};
+use hourmark_model::domain::{Coverage, Expiry, Hour, SLOTS, TimeLimits};
 use hourmark_model::format::{Naming, Parsing, Part, RequestId, RequestKey, WriteId, WriteResult};
 use hourmark_readers::Reason;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The warning for a duplicate whose client has not asked for deduplication.
 const PRESUMED_RETRY: &str = "the same body was sent before, so it was treated as a retry and counts once; to count every \
@@ -120,9 +121,16 @@ impl Checked<'_> {
         &self.request
     }
 
-    /// Drops the identity, so that the client can use its sequence for another request.
-    pub fn without_identity(self) -> Self {
-        Checked { identified: None, ..self }
+    /// Lets the client use its sequence for another request. This one is then recognized by its sequence and its body together.
+    pub fn without_sequence(mut self) -> Self {
+        self.identified.take_if(|_| self.request.partitions.is_empty());
+        if let Some(Identified { identity, .. }) = &mut self.identified {
+            // A remainder has a name that only this sequence of this producer has.
+            let (name, _) = identity.remainder().key.into_stored();
+            let hash = xxh3_64_with_seed(name.as_str().as_bytes(), identity.body_hash);
+            identity.key = RequestKey::HomedBody { home: identity.key.home(), hash };
+        }
+        self
     }
 
     /// Stores the events, and returns when they are durable. Without an identity, they count again if the client sends them again.
@@ -237,6 +245,7 @@ impl<'a> Delivery<'a> {
         let mut events_total = self.content.count(&request.partitions);
         let home_part = request.take(home);
         let mut home_events = self.content.count_in(&home_part);
+        let home_losses = home_part.lost_hours();
         let outcome = self.send(home_part, Some(identity.clone())).await?;
         let result = WriteResult::from(outcome.result);
 
@@ -266,7 +275,7 @@ impl<'a> Delivery<'a> {
         }
 
         let mut receipt = Receipt::default();
-        receipt.add(home, home_events, outcome)?;
+        receipt.add(home, home_events, home_losses, outcome)?;
         assert!(
             matches!(result, WriteResult::Accepted | WriteResult::Duplicate { .. }),
             "the request must end here, because the home partition has decided {result:?}"
@@ -312,12 +321,13 @@ impl<'a> Delivery<'a> {
                 let home = slots[usize::from(identity.key.home())];
                 let home_part = request.take(home);
                 let home_events = self.content.count_in(&home_part);
+                let home_losses = home_part.lost_hours();
                 let outcome = self.send(home_part, Some(identity.clone())).await?;
                 if let WriteResult::Restored { coverage: next, .. } = outcome.result.into() {
                     coverage = next;
                     continue;
                 }
-                receipt.add(home, home_events, outcome)?;
+                receipt.add(home, home_events, home_losses, outcome)?;
             }
             let receipt = self.send_parts(request, Some(identity), receipt).await?;
             receipt.assert_accounts_for(events_total);
@@ -341,10 +351,11 @@ impl<'a> Delivery<'a> {
         receipt.rejections = request.rejections;
         let sends = request.partitions.into_iter().map(|part| {
             let (partition, events) = (part.partition, self.content.count_in(&part));
-            self.send(part, identity.clone()).map_ok(move |outcome| (partition, events, outcome))
+            let losses = part.lost_hours();
+            self.send(part, identity.clone()).map_ok(move |outcome| (partition, events, losses, outcome))
         });
-        for (partition, events, outcome) in try_join_all(sends).await? {
-            receipt.add(partition, events, outcome).map_err(|error| match error {
+        for (partition, events, losses, outcome) in try_join_all(sends).await? {
+            receipt.add(partition, events, losses, outcome).map_err(|error| match error {
                 // These two errors promise that this attempt stored nothing, but the home partition has accepted its part.
                 Error::SequenceExpired | Error::SequenceReused if identity.is_some() => Error::PartlyRefused,
                 error => error,
@@ -358,9 +369,11 @@ impl<'a> Delivery<'a> {
         if self.is_prepaid {
             return authorization::check_scope(request, self.permit.allowance());
         }
+        // Each stored loss costs as much as an event, or rejected lines could fill a disk beyond any quota.
+        let losses: u64 = request.partitions.iter().map(|part| u64::from(part.losses)).sum();
         authorization::check(
             request,
-            self.content.count(&request.partitions),
+            self.content.count(&request.partitions) + losses,
             self.permit.allowance(),
             self.intake.shared.log.known_apps(),
         )
@@ -381,7 +394,7 @@ impl<'a> Delivery<'a> {
         part: PartitionEvents,
         identity: Option<RequestId>,
     ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
-        let PartitionEvents { partition, events, batch } = part;
+        let PartitionEvents { partition, events, batch, .. } = part;
         let lane = Lane::of(self.events, batch.len());
         let tick = lock(&self.tick).take_if(|_| lane == Lane::Live);
         let lane = if tick.is_some() { Lane::Paced } else { lane };
@@ -442,11 +455,20 @@ impl Receipt {
         );
     }
 
-    /// Adds the outcome of a part with this many events. Fails if the partition has rejected the part.
-    fn add(&mut self, partition: PartitionId, events: u32, outcome: Outcome) -> Result<(), Error> {
+    /// Adds the outcome of a part with this many events, and with losses in these hours. Fails if the partition has rejected the part.
+    fn add(
+        &mut self,
+        partition: PartitionId,
+        events: u32,
+        losses: Vec<(String, Hour)>,
+        outcome: Outcome,
+    ) -> Result<(), Error> {
         let result = WriteResult::from(outcome.result);
         match result {
-            WriteResult::Accepted => self.accepted += u64::from(events),
+            WriteResult::Accepted => {
+                self.accepted += u64::from(events);
+                self.losses.extend(losses);
+            }
             WriteResult::Duplicate { .. } | WriteResult::Restored { .. } => self.duplicate += u64::from(events),
             WriteResult::Reused | WriteResult::HandoverEnded => return Err(Error::SequenceReused),
             WriteResult::Expired => return Err(Error::SequenceExpired),

@@ -26,7 +26,7 @@ const NS_PER_MS: u64 = 1_000_000;
 pub(super) fn is_distinctive(request: &Request, body: &[u8]) -> bool {
     let batches = Vec::from_iter(request.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()));
     let text = &body[..body.len().min(TEXT_BYTES_MAX)];
-    let times = || batches.iter().flat_map(Batch::times).take(DIFFERENT_MIN);
+    let times = || batches.iter().flat_map(Batch::sent_rows).map(|(_, time, _)| time).take(DIFFERENT_MIN);
     has_distinctive_events(&batches)
         || count_ids(text) >= times().count().max(1)
         || times().any(|time| has_finer_time(text, time))
@@ -39,7 +39,7 @@ fn has_distinctive_events(batches: &[Batch<'_>]) -> bool {
     let mut trace_ids = Different::default();
     let mut timestamps = Different::default();
     batches.iter().any(|batch| {
-        batch.times().zip(batch.response_times()).enumerate().any(|(index, (time, response_time))| {
+        batch.sent_rows().any(|(index, time, response_time)| {
             let (trace_id, _) = batch.annotation(index);
             let has_trace_id = !trace_id.is_none();
             let has_fine_time = !time.0.is_multiple_of(MS_PER_SECOND);

@@ -15,12 +15,14 @@ mod calls;
 mod delivery;
 mod distinctive;
 mod event_ids;
+mod hidden_apps;
 mod pieces;
 mod reading;
 mod source;
 mod stored;
 mod translate;
 mod unanswered;
+mod with_losses;
 
 pub use body_identity::Deduplication;
 pub use calls::{CALLS_DROPPED, TOO_MANY_CALLERS};
@@ -39,18 +41,18 @@ use super::pace::Pace;
 use super::request::{BatchTooLarge, Request};
 use body_identity::Identity;
 use bytes::Bytes;
-use calls::Callers;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
 pub use delivery::Checked;
 use delivery::Delivery;
+use hidden_apps::HiddenApps;
 use hourmark_auth::{Denied, Workers};
 use hourmark_metrics::{IngestMetrics, Overload, Resource};
-use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, TimeLimits};
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, Hour, TimeLimits};
 use hourmark_model::format::{Batch, Naming, Parsing, RequestKey, Token};
 use hourmark_readers::{Encoding, Rejections};
 use source::Hashing;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -135,6 +137,8 @@ pub struct Receipt {
     pub duplicate: u64,
     /// Lines that were rejected.
     pub rejections: Rejections,
+    /// The apps and hours to which this attempt has added losses.
+    pub losses: BTreeSet<(String, Hour)>,
     /// The offsets that a query must have reached to include these events.
     pub token: Token,
 }
@@ -200,7 +204,7 @@ struct Shared {
     /// Whether the handover from the shared home partition of bodies has ended, so that requests no longer look up their hash there.
     is_handed_over: AtomicBool,
     unanswered: Unanswered,
-    callers: Mutex<Callers>,
+    hidden_apps: Mutex<HiddenApps>,
     pace: Mutex<Pace>,
     batchers: Mutex<BTreeMap<(PartitionId, Lane), Batcher>>,
 }
@@ -231,7 +235,7 @@ pub fn start(
         is_handed_over: AtomicBool::new(false),
         unanswered: Unanswered::default(),
         pace: Mutex::default(),
-        callers: Mutex::default(),
+        hidden_apps: Mutex::default(),
         batchers: Mutex::default(),
     };
     Intake { shared: Arc::new(shared) }

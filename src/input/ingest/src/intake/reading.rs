@@ -6,6 +6,7 @@ use super::{Error, Shared};
 use crate::admission::Permit;
 use crate::request::{Request, partition_of};
 use cluster_base::PartitionId;
+use hourmark_model::domain::EventTime;
 use hourmark_model::format::{Naming, Parsing};
 use hourmark_readers::{Expired, Sink};
 use std::cell::Cell;
@@ -75,12 +76,16 @@ impl Reading<'_> {
         let partition_of = partition_of(self.slots);
         let admits_caller = |app: &str| self.admits_caller(app);
         let has_requests = |app: &str| self.shared.has_requests(app);
+        let admits_loser = |app: &str| self.admits_loser(app);
         self.shared.builders.with(|builder| {
             let mut sink = Sink::new(builder, self.parsing.limits, Expired::by(expiry.as_deref()), &partition_of);
             sink.use_templates(log.route_templates());
             sink.set_overflow(self.source.overflow());
             if calls == Calls::Kept {
                 sink.keep_calls(&admits_caller, &has_requests);
+            }
+            if self.source.content() != Content::Calls && log.stores_losses() {
+                sink.keep_losses(EventTime(self.shared.environment.clock.now_ms()), &admits_loser);
             }
             sink.keep_only(log.kept_fields());
             if self.parsing.naming == Naming::ByEnvironment {
@@ -92,6 +97,14 @@ impl Reading<'_> {
             let naming = if sink.has_renamed_apps() { Naming::ByEnvironment } else { Naming::AsSent };
             Ok((Request::finish(sink)?, hash.digest(), naming))
         })
+    }
+
+    /// Returns whether the losses of an app are kept, although the request has no valid event of it.
+    fn admits_loser(&self, app: &str) -> bool {
+        let allowance = self.permit.allowance();
+        allowance.scope().is_none_or(|scope| scope.has(app))
+            && self.shared.has_room_for_loser(app, allowance.key_name().unwrap_or_default())
+            && !cluster_base::planted::has("drops-lone-losses")
     }
 
     /// Returns whether the calls of an app are kept.

@@ -4,7 +4,7 @@ use super::Error;
 use crate::request::PartitionEvents;
 use crate::request::read_body;
 use bytes::Bytes;
-use hourmark_model::domain::RouteKind;
+use hourmark_model::domain::{AppKind, RouteKind};
 use hourmark_model::format::{Batch, Overflow};
 use hourmark_readers::{Format, Layout, Sink};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -63,7 +63,8 @@ impl Content {
     }
 
     pub(super) fn count_in(self, part: &PartitionEvents) -> u32 {
-        part.events - if self == Content::RequestsAndCalls { Batch::calls_of_own(&part.batch) } else { 0 }
+        let calls = if self == Content::RequestsAndCalls { Batch::rows_of_own(&part.batch, AppKind::Calls) } else { 0 };
+        part.events - part.losses - calls
     }
 }
 

@@ -1,6 +1,7 @@
 //! Detects the format of whatever a client has sent, and submits its events.
 
 use super::source::{Converted, Native, Source, catching_panics};
+use super::with_losses::source_of;
 use super::{Deduplication, Error, Intake, Receipt};
 use crate::admission::Permit;
 use crate::body;
@@ -133,7 +134,7 @@ impl Intake {
         let source: Arc<dyn Source> = match detected {
             Detected::Native(mut body) => {
                 (body, permit) = self.decompress(body, permit).await?;
-                Arc::new(Native { format: body.format, bytes: body.bytes, weight_field, route_kind, is_periodic })
+                source_of(Native { format: body.format, bytes: body.bytes, weight_field, route_kind, is_periodic })
             }
             Detected::Converted(Converted { layout, lines }) => {
                 Arc::new(Converted { layout: layout.with_weights(weight_field.as_deref()), lines })

@@ -8,7 +8,8 @@ use hourmark_auth::KnownApps;
 use hourmark_ingest::{Admission, AppendError, Confirmation, EventLog, KeptFields, Lane, Permit};
 use hourmark_metrics::Level;
 use hourmark_model::domain::{
-    AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, ProducerId, RouteTemplates, SLOTS, TimeLimits,
+    AnnotationPolicy, AppKind, Coverage, DedupResult, DedupResults, Expiry, ProducerId, RouteTemplates, SLOTS,
+    TimeLimits, owner_of,
 };
 use hourmark_model::format::{Batch, Entry, EventsEntry, RequestKey, WriteId};
 use std::collections::{BTreeMap, VecDeque};
@@ -82,6 +83,21 @@ impl FakeLog {
 
     /// All events that count, as app, time and value, and how often each does.
     pub fn events(&self) -> BTreeMap<(String, u64, u64), u64> {
+        self.rows().into_iter().filter(|((name, ..), _)| AppKind::of(name) != AppKind::Losses).collect()
+    }
+
+    /// The number of lost requests of each app that has any.
+    pub fn losses(&self) -> Vec<(String, u64)> {
+        let mut losses = BTreeMap::new();
+        for ((name, _, requests), times) in self.rows() {
+            if AppKind::of(&name) == AppKind::Losses {
+                *losses.entry(owner_of(&name).to_owned()).or_default() += requests * times;
+            }
+        }
+        losses.into_iter().collect()
+    }
+
+    fn rows(&self) -> BTreeMap<(String, u64, u64), u64> {
         let mut events = BTreeMap::new();
         for entry in self.lock().values().flat_map(|partition| &partition.entries) {
             for part in entry.parts.iter().filter(|part| part.events > 0) {
@@ -230,6 +246,10 @@ impl EventLog for FakeLog {
 
     fn confirmation(&self) -> Confirmation {
         *self.confirmation.borrow()
+    }
+
+    fn stores_losses(&self) -> bool {
+        true
     }
 
     fn stores_calls(&self) -> bool {

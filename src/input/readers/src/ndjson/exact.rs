@@ -5,13 +5,15 @@
 
 use super::line::{Line, check_time};
 use super::lookalikes::Meanings;
+use super::rejected::Remains;
 use crate::cells::{decimal, timestamp};
 use crate::json::{DEPTH_MAX, has_escapes};
 use crate::json_members::{entries, members};
 use crate::optional::{Optional, OptionalField};
+use crate::outcome::{Statuses, is_missing};
 use crate::rules::app_fault;
 use crate::{Field, Reason};
-use hourmark_model::domain::{AppId, ResponseTime, TimeLimits};
+use hourmark_model::domain::{AppId, EventTime, ResponseTime, TimeLimits};
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
 
@@ -25,13 +27,45 @@ pub(super) fn line<'a>(line: &'a [u8], limits: &TimeLimits, weight_field: Option
     let app_id = string(app_id).filter(|app_id| AppId::check(app_id).is_ok()).ok_or(Reason::BadAppId)?;
     let time = check_time(limits, time_ms(timestamp)?)?;
     let response_time = self::response_time(response_time.as_bytes())?;
-    Ok(Line { app_id, time, response_time, optional: fields.optional })
+    Ok(Line { app_id, time, response_time, is_untimed: false, optional: fields.optional })
 }
 
-/// Returns the app and the text of the time in a rejected line. Each is empty if the line lacks it.
-pub(crate) fn app_and_time(line: &[u8]) -> [Cow<'_, str>; 2] {
-    let Fields { app_id, timestamp, .. } = fields_of_any(line);
-    [app_id.and_then(string), timestamp.map(|raw| string(raw).unwrap_or(raw.into()))].map(Option::unwrap_or_default)
+/// Like [`line`] for a failure whose response time is missing, `null` or a text such as `"-"`. Returns `None` for any other line.
+/// `complete` may change the optional fields before they decide the outcome.
+pub(super) fn untimed_failure<'a>(
+    line: &'a [u8],
+    limits: &TimeLimits,
+    weight_field: Option<&str>,
+    complete: impl FnOnce(&mut Optional<'a>),
+) -> Option<Result<Line<'a>, Reason>> {
+    let text = std::str::from_utf8(line).ok()?.trim_start_matches('\u{feff}').trim_end_matches('\r');
+    let Fields { app_id, timestamp, response_time, mut optional, .. } = fields(text, weight_field).ok()?;
+    let (app_id, timestamp) = app_id.zip(timestamp)?;
+    if !is_missing(response_time.unwrap_or_default().trim_matches('"').as_bytes()) {
+        return None;
+    }
+    complete(&mut optional);
+    optional.outcome(Statuses::Native).is_failure().then(|| {
+        let app_id = string(app_id).filter(|app_id| AppId::check(app_id).is_ok()).ok_or(Reason::BadAppId)?;
+        let time = check_time(limits, time_ms(timestamp)?)?;
+        Ok(Line { app_id, time, response_time: ResponseTime(0), is_untimed: true, optional })
+    })
+}
+
+/// Reads a rejected line up to its first error.
+pub(super) fn remains(line: &[u8]) -> Remains<'_> {
+    let text = line.utf8_chunks().next().map_or("", |chunk| chunk.valid()).trim_start_matches('\u{feff}');
+    let mut fields = Fields::default();
+    if text.trim_start().starts_with('{') {
+        members(text, |name, value| fields.add(name, value, None));
+    }
+    let Fields { app_id, timestamp, optional, .. } = fields;
+    Remains {
+        app: app_id.and_then(string).unwrap_or_default(),
+        time_text: timestamp.map(|raw| string(raw).unwrap_or(raw.into())).unwrap_or_default(),
+        time: timestamp.and_then(|raw| time_ms(raw).ok()).map(EventTime),
+        labels: optional.labels,
+    }
 }
 
 /// Returns the JSON of the app in any line, which may be empty, and the status.

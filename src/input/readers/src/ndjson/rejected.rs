@@ -1,26 +1,41 @@
-//! Explains why a line of the native format was rejected.
+//! Explains why a line of the native format was rejected, and finds out whose loss it is.
 
-use super::exact::{app_and_time, explain_app};
+use super::exact::{explain_app, remains};
+use crate::labels::RawLabels;
+use crate::losses::Rejected;
 use crate::reason::{Field, Reason};
-use crate::rejections::{EXPLAINED_MAX, Rejections};
+use crate::rejections::EXPLAINED_MAX;
 use crate::rules::explain_time;
+use crate::sink::Sink;
+use hourmark_model::domain::EventTime;
+use std::borrow::Cow;
 
-impl Rejections {
-    /// Adds a line of the native format that was rejected, and reads its `text` for the app and the cause. `what` names the text in the
-    /// message.
+/// What can be read of a rejected line. Each text is empty if the line lacks it.
+pub(super) struct Remains<'a> {
+    pub app: Cow<'a, str>,
+    pub time_text: Cow<'a, str>,
+    pub time: Option<EventTime>,
+    pub labels: RawLabels<'a>,
+}
+
+impl Sink<'_> {
+    /// Rejects a line of the native format, and reads its `text` for the app and the cause. `what` names the text in the message.
     #[cold]
-    pub fn add_text(&mut self, line: u64, reason: Reason, what: &str, text: &[u8]) {
-        let [app, time] = if reason.field().is_some() { app_and_time(text) } else { Default::default() };
+    pub(crate) fn reject_text(&mut self, line: u64, reason: Reason, what: &str, text: &[u8]) {
+        let Remains { app, time_text, time, labels } = remains(text);
         let message = match reason {
-            _ if self.explained.len() >= EXPLAINED_MAX => None,
+            _ if self.rejections.explained.len() >= EXPLAINED_MAX => None,
             Reason::BadAppId => explain_app(text),
-            _ if reason.field() == Some(Field::Timestamp) => explain_time(&time),
+            _ if reason.field() == Some(Field::Timestamp) => explain_time(&time_text),
             _ => None,
         };
+        let blamed = if reason.field().is_some() { &app[..] } else { "" };
         match message {
-            Some(message) => self.add_explained(line, reason, &app, message),
-            None => self.add(line, reason, &app),
+            Some(message) => self.rejections.add_explained(line, reason, blamed, message),
+            None => self.rejections.add(line, reason, blamed),
         }
-        self.explain(what, text);
+        self.rejections.explain(what, text);
+        let labels = self.environment_set(&labels);
+        self.lose_record(reason, Rejected { app: &app, time, weight: None }, labels);
     }
 }

@@ -146,6 +146,8 @@ pub enum LeaderResponse {
     LacksQuarantined(Bytes),
     /// To [`LeaderRequest::LinkHours`]. Each further page is of the [earlier](LinkPage::earlier) hour of the page before.
     LinkHours(Vec<LinkPage>),
+    /// Contains another encoded response, which may lack lost requests of these apps.
+    LacksRequests(Vec<AppId>, Bytes),
 }
 
 /// An hour in a response.

@@ -17,6 +17,7 @@ use hourmark_scan::{
     QuarantinedHours, SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -99,6 +100,15 @@ pub trait StoredReads: Send + Sync + 'static {
 
     /// Returns the apps and hours that have quarantined events; `None` if nothing is quarantined, or if this node has no replica.
     async fn quarantined(&self, partition: PartitionId) -> Result<Option<Arc<QuarantinedHours>>, ReadError>;
+
+    /// Returns the first `limit` selected apps that may have lost requests in any of these hours.
+    async fn lossy_apps(
+        &self,
+        partition: PartitionId,
+        apps: &AppFilter,
+        hours: &[Range<Hour>],
+        limit: usize,
+    ) -> Result<Vec<AppId>, ReadError>;
 
     /// Returns the events that a local read has to add to the stored rows; `None` if these are recent enough. Drop it before reading them.
     async fn preview(&self, _partition: PartitionId) -> Result<Option<Box<dyn Preview>>, ReadError> {

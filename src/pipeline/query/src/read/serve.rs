@@ -1,11 +1,11 @@
 //! Serves the requests of other nodes at a partition's leader.
 
+use super::extent::Extent;
 use super::message::{
     HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_BYTES_MAX, RESPONSE_HOURS_MAX, Request, ResponseRow,
     encode_response,
 };
 use super::numbers_message;
-use super::quarantine::Extent;
 use super::reader::PartitionReader;
 use super::replica::ReadError;
 use super::scan_message::{SeriesResponse, encode_rollup};
@@ -53,7 +53,7 @@ impl PartitionReader {
         })
     }
 
-    /// Serves a request, and marks a response that may lack quarantined events.
+    /// Serves a request, and marks a response that may lack quarantined events or lost requests.
     async fn respond(
         &self,
         partition: PartitionId,
@@ -67,8 +67,16 @@ impl PartitionReader {
             LeaderResponse::Hours { is_known, .. } | LeaderResponse::Summary { is_known, .. } => *is_known,
             _ => true,
         };
-        let (response, is_lacking) = self.check_quarantine(partition, extent, read, is_known).await?;
-        Ok(if is_lacking { LeaderResponse::LacksQuarantined(encode_response(&Ok(response))) } else { response })
+        let (mut response, marks) = self.marked(partition, extent, read, is_known).await?;
+        // Only a cluster in which every node can read this stores losses.
+        if !marks.lossy_apps.is_empty() {
+            response = LeaderResponse::LacksRequests(marks.lossy_apps, encode_response(&Ok(response)));
+        }
+        Ok(if marks.lacks_quarantined {
+            LeaderResponse::LacksQuarantined(encode_response(&Ok(response)))
+        } else {
+            response
+        })
     }
 
     async fn dispatch(
@@ -136,11 +144,13 @@ impl PartitionReader {
         // Only series in the order of their names can be left for the next page. A ranking has few.
         let bytes_max = if reduction.keeps_each_series() { RESPONSE_BYTES_MAX } else { usize::MAX };
         let sketch = self.sketch.clone();
+        let is_upgraded = self.conditions.as_ref().is_none_or(|conditions| conditions.is_upgraded());
+        let version = if is_upgraded { numbers_message::Version::V2 } else { numbers_message::Version::V1 };
         let encode = move || {
             let kept = Accumulator::of(page, &selection, &reduction, &sketch).with_left_out(left_out);
             SeriesResponse::encode(kept, through, undivided, bytes_max, |rollup| match &form {
                 RowForm::Rollups => encode_rollup(rollup),
-                RowForm::Numbers(quantiles) => numbers_message::encode(&rollup, quantiles, &sketch),
+                RowForm::Numbers(quantiles) => numbers_message::encode(&rollup, quantiles, &sketch, version),
             })
         };
         Ok(self.workers.run(None, encode).await)

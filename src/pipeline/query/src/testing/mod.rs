@@ -7,10 +7,10 @@ use cluster_base::{Offset, PartitionId};
 use hourmark_auth::Workers;
 use hourmark_metrics::{Metrics, Overload, Resource};
 use hourmark_model::domain::{
-    AppId, Event, EventTime, Expiry, Hour, Minute, QuarterHour, ResponseTime, Retention, Rollup, Route, SketchConfig,
-    Window, slot_of,
+    AppId, BucketBounds, Event, EventTime, Expiry, HistogramPeriod, Hour, Minute, OtlpSettings, PeriodSource,
+    QuarterHour, ResponseTime, Retention, Rollup, Route, SketchConfig, Window, slot_of,
 };
-use hourmark_model::format::StoredRollup;
+use hourmark_model::format::{SourceId, StoredRollup};
 use hourmark_query::{
     AppsPage, CallError, Conditions, HourState, LeaderReads, PartitionReader, Partitions, Progress, Query, ReadError,
     Settings, StoredReads, encode_response, merge_apps,
@@ -81,6 +81,8 @@ pub struct Fake {
     pub retention: Retention,
     /// The apps that have a link in an hour. Its hash is the number of that hour.
     pub links: BTreeSet<(Hour, AppId)>,
+    /// The apps that a source reads, each with the time before which it has read their requests.
+    pub sources: Vec<(AppId, EventTime)>,
     /// What every partition has in its quarantine.
     pub quarantined: Option<Arc<QuarantinedHours>>,
     /// Runs long computations. Replace it to observe or delay them.
@@ -124,6 +126,7 @@ impl Fake {
             minutes_from: None,
             retention: Retention::default(),
             links: BTreeSet::new(),
+            sources: Vec::new(),
             quarantined: None,
             tasks: Tasks::new(Arc::new(ThreadPool::default())),
             metrics: Metrics::new(),
@@ -135,7 +138,9 @@ impl Fake {
     pub fn query(&self) -> Query {
         let settings = self.settings.clone();
         let (tasks, metrics) = (self.tasks.clone(), &self.metrics);
+        let sources = self.sources.clone();
         Query::new(Arc::new(self.clone()), Arc::new(self.clone()), Arc::new(self.clone()), &tasks, settings, metrics)
+            .with_sources(Arc::new(move |source: SourceId| Some(sources.get(source.0 as usize)?.1)))
     }
 
     /// Returns the leaders' side of reads, for tests that bypass the messages between nodes.
@@ -163,7 +168,8 @@ impl Fake {
 
     /// Stores an event with all its fields, in its hour, its route and its minute.
     pub fn record_event(&self, event: &Event<'_>) {
-        let (sketch, details, key) = (&self.settings.sketch, event.details, (app(event.app_id), event.time.hour()));
+        let key = (AppId::stored(event.app_id).expect("tests use valid app ids"), event.time.hour());
+        let (sketch, details) = (&self.settings.sketch, event.details);
         let mut rollup = Rollup::weighted(event.response_time, details.weight, details.outcome, false, sketch);
         let mut route = String::new();
         Route::write_name(details.method, details.route, &mut route);
@@ -328,6 +334,20 @@ impl State {
 
 #[async_trait]
 impl StoredReads for Fake {
+    async fn lossy_apps(
+        &self,
+        _: PartitionId,
+        apps: &hourmark_scan::AppFilter,
+        _: &[std::ops::Range<Hour>],
+        limit: usize,
+    ) -> Result<Vec<AppId>, ReadError> {
+        let state = self.state();
+        let losses = apps.clone().losses();
+        let names = state.stored.keys().chain(state.open.keys()).chain(state.cells.keys()).map(|(app, _)| app);
+        let lossy = BTreeSet::from_iter(names.filter(|app| losses.has(app.as_str())).map(AppId::owner));
+        Ok(lossy.into_iter().take(limit).collect())
+    }
+
     async fn quarantined(&self, _: PartitionId) -> Result<Option<Arc<QuarantinedHours>>, ReadError> {
         Ok(self.quarantined.clone())
     }
@@ -462,6 +482,19 @@ impl Conditions for Fake {
 
     fn minutes_from(&self) -> Option<Hour> {
         self.minutes_from
+    }
+
+    fn otlp_settings(&self) -> Option<Arc<OtlpSettings>> {
+        let period = |((app, _), id): (&(AppId, EventTime), u64)| HistogramPeriod {
+            apps: app.as_str().to_owned(),
+            from: Minute(0),
+            to: None,
+            metric: None,
+            bounds: BucketBounds::NARROWEST,
+            source: Some(PeriodSource::new(SourceId(id), "prometheus")),
+        };
+        let histograms = self.sources.iter().zip(0..).map(period).collect();
+        Some(Arc::new(OtlpSettings { histograms, ..OtlpSettings::default() }))
     }
 }
 

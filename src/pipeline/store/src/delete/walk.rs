@@ -1,7 +1,7 @@
 //! Iterates over the hours of a selection, app by app. The rows may change between two steps.
 
 use crate::error::Error;
-use hourmark_model::domain::{AppId, Hour, Selection, is_companion};
+use hourmark_model::domain::{AppId, AppKind, Hour, Selection};
 use std::ops::{Bound, Range};
 
 /// The position of an iteration.
@@ -29,12 +29,12 @@ impl Walk {
             return Ok(Some((app.clone(), hours)));
         }
 
-        // The current app is finished, so choose the next app. Selecting an app by name also selects its companion.
+        // The current app is finished, so choose the next app. Selecting an app by name also selects its companions.
         let after = self.app.as_ref().map(AppId::as_str);
+        let kind = after.map(AppKind::of);
         let next = match selection {
-            Selection::Named(_) if after.is_some_and(|app| !is_companion(app)) => {
-                self.app.as_ref().map(AppId::companion)
-            }
+            Selection::Named(_) if kind == Some(AppKind::Requests) => self.app.as_ref().map(AppId::losses),
+            Selection::Named(_) if kind == Some(AppKind::Losses) => self.app.as_ref().map(AppId::calls),
             Selection::Named(apps) => {
                 let later = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
                 apps.range::<str, _>(later).next().map(|(app, _)| app.clone())

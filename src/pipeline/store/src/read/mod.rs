@@ -12,6 +12,7 @@ pub mod exemplars;
 mod key_ranges;
 mod label_series;
 pub mod links;
+pub mod lossy_apps;
 mod memo;
 mod page;
 pub mod quarantined_hours;

@@ -40,6 +40,7 @@ use super::rows::{RowStore, flush_since};
 use crate::dedup::{Identities, ProducerUsage};
 use crate::delete::tombstones::Tombstones;
 use crate::events::list::EventList;
+use crate::read::lossy_apps::LossyApps;
 use crate::rows::damage::Damage;
 use crate::rows::keys;
 use crate::rows::keys::Generation;
@@ -103,6 +104,7 @@ pub(crate) struct Shared {
     pub last_check: Mutex<Option<std::ops::Range<tokio::time::Instant>>>,
     /// The cached result of [`Reader::quarantined_hours`](crate::Reader::quarantined_hours).
     pub quarantined_hours: Mutex<Option<(QuarantineVersion, Arc<QuarantinedHours>)>>,
+    pub lossy_apps: Mutex<LossyApps>,
     /// When the replica was opened.
     pub opened_at: tokio::time::Instant,
     pub consumed: watch::Sender<Consumed>,
@@ -161,6 +163,8 @@ pub(crate) struct Inner {
     pub lost: BTreeMap<Bucket, String>,
     /// Counts the changes that erasures and replays have made to quarantined entries. Any such change aborts the snapshots being read.
     pub quarantine_changes: usize,
+    /// How many restore steps were merged since the opening.
+    pub restore_steps: u64,
     /// A copy of [`Recent::dirty`], which can be read without the lock of `recent`.
     pub recent_dirty: Amount,
     /// The part of [`Inner::dirty`] that the running flush has captured.

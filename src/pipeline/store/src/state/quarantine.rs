@@ -7,7 +7,7 @@
 use super::summary::row_hash;
 use crate::rows::{Row, keys};
 use bytes::Bytes;
-use hourmark_model::domain::{ErasedSeries, Hour, Selection};
+use hourmark_model::domain::{AppKind, ErasedSeries, Hour, Selection};
 use hourmark_model::format::codec::{put_bytes, put_varint};
 use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Error, Quarantined, codec};
 
@@ -36,7 +36,7 @@ pub fn hash(entry: &Quarantined) -> u64 {
     rows(entry).iter().fold(0, |hash, (suffix, value)| hash ^ row_hash(suffix, value))
 }
 
-/// Returns the entry without the selected events, and the number of removed events; `None` if nothing is removed.
+/// Returns the entry without the selected events, and how many of them are not losses; `None` if nothing is removed.
 ///
 /// Bytes that cannot be decoded are removed if they contain the name of an app whose hours are all selected.
 pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantined, u64)> {
@@ -44,16 +44,22 @@ pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantine
         return names(&entry.payload, selection).then(|| (Quarantined { payload: Bytes::new(), ..entry.clone() }, 0));
     };
     let before = events.events();
+    let mut losses = 0;
     for part in &mut events.parts {
         let rest = match Batch::decode(&part.batch) {
-            Ok(batch) => batch.split_by(|_| 0, |app, time| !selection.contains(app, time.hour())).pop(),
+            Ok(batch) => {
+                let rest = batch.split_by(|_| 0, |app, time| !selection.contains(app, time.hour())).pop();
+                let kept = rest.as_ref().map_or(0, |(.., kept)| Batch::rows_of_own(kept, AppKind::Losses));
+                losses += u64::from(Batch::rows_of_own(&part.batch, AppKind::Losses) - kept);
+                rest
+            }
             Err(_) if names(&part.batch, selection) => None,
             Err(_) => continue,
         };
         (_, part.events, part.batch) = rest.unwrap_or_default();
     }
     let gone = before.saturating_sub(events.events());
-    (gone > 0).then(|| (entry.with_events(events), gone))
+    (gone > 0).then(|| (entry.with_events(events), gone.saturating_sub(losses)))
 }
 
 /// Returns the entry with `(other)` in place of the erased series, in each batch that has selected events; `None` if nothing changes.

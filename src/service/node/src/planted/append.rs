@@ -84,6 +84,10 @@ impl EventLog for Faulty {
         self.append.confirmation()
     }
 
+    fn stores_losses(&self) -> bool {
+        self.append.stores_losses()
+    }
+
     fn stores_calls(&self) -> bool {
         self.append.stores_calls()
     }

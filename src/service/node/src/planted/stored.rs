@@ -36,6 +36,16 @@ struct Misread {
 
 #[async_trait]
 impl StoredReads for Misread {
+    async fn lossy_apps(
+        &self,
+        partition: PartitionId,
+        apps: &hourmark_scan::AppFilter,
+        hours: &[std::ops::Range<hourmark_model::domain::Hour>],
+        limit: usize,
+    ) -> Result<Vec<hourmark_model::domain::AppId>, ReadError> {
+        self.stored.lossy_apps(partition, apps, hours, limit).await
+    }
+
     async fn quarantined(
         &self,
         partition: PartitionId,

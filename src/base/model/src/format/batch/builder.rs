@@ -142,7 +142,7 @@ impl BatchBuilder {
     /// Adds an event with its optional fields.
     #[inline]
     pub fn add_event(&mut self, event: &domain::Event<'_>) {
-        self.add(event.app_id, event.time, event.response_time);
+        self.add(event.app_id, event.time, event.stored_time());
         self.describe_last(&event.details);
         if event.labels != LabelSet::EMPTY {
             self.label_last(event.labels);
@@ -242,6 +242,18 @@ impl BatchBuilder {
     pub fn apps(&self) -> impl Iterator<Item = (&str, u32)> {
         let names = self.names.iter().map(|name| str::from_utf8(name).expect("only texts are taken in"));
         names.zip(self.counts.iter().copied())
+    }
+
+    /// Returns whether an app has events here.
+    pub fn has_app(&mut self, app_id: &str) -> bool {
+        self.names.find(app_id.as_bytes()).is_some()
+    }
+
+    /// Returns the app, the time and the weight of the event that was added at this place.
+    pub fn event(&self, place: usize) -> Option<(&str, EventTime, domain::Weight)> {
+        let Numbered { app, time, .. } = self.events.get(place)?;
+        let name = str::from_utf8(self.names.name(*app)).expect("only texts are taken in");
+        Some((name, *time, self.details.get(place).copied().unwrap_or_default().weight))
     }
 
     /// Returns the times of all events.

@@ -34,7 +34,9 @@ pub use label_sets::{LabelSet, LabelSets, LabelTable};
 pub use repetitions::Repetitions;
 
 use super::codec::{self, Error, Reader, unzigzag};
-use crate::domain::{AnnotationPolicy, AppId, EventTime, ResponseTime, TraceId, is_companion, owner_of, redact};
+use crate::domain::{
+    AnnotationPolicy, AppId, AppKind, EventTime, LOSSES_SUFFIX, ResponseTime, TraceId, owner_of, redact,
+};
 use annotations::{AnnotationRef, AnnotationTable};
 
 const LAYOUT: &str = "batch";
@@ -252,9 +254,25 @@ impl<'a> Batch<'a> {
         Batch::directory_of_own(bytes).map(|(app_id, _)| app_id)
     }
 
-    /// Returns how many events of such a batch are outgoing calls.
-    pub fn calls_of_own(bytes: &[u8]) -> u32 {
-        Batch::directory_of_own(bytes).filter(|(app_id, _)| is_companion(app_id)).map(|(_, events)| events as u32).sum()
+    /// Returns how many rows of such a batch belong to apps of this kind.
+    pub fn rows_of_own(bytes: &[u8], kind: AppKind) -> u32 {
+        let of_kind = Batch::directory_of_own(bytes).filter(|(app_id, _)| AppKind::of(app_id) == kind);
+        of_kind.map(|(_, rows)| rows as u32).sum()
+    }
+
+    /// Returns whether unchecked bytes look like a batch with losses. It reads only the names of the apps.
+    pub fn may_have_losses(bytes: &[u8]) -> bool {
+        let mut directory = Reader::new(LAYOUT, bytes.get(SCALE_AT + 1..).unwrap_or_default());
+        let mut search = || {
+            for _ in 0..directory.length()? {
+                if directory.bytes()?.last() == Some(&(LOSSES_SUFFIX as u8)) {
+                    return Ok(true);
+                }
+                directory.varint()?;
+            }
+            Ok::<_, Error>(false)
+        };
+        search().unwrap_or(false)
     }
 
     fn directory_of_own(bytes: &'a [u8]) -> impl Iterator<Item = (&'a str, u64)> {
@@ -276,6 +294,13 @@ impl<'a> Batch<'a> {
     /// The times of all events, app by app.
     pub fn times(&self) -> impl Iterator<Item = EventTime> + '_ {
         self.events.iter().map(|(time, _)| *time)
+    }
+
+    /// Returns the place, the time and the response time of each row, apart from those of losses, which no sender has written.
+    pub fn sent_rows(&self) -> impl Iterator<Item = (usize, EventTime, ResponseTime)> + '_ {
+        let kinds = self.apps.iter().flat_map(|(app_id, rows)| std::iter::repeat_n(AppKind::of(app_id), *rows));
+        let rows = self.events.iter().enumerate().zip(kinds).filter(|(_, kind)| *kind != AppKind::Losses);
+        rows.map(|((place, (time, value)), _)| (place, *time, *value))
     }
 
     /// The response times of all events, app by app.

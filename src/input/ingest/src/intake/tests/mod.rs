@@ -244,7 +244,7 @@ async fn a_repeat_is_read_with_the_time_limits_of_the_first() {
         let first = Site::ahead(&log, first).send_as(&body, Some(("p", 1))).await.unwrap();
         assert_eq!((first.accepted, first.duplicate, first.rejections.count), (accepted, 0, 101 - accepted));
         let again = Site::ahead(&log, second).send_as(&body, Some(("p", 1))).await.unwrap();
-        assert_eq!(again, Receipt { accepted: 0, duplicate: accepted, ..first });
+        assert_eq!(again, Receipt { accepted: 0, duplicate: accepted, losses: BTreeSet::new(), ..first });
         assert_eq!(log.events().len() as u64, accepted);
     }
 }

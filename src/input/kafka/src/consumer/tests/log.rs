@@ -6,7 +6,9 @@ use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{AppendError, Confirmation, EventLog, KeptFields, Lane};
-use hourmark_model::domain::{AnnotationPolicy, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS};
+use hourmark_model::domain::{
+    AnnotationPolicy, AppKind, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS, owner_of,
+};
 use hourmark_model::format::{
     Batch, EventsEntry, Part, SourceId, TopicOffsets, TopicPosition, WriteId, topic_positions,
 };
@@ -22,6 +24,8 @@ pub struct Log(pub Mutex<State>);
 pub struct State {
     /// The response time, in ms, of each event that counts.
     pub counted: Vec<u64>,
+    /// The number of lost requests, by `APP HOUR REASON`.
+    pub lost: BTreeMap<String, u64>,
     /// If not 0, every so many appends fail: in turn before and after they were applied.
     pub failure_interval: u64,
     pub splits_environments: bool,
@@ -51,7 +55,15 @@ impl State {
             self.batches.push(part.batch.clone());
             let batch = Batch::decode(&part.batch).unwrap();
             self.labels.extend(batch.labels().labels().iter().map(|(name, value)| format!("{name}:{value}")));
-            batch.for_each_app(|app, events| {
+            batch.for_each_app_with_details(|app, events, details| {
+                if AppKind::of(app) == AppKind::Losses {
+                    for ((time, requests), detail) in events.iter().zip(details) {
+                        let reason = batch.routes()[detail.route as usize - 1];
+                        *self.lost.entry(format!("{} {} {reason}", owner_of(app), time.hour())).or_default() +=
+                            requests.0;
+                    }
+                    return;
+                }
                 self.renamed += if app.contains('/') { events.len() } else { 0 };
                 self.counted.extend(events.iter().map(|(_, time)| time.as_ms().round() as u64));
             });
@@ -90,6 +102,10 @@ impl EventLog for Log {
 
     fn confirmation(&self) -> Confirmation {
         Confirmation::ByMajority
+    }
+
+    fn stores_losses(&self) -> bool {
+        true
     }
 
     fn stores_calls(&self) -> bool {

@@ -360,7 +360,7 @@ impl WindowTable {
         let repetitions = pass.repetitions.split_off(..events.len()).unwrap_or_default();
 
         // Advance the watermark. The newest event moves it furthest, unless that event is ahead of the clock and may not count. Calls
-        // do not move it, because they must not make a request late.
+        // and losses do not move it, because they must not make a request late.
         let Arrival { stamp_ms, sealed_hours, .. } = pass.arrival;
         let (oldest, newest) =
             events.iter().fold((u64::MAX, 0), |(oldest, newest), (time, _)| (oldest.min(time.0), newest.max(time.0)));

@@ -136,6 +136,7 @@ impl Inner {
     /// Changes the counters, the digests and the segments, in the same order as [`Merged::put_rows`].
     fn add_merged(&mut self, merged: Merged) {
         assert!(merged.series.is_empty(), "the rows are in place before their digest changes");
+        self.restore_steps += u64::from(merged.restoring.is_some());
         self.summary.rows_digest ^= merged.digest;
         self.summary.rollups += merged.new_rows;
         self.summary.erasures.events += merged.expired_events;

@@ -15,6 +15,7 @@ use super::{Condition, Inner, PartitionState, Shared};
 use crate::dedup::{Decision, Identities, PartApps};
 use crate::delete::command::ScopedCommand;
 use crate::error::Error;
+use crate::read::lossy_apps::LossyApps;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::{
@@ -161,6 +162,7 @@ impl Shared {
     }
 
     fn decide_events(&self, position: LogPosition, bytes: u64, entry: &EventsEntry) -> Begun {
+        LossyApps::note(&self.lossy_apps, entry);
         let batches = self.batches_to_retain(entry);
         self.decide(position, bytes, entry.envelope(), &entry.parts, |envelope, decision| {
             Enveloped::of(entry, bytes, batches, envelope, decision.acceptance())
@@ -171,6 +173,7 @@ impl Shared {
     ///
     /// A command moves from the tail to the summary when it is executed, so the result does not depend on `consumed`.
     fn decide_replay(&self, position: LogPosition, bytes: u64, replay: &ReplayEntry) -> Begun {
+        LossyApps::note(&self.lossy_apps, &replay.events);
         let batches = self.batches_to_retain(&replay.events);
         let mut inner = self.lock();
         let is_accepted = replay.last_command == inner.tail.last_command().or(inner.summary.erasures.last_command());

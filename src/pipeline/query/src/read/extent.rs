@@ -1,10 +1,11 @@
-//! Decides whether a read of a partition may lack quarantined events. The decision goes by apps and hours, not by routes or labels.
+//! Decides whether a read of a partition may lack quarantined events or lost requests. The decision goes by apps and hours, not by routes or labels.
 
 use super::message::LeaderRequest;
 use super::reader::PartitionReader;
 use super::replica::ReadError;
+use crate::lacks::NAMED_APPS_MAX;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::domain::{AppId, AppKind, Hour};
 use hourmark_scan::{AppFilter, AppSelection, ExemplarSelection, SeriesSelection};
 use std::ops::Range;
 
@@ -14,6 +15,27 @@ const ALL_HOURS: Range<Hour> = Hour(0)..Hour(u32::MAX);
 pub(crate) struct Extent {
     apps: AppFilter,
     hours: Vec<Range<Hour>>,
+    /// Whether it reads statistics of requests, which losses would change.
+    counts_requests: bool,
+}
+
+/// What the results of reads may lack.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Marks {
+    pub lacks_quarantined: bool,
+    /// The apps that may have lost requests. If there are more than [`NAMED_APPS_MAX`], it has only some of them.
+    pub lossy_apps: Vec<AppId>,
+}
+
+impl Marks {
+    pub fn add(&mut self, other: Marks) {
+        self.lacks_quarantined |= other.lacks_quarantined;
+        for app in other.lossy_apps {
+            if self.lossy_apps.len() <= NAMED_APPS_MAX && !self.lossy_apps.contains(&app) {
+                self.lossy_apps.push(app);
+            }
+        }
+    }
 }
 
 impl Extent {
@@ -39,12 +61,12 @@ impl Extent {
     }
 
     pub fn of_app(app: &AppId, hours: Range<Hour>) -> Extent {
-        Extent { apps: AppFilter::named(app), hours: vec![hours] }
+        Extent { apps: AppFilter::named(app), hours: vec![hours], counts_requests: true }
     }
 
     pub fn of_apps(selection: &AppSelection) -> Extent {
         let apps = AppFilter::new(selection.prefix.clone(), true);
-        Extent { apps, hours: vec![ALL_HOURS] }
+        Extent { apps, hours: vec![ALL_HOURS], counts_requests: false }
     }
 
     pub fn of_exemplars(selection: &ExemplarSelection) -> Extent {
@@ -53,27 +75,32 @@ impl Extent {
 
     pub fn of_scan(selection: &SeriesSelection) -> Extent {
         let hours = selection.periods.0.iter().map(|period| period.start.hour()..period.end.next_hour());
-        Extent { apps: selection.apps.clone(), hours: hours.collect() }
+        let counts_requests = selection.apps.kind == AppKind::Requests;
+        Extent { apps: selection.apps.clone(), hours: hours.collect(), counts_requests }
     }
 }
 
 impl PartitionReader {
-    /// Runs a read, and also returns whether its result may lack quarantined events.
+    /// Runs a read, and also returns what its result may lack.
     ///
-    /// `is_known` is false for a result that says that the app has no events at all, which any quarantined hour contradicts.
-    pub(crate) async fn check_quarantine<T>(
+    /// `is_known` is false for a result that says that the app has no events at all, which a quarantined event or a loss in any hour contradicts.
+    pub(crate) async fn marked<T>(
         &self,
         partition: PartitionId,
         extent: Extent,
         read: impl Future<Output = Result<T, ReadError>>,
         is_known: impl FnOnce(&T) -> bool,
-    ) -> Result<(T, bool), ReadError> {
+    ) -> Result<(T, Marks), ReadError> {
         // An entry may leave the quarantine during the read, or enter it while the read waits for the aggregator.
         let before = self.stored.quarantined(partition).await?;
         let found = read.await?;
         let after = self.stored.quarantined(partition).await?;
         let hours = if is_known(&found) { &extent.hours[..] } else { &[ALL_HOURS] };
         let is_lacking = [before, after].iter().flatten().any(|quarantined| quarantined.overlaps(&extent.apps, hours));
-        Ok((found, is_lacking))
+        let lossy_apps = match extent.counts_requests {
+            true => self.stored.lossy_apps(partition, &extent.apps, hours, NAMED_APPS_MAX + 1).await?,
+            false => Vec::new(),
+        };
+        Ok((found, Marks { lacks_quarantined: is_lacking, lossy_apps }))
     }
 }
