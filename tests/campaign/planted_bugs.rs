@@ -78,6 +78,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("merge-keeps-first", "exemplars", "exemplars-exact"),
     ("threshold-survives-erasure", "exemplars", "exemplars-exact"),
     ("lists-companions", "calls", "calls-apart"),
+    ("drops-lone-losses", "calls", "losses-add-up"),
     ("ignores-histogram-sum", "otlp-retries", "histograms-exact"),
     ("trusts-stale-settings", "missed-switch", "histograms-exact"),
     ("retains-duplicates", "replay", "replayed-once"),

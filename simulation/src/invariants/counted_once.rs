@@ -8,8 +8,8 @@ use super::quantiles::quantiles_bounded;
 use super::violation::Violation;
 use crate::client::Client;
 use crate::oracle::{
-    ANNOTATED_PREFIX, COPY_PREFIX, ERASED_PREFIX, FORGOTTEN_PREFIX, JANITOR_PREFIX, Key, Ledger, METERED_PREFIX,
-    Markers, OUTAGE_PREFIX, REPLAYED_PREFIX, SCRAPED_PREFIX, SHARED_PREFIX, TEAM_PREFIX, TRACED_PREFIX,
+    ANNOTATED_PREFIX, COPY_PREFIX, ERASED_PREFIX, FORGOTTEN_PREFIX, JANITOR_PREFIX, Key, LOSSY_PREFIX, Ledger,
+    METERED_PREFIX, Markers, OUTAGE_PREFIX, REPLAYED_PREFIX, SCRAPED_PREFIX, SHARED_PREFIX, TEAM_PREFIX, TRACED_PREFIX,
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +23,7 @@ pub async fn counted_once(client: &Client, host: &str, ledger: &Ledger, may_miss
         ANNOTATED_PREFIX,
         REPLAYED_PREFIX,
         TRACED_PREFIX,
+        LOSSY_PREFIX,
         METERED_PREFIX,
         SCRAPED_PREFIX,
         ERASED_PREFIX,

@@ -20,6 +20,7 @@ mod labels_add_up;
 mod leader_complete;
 mod led_once;
 mod log_matching;
+mod losses_add_up;
 mod majority_serves;
 mod minutes_add_up;
 mod monotone;
@@ -52,6 +53,7 @@ pub use keeps_serving::{exited_with_healthy_partition, keeps_serving};
 pub use kept_informed::{pager_informed, webhook_informed};
 pub use kept_out::kept_out;
 pub use labels_add_up::{LabelRankings, labels_add_up};
+pub use losses_add_up::{Sent, losses_add_up};
 pub use majority_serves::{SETTLED_WITHIN, leaders_stay, majority_serves};
 pub use minutes_add_up::{Minutes, first_hour_with_minutes, minutes_add_up};
 pub use notified::{Incident, Notification, notified};
@@ -80,6 +82,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("labels-add-up", "docs/guides/labels.md"),
     ("exemplars-exact", "docs/guides/exemplars.md"),
     ("calls-apart", "docs/guides/calls.md"),
+    ("losses-add-up", "docs/start/guarantees.md, Lost requests"),
     ("histograms-exact", "docs/guides/histograms.md"),
     ("replayed-once", "docs/guides/events.md"),
     ("fresh-reads", "docs/start/guarantees.md, Reads; Herlihy and Wing, Linearizability, TOPLAS 1990"),

@@ -29,6 +29,9 @@ pub const ANNOTATED_PREFIX: &str = "annotated-";
 /// The apps of the tracer begin with this. They are not in the ledger.
 pub const TRACED_PREFIX: &str = "traced-";
 
+/// The prefix of the apps that get invalid lines.
+pub const LOSSY_PREFIX: &str = "lossy-";
+
 /// The apps that are counted from histograms begin with this. They are not in the ledger.
 pub const METERED_PREFIX: &str = "metered-";
 

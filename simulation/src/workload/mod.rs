@@ -16,6 +16,7 @@ mod judge;
 mod kafka_producer;
 mod keyholder;
 mod live_apps;
+mod loser;
 mod managed_source;
 mod meter;
 mod on_call;
@@ -141,6 +142,10 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     } else {
         pending().boxed_local()
     };
+    // Like the tracer, it needs its retries to be recognized by their bodies.
+    if load.traces {
+        running.push(Box::pin(loser::run(actor("loser"))));
+    }
 
     // Run all of them in one task. The operator and the servers never finish, and `biased` fixes the order of polling.
     shared.running.set(running.len() as u64);
