@@ -11,6 +11,7 @@
 mod handle;
 mod history;
 mod latest;
+mod losses;
 mod records;
 mod response;
 mod source;
@@ -22,7 +23,7 @@ pub use history::IncidentList;
 pub use response::{AttentionApp, AttentionResponse, UncheckedApps};
 
 use hourmark_auth::Scope;
-use hourmark_detect::{Finding, FindingView, IncidentId, Problem, RECENT_MINUTES, Report, check, rank};
+use hourmark_detect::{Finding, FindingView, IncidentId, Known, Problem, RECENT_MINUTES, Report, check, rank};
 use hourmark_model::domain::{EventTime, Minute};
 use hourmark_query::error::Error;
 use hourmark_query::request::Consistency;
@@ -67,7 +68,7 @@ impl Attention {
             return Ok(unavailable(no_minutes));
         }
         let scans = Scans::new(&self.query, consistency.clone());
-        let known = (self.known)().at(at);
+        let known = Known { environments: self.query.conditions().environments(), ..(self.known)().at(at) };
         let checked = tokio::time::timeout(SCAN_TIME_MAX, Box::pin(check(&scans, &apps, at, &known))).await;
         match checked.map(|report| unless_failed(report?, consistency)) {
             Ok(Ok(report)) if report.apps.is_empty() && !report.unchecked.apps.is_empty() => {

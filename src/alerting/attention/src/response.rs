@@ -74,11 +74,11 @@ pub struct AttentionApp {
 }
 
 /// The apps that could not be checked. Their open incidents are listed with their last known numbers.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct UncheckedApps {
     /// The partitions that did not respond. None of their apps was checked.
     pub partitions: Vec<u16>,
-    /// Up to 1,000 apps that have recent events without minutes.
+    /// Up to 1,000 apps that have recent events without minutes, or whose lost requests could hide a problem.
     pub apps: Vec<String>,
     /// The same in English. The wording may change.
     pub detail: String,

@@ -17,8 +17,8 @@ use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter,
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long the list of the latest round waits to learn whether its hours have quarantined events. Leaders respond in milliseconds.
-const QUARANTINE_CHECK_MAX: Duration = Duration::from_secs(1);
+/// How long a list waits to learn whether its apps have quarantined events or lost requests. Leaders respond in milliseconds.
+const LACKS_CHECK_MAX: Duration = Duration::from_secs(1);
 
 const APPS_DEFAULT: usize = 20;
 
@@ -79,17 +79,23 @@ async fn attention(
         if !given.has(&AT)
             && !given.has(&CONSISTENCY)
             && !given.has(&AFTER)
-            && let Some(list) = attention.latest(&apps, caller.0.scope(), limit).await
+            && let Some(mut list) = attention.latest(&apps, caller.0.scope(), limit).await
         {
             // The list names the partitions that do not respond, so it is sent whether or not this check succeeds.
             let hours = Hour(now.hour().0.saturating_sub(1))..Hour(now.hour().0 + 1);
-            let _ = timeout(QUARANTINE_CHECK_MAX, query.check_quarantine(apps.clone(), hours, &consistency)).await;
+            let check = async {
+                query.check_quarantine(apps.clone(), hours, &consistency).await?;
+                list.add_losses(&query, &apps, at, &consistency).await
+            };
+            let _ = timeout(LACKS_CHECK_MAX, check).await;
             return exchange.respond(complete(list), None::<&Vec<AsOf>>);
         }
-        let (list, as_of) = attention
+        let (mut list, as_of) = attention
             .check(apps.clone(), caller.0.scope(), at, limit, &consistency)
             .await
             .map_err(|error| to_problem(&error))?;
+        // The list has just named the partitions that do not respond, and the minutes that are missing.
+        let _ = timeout(LACKS_CHECK_MAX, list.add_losses(&query, &apps, at, &consistency)).await;
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
         exchange.respond(complete(list), as_of.as_ref())
     };

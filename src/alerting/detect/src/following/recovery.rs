@@ -52,6 +52,13 @@ impl Reader<'_> {
             recovery = recovery_start(&of_route, &history, self.sketch());
         }
 
+        let recovered = end.filter(|(_, ending)| *ending == Ending::Recovered).map(|(minute, _)| minute);
+        if let Some(from) = recovered.or(recovery)
+            && !self.holds_despite_losses(finding, from).await?
+        {
+            end.take_if(|_| recovered.is_some());
+            recovery = None;
+        }
         // A problem that has returned once will probably do so again, and must not page each time.
         if finding.harm.is_some_and(|harm| harm.is_relapse) {
             end.take_if(|(minute, ending)| *ending == Ending::Recovered && *minute > self.now.ago(RELAPSE_MINUTES));

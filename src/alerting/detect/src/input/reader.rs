@@ -9,7 +9,7 @@ use crate::tuning::{EXPORT_DELAY_MINUTES, HISTORY_MINUTES};
 use futures::channel::oneshot;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_analysis::topology::Edge;
-use hourmark_model::domain::{AppId, LabelName, MS_PER_MINUTE, Minute, Rollup, SketchConfig, is_companion};
+use hourmark_model::domain::{AppId, AppKind, LabelName, MS_PER_MINUTE, Minute, Rollup, SketchConfig};
 use hourmark_model::format::PrometheusSource;
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
 use std::collections::{BTreeSet, VecDeque};
@@ -50,8 +50,7 @@ pub fn select(app: &AppId, scope: Option<&Group>, periods: &[Range<u32>]) -> Sel
 
 /// Returns the filter for one app or companion.
 pub fn filter_of(app: &AppId) -> AppFilter {
-    let owner = AppFilter::named(&app.owner());
-    if is_companion(app.as_str()) { owner.calls() } else { owner }
+    AppFilter { kind: AppKind::of(app.as_str()), ..AppFilter::named(app) }
 }
 
 /// Converts periods to spans. Only the last period may be empty, as the running minute is when it has just begun.

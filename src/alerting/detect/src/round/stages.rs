@@ -15,6 +15,7 @@ use crate::round::turns::{SPARE_WORK, Turns, Urgency};
 use crate::screening::all_routes::Sweep;
 use crate::screening::calls::BadCalls;
 use crate::screening::suspects::{Screen, Suspicion};
+use crate::tuning::CURRENT_MINUTES;
 use futures::future::{BoxFuture, join_all};
 use hourmark_model::domain::{AppId, EventTime, Minute};
 use hourmark_scan::AppFilter;
@@ -302,10 +303,16 @@ impl Check<'_> {
                 continue;
             }
             let key = (finding.app.clone(), finding.objective_key());
-            let ending = self
+            let mut ending = self
                 .reader
                 .follow_burn(finding, burns.get(&key))
                 .filter(|ending| may_close || *ending != Ending::Recovered);
+            if ending == Some(Ending::Recovered) {
+                let holds = self.reader.holds_despite_losses(finding, now.ago(CURRENT_MINUTES));
+                if self.reader.attempt(&finding.app, holds).await != Some(true) {
+                    ending = None;
+                }
+            }
             if ending != Some(Ending::Superseded) {
                 burns.remove(&key);
             }

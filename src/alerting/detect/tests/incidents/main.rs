@@ -6,6 +6,7 @@ mod bursts;
 mod cache;
 mod dismissed;
 mod load;
+mod losses;
 mod messages;
 mod notices;
 mod objectives;
@@ -279,7 +280,7 @@ fn each_failing_route_has_its_own_incident_and_its_own_end() {
 
 #[test]
 fn staging_spends_no_budget_of_production_and_its_own_burn_wakes_nobody() {
-    for (environment, burns) in [("production", 0), ("staging", 1), ("", 1)] {
+    for (environment, burns) in [("production", 0), ("staging", 1), ("", 0)] {
         let mut shop = Shop::empty();
         shop.known.judges_harm = true;
         let target = ObjectiveTarget {
