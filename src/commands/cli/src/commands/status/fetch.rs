@@ -1,5 +1,6 @@
 //! Fetches what `hourmark status` needs. Only the view of the cluster is required, so each other part keeps its error.
 
+use super::outcomes;
 use crate::cluster_view::{ClusterView, NodeNames};
 use crate::{cluster_view, record_view, replication, retention_view, tiers, warning_view};
 use futures::future::{join_all, join3};
@@ -34,6 +35,8 @@ pub struct Facts {
     pub retained_events: Result<Option<RetainedEvents>, Error>,
     /// `None` if they could not be read.
     pub environments: Option<Vec<tiers::Treatment>>,
+    /// `None` if they could not be read.
+    pub apps_without_outcomes: Option<Vec<String>>,
 }
 
 /// The records of Kafka producers.
@@ -70,10 +73,10 @@ pub async fn facts(client: &Client, timeout: Duration) -> Result<Facts, Failure>
     };
     let zones = replication::zones(client, NODE_TIMEOUT).await;
     let retained_events = retention_view::fetch(client, &view, NODE_TIMEOUT).await;
-    let environments = match warning_view::is_led(&view, &warnings) {
-        // A key that may see the nodes need not be allowed to read the settings.
-        true => tiers::fetch(client, NODE_TIMEOUT).await.ok(),
-        false => None,
+    let (environments, apps_without_outcomes) = match warning_view::is_led(&view, &warnings) {
+        // A key that may see the nodes need not be allowed to read the settings or the events.
+        true => (tiers::fetch(client, NODE_TIMEOUT).await.ok(), outcomes::fetch(client, NODE_TIMEOUT).await),
+        false => (None, None),
     };
     Ok(Facts {
         view,
@@ -87,6 +90,7 @@ pub async fn facts(client: &Client, timeout: Duration) -> Result<Facts, Failure>
         zones,
         retained_events,
         environments,
+        apps_without_outcomes,
     })
 }
 

@@ -21,6 +21,8 @@ pub struct Status {
     pub retained_events: Option<RetainedEvents>,
     /// `None` if they could not be read.
     pub environments: Option<Vec<tiers::Treatment>>,
+    /// `None` if they could not be read.
+    pub apps_without_outcomes: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cluster_warnings: Vec<String>,
     #[serde(skip)]
@@ -104,6 +106,7 @@ impl Status {
             zones,
             retained_events,
             environments,
+            apps_without_outcomes,
         } = facts;
         let mut status =
             Status::new(&view, &own_views, &warnings).with_sources(sources).with_notifications(notifications);
@@ -127,6 +130,7 @@ impl Status {
             Err(error) => status.cluster_warnings.push(format!("cannot get the state of retained events: {error}")),
         }
         status.environments = environments;
+        status.apps_without_outcomes = apps_without_outcomes;
         for warning in warnings {
             let list = if warning.is_problem { &mut status.problems } else { &mut status.cluster_warnings };
             list.push(warning.text);
@@ -179,6 +183,7 @@ impl Status {
             zones: Vec::new(),
             retained_events: None,
             environments: None,
+            apps_without_outcomes: None,
             cluster_warnings: Vec::new(),
             replica_note: replication::note(view),
             sources: Vec::new(),

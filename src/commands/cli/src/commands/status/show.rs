@@ -1,6 +1,7 @@
 //! The status of a cluster as text or as CSV. Pure.
 
 use super::judge::{PartitionStatus, Status, Warning};
+use super::outcomes;
 use crate::{replication, retention_view, source_view, tiers};
 use hourmark_admin_api::NodeState;
 use hourmark_console::output::Table;
@@ -30,6 +31,7 @@ impl Status {
             .chain(events)
             .chain(self.environments.as_deref().map(tiers::notes))
             .chain(self.replica_note.clone())
+            .chain(self.apps_without_outcomes.as_deref().and_then(outcomes::note))
             .chain(problems)
             .chain(warnings)
             .collect();
