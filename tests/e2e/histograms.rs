@@ -179,8 +179,8 @@ fn a_switch_that_would_silence_an_app_or_count_it_twice_is_refused_with_advice()
         assert!(refusal(&format!("otlp histograms --app {name}")).contains(advice));
         nodes[0].run(0, &format!("otlp histograms --app {name} --from {FROM} --force"));
         assert!(send(&nodes[0], name, "metrics").contains(advice));
-        let listed = nodes[0].query("/v1/otlp/metrics-only");
-        assert!(listed["rejected"][name]["advice"].to_string().contains(advice), "{listed}");
+        let coverage = nodes[1].query(&format!("/v1/top?app_id={name}&{DAY}"))["coverage"].take();
+        assert!(coverage["lost_by_reason"]["histogram"].as_u64() > Some(0), "{coverage}");
     }
     assert_eq!(nodes[0].query("/v1/apps")["apps"], json!([]));
 

@@ -1,18 +1,27 @@
-//! Requests that arrive in histograms are either counted or reported.
+//! Requests that arrive in histograms are either counted or stored as lost, and the cluster says what to change.
 
 use crate::mcp::call;
 use crate::support::{Node, eventually, hourmark, request, single, three_with};
 use serde_json::{Value, json};
+use std::time::UNIX_EPOCH;
 
-const RANGE: &str = "--from 2023-11-14 --to 2023-11-15";
 const DELTA: u8 = 1;
 const CUMULATIVE: u8 = 2;
 
+/// 2023-11-14T10:00Z, in minutes since 1970.
+const LONG_AGO: u64 = 28_332_600;
+
+/// Returns a minute that has just ended.
+fn recently() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap().as_secs() / 60 - 1
+}
+
 /// Returns a resource with one point of ten requests.
-fn resource(app: &str, instance: &str, temporality: u8) -> Value {
+fn resource(app: &str, instance: &str, temporality: u8, minute: u64) -> Value {
     let text = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
+    let [start_ns, end_ns] = [minute, minute + 1].map(|minute| (minute * 60_000_000_000).to_string());
     let point = json!({
-        "startTimeUnixNano": "1699956000000000000", "timeUnixNano": "1699956060000000000",
+        "startTimeUnixNano": start_ns, "timeUnixNano": end_ns,
         "count": 10, "sum": 150, "explicitBounds": [10, 25], "bucketCounts": [0, 10, 0],
         "attributes": [text("http.response.status_code", "200")],
     });
@@ -38,92 +47,143 @@ fn prints(node: &Node, line: &str, text: &str) -> String {
     })
 }
 
+/// Returns the requests of the last hours that an app has counted, and those that it has lost in histograms.
+fn counted_and_lost(node: &Node, app: &str) -> [Option<u64>; 2] {
+    let top = node.query(&format!("/v1/top?app_id={app}&last=3h"));
+    [top["total"]["count"].as_u64(), top["coverage"]["lost_by_reason"]["histogram"].as_u64()]
+}
+
+/// Waits until the node lists a recent loss of an app.
+fn rejected(node: &Node, app: &str) -> Value {
+    eventually("the loss is listed", || node.query("/v1/otlp/metrics-only")["rejected"].get(app).cloned())
+}
+
 #[test]
-fn commands_name_uncounted_services_and_the_rejected_replica_on_any_node() {
+fn commands_name_the_services_whose_histograms_are_not_counted_on_any_node() {
     let cluster = three_with(&[]);
     let nodes = &cluster.nodes;
-    export(&nodes[0], &[resource("mail", "mail-1", CUMULATIVE)]);
+    export(&nodes[0], &[resource("mail", "mail-1", CUMULATIVE, LONG_AGO)]);
     for line in ["top", "status", "query mail"] {
         let printed = prints(&nodes[1], line, r#""mail" sends request histograms that are not counted"#);
         assert!(printed.contains("TEMPORALITY_PREFERENCE=delta") && printed.contains("otlp histograms"), "{printed}");
     }
+}
 
-    nodes[0].run(0, "otlp histograms --app s* --from 2023-11-14");
-    export(&nodes[0], &[resource("shop", "pod-1", DELTA), resource("shop", "pod-2", CUMULATIVE)]);
-    // Points that count must not hide the rejection.
-    export(&nodes[0], &[resource("shop", "pod-3", DELTA), resource("search", "pod-4", DELTA)]);
-    for line in [&format!("top {RANGE}"), &format!("query shop {RANGE}"), "status", "top --attention"] {
-        let printed = prints(&nodes[1], line, r#""shop" are too low: requests from the instance "pod-2""#);
-        assert!(printed.contains("TEMPORALITY_PREFERENCE=delta") && !printed.contains("exact"), "{printed}");
+#[test]
+fn every_node_names_the_rejected_replica_also_after_a_restart() {
+    let mut cluster = three_with(&[]);
+    cluster.nodes.iter().for_each(Node::wait_for_breakdowns);
+    cluster.nodes[0].run(0, "otlp histograms --app s* --from 2023-11-14");
+    let minute = recently();
+    // The second node gets retries. In the second export, no point counts.
+    for node in &cluster.nodes[..2] {
+        export(node, &[resource("shop", "pod-1", DELTA, minute), resource("shop", "pod-2", CUMULATIVE, minute)]);
+        export(
+            node,
+            &[resource("silent", "pod-3", CUMULATIVE, minute), resource("stale", "pod-4", CUMULATIVE, LONG_AGO)],
+        );
+        export(node, &[resource("search", "pod-5", DELTA, minute)]);
     }
-    let printed = prints(&nodes[1], &format!("query search {RANGE}"), "only the accepted points");
-    assert!(!printed.contains("warning") && !printed.contains("exact"), "{printed}");
+    for node in &mut cluster.nodes[..2] {
+        node.signal("TERM");
+        node.start();
+    }
 
-    for (scope, is_told) in [("search", false), ("shop", true)] {
-        let created = nodes[1].run(0, &format!("key create {scope} --can read --apps {scope}"));
-        let key = created.split_whitespace().find(|word| word.starts_with("hm_")).unwrap();
-        let printed = prints(&nodes[1], &format!("top {RANGE} --key {key}"), "histogram buckets");
-        assert_eq!((printed.contains("pod-2"), printed.contains("mail")), (is_told, false), "{printed}");
+    for node in &cluster.nodes {
+        assert_eq!(counted_and_lost(node, "shop"), [Some(10), Some(10)]);
+        assert_eq!(counted_and_lost(node, "silent")[1], Some(10));
+        assert_eq!(counted_and_lost(node, "search"), [Some(10), None]);
+        assert_eq!([&rejected(node, "shop")["instance"], &rejected(node, "silent")["instance"]], ["pod-2", "pod-3"]);
+        let printed = prints(node, "status", r#""shop" are too low: requests from the instance "pod-2""#);
+        assert!(printed.contains("TEMPORALITY_PREFERENCE=delta") && !printed.contains("pod-4"), "{printed}");
     }
+    let node = &cluster.nodes[2];
+    assert_eq!(node.query("/v1/top?app_id=stale&from=2023-11-14T10&to=2023-11-14T11")["coverage"]["lost"], 10);
+
+    let key = node.run(0, "key create team --can read --apps si*");
+    let bearer = format!("Bearer {}", key.split_whitespace().find(|word| word.starts_with("hm_")).unwrap());
+    let listed = eventually("the list of a key", || {
+        let answer = request(&node.http, "GET", "/v1/otlp/metrics-only", &[("authorization", &bearer)], b"")?;
+        answer.body.get("rejected").cloned()
+    });
+    assert_eq!(Vec::from_iter(listed.as_object().unwrap().keys()), ["silent"]);
 }
 
 #[test]
 fn an_assistant_is_told_of_the_rejected_points_of_the_apps_that_it_asks_about() {
-    let cluster = three_with(&[]);
-    let nodes = &cluster.nodes;
-    // The first export waits until the cluster accepts them.
-    export(&nodes[0], &[resource("mail", "mail-1", CUMULATIVE)]);
-    nodes[0].run(0, "otlp histograms --app s* --from 2023-11-14");
-    let accepted = [resource("shop", "pod-1", DELTA), resource("search", "pod-3", DELTA)];
+    const LOST: &str = "could not count 10 requests";
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.run(0, "otlp histograms --app s* --from 2023-11-14");
+    let senders = [("shop", DELTA), ("search", DELTA), ("shop", CUMULATIVE), ("silent", CUMULATIVE)];
     export(
-        &nodes[0],
-        &[accepted, [resource("shop", "pod-2", CUMULATIVE), resource("silent", "pod-4", CUMULATIVE)]].concat(),
+        node,
+        &senders.map(|(app, temporality)| resource(app, &format!("pod-{temporality}"), temporality, LONG_AGO)),
     );
     let ask = |key: &str, tool: &str, mut arguments: Value| {
         arguments["from"] = json!("2023-11-14");
         arguments["to"] = json!("2023-11-15");
-        call(&nodes[1], key, tool, arguments)
+        call(node, key, tool, arguments)
     };
 
-    for tool in ["statistics", "rank", "deploys", "objectives"] {
-        let text =
-            eventually(tool, || ask("", tool, json!({"app": "shop"})).ok().filter(|text| text.contains("pod-2")));
-        assert!(
-            text.contains(r#"INCOMPLETE: "the counts of \"shop\" are too low"#) && !text.contains("exact"),
-            "{text}"
-        );
+    for tool in ["statistics", "rank", "deploys"] {
+        let text = eventually(tool, || ask("", tool, json!({"app": "shop"})).ok());
+        assert!(text.contains(LOST) && !text.contains("exact"), "{text}");
         let text = eventually(tool, || ask("", tool, json!({"app": "search"})).ok());
-        assert!(!text.contains("INCOMPLETE"), "{text}");
+        assert!(!text.contains("could not count"), "{text}");
     }
     eventually("an app without any accepted point", || {
-        ask("", "statistics", json!({"app": "silent"})).err().filter(|why| why.contains("pod-4"))
+        ask("", "statistics", json!({"app": "silent"})).err().filter(|why| why.contains(LOST))
     });
-    let text = eventually("the ranking", || {
-        ask("", "rank", json!({"contains": "SHO"})).ok().filter(|text| text.contains("pod-2"))
-    });
-    assert!(!text.contains("silent"), "{text}");
+    let text = eventually("the ranking", || ask("", "rank", json!({"contains": "SHO"})).ok());
+    assert!(text.contains(LOST) && !text.contains("silent"), "{text}");
 
-    let key = nodes[1].run(0, "key create search --can read --apps search");
+    let key = node.run(0, "key create search --can read --apps search");
     let text = eventually("the ranking", || ask(key.trim(), "rank", json!({})).ok());
-    assert!(!text.contains("INCOMPLETE") && !text.contains("shop"), "{text}");
+    assert!(!text.contains("could not count") && !text.contains("shop"), "{text}");
 }
 
 #[test]
-fn points_from_a_wrong_clock_are_a_warning_also_in_an_empty_promql_result() {
+fn points_from_a_clock_that_is_ahead_are_lost_at_the_present() {
     let cluster = single(&[]);
     let node = &cluster.nodes[0];
-    export(node, &[resource("mail", "mail-1", DELTA)]);
+    node.wait_for_breakdowns();
     node.run(0, "otlp histograms --app s* --from 2023-11-14");
-    // These times are in the year 2150.
-    let ahead = resource("shop", "pod-2", DELTA).to_string().replace("16999560", "56999560");
-    export(node, &[ahead.parse().unwrap()]);
-    let printed = prints(node, "status -o json", "cluster_warnings");
-    assert!(printed.contains(r#"instance "pod-2""#) && printed.contains("synchronize the clocks"), "{printed}");
+    export(node, &[resource("shop", "pod-2", DELTA, recently() + 1_000_000)]);
+    assert_eq!(counted_and_lost(node, "shop")[1], Some(10));
+    let printed = prints(node, "status --check -o json", r#"instance "pod-2""#);
+    assert!(printed.contains("synchronize the clocks"), "{printed}");
 
-    let promql = |app: &str| node.query(&format!("/api/v1/query?query=hourmark_responses%7Bapp_id=%22{app}%22%7D"));
-    let result = eventually("PromQL warns", || Some(promql("shop")).filter(|all| all.to_string().contains("pod-2")));
+    let promql = |app: &str| {
+        node.query(&format!("/api/v1/query?query=increase(hourmark_requests_total%7Bapp_id=%22{app}%22%7D%5B1h%5D)"))
+    };
+    let result =
+        eventually("PromQL warns", || Some(promql("shop")).filter(|all| all.to_string().contains("10 requests")));
     assert_eq!(result["data"]["result"], json!([]));
-    assert!(!promql("search").to_string().contains("pod-2"));
+    assert!(!promql("search").to_string().contains("10 requests"));
+}
+
+#[test]
+fn status_names_the_apps_whose_errors_cannot_be_seen_and_stays_healthy() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let event = |app: &str, minute: u64, status: Option<u16>| {
+        let mut event = json!({"app_id": app, "timestamp": minute * 60_000, "response_time_ms": 12});
+        status.into_iter().for_each(|status| event["status"] = json!(status));
+        format!("{event}\n")
+    };
+    let minute = recently();
+    let events = [event("blind", minute, None), event("seeing", minute, Some(200)), event("gone", LONG_AGO, None)];
+    node.post_surely("pods", 1, &events.concat());
+
+    prints(node, "status -o table", r#"note: the errors of "blind" cannot be seen"#);
+    let status = eventually("the list", || {
+        let status: Value = serde_json::from_str(&node.run(0, "status --check -o json")).unwrap();
+        status["apps_without_outcomes"].is_array().then_some(status)
+    });
+    assert_eq!(status["apps_without_outcomes"], json!(["blind"]));
+    assert!(!node.query("/v1/cluster/warnings").to_string().contains("blind"));
 }
 
 #[test]
@@ -132,7 +192,7 @@ fn points_without_a_status_stay_unknown_beside_failures() {
     let node = &cluster.nodes[0];
     node.wait_for_breakdowns();
     node.run(0, "otlp histograms --app shop --from 2023-11-14");
-    let changed = |old, new| resource("shop", "pod-1", DELTA).to_string().replace(old, new).parse().unwrap();
+    let changed = |old, new| resource("shop", "pod-1", DELTA, LONG_AGO).to_string().replace(old, new).parse().unwrap();
     export(node, &[changed("http.response.status_code", "other"), changed(r#""200""#, r#""500""#)]);
     let day = "from=2023-11-14&to=2023-11-15";
     for numbers in [

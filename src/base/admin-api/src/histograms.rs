@@ -43,7 +43,7 @@ pub struct HistogramPeriodView {
     pub to: Option<String>,
     /// The metric that is read in preference to the usual ones.
     pub metric: Option<String>,
-    /// The largest ratio between the edges of a bucket so far. The bounds of quantiles are wider by this factor.
+    /// The largest ratio between the edges of a bucket so far. The bounds of quantiles are wider by at most this factor.
     #[schema(example = 2.5)]
     pub width: f64,
     /// Present if a source reads the histograms from Prometheus.
@@ -55,9 +55,9 @@ pub struct HistogramPeriodView {
 /// The latest requests of a switched app that were discarded. They are missing from its results.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RejectedPoints {
-    /// When it happened, in RFC 3339.
+    /// The minute of these requests, in RFC 3339.
     pub time: String,
-    /// The label `instance` of the sender. Null if it has none.
+    /// The label `instance` of the sender. Null if it is unknown.
     pub instance: Option<String>,
     /// Why, and what to change, in English. The wording may change.
     pub advice: String,

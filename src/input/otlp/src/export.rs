@@ -8,14 +8,15 @@
 
 use crate::namespaces::Namespaces;
 use crate::protocol::{Encoding, Signal};
-use crate::rejected::Instance;
-use crate::response::{PartialSuccess, dropped_calls, dropped_weights};
+use crate::response::{PartialSuccess, dropped_calls};
 use crate::rules::Rules;
 use crate::traces::{Remarks, read_traces};
+use crate::unreported::Unreported;
 use crate::{json, protobuf};
 use bytes::Bytes;
 use hourmark_ingest::intake::{Content, Declared, Sent, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
+use hourmark_model::domain::WeightLimit;
 use hourmark_model::format::{Overflow, RequestKey};
 use hourmark_readers::{Encoding as Compression, Sink};
 use std::collections::BTreeSet;
@@ -35,8 +36,10 @@ pub struct Exported {
     pub ignored: u64,
     /// The apps that have spans in it, but no requests.
     pub apps_without_requests: BTreeSet<String>,
-    /// The instances whose spans were discarded, because their app counts from histograms.
-    pub switched_instances: BTreeSet<Instance>,
+    /// The spans that were discarded, because their app counts from histograms.
+    pub unreported: Unreported,
+    /// What its sampled roots vouch for.
+    pub root_limit: Option<WeightLimit>,
     /// Whether it has waited to share a write with other exports.
     pub is_paced: bool,
 }
@@ -59,16 +62,12 @@ pub async fn export(
     let checked = intake.check(submission, permit).await?;
     let is_paced = checked.is_paced();
     let receipt = checked.deliver().await?;
-    let Remarks { ignored, services, apps_without_requests, switched_instances, .. } =
+    let Remarks { ignored, root_limit, services, apps_without_requests, unreported, .. } =
         std::mem::take(&mut *traces.remarks());
     let mut response = PartialSuccess::of(&receipt.rejections);
     if receipt.rejections.count > 0 {
         static WITH_REJECTED_SPANS: AtomicU64 = AtomicU64::new(0);
         log_sparingly(&WITH_REJECTED_SPANS, response.message());
-    }
-    if let Some(warning) = dropped_weights(&receipt.rejections) {
-        static WITH_DROPPED_WEIGHTS: AtomicU64 = AtomicU64::new(0);
-        log_sparingly(&WITH_DROPPED_WEIGHTS, warning);
     }
     if let Some(warning) = dropped_calls(&receipt.rejections) {
         static WITH_DROPPED_CALLS: AtomicU64 = AtomicU64::new(0);
@@ -80,7 +79,7 @@ pub async fn export(
         tracing::warn!("{warning}");
         response.warn(warning);
     }
-    Ok(Exported { response, ignored, apps_without_requests, switched_instances, is_paced })
+    Ok(Exported { response, ignored, apps_without_requests, unreported, root_limit, is_paced })
 }
 
 /// Returns the uncompressed message, and the identity under which its retries are recognized.

@@ -4,14 +4,17 @@ use crate::labels::resource;
 use crate::point::{Point, time_of};
 use crate::rules::Difference;
 use crate::scrapes::as_point;
-use hourmark_model::domain::{HistogramPeriod, Minute};
+use hourmark_model::domain::HistogramPeriod;
 use hourmark_model::format::{BatchBuilder, SourceId};
+use hourmark_otlp::Rules;
 use hourmark_otlp::histograms::{Conversion, Flaw, scraped_instance};
-use hourmark_otlp::{Instance, Rules};
 use hourmark_pull::Destination;
 use hourmark_readers::Batches;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+const INVALID_APP: &str =
+    "the name of their app is too long, or has a control character; choose another label with --app";
 
 /// What decides the events of a source.
 pub struct Converter {
@@ -21,7 +24,7 @@ pub struct Converter {
     pub app_label: Option<String>,
 }
 
-/// The events of some points.
+/// The events and the losses of some points.
 pub struct Chunk {
     pub batches: Batches,
     /// The periods whose bounds must be stored before the events.
@@ -31,8 +34,8 @@ pub struct Chunk {
 
 /// Requests that do not count, although their app is the source's.
 pub struct Skipped {
-    pub instance: Instance,
-    pub flaw: Flaw,
+    /// Empty if its name is invalid.
+    pub app: String,
     pub reason: String,
     /// At most this many.
     pub requests: u64,
@@ -61,38 +64,22 @@ impl Converter {
         if self.rules.splits_environments {
             sink.split_environments();
         }
-        let flaw = Flaw::TimeOutOfRange;
-        let rejected = events.write(&mut sink).into_iter();
-        skipped.extend(rejected.map(|(instance, requests)| Skipped {
-            instance,
-            flaw,
-            reason: flaw.to_string(),
-            requests,
-        }));
+        for (instance, requests) in events.write(&mut sink) {
+            skipped.push(Skipped { app: instance.app, reason: Flaw::TimeOutOfRange.to_string(), requests });
+        }
         Some(Chunk { batches: Destination::finish(sink).0, widened, skipped })
     }
 
     fn add(&self, point: &Point, conversion: &mut Conversion<'_>) -> Option<Skipped> {
         let Difference { series, begin_ms, requests, doubt } = &point.difference;
         let resource = resource(&point.target, &series.labels, self.app_label.as_deref());
-        let end = time_of(point.offset);
-        let (flaw, reason) = match doubt {
-            Some(doubt) => (Flaw::Unproven, doubt.to_string()),
-            None => {
-                let flaw = conversion
-                    .add(&resource, *begin_ms..end.0, point.offset, &as_point(series, requests, &self.metrics))
-                    .err()?;
-                (flaw, flaw.to_string())
-            }
+        let times_ms = *begin_ms..time_of(point.offset).0;
+        let scraped = as_point(series, requests, &self.metrics);
+        let flaw = conversion.add(&resource, times_ms, point.offset, &scraped, doubt.map(|_| Flaw::Unproven)).err()?;
+        let (app, reason) = match scraped_instance(&resource, &self.rules) {
+            Some(instance) => (instance.app, doubt.map_or_else(|| flaw.to_string(), |doubt| doubt.to_string())),
+            None => (String::new(), INVALID_APP.to_owned()),
         };
-        let Some(instance) = scraped_instance(&resource, &self.rules) else {
-            let instance = Instance { app: String::new(), name: None };
-            let reason =
-                "the name of their app is too long, or has a control character; choose another label with --app"
-                    .to_owned();
-            return Some(Skipped { instance, flaw, reason, requests: requests.count() });
-        };
-        let is_counted = self.rules.cluster.source_of(&instance.app, Minute::at(end)) == Some(self.source);
-        is_counted.then(|| Skipped { instance, flaw, reason, requests: requests.count() })
+        Some(Skipped { app, reason, requests: requests.count() })
     }
 }

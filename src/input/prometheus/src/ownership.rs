@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use hourmark_model::domain::{BucketBounds, HistogramPeriod, Minute, PeriodSource};
 use hourmark_model::format::SourceId;
-use hourmark_otlp::{RejectedSender, Rules};
+use hourmark_otlp::Rules;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each lookup of an app is a request to a leader.
@@ -31,9 +31,6 @@ pub trait Host: Send + Sync + 'static {
 
     /// Makes the stored periods hold for these bounds too.
     async fn widen(&self, periods: &[HistogramPeriod]) -> Result<(), String>;
-
-    /// Lets the results of some apps warn that requests are missing.
-    fn note_skipped(&self, apps: BTreeMap<String, RejectedSender>);
 }
 
 /// Why nothing else counts an app.

@@ -62,9 +62,9 @@ impl Progress {
         }
     }
 
-    pub(crate) fn note_skipped(&mut self, Skipped { instance, reason, requests, .. }: Skipped) {
+    pub(crate) fn note_skipped(&mut self, Skipped { app, reason, requests }: Skipped) {
         self.rejected = self.rejected.saturating_add(requests);
-        let key = (instance.app, reason);
+        let key = (app, reason);
         if self.skipped.len() < SKIPPED_MAX || self.skipped.contains_key(&key) {
             let total = self.skipped.entry(key).or_default();
             *total = total.saturating_add(requests);

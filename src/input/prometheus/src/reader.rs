@@ -18,7 +18,9 @@ use hourmark_ingest::Confirmation;
 use hourmark_model::domain::{EventTime, MS_PER_HOUR, PeriodSource};
 use hourmark_model::format::{PrometheusSource, RecordOrigin};
 use hourmark_otlp::Rules;
-use hourmark_pull::{Crashed, Cursor, Destination, Health, Offsets, Parts, RangeWriter, Retries, StoredOffsets};
+use hourmark_pull::{
+    Crashed, Cursor, Destination, Health, Offsets, Parts, RangeWriter, Retries, StoredOffsets, requests_in,
+};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -256,14 +258,9 @@ impl Reader {
         }
         let mut parts = Parts::new();
         self.cursor.advance(offsets, range_end, RecordOrigin::default(), &batches, &mut parts);
-        let accepted: u64 = parts.values().flatten().map(|part| u64::from(part.events)).sum();
+        let accepted: u64 = parts.values().flatten().map(|part| requests_in(part.events, &part.batch)).sum();
         self.writer.commit(parts).await?;
 
-        if range_end.0 == LIVE {
-            let named = skipped.iter().filter(|one| !one.instance.app.is_empty());
-            self.host
-                .note_skipped(named.map(|one| (one.instance.app.clone(), one.instance.rejected(one.flaw))).collect());
-        }
         let mut progress = lock(&self.progress);
         progress.accepted += accepted;
         skipped.into_iter().for_each(|one| progress.note_skipped(one));

@@ -134,10 +134,11 @@ impl Node {
             metrics.ingest.clone(),
             metrics.overload.clone(),
         );
-        let writer = kafka.writer(Arc::new(RangeWriter::new(environment, intake.clone(), log)), otlp.span_rules());
+        let writer = kafka.writer(Arc::new(RangeWriter::new(environment, intake.clone(), log)), &otlp);
         let (supervisor, [sources, corrections]) =
             hourmark_sources::start(&cluster, &store, writer, otlp.clone(), &metrics.board);
         host.serve_sources(supervisor);
+        environment.tasks.spawn("unreported instances", otlp.clone().settle_instances(intake.clone()));
         let exports = hourmark_server::ingest::otlp::endpoints(intake.clone(), otlp.clone(), metrics.otlp.clone());
 
         // Operators can now back up, check and inspect this node.
@@ -160,7 +161,6 @@ impl Node {
         let stored_settings = Arc::new(StoredSettings { cluster: cluster.clone(), current: current.clone() });
 
         let queries = hourmark_query_routes::endpoints(query.clone(), attention.clone());
-        let queries = hourmark_query_routes::warn_of_discards(queries, otlp.clone());
         let incidents = hourmark_routes::incidents::endpoints(incidents, query.clone(), attention);
         let otlp_admin = hourmark_routes::admin::otlp_endpoints(otlp.clone());
         let read_by_tools = queries.routes.clone().merge(incidents.routes.clone()).merge(otlp_admin.routes.clone());
@@ -168,7 +168,7 @@ impl Node {
 
         // Clients are let in last, when the gate knows the cluster's keys and every part runs.
         gate.enter(&cluster);
-        kafka.serve(&cluster, &host, &intake, &gate, otlp.span_rules());
+        kafka.serve(&cluster, &host, &intake, &gate, &otlp);
         server.switch(hourmark_server::api::assemble([
             hourmark_server::ingest::endpoints(intake),
             exports,

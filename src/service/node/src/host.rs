@@ -2,9 +2,9 @@
 
 use super::brokers;
 use super::checks::{Checks, is_whole_at};
-use super::otlp::Otlp;
+use super::otlp::{Otlp, Roots};
 use super::rehearsal::Rehearsals;
-use super::senders::{ContentNote, HistogramNote, Instances, RejectionNote, Senders};
+use super::senders::{ContentNote, HistogramNote, Instances, Senders};
 use super::shortage::Shortage;
 use super::warnings::{DiskOutlook, Warnings};
 use super::{outcomes, retained};
@@ -61,7 +61,6 @@ pub struct ProductHost {
     pub span_senders: Senders,
     pub histogram_senders: Senders<HistogramNote>,
     pub histogram_contents: Senders<ContentNote>,
-    pub rejected_senders: Senders<RejectionNote>,
     pub instances: Instances,
 }
 
@@ -99,7 +98,6 @@ impl ProductHost {
             span_senders: Senders::of_spans(),
             histogram_senders: Senders::of_histograms(),
             histogram_contents: Senders::of_contents(),
-            rejected_senders: Senders::of_rejections(),
             instances: Instances::default(),
         }
     }
@@ -149,13 +147,13 @@ impl ProductHost {
             cluster: cluster.clone(),
             settings: settings.clone(),
             rules,
+            roots: Roots::start(&self.environment, cluster, settings),
             metric_senders: self.metric_senders.clone(),
             span_senders: self.span_senders.clone(),
             histogram_senders: self.histogram_senders.clone(),
             histogram_contents: self.histogram_contents.clone(),
-            rejected_senders: self.rejected_senders.clone(),
             instances: self.instances.clone(),
-            discarded: Default::default(),
+            rejected: Default::default(),
             uncounted: Default::default(),
             widening: Default::default(),
             apps: apps.clone(),
@@ -284,7 +282,6 @@ impl Host for ProductHost {
             Some(NodeRequest::SpanSenders) => self.span_senders.serve(),
             Some(NodeRequest::HistogramSenders) => self.histogram_senders.serve(),
             Some(NodeRequest::HistogramContents) => self.histogram_contents.serve(),
-            Some(NodeRequest::RejectedSenders) => self.rejected_senders.serve(),
             Some(NodeRequest::HistogramInstances) => self.instances.serve(),
             Some(NodeRequest::RetainedEvents) => match self.store.get() {
                 Some(store) => retained::serve(store, &self.environment.tasks, partition, &request).await,

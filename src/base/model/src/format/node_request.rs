@@ -1,8 +1,8 @@
 //! The requests that one node sends to another, apart from those of Raft and of the membership. The module that serves a request
 //! defines its layout.
 
-/// What a request between nodes is about. The number is the first byte of the request and of its response, and must never change. 132 is
-/// no longer used.
+/// What a request between nodes is about. The number is the first byte of the request and of its response, and must never change. 132 and
+/// 143 are no longer used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum NodeRequest {
@@ -36,8 +36,6 @@ pub enum NodeRequest {
     Positions = 141,
     /// The apps that have sent request histograms to a node.
     HistogramSenders = 142,
-    /// The switched apps of which a node has rejected points.
-    RejectedSenders = 143,
     /// Whether the request histograms that a node has received show outcomes and routes.
     HistogramContents = 144,
     /// The instances of switched apps that have sent request histograms to a node.
@@ -63,7 +61,6 @@ impl NodeRequest {
             140 => Some(NodeRequest::Warnings),
             141 => Some(NodeRequest::Positions),
             142 => Some(NodeRequest::HistogramSenders),
-            143 => Some(NodeRequest::RejectedSenders),
             144 => Some(NodeRequest::HistogramContents),
             145 => Some(NodeRequest::HistogramInstances),
             _ => None,
@@ -78,7 +75,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=131 | 133..=145).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=131 | 133..=142 | 144..=145).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

@@ -1,7 +1,8 @@
 //! What the exports in `tests/data/histograms/cases` mean, and variations of them.
 
 use super::attributes::Shown;
-use super::point::{Exponential, Flaw, Point};
+use super::flaw::Flaw;
+use super::point::{Exponential, Point};
 use super::survey::survey;
 use super::tests::{events_of, switched};
 use crate::{Encoding, Rules};

@@ -4,8 +4,9 @@ use super::attributes::Meaning;
 use super::point::Point;
 use super::resources::for_each_sender;
 use super::values::{Bucket, Distribution};
+use crate::instance::Instance;
+use crate::losses::Losses;
 use crate::protocol::{Encoding, Malformed};
-use crate::rejected::Instance;
 use crate::resource::{Resource, SelectedLabels};
 use crate::rules::Rules;
 use crate::traces::write_hex;
@@ -20,13 +21,15 @@ pub struct Collected {
     pub points: Vec<Requests>,
     /// What the labels of the points stand for.
     pub labels: LabelSets,
+    /// The requests of the points that cannot count.
+    pub losses: Losses,
 }
 
 /// The requests of one point.
 pub struct Requests {
     /// As the resource names it.
     pub app: Arc<str>,
-    /// Who is named if the write path rejects them.
+    /// Whose loss they are if the write path rejects them.
     pub instance: Arc<Instance>,
     /// The minutes in which the app is switched.
     pub switched: Vec<Range<Minute>>,

@@ -2,23 +2,23 @@
 
 use super::collected::{Collected, Requests, collect};
 use super::division::Division;
-use super::point::Flaw;
+use super::flaw::Flaw;
 use super::survey::Survey;
 use crate::export::{identify, log_sparingly};
+use crate::losses::Losses;
 use crate::protocol::{Encoding, Signal};
-use crate::rejected::RejectedSender;
 use crate::response::{PartialSuccess, explain};
 use crate::rules::Rules;
 use bytes::Bytes;
 use hourmark_ingest::intake::{Pieces, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
-use hourmark_model::domain::{Annotation, Details, Event, EventTime, Minute, NS_PER_MS, Weight};
+use hourmark_model::domain::{Annotation, Details, Event, EventTime, LossReason, Minute, NS_PER_MS, Weight};
 use hourmark_model::format::{LabelTable, Overflow, Repetitions, RequestKey};
 use hourmark_readers::{Encoding as Compression, Rejections, Sink};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The memory of a row while it is generated, collected and encoded. A tiny body can claim any count, so its size says nothing.
 const ROW_MEMORY_BYTES: usize = 128;
@@ -26,11 +26,9 @@ const ROW_MEMORY_BYTES: usize = 128;
 /// The most rows of an export that is not stored in pieces. Few clusters have enough partitions for their batches.
 const WHOLE_ROWS_MAX: u64 = 1_000_000;
 
-/// Ingests the histograms of switched apps, and returns when their events are durable.
+/// Ingests the histograms of switched apps, and returns when their events and their losses are durable.
 ///
 /// `survey` is that of the uncompressed `message`, whose bytes `permit` has reserved. [`Survey::widened`] must be stored already.
-///
-/// Also returns the senders whose points have passed the survey, and were rejected later.
 pub async fn export(
     intake: &Intake,
     rules: Rules,
@@ -38,11 +36,10 @@ pub async fn export(
     message: Bytes,
     survey: Survey,
     mut permit: Permit,
-) -> Result<(PartialSuccess, BTreeMap<String, RejectedSender>), Error> {
+) -> Result<PartialSuccess, Error> {
     let memory_bytes = survey.memory_bytes()?;
-    let Survey { mut rejected, rejection: mut explanation, counted_apps, .. } = survey;
-    let mut senders = BTreeMap::new();
-    if !counted_apps.is_empty() {
+    let Survey { mut rejected, rejection: mut explanation, counted_apps, losses, .. } = survey;
+    if !counted_apps.is_empty() || !losses.is_empty() {
         permit.grow(memory_bytes)?;
         let (message, permit, key) =
             identify(intake, Signal::Metrics, &rules, (encoding, Compression::Identity), message, permit).await?;
@@ -50,7 +47,7 @@ pub async fn export(
             catching_panics(|| {
                 let collected =
                     collect(&message, encoding, &rules).map_err(|error| Error::Unread(error.to_string()))?;
-                let collected = Arc::new(collected);
+                let collected = Arc::new(Collected { losses, ..collected });
                 Ok((Piece::all_of(&collected), collected))
             })
         };
@@ -59,12 +56,7 @@ pub async fn export(
             pieces = vec![Piece::whole(&collected)?];
         }
         let rejections = submit(intake, key, &pieces, counted_apps, permit).await?;
-        for place in pieces.iter().flat_map(|piece| std::mem::take(&mut *piece.rejected())) {
-            rejected += 1;
-            // The survey has checked all that does not depend on the clock.
-            let instance = &collected.points[place].instance;
-            senders.entry(instance.app.clone()).or_insert_with(|| instance.rejected(Flaw::TimeOutOfRange));
-        }
+        rejected += pieces.iter().map(|piece| piece.rejected.load(Ordering::Relaxed)).sum::<u64>();
         if explanation.is_empty() {
             explanation = match rejections.listed.first() {
                 Some((_, reason)) => format!("a histogram point was rejected: {}", explain(*reason)),
@@ -76,7 +68,7 @@ pub async fn export(
         static WITH_REJECTED_POINTS: AtomicU64 = AtomicU64::new(0);
         log_sparingly(&WITH_REJECTED_POINTS, &explanation);
     }
-    Ok((PartialSuccess::of_points(rejected, explanation), senders))
+    Ok(PartialSuccess::of_points(rejected, explanation))
 }
 
 /// Stores the pieces, and returns the rejections of the first one that has any.
@@ -99,21 +91,24 @@ async fn submit(
     Ok(receipts.into_iter().map(|receipt| receipt.rejections).find(|found| found.count > 0).unwrap_or_default())
 }
 
-/// Consecutive points of an export, which are stored as one request.
+/// Consecutive points of an export, which are stored as one request. The first piece also has the losses of the flawed points.
 pub(super) struct Piece {
     collected: Arc<Collected>,
     places: Range<usize>,
     division: Division,
     /// It has at most this many rows.
     pub rows: u64,
-    /// The places of the points of which the last read has rejected any event.
-    rejected: Mutex<Vec<usize>>,
+    /// The number of points of which the last read has rejected any event.
+    rejected: AtomicU64,
 }
 
 impl Piece {
-    /// Returns the pieces of an export with repetitions.
+    /// Returns the pieces of an export with repetitions. There is at least one.
     pub fn all_of(collected: &Arc<Collected>) -> Vec<Arc<Piece>> {
         let division = Division::with_repetitions(&collected.points);
+        if collected.points.is_empty() {
+            return vec![Piece::new(collected, 0..0, division)];
+        }
         division.pieces(&collected.points).into_iter().map(|places| Piece::new(collected, places, division)).collect()
     }
 
@@ -129,29 +124,40 @@ impl Piece {
         Ok(whole)
     }
 
-    /// Gives `sink` the events of its points. Returns the places of the points of which the sink has rejected any event.
-    pub fn write(&self, sink: &mut Sink<'_>) -> Vec<usize> {
+    /// Gives `sink` its events, and its losses with this reason. Returns the places of the points of which the sink has rejected any event.
+    pub fn write(&self, reason: LossReason, sink: &mut Sink<'_>) -> Vec<usize> {
         let labels = self.collected.labels.table();
-        let mut is_rejected =
-            |place: usize| !self.write_point(place as u64 + 1, &self.collected.points[place], &labels, sink);
-        self.places.clone().filter(|place| is_rejected(*place)).collect()
-    }
-
-    fn rejected(&self) -> MutexGuard<'_, Vec<usize>> {
-        self.rejected.lock().expect("nothing panics while it holds the lock")
+        let mut losses = self.flawed().cloned().unwrap_or_default();
+        let mut is_rejected = |place: usize| {
+            !self.write_point(place as u64 + 1, &self.collected.points[place], &labels, sink, &mut losses)
+        };
+        let rejected = self.places.clone().filter(|place| is_rejected(*place)).collect();
+        losses.write(reason, sink);
+        rejected
     }
 
     pub fn new(collected: &Arc<Collected>, places: Range<usize>, division: Division) -> Arc<Piece> {
         let rows = division.rows(&collected.points[places.clone()]);
-        Arc::new(Piece { collected: collected.clone(), places, division, rows, rejected: Mutex::default() })
+        Arc::new(Piece { collected: collected.clone(), places, division, rows, rejected: AtomicU64::new(0) })
     }
 
     fn points(&self) -> &[Requests] {
         &self.collected.points[self.places.clone()]
     }
 
-    /// Returns whether the sink has accepted all events.
-    fn write_point(&self, number: u64, point: &Requests, labels: &LabelTable<'_>, sink: &mut Sink<'_>) -> bool {
+    fn flawed(&self) -> Option<&Losses> {
+        (self.places.start == 0).then_some(&self.collected.losses)
+    }
+
+    /// Returns whether the sink has accepted all events, and adds the others to `losses`.
+    fn write_point(
+        &self,
+        number: u64,
+        point: &Requests,
+        labels: &LabelTable<'_>,
+        sink: &mut Sink<'_>,
+        losses: &mut Losses,
+    ) -> bool {
         let Some(shared) = &point.shared else { return true };
         let route = sink.route_number(shared.route_kind, &shared.method, &shared.route);
         let labels = sink.label_sets().number(labels.of(shared.labels));
@@ -173,7 +179,11 @@ impl Piece {
             let details = Details { outcome: shared.outcome, weight, ..Details::default() };
             let annotation = Annotation { trace_id: exemplar.map_or(&[], |(_, trace_id)| trace_id), message: "" };
             let event = Event { labels, annotation, ..Event::new(&point.app, time, value.time, details) };
-            is_accepted &= sink.push_repeated(number, &event, route, repetitions);
+            if !sink.push_repeated(number, &event, route, repetitions) {
+                // All that does not depend on the clock has been checked.
+                losses.add(&point.instance, Flaw::TimeOutOfRange, Minute::at(time), value.count.get().into());
+                is_accepted = false;
+            }
         }
         is_accepted
     }
@@ -186,13 +196,14 @@ impl Source for Piece {
     }
 
     fn bytes(&self) -> usize {
-        self.rows as usize * ROW_MEMORY_BYTES + self.points().iter().map(|point| point.text_bytes).sum::<usize>()
+        let text_bytes: usize = self.points().iter().map(|point| point.text_bytes).sum();
+        self.rows as usize * ROW_MEMORY_BYTES + text_bytes + self.flawed().map_or(0, Losses::memory_bytes)
     }
 
     /// The sequence number covers the whole message already, so nothing is hashed here.
     fn read(&self, sink: &mut Sink<'_>, _: &mut BodyHash) -> Result<(), Error> {
-        let rejected = catching_panics(|| Ok(self.write(sink)))?;
-        *self.rejected() = rejected;
+        let rejected = catching_panics(|| Ok(self.write(LossReason::Histogram, sink)))?;
+        self.rejected.store(rejected.len() as u64, Ordering::Relaxed);
         Ok(())
     }
 }

@@ -1,19 +1,25 @@
-//! The requests of a switched app either count, or their sender is named with a reason.
+//! The requests of a switched app either count, or are lost with their sender and a reason.
 
-use super::collected::collect;
-use super::point::{Flaw, Point};
+use super::collected::{Collected, collect};
+use super::export::Piece;
+use super::flaw::Flaw;
+use super::point::Point;
 use super::protobuf::for_each_point;
 use super::survey::{Survey, survey};
 use super::tests::{events_of, switched};
 use crate::wire::{bytes_field, varint_field};
-use crate::{Encoding, Instance, RejectedSender, Rules, Unreported, read_traces};
-use hourmark_model::domain::{HistogramPeriod, Minute, PeriodSource};
+use crate::{Encoding, Instance, Losses, Rules, read_traces};
+use hourmark_model::domain::{EventTime, HistogramPeriod, Loss, LossReason, Minute, PeriodSource, TimeLimits};
 use hourmark_model::format::{BatchBuilder, SourceId};
-use hourmark_readers::Sink;
+use hourmark_readers::{Expired, Sink};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 const START_NS: u64 = 1_795_348_800_000_000_000;
 const END_NS: u64 = START_NS + 15_000_000_000;
+const START: Minute = Minute((START_NS / 60_000_000_000) as u32);
+const NOW: Minute = Minute(START.0 + 5);
 const NEW: &str = "http.server.request.duration";
 const OLD: &str = "http.server.duration";
 
@@ -54,6 +60,57 @@ fn pod() -> Instance {
     Instance { app: "shop".to_owned(), name: Some("pod-1".to_owned()) }
 }
 
+fn cumulative(body: &[u8]) -> Vec<u8> {
+    str::from_utf8(body).unwrap().replace(r#"Temporality":1"#, r#"Temporality":2"#).into()
+}
+
+/// Returns the flaw and the number of requests of each loss, all of which must be those of [`pod`].
+fn listed(losses: &Losses) -> Vec<(Flaw, u64)> {
+    assert!(
+        losses.iter().all(|(lost, _)| *lost.instance == pod() && Flaw::of_code(lost.flaw.code()) == Some(lost.flaw))
+    );
+    losses.iter().map(|(lost, requests)| (lost.flaw, requests)).collect()
+}
+
+/// Returns the losses that the pieces of an export store.
+fn stored(body: &[u8], rules: &Rules, limits: TimeLimits) -> BTreeMap<Loss, u64> {
+    let losses = survey(body, Encoding::Json, rules).unwrap().losses;
+    let collected = Arc::new(Collected { losses, ..collect(body, Encoding::Json, rules).unwrap() });
+    let mut builder = BatchBuilder::default();
+    let mut sink = Sink::new(&mut builder, limits, Expired::default(), &|_| 0);
+    sink.keep_losses(NOW.start(), &|_| true);
+    for piece in Piece::all_of(&collected) {
+        piece.write(LossReason::Histogram, &mut sink);
+    }
+    sink.take_losses()
+}
+
+fn loss(minute: Minute, flaw: Flaw) -> Loss {
+    Loss { cause: Some(flaw.code()), instance: pod().name, ..Loss::new("shop", minute, LossReason::Histogram) }
+}
+
+#[test]
+fn flawed_points_are_lost_at_their_own_time_or_else_at_the_present_unless_they_are_excluded() {
+    let rules = Rules { exclude: vec!["/health".parse().unwrap()], ..rules() };
+    let mut timeless = point(7, "/b", "200");
+    timeless["timeUnixNano"] = Value::Null;
+    let body = export("shop", &[scope("x", NEW, &[point(10, "/a", "500"), point(99, "/health", "200"), timeless])]);
+    let expected = [(loss(START, Flaw::Cumulative), 10), (loss(NOW, Flaw::Cumulative), 7)];
+    assert_eq!(stored(&cumulative(&body), &rules, TimeLimits::NONE), expected.into());
+}
+
+#[test]
+fn events_beyond_the_time_limits_are_lost_once_with_their_repetitions() {
+    let too_old = TimeLimits { earliest: NOW.start(), ..TimeLimits::NONE };
+    let too_new = TimeLimits { latest: EventTime(START.start().0 - 1), ..TimeLimits::NONE };
+    for requests in [10, 1_000_000] {
+        let body = export("shop", &[scope("x", NEW, &[point(requests, "/a", "200")])]);
+        assert_eq!(stored(&body, &rules(), too_old), [(loss(START, Flaw::TimeOutOfRange), requests)].into());
+        assert_eq!(stored(&body, &rules(), too_new), [(loss(NOW, Flaw::TimeOutOfRange), requests)].into());
+        assert!(stored(&body, &rules(), TimeLimits::NONE).is_empty());
+    }
+}
+
 #[test]
 fn a_point_without_a_usable_time_or_with_a_negative_duration_is_rejected() {
     let changed = |changes: Value| {
@@ -69,7 +126,7 @@ fn a_point_without_a_usable_time_or_with_a_negative_duration_is_rejected() {
     {
         let survey = surveyed(&export("shop", &[scope]));
         assert!(survey.rejected == 1 && survey.rejection.contains(&flaw.to_string()), "{survey:?}");
-        assert_eq!(survey.rejected_senders["shop"], RejectedSender { instance: Some("pod-1".to_owned()), flaw });
+        assert_eq!(listed(&survey.losses), [(flaw, 6)]);
     }
 }
 
@@ -109,7 +166,7 @@ fn a_second_metric_counts_if_it_has_other_requests_and_is_rejected_if_that_is_un
     ] {
         let body = export("shop", &scopes);
         let count: u64 = events_of(&body, &rules()).0.iter().map(|(_, weight)| weight).sum();
-        let found = surveyed(&body).rejected_senders.get("shop").map(|sender| sender.flaw);
+        let found = listed(&surveyed(&body).losses).first().map(|(flaw, _)| *flaw);
         assert_eq!((count, found), (expected, flaw), "{scopes:?}");
     }
 }
@@ -118,13 +175,13 @@ fn a_second_metric_counts_if_it_has_other_requests_and_is_rejected_if_that_is_un
 fn an_instance_with_only_another_request_histogram_is_noted() {
     let named = |name| scope("x", name, &[point(10, "/a", "200")]);
     let found = surveyed(&export("shop", &[named("http_request_latency_seconds")]));
-    assert_eq!(found.unreported, [Unreported { instance: pod(), flaw: Flaw::OtherMetric }].into());
+    assert_eq!(listed(&found.unreported.losses), [(Flaw::OtherMetric, 10)]);
     assert!(found.reporters.is_empty());
 
     let found = surveyed(&export("shop", &[named("http_request_latency_seconds"), named(NEW)]));
-    assert!(found.unreported.is_empty() && found.reporters.first().unwrap().instance == pod());
-    assert!(surveyed(&export("shop", &[named("http.client.request.duration")])).unreported.is_empty());
-    assert!(surveyed(&export("mail", &[named("http_request_latency_seconds")])).unreported.is_empty());
+    assert!(found.unreported.losses.is_empty() && found.reporters.first().unwrap().instance == pod());
+    assert!(surveyed(&export("shop", &[named("http.client.request.duration")])).unreported.losses.is_empty());
+    assert!(surveyed(&export("mail", &[named("http_request_latency_seconds")])).unreported.losses.is_empty());
 }
 
 #[test]
@@ -137,7 +194,7 @@ fn discarded_spans_name_their_instance() {
     let body = json!({"resourceSpans": resources}).to_string();
     let mut builder = BatchBuilder::default();
     let remarks = read_traces(body.as_bytes(), Encoding::Json, &rules(), &mut Sink::unlimited(&mut builder)).unwrap();
-    assert_eq!(remarks.switched_instances, [pod()].into());
+    assert_eq!(listed(&remarks.unreported.losses), [(Flaw::OnlySpans, 1)]);
 }
 
 #[test]
@@ -155,13 +212,13 @@ fn a_sum_that_does_not_fit_the_buckets_is_marked_as_lacking() {
 #[test]
 fn an_export_does_not_count_while_a_source_counts_its_app() {
     let body = export("shop", &[scope("x", NEW, &[point(10, "/a", "200")])]);
-    let minute = Minute((START_NS / 60_000_000_000) as u32);
-    for (to, expected) in [(None, 0), (Some(minute), 1)] {
+    for (to, expected) in [(None, 0), (Some(START), 1)] {
         let mut rules = rules();
-        let periods = &mut std::sync::Arc::make_mut(&mut rules.cluster).histograms;
+        let periods = &mut Arc::make_mut(&mut rules.cluster).histograms;
         let source = Some(PeriodSource::new(SourceId(1), "metrics"));
         periods.push(HistogramPeriod { to, source, ..periods[0].clone() });
         periods[0].apps = "*".to_owned();
         assert_eq!(collect(&body, Encoding::Json, &rules).unwrap().points.len(), expected);
+        assert_eq!(survey(&cumulative(&body), Encoding::Json, &rules).unwrap().losses.len(), expected);
     }
 }

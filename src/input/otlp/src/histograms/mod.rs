@@ -16,6 +16,7 @@ mod collected;
 mod costs;
 mod division;
 mod export;
+mod flaw;
 mod json;
 #[cfg(test)]
 mod losses;
@@ -31,7 +32,7 @@ mod values;
 
 pub use attributes::Shown;
 pub use export::export;
-pub use point::Flaw;
+pub use flaw::Flaw;
 pub use resources::unit_ns;
 pub use scraped::{Conversion, ScrapedEvents, ScrapedPoint, repeated_scopes, scraped_instance};
 pub use survey::{Survey, survey};

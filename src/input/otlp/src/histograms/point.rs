@@ -1,8 +1,8 @@
 //! A histogram and its points as the decoders report them, and the checks that turn a point into a [`Distribution`].
 
+use super::flaw::Flaw;
 use super::values::{Bucket, Distribution};
 use hourmark_model::domain::{BucketBounds, EventTime, MS_PER_HOUR, Minute, NS_PER_MS, ResponseTime};
-use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::ops::{Range, RangeInclusive};
 
@@ -40,77 +40,6 @@ const TIME_NS_MIN: u64 = 100_000_000_000_000_000;
 const SUM_SLACK: f64 = 1e-6;
 
 const NS_MAX: f64 = ResponseTime::MAX.0 as f64;
-
-/// Why requests cannot be counted. Nodes send it to each other with postcard, so new variants go last.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, thiserror::Error)]
-pub enum Flaw {
-    /// Subtracting points in a node's memory would count twice behind a load balancer.
-    #[error(
-        "its points are cumulative: set OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=delta, or add the \
-         processor cumulative_to_delta (formerly cumulativetodelta) to the Collector"
-    )]
-    Cumulative,
-    /// Such a point has all requests since its process began.
-    #[error(
-        "a point has no start time: remove `initial_value: keep` from the processor cumulative_to_delta, because it \
-         repeats all history after a restart"
-    )]
-    NoStartTime,
-    /// It has only a count and a sum.
-    #[error(
-        "its points have no buckets: in Spring Boot, set \
-         management.metrics.distribution.percentiles-histogram.http.server.requests=true"
-    )]
-    NoBuckets,
-    /// Neither the unit nor the name says what the numbers mean.
-    #[error("its unit is unknown: use s, ms, us or ns, or end its name in _seconds")]
-    UnknownUnit,
-    /// See [`BucketBounds::WIDTH_MAX`].
-    #[error("a bucket ends more than 100 times as high as it begins: use more buckets")]
-    TooWide,
-    /// It is over a limit.
-    #[error("a point has more than 100 million requests, or more than 16,384 buckets")]
-    TooLarge,
-    /// No requests can have such numbers.
-    #[error("a point is malformed, or its count, sum, times and buckets contradict each other")]
-    Invalid,
-    /// Its requests may have counted already. Only a cluster with repetitions may send this variant and the later ones.
-    #[error(
-        "a point covers more than an hour, as when a Collector repeats history after failed scrapes: export \
-         at least once a minute, and let each delta begin where the last one ended"
-    )]
-    LongInterval,
-    /// Its time does not say whether its app was switched.
-    #[error("a point has no timeUnixNano, or its times are not in nanoseconds since 1970")]
-    NoTime,
-    /// The write path has rejected its events.
-    #[error(
-        "a point is too far ahead of the node's clock, or older than event_age_max or the retention allow: \
-         synchronize the clocks"
-    )]
-    TimeOutOfRange,
-    /// It has requests in the negative buckets of an exponential histogram.
-    #[error("a point has negative durations: measure them with a monotonic clock")]
-    Negative,
-    /// Counting both metrics could count requests twice.
-    #[error(
-        "a second request histogram has requests that the first one lacks, and may repeat others: give both the \
-         same name if they describe two servers, or else choose one with `hourmark otlp histograms --metric`"
-    )]
-    SecondMetric,
-    /// An instance sends HTTP spans, and no node has a request histogram of it.
-    #[error(
-        "its app is switched to histograms, and it sends HTTP spans but no request histogram: export that histogram \
-         with the same resource attributes as the spans, or switch only the apps that send one"
-    )]
-    OnlySpans,
-    /// An instance sends what looks like a request histogram, and none that is read.
-    #[error("its request histogram has an unknown name: name it with `hourmark otlp histograms --metric`")]
-    OtherMetric,
-    /// A source has skipped them, because they may have counted before.
-    #[error("its Prometheus source could not tell whether they were new: run `hourmark source list`")]
-    Unproven,
-}
 
 /// A part of a body that has not been decoded.
 #[derive(Clone, Copy)]
@@ -183,6 +112,11 @@ impl Point<'_> {
     /// Returns whether it says when its requests have happened.
     pub fn has_time(&self) -> bool {
         self.end_ns >= TIME_NS_MIN
+    }
+
+    /// Returns how many requests it has at most, even if its numbers contradict each other.
+    pub fn requests_max(&self) -> u64 {
+        self.counts.iter().fold(0u64, |sum, count| sum.saturating_add(*count)).max(self.count)
     }
 
     /// Returns the minutes that its requests may be in.

@@ -1,6 +1,7 @@
 //! Walks the resources of an `ExportMetricsServiceRequest`, and chooses the histograms of each that describe its requests.
 
-use super::point::{Encoded, Flaw, Histogram, Point};
+use super::flaw::Flaw;
+use super::point::{Encoded, Histogram, Point};
 use super::scopes::{merge_metrics, without_repeats};
 use super::values::Distribution;
 use super::{json, protobuf};
@@ -45,7 +46,7 @@ pub struct Sender<'r, 'a> {
     lookalikes: Vec<Histogram<'a>>,
 }
 
-impl Sender<'_, '_> {
+impl<'a> Sender<'_, 'a> {
     /// Returns the times in which its exports count, of those that overlap some minutes.
     pub fn switched(&self, minutes: &Range<Minute>) -> Vec<Range<Minute>> {
         let own = self.periods.iter().filter(|period| period.overlaps(minutes)).map(|period| period.minutes());
@@ -58,16 +59,16 @@ impl Sender<'_, '_> {
         })
     }
 
-    /// Returns whether it has none of the known histograms, but requests with a route in another one.
-    pub fn has_only_other_metric(&self) -> bool {
-        let mut has_route = false;
-        for histogram in self.lookalikes.iter().filter(|_| self.histograms.is_empty()) {
+    /// Returns a histogram with another name that has requests with a route, if it has none of the known ones.
+    pub fn only_other_metric(&self) -> Option<&Histogram<'a>> {
+        self.lookalikes.iter().filter(|_| self.histograms.is_empty()).find(|histogram| {
+            let mut has_route = false;
             // A metric that is not read must not fail its export.
             _ = histogram.for_each_point(&mut |point| {
                 has_route = has_route || point.is_some_and(|point| !point.series().route().is_empty());
             });
-        }
-        has_route
+            has_route
+        })
     }
 }
 

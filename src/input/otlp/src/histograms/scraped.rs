@@ -3,16 +3,17 @@
 use super::collected::{Collected, Requests, shared, text_bytes};
 use super::division::Division;
 use super::export::Piece;
-use super::point::{Flaw, Point};
+use super::flaw::Flaw;
+use super::point::Point;
 use super::resources::unit_ns;
 use super::scopes::{SCOPES_MAX, Tally, unrepeated};
 use super::survey::widen;
 use super::values::Distribution;
-use crate::rejected::Instance;
+use crate::instance::Instance;
 use crate::resource::{Resource, ResourceBuilder};
 use crate::rules::Rules;
 use hourmark_model::domain::{
-    AppId, BucketBounds, EventTime, HistogramPeriod, Minute, NS_PER_MS, Outcome, RouteTemplates,
+    AppId, BucketBounds, EventTime, HistogramPeriod, LossReason, Minute, NS_PER_MS, Outcome, RouteTemplates,
 };
 use hourmark_model::format::SourceId;
 use hourmark_readers::Sink;
@@ -120,17 +121,20 @@ impl<'r> Conversion<'r> {
     }
 
     /// Adds the requests of a point within the times in which the source counts their app. `offset` is its place in the source.
+    ///
+    /// If the source has found a `flaw`, or the point has one, its requests become a loss, and the flaw is returned.
     pub fn add(
         &mut self,
         attributes: &[(&str, &str)],
         times_ms: Range<u64>,
         offset: u64,
         point: &ScrapedPoint<'_>,
+        flaw: Option<Flaw>,
     ) -> Result<(), Flaw> {
         let Conversion { rules, source, .. } = *self;
         let resource = resource(attributes, rules);
         AppId::check(&resource.app).map_err(|_| Flaw::Invalid)?;
-        let instance = Instance::of(&resource, rules);
+        let instance = Arc::new(Instance::of(&resource, rules));
         let own = || rules.cluster.histograms_of(&instance.app).filter(|period| period.is_of(Some(source))).collect();
         let periods = self.periods.entry(instance.app.clone()).or_insert_with(own);
         let minutes = Minute::at(EventTime(times_ms.start))..Minute(Minute::at(EventTime(times_ms.end)).0 + 1);
@@ -140,12 +144,20 @@ impl<'r> Conversion<'r> {
         if periods.is_empty() || !decoded.series().is_request() {
             return Ok(());
         }
-        let (distribution, bounds) = point.distribution(&decoded)?;
+        let switched = Vec::from_iter(periods.iter().map(|period| period.minutes()));
+        let (distribution, bounds) = match flaw.map_or_else(|| point.distribution(&decoded), Err) {
+            Ok(checked) => checked,
+            Err(_) if decoded.meaning(rules).is_none() => return Ok(()),
+            Err(flaw) => {
+                self.collected.losses.add_point(&instance, flaw, times_ms, decoded.count, &switched);
+                return Err(flaw);
+            }
+        };
         periods.iter().for_each(|period| widen(&mut self.widened, period, &bounds));
         self.collected.points.push(Requests {
             app: resource.app.as_str().into(),
-            instance: Arc::new(instance),
-            switched: periods.iter().map(|period| period.minutes()).collect(),
+            instance,
+            switched,
             shared: shared(&resource, &decoded, rules, &mut self.collected.labels),
             interval_ns: times_ms.start * NS_PER_MS..times_ms.end * NS_PER_MS,
             distribution,
@@ -166,9 +178,10 @@ impl<'r> Conversion<'r> {
 }
 
 impl ScrapedEvents {
-    /// Gives `sink` the events. Returns the process and the requests of each point of which it has rejected any event.
+    /// Gives `sink` the events and the losses. Returns the process and the requests of each point of which it has rejected any event.
     pub fn write(&self, sink: &mut Sink<'_>) -> Vec<(Instance, u64)> {
-        let rejected = self.piece.write(sink).into_iter().map(|place| &self.collected.points[place]);
+        let rejected =
+            self.piece.write(LossReason::Skipped, sink).into_iter().map(|place| &self.collected.points[place]);
         rejected.map(|point| (Instance::clone(&point.instance), point.distribution.count)).collect()
     }
 }
@@ -182,6 +195,9 @@ fn resource<'a>(attributes: &[(&str, &'a str)], rules: &Rules) -> Resource<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::histograms::tests::switched;
+    use hourmark_model::domain::{Loss, PeriodSource};
+    use hourmark_model::format::BatchBuilder;
 
     fn point<'a>(route: &'a str, edges: &'a [(f64, f64)], counts: &'a [u64]) -> ScrapedPoint<'a> {
         let labels = vec![("http_route", route), ("http_response_status_code", "200")];
@@ -197,6 +213,27 @@ mod tests {
             [500_000_000, 4_000_000_000]
         );
         assert_eq!(bounds.width(), 2.0);
+    }
+
+    #[test]
+    fn skipped_requests_are_lost_unless_they_are_excluded_or_another_source_has_read_them() {
+        let source = SourceId(1);
+        let mut rules = Rules { exclude: vec!["/metrics".parse().unwrap()], ..switched(Minute(10)) };
+        Arc::make_mut(&mut rules.cluster).histograms[0].source =
+            Some(PeriodSource { first_offset: 5, ..PeriodSource::new(source, "metrics") });
+        let mut conversion = Conversion::new(&rules, source);
+        for (route, offset, result) in [("/a", 5, Err(Flaw::Unproven)), ("/a", 4, Ok(())), ("/metrics", 5, Ok(()))] {
+            let (attributes, point) = ([("service.name", "shop")], point(route, &[(0.5, 2.0)], &[400]));
+            // The first quarter is before the source's period.
+            assert_eq!(conversion.add(&attributes, 585_000..645_000, offset, &point, Some(Flaw::Unproven)), result);
+        }
+
+        let mut builder = BatchBuilder::default();
+        let mut sink = Sink::unlimited(&mut builder);
+        sink.keep_losses(EventTime(0), &|_| true);
+        conversion.finish().unwrap().0.write(&mut sink);
+        let loss = Loss { cause: Some("unproven"), ..Loss::new("shop", Minute(10), LossReason::Skipped) };
+        assert_eq!(sink.take_losses(), [(loss, 300)].into());
     }
 
     #[test]

@@ -2,24 +2,28 @@
 
 use super::attributes::Shown;
 use super::collected::memory_bytes;
-use super::point::{Flaw, Histogram};
+use super::flaw::Flaw;
+use super::point::{Histogram, Point};
 use super::resources::{Sender, for_each_sender};
+use crate::instance::{Instance, Reporter};
+use crate::losses::{Losses, UNKNOWN_MINUTE};
 use crate::namespaces::SERVICES_MAX;
 use crate::protocol::{Encoding, Malformed};
-use crate::rejected::{Instance, RejectedSender, Reporter, Unreported};
 use crate::response::explain;
 use crate::rules::Rules;
+use crate::unreported::Unreported;
 use hourmark_ingest::Error;
-use hourmark_model::domain::{AppId, BucketBounds, HistogramPeriod, Minute};
+use hourmark_model::domain::{AppId, BucketBounds, HistogramPeriod, Minute, NS_PER_MS};
 use hourmark_readers::Reason;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 /// The most buckets with requests in an export. A Collector's default batch has 8,192 points, and an SDK's point at most 160 buckets.
 const BUCKETS_MAX: usize = 1_500_000;
 
 /// A point without a time counts as switched if its app has not been switched back.
-const UNKNOWN_TIME: Range<Minute> = Minute(u32::MAX - 1)..Minute(u32::MAX);
+const UNKNOWN_TIME: Range<Minute> = UNKNOWN_MINUTE..Minute(UNKNOWN_MINUTE.0 + 1);
 
 /// What an export of metrics has.
 #[derive(Debug, Default)]
@@ -30,18 +34,18 @@ pub struct Survey {
     pub histogram_senders: BTreeMap<String, Option<Flaw>>,
     /// What the points of each of them show.
     pub shown: BTreeMap<String, Shown>,
-    /// The first process of each switched app whose points are rejected.
-    pub rejected_senders: BTreeMap<String, RejectedSender>,
     /// The instances of switched apps that have requests in a known histogram, also if its points are rejected.
     pub reporters: BTreeSet<Reporter>,
-    /// Those that have requests only in a histogram with another name.
-    pub unreported: BTreeSet<Unreported>,
+    /// The requests of those that have only a histogram with another name.
+    pub unreported: Unreported,
     /// The apps that get events.
     pub counted_apps: BTreeSet<String>,
     /// The periods whose bounds do not hold for these events, with the bounds that do. They must be stored before the events.
     pub widened: Vec<HistogramPeriod>,
     /// The number of flawed points of switched apps.
     pub(super) rejected: u64,
+    /// Their requests.
+    pub(super) losses: Losses,
     /// Why the first of them was rejected.
     pub(super) rejection: String,
     /// The buckets with requests in the points that count.
@@ -53,21 +57,26 @@ pub struct Survey {
 /// Surveys an uncompressed `ExportMetricsServiceRequest`. Its cost depends only on the size of the body.
 pub fn survey(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Survey, Error> {
     let mut survey = Survey::default();
+    let mut unreported = Losses::default();
     for_each_sender(body, encoding, rules, &mut |sender| {
         if AppId::check(&sender.resource.app).is_err() {
             return survey.reject_nameless(sender, rules);
         }
-        if !sender.periods.is_empty() && survey.unreported.len() < SERVICES_MAX && sender.has_only_other_metric() {
-            let instance = Instance::of(sender.resource, rules);
-            survey.unreported.insert(Unreported { instance, flaw: Flaw::OtherMetric });
+        let instance = Arc::new(Instance::of(sender.resource, rules));
+        if !sender.periods.is_empty()
+            && let Some(histogram) = sender.only_other_metric()
+        {
+            _ = histogram.for_each_point(&mut |point| {
+                lose(&mut unreported, sender, &instance, Flaw::OtherMetric, point, rules);
+            });
         }
         if survey.senders.len() < SERVICES_MAX {
             survey.senders.extend(sender.resource.named_app(rules));
         }
-        sender.histograms.iter().try_for_each(|histogram| survey.add(sender, histogram, rules))
+        sender.histograms.iter().try_for_each(|histogram| survey.add(sender, &instance, histogram, rules))
     })
     .map_err(|error| Error::Unread(error.to_string()))?;
-    Ok(survey)
+    Ok(Survey { unreported: Unreported::new(body, unreported), ..survey })
 }
 
 impl Survey {
@@ -85,9 +94,14 @@ impl Survey {
         Ok(self.memory_bytes)
     }
 
-    fn add(&mut self, sender: &Sender<'_, '_>, histogram: &Histogram<'_>, rules: &Rules) -> Result<(), Malformed> {
+    fn add(
+        &mut self,
+        sender: &Sender<'_, '_>,
+        instance: &Arc<Instance>,
+        histogram: &Histogram<'_>,
+        rules: &Rules,
+    ) -> Result<(), Malformed> {
         let mut first_flaw = None;
-        let mut first_rejected = None;
         let mut shown = self.shown.get(&sender.app).copied().unwrap_or_default();
         histogram.for_each_point(&mut |point| {
             point.into_iter().for_each(|point| shown.add(point));
@@ -109,20 +123,14 @@ impl Survey {
                     // A cumulative point begins when its process did, so only its end says whether its app is switched.
                     let end = Minute(minutes.end.0 - 1)..minutes.end;
                     if sender.periods.iter().any(|period| period.overlaps(&end)) {
-                        first_rejected.get_or_insert(flaw);
+                        lose(&mut self.losses, sender, instance, flaw, point, rules);
                         self.reject(|| format!("{} of {} was rejected, because {flaw}", histogram.name, sender.app));
                     }
                 }
             }
         })?;
-        if first_flaw.is_some() && !sender.periods.is_empty() {
-            let instance = Instance::of(sender.resource, rules);
-            if let Some(flaw) = first_rejected.filter(|_| self.rejected_senders.len() < SERVICES_MAX) {
-                self.rejected_senders.entry(sender.app.clone()).or_insert_with(|| instance.rejected(flaw));
-            }
-            if self.reporters.len() < SERVICES_MAX {
-                self.reporters.insert(Reporter::of(instance, &histogram.name));
-            }
+        if first_flaw.is_some() && !sender.periods.is_empty() && self.reporters.len() < SERVICES_MAX {
+            self.reporters.insert(Reporter::of(Instance::clone(instance), &histogram.name));
         }
         if let Some(flaw) = first_flaw.filter(|_| self.histogram_senders.len() < SERVICES_MAX) {
             let known = self.histogram_senders.entry(sender.app.clone()).or_default();
@@ -156,6 +164,30 @@ impl Survey {
             self.rejection = explain();
         }
         self.rejected += 1;
+    }
+}
+
+/// Adds the requests of a point that would count without its flaw. A point that cannot be decoded stands for one request.
+fn lose(
+    losses: &mut Losses,
+    sender: &Sender<'_, '_>,
+    instance: &Arc<Instance>,
+    flaw: Flaw,
+    point: Option<&Point<'_>>,
+    rules: &Rules,
+) {
+    if point.is_some_and(|point| point.meaning(rules).is_none()) {
+        return;
+    }
+    let requests = point.map_or(1, Point::requests_max);
+    match point.filter(|point| point.has_time()) {
+        Some(point) => {
+            let times_ms = point.start_ns / NS_PER_MS..point.end_ns / NS_PER_MS;
+            // The start of a flawed point may be wrong, so the periods are not narrowed to its minutes.
+            losses.add_point(instance, flaw, times_ms, requests, &sender.switched(&(Minute(0)..UNKNOWN_TIME.end)));
+        }
+        None if sender.switched(&UNKNOWN_TIME).is_empty() => {}
+        None => losses.add(instance, flaw, UNKNOWN_MINUTE, requests),
     }
 }
 

@@ -2,13 +2,14 @@
 
 use super::collected::collect;
 use super::export::Piece;
-use super::point::{Exemplar, Exponential, Flaw, Point};
+use super::flaw::Flaw;
+use super::point::{Exemplar, Exponential, Point};
 use super::survey::survey;
 use super::values::Value;
 use crate::{Encoding, Rules};
 use hourmark_model::domain::{
-    BucketBounds, HistogramPeriod, Minute, OtlpSettings, Outcome, OutcomeKind, Quantile, ResponseTime, Rollup,
-    SketchConfig,
+    BucketBounds, HistogramPeriod, LossReason, Minute, OtlpSettings, Outcome, OutcomeKind, Quantile, ResponseTime,
+    Rollup, SketchConfig, Statistic,
 };
 use hourmark_model::format::{Batch, BatchBuilder, WEIGHTED_BATCH_BYTES_MAX};
 use hourmark_readers::Sink;
@@ -115,6 +116,36 @@ fn a_limit_on_an_edge_of_the_buckets_is_exact() {
     assert!(rollup.below(ResponseTime(250_000_000), &sketch).low < truth, "the other sender lacks this edge");
 }
 
+#[test]
+fn the_bounds_of_a_percentile_and_of_a_share_are_the_edges_of_their_bucket() {
+    // The default buckets of Express, in ms.
+    let point = Point {
+        start_ns: START_NS,
+        end_ns: START_NS + MINUTE_NS,
+        count: 1000,
+        sum: Some(32_000.0),
+        bounds: vec![3.0, 30.0, 100.0, 300.0, 1500.0, 10_000.0],
+        counts: vec![0, 550, 446, 4, 0, 0, 0],
+        ..Point::default()
+    };
+    let (distribution, bounds) = point.distribution(1e6).unwrap();
+    let sketch = SketchConfig::default();
+    let mut rollup = Rollup::default();
+    let events = each_request(&distribution.values(NonZeroU16::MIN));
+    rollup.record_with(Outcome::UNKNOWN, events.into_iter().map(ResponseTime), 0, &sketch);
+    rollup.mark_buckets(&bounds.into());
+    for (statistic, expected) in [
+        (Statistic::Quantile(Quantile::new(0.95).unwrap()), [30.0, 100.0]),
+        (Statistic::Quantile(Quantile::MEDIAN), [3.0, 30.0]),
+        (Statistic::Below(50_000_000), [0.55, 0.996]),
+        (Statistic::Below(100_000_000), [0.996, 0.996]),
+        (Statistic::Apdex(30_000_000), [0.773, 0.775]),
+    ] {
+        let found = statistic.of(&rollup, &sketch);
+        assert_eq!([found.low, found.high], expected, "{statistic:?}");
+    }
+}
+
 proptest! {
     #[test]
     fn the_count_the_sum_the_extremes_the_exemplars_and_every_bucket_survive(
@@ -163,7 +194,7 @@ proptest! {
             prop_assert!(found.low_ms - 1e-5 <= truth && truth <= found.high_ms + 1e-5, "{truth} {quantile:?} {found:?}");
             prop_assert!(found.low_ms <= found.value_ms && found.value_ms <= found.high_ms, "{found:?}");
         }
-        for limit_ns in [limit_ns, 5_000_000, 250_000_000, 10_000_000_000] {
+        for limit_ns in [limit_ns, 5_000_000, 249_999_999, 250_000_000, 250_000_001, 10_000_000_000] {
             let (truth, found) = (real.partition_point(|ns| *ns < limit_ns) as u64, total.below(ResponseTime(limit_ns), &sketch));
             // A bucket cannot tell a request at its end from a faster one.
             let is_edge = total.buckets().is_some_and(|buckets| buckets.has_edge(ResponseTime(limit_ns)));
@@ -266,7 +297,7 @@ pub(super) fn events_of(body: &[u8], rules: &Rules) -> (Vec<(String, u64)>, usiz
     let whole = Piece::whole(&Arc::new(collect(body, Encoding::Json, rules).unwrap())).unwrap();
     let mut builder = BatchBuilder::default();
     let mut sink = Sink::unlimited(&mut builder);
-    assert!(whole.write(&mut sink).is_empty());
+    assert!(whole.write(LossReason::Histogram, &mut sink).is_empty());
     let (batches, _) = sink.finish();
     let batch = Batch::decode(&batches[0].2).unwrap();
     let mut events = Vec::new();

@@ -3,6 +3,8 @@
 mod ancestry;
 mod causes;
 mod frameworks;
+mod losses;
+mod sampling;
 mod workers;
 
 use crate::wire::{bytes_field, varint_field};
@@ -261,49 +263,12 @@ fn a_malformed_label_rejects_no_span() {
 }
 
 #[test]
-fn a_sampling_threshold_becomes_an_unbiased_weight() {
-    let weights = |state: &str, count: u64| {
-        let spans: Vec<_> = (1..=count).map(|id| span(id, &json!({}), &json!({"traceState": state}))).collect();
-        let rules = Rules { weights: Some(true), ..Rules::default() };
-        read(&[shop(&spans)], &rules).events().iter().map(|(_, weight)| u64::from(*weight)).sum::<u64>()
-    };
-    for (state, weight) in [("ot=th:0", 1), ("ot=th:8", 2), ("a=b, ot=rv:1;th:c", 4), ("ot=th:ffffffffffffff", 65_535)]
-    {
-        assert_eq!(weights(state, 1), weight, "{state}");
-    }
-    for invalid in ["", "ot=th:", "ot=th:+8", "ot=th:800000000000000", "not=th:8"] {
-        assert_eq!(weights(invalid, 1), 1, "{invalid}");
-    }
-    // Each of these stands for 4/3 requests.
-    assert!((370..430).contains(&weights("ot=th:4", 300)));
-}
-
-#[test]
-fn a_recorded_rate_counts_by_default_unless_a_caller_may_have_chosen_it() {
-    const TENTH: &str = "ot=th:e666";
-    let of_trace = |id: u64, trace: u64, parent: &str, state: &str| {
-        span(id, &json!({}), &json!({"traceId": format!("{trace:032x}"), "parentSpanId": parent, "traceState": state}))
-    };
-    let root = || of_trace(1, 1, "", TENTH);
-    let child = |trace: u64, state: &str| of_trace(2, trace, "00000000000000ff", state);
-    let bank = |span: Value| resource(&json!({"service.name": "bank"}), &[span]);
-    for (resources, count, is_warned) in [
-        (vec![shop(&[root()])], 10, false),
-        (vec![shop(&[child(2, TENTH)])], 1, true),
-        (vec![shop(&[child(2, TENTH), root()])], 20, false),
-        (vec![shop(&[child(1, "ot=th:ffff"), root()])], 11, true),
-        (vec![shop(&[child(1, TENTH), of_trace(1, 1, "", "")])], 2, true),
-        (vec![bank(child(1, TENTH)), shop(&[root()])], 20, false),
-        (vec![bank(child(2, TENTH)), shop(&[root()])], 11, true),
-    ] {
-        let found = |weights: Option<bool>| {
-            let decoded = read(&resources, &Rules { weights, ..Rules::default() });
-            let count = decoded.events().iter().map(|(_, weight)| u64::from(*weight)).sum::<u64>();
-            (count, crate::response::dropped_weights(&decoded.rejections).is_some())
-        };
-        assert_eq!(found(None), (count, is_warned), "{resources:?}");
-        assert_eq!(found(Some(false)), (count / 10 + count % 10, false), "{resources:?}");
-    }
+fn a_failed_span_needs_no_end_and_may_take_no_time() {
+    let failed =
+        |id, end_ns: u64| span(id, &json!({}), &json!({"endTimeUnixNano": end_ns.to_string(), "status": {"code": 2}}));
+    let decoded = read(&[shop(&[failed(1, 0), failed(2, START_NS)])], &Rules::default());
+    let batch = Batch::decode(&decoded.batches[0].2).unwrap();
+    assert_eq!(Vec::from_iter(batch.response_times().map(|stored| stored.0)), [0, 1]);
 }
 
 #[test]

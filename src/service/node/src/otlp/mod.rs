@@ -2,25 +2,31 @@
 
 mod histograms;
 mod losses;
+mod rejected;
+mod roots;
 mod scraped;
 mod uncounted;
+mod unreported;
 
-use super::senders::{ContentNote, HistogramNote, Instances, RejectionNote, Senders};
+pub use roots::Roots;
+
+use super::senders::{ContentNote, HistogramNote, Instances, Senders};
 use super::{confirmation, setting_changes};
 use async_trait::async_trait;
 use cluster::Cluster;
+use cluster::environment::lock;
 use futures::future::join4;
 use futures::{StreamExt as _, stream};
-use hourmark_admin_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse, RejectedPoints};
-use hourmark_auth::{KnownApps, RequestQuota};
+use hourmark_admin_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
+use hourmark_auth::{KnownApps, RequestQuota, Scope};
 use hourmark_cluster_settings::{CurrentSettings, Settings};
 use hourmark_kafka::values::SpanRules;
-use hourmark_model::domain::{HistogramPeriod, Minute};
+use hourmark_model::domain::{HistogramPeriod, WeightLimit};
 use hourmark_node_config::OtlpConfig;
 use hourmark_query::{Conditions as _, Query};
 use hourmark_routes::admin::OtlpAdmin;
 use hourmark_server::http::Problem;
-use hourmark_server::ingest::otlp::{Flaw, Host, RejectedSender, Reporter, Rules, Shown, Unreported};
+use hourmark_server::ingest::otlp::{Flaw, Host, Reporter, Rules, Shown, Unreported};
 use hourmark_sources::Lags;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -36,22 +42,25 @@ const LOOKUPS_AT_ONCE: usize = 16;
 /// The list is only a hint, so it does not wait long for nodes, or for leaders.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The latest discarded requests of each switched app.
-type Discarded = BTreeMap<String, RejectedPoints>;
+/// How often the warnings are brought up to date.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The apps that a node names in its warnings of each kind. A shared setting can be wrong for a whole fleet.
+const NAMED_APPS_MAX: usize = 5;
 
 pub struct Otlp {
     pub cluster: Cluster,
     pub settings: CurrentSettings,
     /// The rules of this node's configuration.
     pub rules: Rules,
+    pub roots: Arc<Roots>,
     pub metric_senders: Senders,
     pub span_senders: Senders,
     pub histogram_senders: Senders<HistogramNote>,
     pub histogram_contents: Senders<ContentNote>,
-    pub rejected_senders: Senders<RejectionNote>,
     pub instances: Instances,
-    /// What the nodes have last reported for PromQL, and when.
-    pub discarded: tokio::sync::Mutex<Option<(Instant, Arc<Discarded>)>>,
+    /// The warnings about the recent losses of switched apps. Only the leader of the metadata group has them.
+    pub rejected: Mutex<Vec<String>>,
     /// The warnings about the apps that send request histograms to this node, and have no events.
     pub uncounted: Mutex<Vec<String>>,
     /// Held while the bounds of buckets are widened. After a switch, all senders need that at the same time.
@@ -78,6 +87,12 @@ impl Otlp {
         let otlp = self.clone();
         Arc::new(move || otlp.rules())
     }
+
+    /// Returns the codes and the texts of the warnings that concern this node.
+    pub fn warnings(&self) -> Vec<(&'static str, String)> {
+        let lagging = self.lags.warnings().into_iter().map(|text| ("source_lagging", text));
+        lagging.chain(lock(&self.uncounted).iter().map(|text| ("histograms_not_counted", text.clone()))).collect()
+    }
 }
 
 #[async_trait]
@@ -87,8 +102,13 @@ impl Host for Otlp {
         Rules {
             cluster: settings.otlp.clone(),
             splits_environments: settings.labels.split_environments,
+            trusted_weights: self.roots.trusted(),
             ..self.rules.clone()
         }
+    }
+
+    async fn note_roots(&self, limit: WeightLimit, scope: Option<&Scope>) {
+        self.roots.share(limit, scope).await;
     }
 
     fn note_metrics(&self, apps: BTreeSet<String>) {
@@ -105,20 +125,15 @@ impl Host for Otlp {
         self.histogram_contents.note(apps.iter().map(|(app, shown)| (app.as_str(), (now, *shown))));
     }
 
-    fn note_rejections(&self, apps: BTreeMap<String, RejectedSender>) {
-        let now = self.settings.now().0;
-        self.rejected_senders.note(apps.iter().map(|(app, sender)| (app.as_str(), (now, sender.clone()))));
-    }
-
     fn note_reporters(&self, reporters: Vec<Reporter>) {
         self.instances.note_reporters(&reporters);
     }
 
-    fn note_unreported(&self, mut instances: Vec<Unreported>) {
+    fn note_unreported(&self, mut export: Unreported) {
         // The histograms of a source reach no node over OTLP.
-        let (settings, now) = (self.rules().cluster, Minute::at(self.settings.now()));
-        instances.retain(|one| settings.source_of(&one.instance.app, now).is_none());
-        self.instances.note_unreported(instances);
+        let settings = self.rules().cluster;
+        export.losses.retain(|lost| settings.source_of(&lost.instance.app, lost.minute).is_none());
+        self.instances.note_unreported(export);
     }
 
     async fn widen_buckets(&self, periods: &[HistogramPeriod]) -> Result<(), Problem> {
@@ -153,14 +168,13 @@ impl OtlpAdmin for Otlp {
     }
 
     async fn metrics_only(&self, key: &RequestQuota) -> MetricsOnlyResponse {
-        let (mut apps, apps_with_spans, mut histograms, mut rejected) = join4(
+        let (mut apps, apps_with_spans, mut histograms, rejected) = join4(
             self.without_events(&self.metric_senders, key),
             self.without_events(&self.span_senders, key),
             self.recent_histograms(),
-            self.rejected_points(),
+            self.rejected_points(key),
         )
         .await;
-        rejected.retain(|app, _| key.check_app(app).is_ok());
         apps.retain(|app| !apps_with_spans.contains(app));
         let is_listed = |app: &String| apps.contains(app) || apps_with_spans.contains(app);
         histograms.retain(|app, sender| {
@@ -184,4 +198,12 @@ impl Otlp {
         let unknown = stream::iter(apps).map(if_unknown).buffered(LOOKUPS_AT_ONCE).filter_map(std::future::ready);
         unknown.take(LISTED_APPS_MAX).take_until(sleep(STEP_TIMEOUT)).collect().await
     }
+}
+
+fn first_few(mut warnings: impl Iterator<Item = String>) -> Vec<String> {
+    let mut first = Vec::from_iter(warnings.by_ref().take(NAMED_APPS_MAX));
+    if warnings.next().is_some() {
+        first.push("the requests of further apps are not counted either: see GET /v1/otlp/metrics-only".to_owned());
+    }
+    first
 }

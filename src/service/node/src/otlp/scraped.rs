@@ -1,4 +1,4 @@
-//! Gives the sources that read Prometheus the settings and the warnings of histograms.
+//! Gives the sources that read Prometheus the settings of histograms.
 
 use super::Otlp;
 use crate::{confirmation, setting_changes};
@@ -8,8 +8,7 @@ use hourmark_model::domain::{HistogramPeriod, Minute};
 use hourmark_prometheus::Periods;
 use hourmark_query::Conditions as _;
 use hourmark_scan::AppFilter;
-use hourmark_server::ingest::otlp::{Host, RejectedSender, Rules};
-use std::collections::BTreeMap;
+use hourmark_server::ingest::otlp::{Host, Rules};
 use std::sync::Arc;
 use tokio::time::sleep;
 
@@ -43,9 +42,5 @@ impl hourmark_prometheus::Host for Otlp {
 
     async fn widen(&self, periods: &[HistogramPeriod]) -> Result<(), String> {
         self.widen_buckets(periods).await.map_err(|problem| problem.detail.into_string())
-    }
-
-    fn note_skipped(&self, apps: BTreeMap<String, RejectedSender>) {
-        self.note_rejections(apps);
     }
 }

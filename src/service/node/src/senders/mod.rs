@@ -10,7 +10,7 @@ use cluster::Cluster;
 use cluster::environment::lock;
 use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec;
-use hourmark_server::ingest::otlp::{Flaw, RejectedSender, Shown};
+use hourmark_server::ingest::otlp::{Flaw, Shown};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -37,9 +37,6 @@ pub struct Senders<Note = ()> {
 /// When an app has sent request histograms, in ms since the Unix epoch, and why they cannot count.
 pub type HistogramNote = (u64, Option<Flaw>);
 
-/// When requests of a switched app were last discarded, in ms since the Unix epoch, and whose. Points that count do not replace it.
-pub type RejectionNote = (u64, RejectedSender);
-
 /// When an app has sent request histograms, in ms since the Unix epoch, and what they show.
 pub type ContentNote = (u64, Shown);
 
@@ -62,12 +59,6 @@ impl Senders<HistogramNote> {
 impl Senders<ContentNote> {
     pub fn of_contents() -> Senders<ContentNote> {
         Senders { request: NodeRequest::HistogramContents, seen: Arc::default() }
-    }
-}
-
-impl Senders<RejectionNote> {
-    pub fn of_rejections() -> Senders<RejectionNote> {
-        Senders { request: NodeRequest::RejectedSenders, seen: Arc::default() }
     }
 }
 
@@ -113,17 +104,6 @@ mod tests {
     use super::*;
     use hourmark_model::format::golden;
 
-    fn note() -> RejectionNote {
-        (1_799_000_000_000, RejectedSender { instance: Some("pod-2".to_owned()), flaw: Flaw::Cumulative })
-    }
-
-    #[tokio::test]
-    async fn the_layout_of_rejections_never_changes() {
-        let senders = Senders::of_rejections();
-        senders.note([("shop", note())].into_iter());
-        golden::check("rejected-senders", &senders.serve());
-    }
-
     #[tokio::test]
     async fn the_layout_of_contents_never_changes() {
         let senders = Senders::of_contents();
@@ -133,10 +113,10 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn rejections_are_bounded_and_forgotten() {
-        let senders = Senders::of_rejections();
+    async fn senders_are_bounded_and_forgotten() {
+        let senders = Senders::of_metrics();
         let apps = Vec::from_iter((0..=APPS_MAX).map(|number| number.to_string()));
-        senders.note(apps.iter().map(|app| (app.as_str(), note())));
+        senders.note(apps.iter().map(|app| (app.as_str(), ())));
         assert_eq!(senders.recent().len(), APPS_MAX);
         tokio::time::advance(REMEMBERED_FOR).await;
         assert_eq!(senders.recent(), []);

@@ -95,6 +95,7 @@ impl Warnings {
             leaderless_since: Mutex::default(),
         });
         environment.tasks.spawn("held expiry", faults::log_held_expiry(environment.clock.clone(), cluster.clone()));
+        environment.tasks.spawn("rejected points", otlp.clone().watch_rejected());
         environment.tasks.spawn("uncounted histograms", otlp.watch_uncounted());
         environment.tasks.spawn("warning metrics", warnings.clone().update_metrics());
         environment.tasks.spawn("survey of apps", warnings.clone().survey(query.clone()));
@@ -190,6 +191,8 @@ impl WarningSource for Warnings {
         let near =
             near.map(|near| warning(near.limit.code(), near.detail, name.clone().filter(|_| near.key.is_none())));
         let routes = lock(&self.route_overflow).clone().map(|detail| warning("routes_overflowed", detail, None));
+        let losses =
+            lock(&self.otlp.rejected).clone().into_iter().map(|detail| warning("senders_rejected", detail, None));
         // A single node is replaced from a backup, which needs no snapshot.
         let replacement = self.disk.replacement_warning().filter(|_| self.cluster.status().nodes.len() > 1);
         let faults = faults::all(&self.clock, &self.cluster, &self.store).into_iter();
@@ -207,6 +210,7 @@ impl WarningSource for Warnings {
             .map(|(code, detail)| warning(code, detail, name.clone()))
             .chain(near)
             .chain(routes)
+            .chain(losses)
             .chain(catch_ups)
             .collect()
     }

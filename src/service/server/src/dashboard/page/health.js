@@ -67,7 +67,7 @@ export function leaderlessCount() {
 /** Lost events make every view misleading, so the warnings about them get a banner. The text is empty if there are none. */
 export function rejectionsText() {
   const warnings = health.warnings?.filter(({ code }) => code === "senders_rejected") ?? [];
-  const texts = warnings.slice(0, REJECTIONS_SHOWN).map(({ node, detail }) => visibleName(`${node}: ${detail}.`));
+  const texts = warnings.slice(0, REJECTIONS_SHOWN).map(({ node, detail }) => visibleName(node ? `${node}: ${detail}.` : `${detail}.`));
   if (warnings.length > texts.length) texts.push(`The Cluster view has ${counted(warnings.length - texts.length, "more warning")}.`);
   return texts.join(" ");
 }

@@ -15,14 +15,14 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
 use bytes::Bytes;
-use hourmark_auth::{Permission, RequestQuota};
+use hourmark_auth::{Permission, RequestQuota, Scope};
 use hourmark_ingest::intake::catching_panics;
 use hourmark_ingest::{Confirmation, Error, Intake, Permit, decompress};
 use hourmark_metrics::OtlpMetrics;
-use hourmark_model::domain::HistogramPeriod;
+use hourmark_model::domain::{HistogramPeriod, WeightLimit};
 pub use hourmark_otlp::histograms::{Flaw, Shown};
 use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess, Signal, grpc, histograms};
-pub use hourmark_otlp::{Instance, RejectedSender, Reporter, Rules, Unreported};
+pub use hourmark_otlp::{Instance, Losses, Reporter, Rules, Unreported};
 use hourmark_readers::Encoding as Compression;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,6 +41,9 @@ pub trait Host: Send + Sync + 'static {
     /// Returns the current rules of the node and of its cluster. The headers of a request override them.
     fn rules(&self) -> Rules;
 
+    /// Notes what the sampled roots of a key with this scope vouch for, and waits a little for all nodes to know it.
+    async fn note_roots(&self, limit: WeightLimit, scope: Option<&Scope>);
+
     /// Notes that the services of these apps have sent metrics.
     fn note_metrics(&self, apps: BTreeSet<String>);
 
@@ -50,14 +53,11 @@ pub trait Host: Send + Sync + 'static {
     /// Notes what the request histograms of these apps show.
     fn note_shown(&self, apps: BTreeMap<String, Shown>);
 
-    /// Notes that points of these switched apps were rejected.
-    fn note_rejections(&self, apps: BTreeMap<String, RejectedSender>);
-
     /// Notes that these instances of switched apps have sent request histograms.
     fn note_reporters(&self, reporters: Vec<Reporter>);
 
-    /// Notes that requests of these instances were discarded, which is a loss unless they also send request histograms.
-    fn note_unreported(&self, instances: Vec<Unreported>);
+    /// Notes the discarded requests of an export, which are lost unless their instances also send request histograms.
+    fn note_unreported(&self, export: Unreported);
 
     /// Stores wider bounds for these periods, and waits a little for all nodes to know them.
     async fn widen_buckets(&self, periods: &[HistogramPeriod]) -> Result<(), Problem>;
@@ -73,8 +73,8 @@ const APP: Parameter = Parameter::text("Hourmark-App", "A template for app names
     .example("{service.name}");
 const WEIGHTS: Parameter = Parameter::flag(
     "Hourmark-Weights",
-    "Whether the sampling threshold in `tracestate` becomes a weight. By default it does unless a caller may have \
-     chosen it; see the setting `otlp_weights`",
+    "Whether the sampling threshold in `tracestate` becomes a weight. By default it does up to the weight of \
+     recent root spans; see the setting `otlp_weights`",
 )
 .in_header();
 
@@ -198,14 +198,14 @@ async fn export_traces(receiver: Receiver, request: Request) -> Result<Response,
     confirm_settings(&receiver.intake, &key).await?;
     let outcome = accept(&receiver, transport, request).await.map_err(|problem| advise_exporter(problem, "spans"));
     errors::count_request(&receiver.intake, &key, outcome.as_ref().err());
-    let Exported { response, ignored, mut apps_without_requests, switched_instances, is_paced } = outcome?;
-    if !switched_instances.is_empty() {
-        let allowed = switched_instances.into_iter().filter(|instance| key.check_app(&instance.app).is_ok());
-        receiver.host.note_unreported(allowed.map(|instance| Unreported { instance, flaw: Flaw::OnlySpans }).collect());
-    }
+    let Exported { response, ignored, mut apps_without_requests, unreported, root_limit, is_paced } = outcome?;
+    note_unreported(&*receiver.host, &key, unreported);
     apps_without_requests.retain(|app| key.check_app(app).is_ok());
     if !apps_without_requests.is_empty() {
         receiver.host.note_spans(apps_without_requests);
+    }
+    if let Some(limit) = root_limit {
+        receiver.host.note_roots(limit, key.scope()).await;
     }
     receiver.metrics.spans_ignored.inc_by(ignored);
     let mut response = transport.success(&response);
@@ -286,12 +286,9 @@ async fn accept_metrics(
     let senders = std::mem::take(&mut survey.histogram_senders);
     host.note_histograms(senders.into_iter().filter(|(app, _)| is_allowed(app)).collect());
     host.note_shown(std::mem::take(&mut survey.shown).into_iter().filter(|(app, _)| is_allowed(app)).collect());
-    let rejected = std::mem::take(&mut survey.rejected_senders);
-    host.note_rejections(rejected.into_iter().filter(|(app, _)| is_allowed(app)).collect());
     let reporters = std::mem::take(&mut survey.reporters);
     host.note_reporters(reporters.into_iter().filter(|one| is_allowed(&one.instance.app)).collect());
-    let unreported = std::mem::take(&mut survey.unreported);
-    host.note_unreported(unreported.into_iter().filter(|one| is_allowed(&one.instance.app)).collect());
+    note_unreported(&**host, &key, std::mem::take(&mut survey.unreported));
     if !survey.has_switched_points() {
         return Ok(None);
     }
@@ -304,10 +301,15 @@ async fn accept_metrics(
             .map_err(|denied| errors::rejection(denied.into()))?;
         host.widen_buckets(&survey.widened).await?;
     }
-    let (response, rejected) =
-        histograms::export(intake, rules, encoding, message, survey, permit).await.map_err(errors::rejection)?;
-    host.note_rejections(rejected.into_iter().filter(|(app, _)| is_allowed(app)).collect());
-    Ok(Some(response))
+    histograms::export(intake, rules, encoding, message, survey, permit).await.map(Some).map_err(errors::rejection)
+}
+
+/// The node stores these losses without the key, so the key's scope applies here.
+fn note_unreported(host: &dyn Host, key: &RequestQuota, mut export: Unreported) {
+    export.losses.retain(|lost| key.check_app(&lost.instance.app).is_ok());
+    if !export.losses.is_empty() {
+        host.note_unreported(export);
+    }
 }
 
 async fn receive(receiver: &Receiver, transport: Transport, request: Request) -> Result<Received, Problem> {

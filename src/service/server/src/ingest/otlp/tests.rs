@@ -7,11 +7,11 @@ use crate::http::otlp::translate_error;
 use crate::http::testing::with_key;
 use axum::body::Body;
 use axum::response::IntoResponse;
-use hourmark_auth::{Account, Scope};
+use hourmark_auth::Account;
 use hourmark_ingest::Settings;
 use hourmark_ingest_testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::{OtlpSettings, SamplingRate};
+use hourmark_model::domain::{EventTime, LOSSES_SUFFIX, Minute, OtlpSettings, SamplingRate};
 use hourmark_readers::RoutePattern;
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
@@ -23,6 +23,7 @@ const GRPC: (&str, &str) = ("content-type", "application/grpc");
 
 struct Node {
     routes: Routes,
+    intake: Intake,
     metrics: Metrics,
 }
 
@@ -40,17 +41,17 @@ impl Host for Rules {
         self.clone()
     }
 
+    async fn note_roots(&self, _: WeightLimit, _: Option<&Scope>) {}
+
     fn note_metrics(&self, _: BTreeSet<String>) {}
 
     fn note_histograms(&self, _: BTreeMap<String, Option<Flaw>>) {}
 
     fn note_shown(&self, _: BTreeMap<String, Shown>) {}
 
-    fn note_rejections(&self, _: BTreeMap<String, RejectedSender>) {}
-
     fn note_reporters(&self, _: Vec<Reporter>) {}
 
-    fn note_unreported(&self, _: Vec<Unreported>) {}
+    fn note_unreported(&self, _: Unreported) {}
 
     async fn widen_buckets(&self, _: &[HistogramPeriod]) -> Result<(), Problem> {
         Ok(())
@@ -80,7 +81,7 @@ impl Node {
             Default::default(),
         );
 
-        Node { routes: assemble([endpoints(intake, Arc::new(rules), metrics.otlp.clone())]), metrics }
+        Node { routes: assemble([endpoints(intake.clone(), Arc::new(rules), metrics.otlp.clone())]), intake, metrics }
     }
 
     async fn post(&self, path: &str, headers: &[(&str, &str)], body: Vec<u8>) -> Seen {
@@ -185,6 +186,18 @@ async fn a_retry_at_nodes_with_other_exclusions_counts_at_most_once() {
         assert_eq!(node.metrics.otlp.spans_ignored.get(), u64::from(exclude == "work"));
     }
     assert_eq!(log.events().values().sum::<u64>(), 1);
+}
+
+#[tokio::test]
+async fn discarded_spans_are_lost_once_however_many_nodes_have_had_their_export() {
+    let log = Arc::new(FakeLog::default());
+    let mut losses = Losses::default();
+    let instance = Arc::new(Instance { app: "shop".to_owned(), name: None });
+    losses.add(&instance, Flaw::OnlySpans, Minute::at(EventTime(NOON_MS)), 7);
+    for export in [b"first", b"first", b"other"] {
+        Unreported::new(export, losses.clone()).store(&Node::new(&log, &[]).intake).await.unwrap();
+    }
+    assert_eq!(log.events(), [((format!("shop{LOSSES_SUFFIX}"), NOON_MS, 7), 2)].into());
 }
 
 #[tokio::test]

@@ -1,29 +1,12 @@
-//! Says whose requests are missing from a switched app. Usually one replica of many has a wrong setting, so its instance matters.
-//!
-//! A flawed point is a loss immediately. Discarded spans are a loss only if no node gets a request histogram from their instance, so
-//! nodes look for a [`Reporter`] of each [`Unreported`] instance.
+//! Identifies a process, and decides whether its spans and its histograms can be told from those of other processes.
 
-use crate::histograms::Flaw;
 use crate::resource::Resource;
 use crate::rules::Rules;
-use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
-
-/// Enough for a UUID or the name of a pod. Nodes remember an instance for each app.
-const INSTANCE_BYTES_MAX: usize = 80;
 
 /// Stand for any instance of an app, and for one whose spans may have another name. No app has a control character.
 const ANY: &str = "\u{1}";
 const UNNAMED: &str = "\u{2}";
-
-/// A process whose requests are discarded. Nodes send it to each other with postcard.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct RejectedSender {
-    /// Its label `instance`.
-    pub instance: Option<String>,
-    /// Why its requests do not count.
-    pub flaw: Flaw,
-}
 
 /// A process of an app.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,24 +26,19 @@ pub struct Reporter {
     pub is_named_like_spans: bool,
 }
 
-/// An instance of a switched app that has shown requests in a form that does not count.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Unreported {
-    /// Who has sent them.
-    pub instance: Instance,
-    /// [`Flaw::OnlySpans`] or [`Flaw::OtherMetric`].
-    pub flaw: Flaw,
-}
-
 impl Instance {
     pub(crate) fn of(resource: &Resource<'_>, rules: &Rules) -> Instance {
         Instance { app: resource.stored_app(rules), name: resource.instance(rules).map(str::to_owned) }
     }
 
-    /// Returns the note that its requests are discarded.
-    pub fn rejected(&self, flaw: Flaw) -> RejectedSender {
-        let shorten = |name: &str| name[..name.floor_char_boundary(INSTANCE_BYTES_MAX)].to_owned();
-        RejectedSender { instance: self.name.as_deref().map(shorten), flaw }
+    /// Returns whether it has sent a request histogram. `is_known` accepts the [`Reporter::ids`] that have been seen.
+    pub(crate) fn is_reporter(&self, is_known: impl Fn(u64) -> bool) -> bool {
+        is_known(self.own_id())
+    }
+
+    /// Returns whether any request histogram may have the requests of its spans.
+    pub(crate) fn may_be_reporter(&self, is_known: impl Fn(u64) -> bool) -> bool {
+        is_known(self.own_id()) || is_known(self.id(if self.name.is_some() { UNNAMED } else { ANY }))
     }
 
     fn own_id(&self) -> u64 {
@@ -89,15 +67,6 @@ impl Reporter {
     }
 }
 
-impl Unreported {
-    /// Returns whether a histogram may have its requests. `is_known` accepts the [`Reporter::ids`] that have been seen.
-    pub fn is_reported(&self, is_known: impl Fn(u64) -> bool) -> bool {
-        let instance = &self.instance;
-        let others = if instance.name.is_some() { UNNAMED } else { ANY };
-        is_known(instance.own_id()) || (self.flaw == Flaw::OnlySpans && is_known(instance.id(others)))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,8 +86,8 @@ mod tests {
             (None, "mail", None, SDK, false),
         ] {
             let ids = Vec::from_iter(Reporter::of(instance(app, of_histogram), metric).ids());
-            let spans = Unreported { instance: instance("shop", of_spans), flaw: Flaw::OnlySpans };
-            assert_eq!(spans.is_reported(|id| ids.contains(&id)), is_reported, "{of_spans:?} {app} {of_histogram:?}");
+            let found = instance("shop", of_spans).may_be_reporter(|id| ids.contains(&id));
+            assert_eq!(found, is_reported, "{of_spans:?} {app} {of_histogram:?}");
         }
     }
 }
