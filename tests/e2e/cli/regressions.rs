@@ -100,10 +100,14 @@ fn a_short_run_that_is_slower_throughout_fails_at_any_percentile() {
 }
 
 #[test]
-fn unknown_outcomes_are_reported_and_fail_if_they_are_the_majority() {
+fn a_condition_fails_if_unknown_outcomes_could_make_it_true() {
     let run = k6(10, &[("/cart", 20)]);
-    for (unknown, expected) in [(1, 0), (9, 1)] {
-        let (code, output, _) = compare(&run, &run.replacen("\"200\"", "\"pending\"", unknown), "errors>0");
-        assert!(code == expected && output.contains(&format!("{unknown} of 10 requests is unknown")), "{output}");
+    for (unknown, condition, expected, words) in [
+        (1, "errors>1", 0, "passed"),
+        (1, "errors>0", 1, "because 1 request without an outcome could make it true"),
+        (9, "errors>50%", 1, "because 9 requests without an outcome could make it true"),
+    ] {
+        let (code, output, _) = compare(&run, &run.replacen("\"200\"", "\"pending\"", unknown), condition);
+        assert!(code == expected && output.contains(words), "{output}");
     }
 }

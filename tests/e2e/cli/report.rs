@@ -64,8 +64,13 @@ async fn conditions_decide_the_exit_code_and_never_pass_unchecked() {
     let full = load_test(100);
     let bare = r#"{"app_id":"a","timestamp":"2025-03-10T12:00:00Z","response_time_ms":1}"#;
     let mixed = full.clone() + &event("batch", "", 0, 5000, 200);
+    let damaged = full.clone() + &"{\"app_id\":\"shop\"}\n".repeat(20);
     let cases = [
         (full.as_str(), "p95>300ms", 0, "passed"),
+        // Rejected lines give the exit code 1 by themselves.
+        (damaged.as_str(), "p95>300ms", 1, "passed"),
+        (damaged.as_str(), "p99>300ms", 1, "because 20 lost requests could make it true"),
+        (damaged.as_str(), "errors>3%", 1, "because 20 lost requests could make it true"),
         (full.as_str(), "app:p95>0.3s", 1, "p95 = 900 ms in app \"mail\""),
         (full.as_str(), "app:errors>2%", 0, "passed"),
         (full.as_str(), "app:errors >= 2%", 1, "errors = 2% in app \"shop\""),

@@ -2,7 +2,8 @@
 
 use hourmark_model::domain::{Below, OutcomeKind, ResponseTime, Rollup, SketchConfig};
 
-/// Counts the requests that took less than `limit` and did not fail. A request without an outcome did not fail.
+/// Counts the requests that took less than `limit` and did not fail. A request without an outcome may have failed, so only
+/// the estimate and the upper bound include it.
 ///
 /// Budgets, burn rates, severities and summaries all use this, so that they agree.
 pub fn count_good(rollup: &Rollup, limit: ResponseTime, sketch: &SketchConfig) -> Below {
@@ -21,8 +22,7 @@ fn count_good_by(
     sketch: &SketchConfig,
 ) -> Below {
     let none = Below { count: 0, low: 0, high: 0 };
-    let below = |kind| rollup.part(kind).map_or(none, |part| count_below(part, limit, sketch));
-    let succeeded = below(OutcomeKind::Ok);
+    let succeeded = rollup.part(OutcomeKind::Ok).map_or(none, |part| count_below(part, limit, sketch));
     let unknown = rollup.count() - rollup.outcome_count();
     if unknown == 0 {
         return succeeded;
@@ -30,14 +30,17 @@ fn count_good_by(
     // Requests without an outcome have no distribution of their own, so the failures are subtracted from all requests. The lower bound of
     // that difference uses the upper bound of the failures, and vice versa.
     let all = count_below(rollup, limit, sketch);
-    let failed = below(OutcomeKind::Error);
-    let low = all.low.saturating_sub(failed.high).max(succeeded.low);
+    // A part has no outcomes of its own, so it could not tell which failures have no duration.
+    let failures = rollup.only(OutcomeKind::Error);
+    let failed_below = |limit| failures.as_ref().map_or(none, |failures| count_below(failures, limit, sketch));
+    let failed = failed_below(limit);
+    let not_failed_low = all.low.saturating_sub(failed.high).max(succeeded.low);
     // Failures in the bin of the limit must not pass for good requests. At the end of that bin, both counts are exact.
     let end = end_of_bin(limit, sketch);
-    let failed_in_time = rollup.part(OutcomeKind::Error).map_or(0, |part| count_below(part, end, sketch).low);
+    let failed_in_time = failed_below(end).low;
     let at_most = count_below(rollup, end, sketch).high.saturating_sub(failed_in_time);
     let high = all.high.saturating_sub(failed.low).min(succeeded.high + unknown).min(at_most);
-    Below { count: all.count.saturating_sub(failed.count).max(low).min(high), low, high }
+    Below { count: all.count.saturating_sub(failed.count).max(not_failed_low).min(high), low: succeeded.low, high }
 }
 
 /// Returns the shortest time that is in a later bin of the sketch than `time`.

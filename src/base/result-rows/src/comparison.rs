@@ -3,6 +3,7 @@
 use crate::cell::{Cell, Value, with_reference};
 use crate::measured::Measured;
 use crate::times::Times;
+use crate::verdict::UndecidedReason;
 use hourmark_model::domain::Bounded;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -32,10 +33,15 @@ pub struct Comparison {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub error_rate: Option<Change>,
-    /// The verdict on all statistics together: the first of their verdicts in the order of the type's values.
+    /// The verdict on all statistics together: the first of their verdicts in the order of the type's values. One with an
+    /// `undecided_reason` comes right after `worse`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub verdict: Option<Verdict>,
+    /// Present if missing requests or unknown outcomes leave the verdict undecided. `verdict` is then `undecided_few_requests`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub undecided_reason: Option<UndecidedReason>,
 }
 
 /// The change of one statistic.
@@ -56,12 +62,15 @@ pub struct Change {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub verdict: Option<Verdict>,
+    /// Present if missing requests or unknown outcomes leave the verdict undecided. `verdict` is then `undecided_few_requests`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub undecided_reason: Option<UndecidedReason>,
 }
 
 /// The result of a comparison. `worse` and `better` are beyond chance. `same` means that the values are nearly equal, and that there are
 /// enough requests to rule out a large change. The other values say why the comparison is undecided: histogram buckets are too coarse,
 /// there are too few requests, or chance can explain the difference.
-// The least of several verdicts is the verdict on all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = ChangeVerdict)]
@@ -72,12 +81,23 @@ pub enum Verdict {
     Better,
     /// The buckets of a histogram can hide a large change, however many requests there are.
     UndecidedBuckets,
-    /// There are too few requests to tell.
+    /// Too few requests were counted to tell.
     UndecidedFewRequests,
     /// Chance can explain the difference, or can hide a large one.
     UndecidedChance,
     /// A large change is ruled out.
     Same,
+}
+
+/// A verdict that allows for what the two sides lack.
+///
+/// The reason is no variant of [`Verdict`], because the commands of earlier releases reject a response with an unknown verdict.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Judgement {
+    /// It is [`Verdict::UndecidedFewRequests`] if there is a reason.
+    pub verdict: Verdict,
+    /// What could overturn the verdict on the counted requests.
+    pub undecided_reason: Option<UndecidedReason>,
 }
 
 /// The direction of a change. `within_bounds` means that the true values may be equal.
@@ -97,6 +117,11 @@ impl Comparison {
     pub fn judged(&self) -> impl Iterator<Item = &Change> {
         let Comparison { average, median, quantiles, below, apdex, error_rate, .. } = self;
         [average, median].into_iter().chain(quantiles).chain(below).chain(apdex).chain(error_rate)
+    }
+
+    /// Returns the verdict on all statistics together, with its reason.
+    pub fn judgement(&self) -> Option<Judgement> {
+        Some(Judgement { verdict: self.verdict?, undecided_reason: self.undecided_reason })
     }
 
     /// Returns the earlier statistics of a row as cells. They are null without a `comparison`.
@@ -149,12 +174,40 @@ impl Change {
         };
         let is_significant = is_beyond_chance && direction != Direction::WithinBounds;
         let ratio = (before.value > 0.0).then(|| now.value / before.value);
-        Change { ratio, direction, is_significant, verdict: None }
+        Change { ratio, direction, is_significant, verdict: None, undecided_reason: None }
     }
 
     /// Compares two estimates whose difference has been judged.
-    pub fn judged(before: Bounded, now: Bounded, verdict: Verdict) -> Change {
-        Change { verdict: Some(verdict), ..Change::new(before, now, verdict.is_difference()) }
+    pub fn judged(before: Bounded, now: Bounded, Judgement { verdict, undecided_reason }: Judgement) -> Change {
+        Change { verdict: Some(verdict), undecided_reason, ..Change::new(before, now, verdict.is_difference()) }
+    }
+
+    /// Returns its verdict with its reason; `None` for the count.
+    pub fn judgement(&self) -> Option<Judgement> {
+        Some(Judgement { verdict: self.verdict?, undecided_reason: self.undecided_reason })
+    }
+}
+
+impl Judgement {
+    /// Returns the `verdict` on the counted requests, unless there is a reason that could overturn it.
+    pub fn new(verdict: Verdict, undecided_reason: Option<UndecidedReason>) -> Judgement {
+        Judgement { verdict: undecided_reason.map_or(verdict, |_| Verdict::UndecidedFewRequests), undecided_reason }
+    }
+
+    /// Returns the verdict on several statistics together. An improvement does not count while missing requests can hide a regression.
+    pub fn of_all(judgements: impl IntoIterator<Item = Judgement>) -> Option<Judgement> {
+        let rank = |one: &Judgement| (one.verdict != Verdict::Worse, one.undecided_reason.is_none(), one.verdict);
+        judgements.into_iter().min_by_key(rank)
+    }
+
+    /// Returns why it is undecided, in words for a table; `None` if it is decided.
+    pub fn doubt(self) -> Option<&'static str> {
+        match self.verdict {
+            Verdict::Worse | Verdict::Better | Verdict::Same => None,
+            Verdict::UndecidedBuckets => Some("coarse buckets"),
+            Verdict::UndecidedFewRequests => Some(self.undecided_reason.map_or("few requests", UndecidedReason::words)),
+            Verdict::UndecidedChance => Some("chance"),
+        }
     }
 }
 
@@ -162,16 +215,6 @@ impl Verdict {
     /// Returns whether it is `Worse` or `Better`.
     pub fn is_difference(self) -> bool {
         matches!(self, Verdict::Worse | Verdict::Better)
-    }
-
-    /// Returns why it is undecided, in words for a table; `None` if it is decided.
-    pub fn doubt(self) -> Option<&'static str> {
-        match self {
-            Verdict::Worse | Verdict::Better | Verdict::Same => None,
-            Verdict::UndecidedBuckets => Some("coarse buckets"),
-            Verdict::UndecidedFewRequests => Some("few requests"),
-            Verdict::UndecidedChance => Some("chance"),
-        }
     }
 
     /// Returns its name in JSON.

@@ -3,7 +3,8 @@
 use crate::cell::{Cell, Value, with_reference};
 use crate::histogram::Bucket;
 use crate::numbers::Numbers;
-use hourmark_model::domain::Below;
+use crate::verdict::{Case, Missing, UndecidedReason, decide};
+use hourmark_model::domain::{Below, Rollup};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -80,25 +81,29 @@ pub struct SloResponse {
     pub objective: f64,
     /// Whether the objective is met.
     pub state: SloState,
+    /// Why the state is `within_bounds`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub undecided_reason: Option<UndecidedReason>,
     /// The error budget: the number of events that may fail, or be at or above the limit.
     pub budget: f64,
     /// The fraction of the error budget that is spent. It is above 1 if the objective is missed.
     pub spent: f64,
-    /// The lower bound of `spent`.
+    /// The lower bound of `spent`, if all requests that are missing or have no outcome were good.
     pub spent_low: f64,
-    /// The upper bound of `spent`.
+    /// The upper bound of `spent`, if they were all bad.
     pub spent_high: f64,
 }
 
-/// Whether an objective is met. `within_bounds` means that the estimate is not precise enough to decide.
+/// Whether an objective is met. `within_bounds` means that it is undecided, and `undecided_reason` says why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SloState {
-    /// The objective is met even at the lower bound of the share.
+    /// The objective is met even in the worst case.
     Met,
-    /// The objective is missed even at the upper bound of the share.
+    /// The objective is missed even in the best case.
     Missed,
-    /// The estimate is not precise enough to decide.
+    /// The objective is met in the best case, and missed in the worst.
     WithinBounds,
 }
 
@@ -164,17 +169,36 @@ pub fn unflatten<'de, D: Deserializer<'de>, A: DeserializeOwned, B: DeserializeO
 }
 
 impl SloResponse {
-    /// Returns the status for `count` events, of which `good` meet the objective.
-    pub fn new(objective: f64, good: Below, count: u64) -> SloResponse {
+    /// Returns the status for the requests of a rollup, of which `good` meet the objective, and for the `missing` ones.
+    ///
+    /// The lower bound of `good` must leave out the requests without an outcome. The rollup may be empty.
+    pub fn new(objective: f64, good: Below, rollup: &Rollup, missing: Missing) -> SloResponse {
+        SloResponse::of_counts(objective, good, rollup.count(), rollup.count() - rollup.outcome_count(), missing)
+    }
+
+    /// Like [`SloResponse::new`], for `count` requests that are not one rollup.
+    pub fn of_counts(objective: f64, good: Below, count: u64, without_outcome: u64, missing: Missing) -> SloResponse {
         // In billionths: as doubles, 1 - 0.999 is not 0.001.
-        let budget = ((1.0 - objective) * 1e9).round().max(1.0) * count as f64 / 1e9;
-        let spent = |good: u64| (count - good) as f64 / budget;
-        let (spent_low, spent_high) = (spent(good.high), spent(good.low));
-        let state = match () {
-            () if spent_high <= 1.0 => SloState::Met,
-            () if spent_low > 1.0 => SloState::Missed,
-            () => SloState::WithinBounds,
+        let budget_of = |count: u64| ((1.0 - objective) * 1e9).round().max(1.0) * count as f64 / 1e9;
+        let spent = |good: u64, count: u64| if good == count { 0.0 } else { (count - good) as f64 / budget_of(count) };
+        let spent_in = |case: Case| {
+            let added = case.added(missing);
+            let good = match case.is_worst() {
+                false => good.high.saturating_add(added),
+                true if case.allows_for(UndecidedReason::UnknownOutcomes) => good.low,
+                true => good.count.min(good.low + without_outcome),
+            };
+            spent(good, count.saturating_add(added))
         };
-        SloResponse { objective, state, budget, spent: spent(good.count), spent_low, spent_high }
+        let state = decide(|case| if spent_in(case) <= 1.0 { SloState::Met } else { SloState::Missed });
+        SloResponse {
+            objective,
+            state: state.unwrap_or(SloState::WithinBounds),
+            undecided_reason: state.err(),
+            budget: budget_of(count),
+            spent: spent(good.count, count),
+            spent_low: spent_in(Case::BEST),
+            spent_high: spent_in(Case::WORST),
+        }
     }
 }

@@ -5,6 +5,7 @@ use super::timeline::Steps;
 use hourmark_model::domain::SketchConfig;
 use hourmark_query::noise::{Noise, Observed};
 use hourmark_query::significance::Threshold;
+use hourmark_result_rows::Missing;
 use std::collections::BTreeMap;
 
 /// One or more runs of the unchanged system.
@@ -76,6 +77,7 @@ fn sum(runs: &[Run], sketch: &SketchConfig) -> Run {
         apps,
         steps: Steps::default(),
         examples: None,
+        missing: Missing { lost: runs.iter().map(|run| run.missing.lost).sum(), ..Missing::default() },
         ..runs[0]
     }
 }

@@ -27,10 +27,16 @@ impl Condition {
         self.lies_between([low, high])
     }
 
+    /// Returns whether the counts of the buckets have moved a percentile towards the limit beyond chance.
+    pub(crate) fn have_counts_moved(&self, judge: Judge<'_>) -> bool {
+        let Measure::Time(percentile) = self.measure else { return false };
+        judge.verdict(Criterion::Latency(percentile)) == Some(self.towards_limit())
+    }
+
     /// Says which exact statistic has moved towards the limit beyond chance, and what to do; `None` if none has.
     pub(crate) fn exact_evidence(&self, judge: Judge<'_>) -> Option<String> {
         let Measure::Time(percentile) = self.measure else { return None };
-        let wanted = if self.direction() > 0.0 { Verdict::Worse } else { Verdict::Better };
+        let wanted = self.towards_limit();
         let [counts, average] = [percentile, Statistic::Average].map(|one| judge.verdict(Criterion::Latency(one)));
         let evidence = match counts.filter(|verdict| verdict.is_difference()) {
             Some(verdict) => (verdict == wanted).then_some("their exact counts are"),
@@ -40,6 +46,10 @@ impl Condition {
             "{TOO_COARSE}, and {evidence} {}; use finer buckets, or a condition on the average",
             wanted.name()
         ))
+    }
+
+    fn towards_limit(&self) -> Verdict {
+        if self.direction() > 0.0 { Verdict::Worse } else { Verdict::Better }
     }
 
     fn lies_between(&self, ends: [f64; 2]) -> bool {

@@ -1,4 +1,5 @@
-//! Checks a condition against a run and its baseline. A condition that cannot be checked fails.
+//! Checks a condition against a run and its baseline. A condition that cannot be checked fails, and so does one that missing requests
+//! or unknown outcomes could make true.
 
 use super::baseline::Baseline;
 use super::buckets::TOO_COARSE;
@@ -6,12 +7,13 @@ use super::condition::{Condition, Measure, Scope};
 use super::matching::{mismatch, missing_rows};
 use super::run::{Row, Run};
 use hourmark_model::domain::{Quantile, Rollup, Route, SketchConfig, Statistic};
+use hourmark_query::cases::completed;
 use hourmark_query::judge::{Judge, TAIL_REQUESTS_MIN};
 use hourmark_query::noise::Noise;
 use hourmark_query::request::measures::count_change;
 use hourmark_query::route_mix::{Expected, RouteMix};
 use hourmark_query::scan::accumulator::Criterion;
-use hourmark_result_rows::Verdict;
+use hourmark_result_rows::{Missing, UndecidedReason, Verdict, overturned_by};
 use serde::Serialize;
 
 /// A failed condition names at most this many apps or routes.
@@ -34,6 +36,9 @@ type Subjects<'a> = Vec<(String, Row<'a>, &'a Rollup)>;
 struct Pair<'a> {
     /// The sum of the baseline's runs.
     before: &'a Rollup,
+    now: &'a Rollup,
+    /// What the baseline and the run have not counted.
+    missing: [Missing; 2],
     noise: Noise<'a>,
     mix: Option<&'a RouteMix<'a>>,
     /// What the count of `before` must be multiplied by, to be comparable.
@@ -42,7 +47,7 @@ struct Pair<'a> {
 
 impl Pair<'_> {
     fn judge(&self) -> Judge<'_> {
-        Judge { before: self.before, noise: &self.noise, mix: self.mix }
+        Judge { before: self.before, now: self.now, noise: &self.noise, mix: self.mix, missing: self.missing }
     }
 }
 
@@ -80,8 +85,9 @@ impl Condition {
             Some(baseline) => self.check_changes(&subjects, run, baseline, sketch, &mut evaluation),
             None => self.check_values(&subjects, run, baseline, sketch, &mut evaluation),
         }
-        if evaluation.reasons.is_empty() && matches!(self.measure, Measure::ErrorRate | Measure::ErrorCount) {
-            evaluation.note_unknown_outcomes(run, &subjects);
+        let is_about_errors = matches!(self.measure, Measure::ErrorRate | Measure::ErrorCount);
+        if evaluation.reasons.is_empty() && is_about_errors && run.omits_failures {
+            evaluation.cannot_check("", "the format omits requests without a response; use a condition on count");
         }
         for lines in
             [&mut evaluation.reasons, &mut evaluation.notes].into_iter().filter(|lines| lines.len() > REASONS_MAX)
@@ -96,7 +102,7 @@ impl Condition {
     /// Returns whether there are too few requests to test a percentile, but the median meets the condition beyond chance.
     fn is_confirmed_by_median(&self, pair: &Pair<'_>) -> bool {
         let Measure::Time(Statistic::Quantile(quantile)) = self.measure else { return false };
-        let now = pair.noise.now.whole;
+        let now = pair.now;
         let tail = pair.before.count().min(now.count()) as f64 * quantile.value().min(1.0 - quantile.value());
         let median = Statistic::Quantile(Quantile::MEDIAN);
         let [from, to] = [pair.before, now].map(|rollup| median.of(rollup, pair.noise.sketch).value);
@@ -114,16 +120,16 @@ impl Condition {
         (is_limited && self.noise_max.is_finite()).then(|| self.noise_max.max(self.limit.abs()))
     }
 
-    /// Judges a relative change beyond the limit, which `text` describes.
-    fn judge_change(&self, pair: &Pair<'_>, change: f64, text: &str, evaluation: &mut Evaluation) {
+    /// Judges a relative change beyond the limit, which `text` describes. Returns a note if it passes, and otherwise the reason.
+    fn judge_change(&self, pair: &Pair<'_>, change: f64, text: &str) -> Result<String, String> {
         if self.measure.differs(pair) || self.is_confirmed_by_median(pair) {
-            return evaluation.reasons.push(text.to_owned());
+            return Err(text.to_owned());
         }
-        let Noise { now, threshold, sketch, .. } = pair.noise;
-        let noise = Noise::between((pair.before, &[]), (now.whole, &[]), threshold, sketch);
+        let Noise { threshold, sketch, .. } = pair.noise;
+        let noise = Noise::between((pair.before, &[]), (pair.now, &[]), threshold, sketch);
         let is_only_noise = || self.measure.differs(&Pair { noise, ..*pair });
         let Some(excusable) = self.excusable_change().filter(|_| is_only_noise()) else {
-            return evaluation.notes.push(format!("{text}, but chance can explain that"));
+            return Ok(format!("{text}, but chance can explain that"));
         };
         let advice = match pair.noise.baselines.len() {
             _ if pair.mix.is_some() || pair.noise.is_paired => "compare a longer period",
@@ -132,14 +138,35 @@ impl Condition {
         };
         if change.abs() > excusable {
             let percent = excusable * 100.0;
-            evaluation
-                .reasons
-                .push(format!("{text}; the runs are noisy, but noise excuses at most {percent:.0}%, so {advice}"));
+            Err(format!("{text}; the runs are noisy, but noise excuses at most {percent:.0}%, so {advice}"))
         } else {
-            evaluation
-                .notes
-                .push(format!("{text}, but chance can explain that; the runs are too noisy to tell, so {advice}"));
+            Ok(format!("{text}, but chance can explain that; the runs are too noisy to tell, so {advice}"))
         }
+    }
+
+    /// Returns what could make an absolute condition true, which is false for the counted requests of a row.
+    fn value_overturned_by(&self, rollup: &Rollup, run: &Run, sketch: &SketchConfig) -> Option<UndecidedReason> {
+        let is_true =
+            |all: Rollup| self.measure.of(&all, run, sketch).is_ok_and(|value| (self.is_true)(&value, &self.limit));
+        overturned_by(|case| !completed(rollup, run.missing, self.measure.basis(), case, sketch).is_some_and(is_true))
+    }
+
+    /// The same for a relative condition. `runs` has the sum of the baselines first.
+    fn change_overturned_by(&self, pair: &Pair<'_>, runs: [&Run; 2]) -> Option<UndecidedReason> {
+        let passes = |judge: Judge<'_>| {
+            let Judge { before, now, mix, missing, .. } = judge;
+            let pair = Pair { before, now, mix, missing, noise: pair.noise.clone(), span_ratio: pair.span_ratio };
+            let Ok([from, to]) = self.measure.values(&pair, runs) else { return false };
+            let from = self.measure.retimed(&pair, from);
+            if self.is_change_open(judge, from) && self.have_counts_moved(judge) {
+                return false;
+            }
+            let change = (to - from) / from;
+            // A few very slow requests make an average so uncertain that chance can explain it. Less slow ones would not.
+            let is_excusable = self.measure != Measure::Time(Statistic::Average);
+            !(self.is_true)(&change, &self.limit) || (is_excusable && self.judge_change(&pair, change, "").is_ok())
+        };
+        overturned_by(|case| pair.judge().holds_in(self.measure.basis(), case, passes))
     }
 
     /// Returns about the nearest value to `from` that is beyond chance, for a response time or an error rate.
@@ -193,6 +220,7 @@ impl Condition {
         evaluation: &mut Evaluation,
     ) {
         for (place, row, rollup) in subjects {
+            let reasons_before = evaluation.reasons.len();
             match self.measure.of(rollup, run, sketch) {
                 Ok(value) if (self.is_true)(&value, &self.limit) => {
                     evaluation.reasons.push(format!("{} = {}{place}", self.name, self.measure.text(value)))
@@ -215,6 +243,11 @@ impl Condition {
                 Ok(_) => {}
                 Err(why) => evaluation.cannot_check(place, why),
             }
+            if evaluation.reasons.len() == reasons_before
+                && let Some(reason) = self.value_overturned_by(rollup, run, sketch)
+            {
+                evaluation.leave_undecided(place, reason, &[(rollup, run.missing)]);
+            }
         }
     }
 
@@ -230,12 +263,15 @@ impl Condition {
         let sum = baseline.sum();
         let mut pair = Pair {
             before: sum.row(row)?.0,
+            now: run.row(row)?.0,
+            missing: [sum.missing, run.missing],
             noise: baseline.noise(run, row, rows)?,
             mix,
             span_ratio: run.span_ratio(sum),
         };
         if let Some(paired) = self.measure.criterion().and_then(|_| baseline.paired_noise(run, row, rows)) {
             pair.before = paired.baselines[0].whole;
+            pair.missing[0] = baseline.concurrent.as_ref()?.missing;
             pair.noise = paired;
         }
         // Unlike a rate, a count is compared with that of an average run, however long each run took.
@@ -260,8 +296,7 @@ impl Condition {
             return evaluation.cannot_check("", "the baseline has no such row");
         }
         let mix = self.scope.route_mix(baseline, run, sketch);
-        let expected = self.measure.expected(mix.as_ref());
-        let basis = if expected.is_some() { " for the same mix of routes" } else { "" };
+        let basis = if self.measure.expected(mix.as_ref()).is_some() { " for the same mix of routes" } else { "" };
         let mut detectable = Vec::new();
         for (place, row, now) in subjects {
             let Some(pair) = self.pair(run, baseline, *row, rows, mix.as_ref()) else {
@@ -269,16 +304,15 @@ impl Condition {
                 continue;
             };
             let before = pair.before;
-            let scale = if self.measure == Measure::Count { pair.span_ratio } else { 1.0 };
-            let (from, to) = match (self.measure.of(before, sum, sketch), self.measure.of(now, run, sketch)) {
-                (Ok(from), Ok(to)) => (expected.map_or(from * scale, |expected| expected.value), to),
-                (Err(why), _) | (_, Err(why)) => {
+            let [from, to] = match self.measure.values(&pair, [sum, run]) {
+                Ok(values) => values,
+                Err(why) => {
                     evaluation.cannot_check(place, why);
                     continue;
                 }
             };
             let nearest = self.detectable_value(&pair, from);
-            let from = self.measure.criterion().map_or(from, |criterion| pair.noise.retimed(criterion, from));
+            let from = self.measure.retimed(&pair, from);
             if before.events().min(now.events()) >= ROW_REQUESTS_MIN {
                 detectable.extend(nearest.map(|value| ([from, value], place)));
             }
@@ -289,13 +323,20 @@ impl Condition {
             let [from, to] = [from, to].map(|value| self.measure.text(value));
             let time = if pair.noise.is_paired { " in the same minutes" } else { "" };
             let text = format!("{} changed from {about}{from} to {about}{to}{place}{time}{basis}", self.name);
-            if is_open && let Some(evidence) = self.exact_evidence(pair.judge()) {
-                evaluation.reasons.push(format!("{text}; {evidence}"));
+            let finding = if is_open && let Some(evidence) = self.exact_evidence(pair.judge()) {
+                Err(format!("{text}; {evidence}"))
             } else if (self.is_true)(&change, &self.limit) {
-                self.judge_change(&pair, change, &text, evaluation);
-            } else if is_open {
+                self.judge_change(&pair, change, &text).map(Some)
+            } else {
                 let passes = "neither their exact counts nor the exact average have moved towards it";
-                evaluation.notes.push(format!("{text}; {TOO_COARSE}, but {passes}"));
+                Ok(is_open.then(|| format!("{text}; {TOO_COARSE}, but {passes}")))
+            };
+            match finding {
+                Err(reason) => evaluation.reasons.push(reason),
+                Ok(_) if let Some(reason) = self.change_overturned_by(&pair, [sum, run]) => {
+                    evaluation.leave_undecided(place, reason, &[(before, pair.missing[0]), (now, pair.missing[1])])
+                }
+                Ok(note) => evaluation.notes.extend(note),
             }
         }
         self.note_detectable(detectable, evaluation);
@@ -387,6 +428,7 @@ impl Measure {
     fn of(self, rollup: &Rollup, run: &Run, sketch: &SketchConfig) -> Result<f64, &'static str> {
         const NO_OUTCOME: &str = "no event has a status or an error field";
         match self {
+            Measure::Time(statistic) if !statistic.is_known(rollup) => Err("no request has a duration"),
             Measure::Time(statistic) => Ok(statistic.of(rollup, sketch).value),
             Measure::ErrorRate => rollup.error_rate().ok_or(NO_OUTCOME),
             Measure::ErrorCount => rollup.error_count().map(|count| count as f64).ok_or(NO_OUTCOME),
@@ -395,13 +437,32 @@ impl Measure {
         }
     }
 
+    /// Returns its values in the baseline, made comparable, and in the run. `runs` has the sum of the baselines first.
+    fn values(self, pair: &Pair<'_>, runs: [&Run; 2]) -> Result<[f64; 2], &'static str> {
+        let scale = if self == Measure::Count { pair.span_ratio } else { 1.0 };
+        let from = self.of(pair.before, runs[0], pair.noise.sketch)? * scale;
+        let to = self.of(pair.now, runs[1], pair.noise.sketch)?;
+        Ok([self.expected(pair.mix).map_or(from, |expected| expected.value), to])
+    }
+
+    /// See [`Noise::retimed`].
+    fn retimed(self, pair: &Pair<'_>, from: f64) -> f64 {
+        self.criterion().map_or(from, |criterion| pair.noise.retimed(criterion, from))
+    }
+
+    /// Returns the statistic of a rollup that it is computed from.
+    fn basis(self) -> Criterion {
+        match self {
+            Measure::Time(statistic) => Criterion::Latency(statistic),
+            Measure::ErrorRate => Criterion::ErrorRate,
+            Measure::ErrorCount => Criterion::ErrorCount,
+            Measure::Count | Measure::Rate => Criterion::Latency(Statistic::Count),
+        }
+    }
+
     /// Returns `None` for a measure that grows with the traffic.
     fn criterion(self) -> Option<Criterion> {
-        match self {
-            Measure::Time(statistic) => Some(Criterion::Latency(statistic)),
-            Measure::ErrorRate => Some(Criterion::ErrorRate),
-            Measure::ErrorCount | Measure::Count | Measure::Rate => None,
-        }
+        matches!(self, Measure::Time(_) | Measure::ErrorRate).then(|| self.basis())
     }
 
     fn expected(self, mix: Option<&RouteMix<'_>>) -> Option<Expected> {
@@ -416,7 +477,7 @@ impl Measure {
             // Their number is not weighted to the mix of routes.
             Measure::ErrorCount => Judge { mix: None, ..pair.judge() }.verdict(Criterion::ErrorRate),
             Measure::Count | Measure::Rate => {
-                return count_change(&pair.noise, pair.before, pair.span_ratio).is_significant;
+                return count_change(pair.judge(), pair.span_ratio).is_significant;
             }
         };
         verdict.is_some_and(Verdict::is_difference)
@@ -444,19 +505,24 @@ impl Evaluation {
         self.reasons.iter().map(|reason| format!("FAILED: --fail-if '{condition}': {reason}")).collect()
     }
 
-    fn note_unknown_outcomes(&mut self, run: &Run, subjects: &Subjects<'_>) {
-        if run.omits_failures {
-            self.cannot_check("", "the format omits requests without a response; use a condition on count");
-        }
-        for (place, _, rollup) in subjects {
-            let unknown = rollup.count() - rollup.outcome_count();
-            let text = format!("the outcome of {unknown} of {} requests is unknown", rollup.count());
-            if unknown > rollup.outcome_count() {
-                self.cannot_check(place, &text);
-            } else if unknown > 0 {
-                self.notes.push(text + place);
+    /// Fails because the `sides` of a row lack requests or outcomes.
+    fn leave_undecided(&mut self, place: &str, reason: UndecidedReason, sides: &[(&Rollup, Missing)]) {
+        let requests = |of_side: fn(&Rollup, Missing) -> u64| {
+            let count = sides.iter().fold(0u64, |sum, (rollup, missing)| sum.saturating_add(of_side(rollup, *missing)));
+            (count, if count == 1 { "request" } else { "requests" })
+        };
+        let what = match reason {
+            UndecidedReason::UnknownOutcomes => {
+                let (count, noun) = requests(|rollup, _| rollup.count() - rollup.outcome_count());
+                format!("{count} {noun} without an outcome")
             }
-        }
+            UndecidedReason::LostRequests => {
+                let (count, noun) = requests(|_, missing| missing.lost);
+                format!("{count} lost {noun}")
+            }
+            other => format!("the {}", other.words()),
+        };
+        self.cannot_check(place, &format!("{what} could make it true"));
     }
 
     fn cannot_check(&mut self, place: &str, why: &str) {

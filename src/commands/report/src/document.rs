@@ -7,6 +7,7 @@ use super::matching::mismatch;
 use super::run::{App, Row, Run};
 use hourmark_model::domain::{EventTime, Rollup, Route};
 use hourmark_model::zone::Zone;
+use hourmark_query::judge::Judge;
 use hourmark_query::request::measures::Measures;
 use hourmark_result_rows::{Comparison, Measured};
 use serde::{Serialize, Serializer};
@@ -242,7 +243,8 @@ impl Meter<'_> {
     fn change(&self, row: Row<'_>, rows: usize) -> Option<Comparison> {
         let noise = self.baseline?.noise(self.run, row, rows)?;
         let sum = self.baseline?.sum();
-        Some(self.measures.compare(&noise, sum.row(row)?.0, self.run.span_ratio(sum)))
+        let judge = Judge::new(sum.row(row)?.0, &noise, [sum.missing, self.run.missing]);
+        Some(self.measures.compare(judge, self.run.span_ratio(sum)))
     }
 }
 

@@ -27,6 +27,8 @@ mod run;
 mod scan;
 mod show;
 mod tally;
+#[cfg(test)]
+mod tests;
 mod timeline;
 mod verdict;
 mod versions;

@@ -15,6 +15,7 @@ use hourmark_model::domain::{EventTime, ROUTES_MAX, Rollup, Route, SketchConfig}
 use hourmark_model::zone::Zone;
 use hourmark_query::request::measures::{MeasureParameters, Measures};
 use hourmark_readers::{ColumnsChange, Layout};
+use hourmark_result_rows::Missing;
 use hourmark_send::{ByteStream, Fields, Input, name_of, prefetch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -41,6 +42,8 @@ pub struct Run {
     pub examples: Option<ExampleLists>,
     /// Whether the format of an input has no records of some failed requests.
     pub omits_failures: bool,
+    /// The requests that it has not counted. Any of them may belong to any row.
+    pub missing: Missing,
     /// Whether it is a version of one app. Its total is then compared for the same mix of routes.
     pub is_version: bool,
     /// What to do if most requests have no row in the baseline.
@@ -135,7 +138,7 @@ impl Run {
 
     fn of(files: Vec<String>, zone: Option<Zone>, scan: Scan<'_>, job: &Job) -> Result<Run, Failure> {
         let Job { labels, sketch, .. } = job;
-        let Scan { extent, catalog, tally, examples, omits_failures, .. } = scan;
+        let Scan { extent, catalog, tally, examples, omits_failures, rejected, .. } = scan;
         let Some((first, last)) = tally.activity.ends() else {
             let hint = extent.map_or(String::new(), |(first, last)| {
                 let filter = if labels.where_label.is_empty() {
@@ -187,6 +190,8 @@ impl Run {
         }
         let total = merged(apps.values().map(|app| &app.rollup), sketch);
         let active_ms = tally.activity.active_ms(total.events());
+        // In a sampled file, a rejected line stands for as many requests as an average event.
+        let lost = rejected.saturating_mul(total.count()).div_ceil(total.events());
         let mismatch_advice =
             "Check that both files are from the same test. If only the app names differ, pass --fixed-app NAME.";
         Ok(Run {
@@ -200,6 +205,7 @@ impl Run {
             apps,
             steps,
             omits_failures,
+            missing: Missing { lost, ..Missing::default() },
             examples: Some(examples.finish()),
             is_version: false,
             mismatch_advice,

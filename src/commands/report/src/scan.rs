@@ -52,6 +52,8 @@ pub struct Scan<'a> {
     pub examples: Examples,
     /// See [`Layout::omits_failures`].
     pub omits_failures: bool,
+    /// The number of rejected lines.
+    pub rejected: u64,
 }
 
 /// What the user is told about a chunk.
@@ -106,6 +108,7 @@ impl<'a> Scan<'a> {
             tally: job.new_tally(),
             examples: Examples::default(),
             omits_failures: false,
+            rejected: 0,
         }
     }
 
@@ -124,7 +127,7 @@ impl<'a> Scan<'a> {
         remark: &mut dyn FnMut(Remarks) -> Outcome,
     ) -> Outcome {
         self.omits_failures |= layout.omits_failures();
-        let Scan { job, start, extent, catalog, tally, examples, .. } = self;
+        let Scan { job, start, extent, catalog, tally, examples, rejected, .. } = self;
         let (job, start, catalog) = (*job, &*start, &*catalog);
         let chunker = &Mutex::new(Chunker::new(lines, CHUNK_BYTES).joining(layout));
         std::thread::scope(|scope| {
@@ -159,6 +162,7 @@ impl<'a> Scan<'a> {
                     *extent = Some(extent.map_or((first, last), |known| (known.0.min(first), known.1.max(last))));
                 }
                 examples.merge(parsed.examples);
+                *rejected += parsed.remarks.rejections.count;
                 remark(parsed.remarks)?;
             }
             for worker in workers {

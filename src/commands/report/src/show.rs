@@ -9,7 +9,8 @@ use hourmark_console::output::statistics::{Statistic, decimals};
 use hourmark_console::output::table::{self, Cell, Color, Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_result_rows::csv::Dialect;
-use hourmark_result_rows::{Comparison, Value, Verdict, to_csv};
+use hourmark_result_rows::{Comparison, Judgement, Value, Verdict, to_csv};
+use std::collections::BTreeSet;
 
 const P95: Statistic = Statistic::Quantile(0.95);
 const P99: Statistic = Statistic::Quantile(0.99);
@@ -67,12 +68,12 @@ pub fn text(document: &Document<'_>, mut screen: Screen) -> String {
         text += "\n";
     }
     text += &draw(statistics(&lines));
-    text.extend(sampling_note(&lines).map(|note| screen.wrap(note)));
+    text.extend(statistics_notes(&lines).map(|note| screen.wrap(&note)));
     if let Some(baseline) = &document.compared {
         text += "\n";
         text += &screen.wrap(&format!("Compared with {}. {LEGEND}", describe(baseline, escaped)));
         text += &draw(changes(&lines));
-        text.extend(legend(&lines).map(|note| screen.wrap(note)));
+        text.extend(legend(&lines).map(|note| screen.wrap(&note)));
         text.extend(document.caveat.map(|caveat| screen.wrap(caveat)));
         text.extend(missing(&document.missing, escaped).map(|note| screen.wrap(&note)));
     }
@@ -99,7 +100,7 @@ pub fn markdown(document: &Document<'_>) -> String {
         text += "**Apps and routes**\n\n";
     }
     text += &markdown_table(&lines, &statistics(&lines));
-    text.extend(sampling_note(&lines).map(|note| format!("\n{note}\n")));
+    text.extend(statistics_notes(&lines).map(|note| format!("\n{note}\n")));
     if let Some(baseline) = &document.compared {
         text += &format!("\nCompared with {}. {LEGEND}\n\n", describe(baseline, code));
         text += &markdown_table(&lines, &changes(&lines));
@@ -200,10 +201,13 @@ fn item_line(Item { status, subject, detail, .. }: &Item, quote: fn(&str) -> Str
     format!("- {status}: {} {detail}", quote(subject)).trim_end().to_owned()
 }
 
-/// Returns the sentence that weights have contributed to these lines, if they have.
-fn sampling_note(lines: &[Line<'_>]) -> Option<&'static str> {
+/// Returns the sentences that limit the statistics of these lines, of which the last one is the total.
+fn statistics_notes(lines: &[Line<'_>]) -> impl Iterator<Item = String> {
     let is_estimated = lines.iter().any(|line| line.row.measured.numbers.sample_count.is_some());
-    is_estimated.then_some("These numbers are estimates from weighted samples.")
+    let sampling = is_estimated.then(|| "These numbers are estimates from weighted samples.".to_owned());
+    sampling
+        .into_iter()
+        .chain(hourmark_result_rows::untimed_note(lines.last().map(|total| &total.row.measured.numbers)))
 }
 
 fn statistics(lines: &[Line<'_>]) -> Vec<Cells> {
@@ -258,15 +262,18 @@ fn changes(lines: &[Line<'_>]) -> Vec<Cells> {
 }
 
 /// Returns the sentences that explain the estimated and the undecided changes in these lines.
-fn legend(lines: &[Line<'_>]) -> impl Iterator<Item = &'static str> {
-    let has = |verdict: Verdict| {
-        lines.iter().any(|line| COMPARED.iter().any(|(_, statistic)| statistic.verdict(&line.row) == Some(verdict)))
-    };
+fn legend(lines: &[Line<'_>]) -> impl Iterator<Item = String> {
+    let of_line = |line: &Line<'_>| COMPARED.map(|(_, statistic)| statistic.judgement(&line.row));
+    let judgements = Vec::from_iter(lines.iter().flat_map(of_line).flatten());
+    let has = |verdict: Verdict| judgements.contains(&Judgement::new(verdict, None));
+    let reasons = BTreeSet::from_iter(judgements.iter().filter_map(|judgement| judgement.undecided_reason));
+    let reasons = reasons.into_iter().map(|reason| format!("Changes with ? are undecided ({}).", reason.words()));
     let has_buckets = |line: &Line<'_>| {
         line.row.before().into_iter().chain([&line.row.measured]).any(|side| side.numbers.from_buckets)
     };
     let estimates = lines.iter().any(has_buckets).then_some("Changes with ≈ are estimated from histogram buckets.");
-    estimates.into_iter().chain(UNDECIDED.map(|(verdict, note)| has(verdict).then_some(note)).into_iter().flatten())
+    let others = UNDECIDED.map(|(verdict, note)| has(verdict).then_some(note));
+    estimates.into_iter().chain(others.into_iter().flatten()).map(str::to_owned).chain(reasons)
 }
 
 /// Returns the change of a statistic, and whether it is beyond chance.

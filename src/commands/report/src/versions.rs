@@ -30,8 +30,9 @@ pub fn compare_versions(mut pair: VersionPair, conditions: &[Condition], format:
     verdict::conclude(&verdict::print(&run, Some(&baseline), conditions, None, format, &sketch)?)
 }
 
-fn run_of(app_id: &str, rollups: VersionRollups) -> Result<Run, Failure> {
-    let VersionRollups { version, total, routes, windows_ms, periods, .. } = rollups;
+/// Fails with [`Exit::NotFound`] if the version has no events.
+pub fn run_of(app_id: &str, rollups: VersionRollups) -> Result<Run, Failure> {
+    let VersionRollups { version, total, routes, windows_ms, periods, missing, .. } = rollups;
     let mut activity = Activity::default();
     for window in windows_ms {
         // The times within a window are unknown, so no part of it counts as a pause.
@@ -54,6 +55,7 @@ fn run_of(app_id: &str, rollups: VersionRollups) -> Result<Run, Failure> {
         total,
         steps: Steps::default(),
         omits_failures: false,
+        missing,
         examples: None,
         is_version: true,
         mismatch_advice: "Check that both versions use the same route names, or use a longer time range.",
@@ -66,7 +68,7 @@ mod tests {
     use crate::run::measures;
     use hourmark_model::domain::{self, Minute, NS_PER_MS, ResponseTime, Rollup};
     use hourmark_query::versions::{CompareResponse, Difference};
-    use hourmark_result_rows::{Caveats, Times};
+    use hourmark_result_rows::{Caveats, Missing, Times};
 
     /// Each stratum is given as `(slow errors, requests)`. The first one has no route.
     fn version(strata: &[(usize, usize)]) -> VersionRollups {
@@ -86,6 +88,21 @@ mod tests {
         }
         version.windows_ms.push(0..MS_PER_MINUTE);
         VersionRollups { total: Some(EncodedRollup(total)), ..version }
+    }
+
+    #[test]
+    fn losses_count_against_a_mix_of_routes() {
+        let sketch = SketchConfig::default();
+        let run = |lost| {
+            let missing = Missing { lost, ..Missing::default() };
+            run_of("shop", VersionRollups { missing, ..version(&[(0, 5), (0, 5000), (0, 5000)]) }).unwrap()
+        };
+        let baseline = Baseline::new(vec![run(1)], &sketch);
+        for text in ["errors>+1%", "average>+20%", "p95>+20%"] {
+            let check = |lost| text.parse::<Condition>().unwrap().check(&run(lost), Some(&baseline), &sketch);
+            assert!(!check(1).failed, "{:?}", check(1));
+            assert_eq!(check(1000).reasons, ["cannot be checked, because 1001 lost requests could make it true"]);
+        }
     }
 
     #[test]

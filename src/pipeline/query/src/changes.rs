@@ -4,6 +4,8 @@
 
 use crate::error::Error;
 use crate::execute::Query;
+use crate::judge::Judge;
+use crate::lacks::{Lacks, Within};
 use crate::noise::Noise;
 use crate::periods::{Periods, divide};
 use crate::request::Consistency;
@@ -12,7 +14,7 @@ use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::scan::{Scan, SeriesKey, named};
 use crate::significance::Threshold;
 use futures::future::BoxFuture;
-use hourmark_model::domain::Rollup;
+use hourmark_model::domain::{AppId, Rollup};
 use hourmark_result_rows::{Comparison, Verdict};
 use hourmark_scan::SeriesRollups;
 use std::sync::Arc;
@@ -33,17 +35,19 @@ pub struct Changes {
 }
 
 impl Query {
-    /// Compares the two periods of a scan, whose result is `found`. The second covers `span_ratio` times as much time as the first.
+    /// Compares the two periods of a scan, whose result is `found`, and which has `lacks`. The second covers `span_ratio` times as much
+    /// time as the first.
     pub fn changes<'a>(
         &'a self,
         mut scan: Scan,
         found: &'a Arc<Accumulator>,
+        lacks: &'a Lacks,
         measures: &'a Measures,
         span_ratio: f64,
         consistency: &'a Consistency,
     ) -> BoxFuture<'a, Result<Changes, Error>> {
         Box::pin(async move {
-            let independent = self.changes_beyond(Default::default(), found, measures, span_ratio).await;
+            let independent = self.changes_beyond(Default::default(), found, lacks, measures, span_ratio).await;
             let marked = found
                 .series
                 .iter()
@@ -67,7 +71,7 @@ impl Query {
                 Box::pin(self.periods(Scan { periods, ..scan.clone() }, wanted.clone(), consistency))
             };
             let periods = [read(0).await?, read(1).await?];
-            let measured = self.changes_beyond(periods, found, measures, span_ratio).await;
+            let measured = self.changes_beyond(periods, found, lacks, measures, span_ratio).await;
             Ok(if needs_total { measured } else { Changes { total: independent.total, ..measured } })
         })
     }
@@ -76,25 +80,33 @@ impl Query {
         &self,
         periods: [Periods; 2],
         found: &Arc<Accumulator>,
+        lacks: &Lacks,
         measures: &Measures,
         span_ratio: f64,
     ) -> Changes {
         let found = found.clone();
+        let lacks = lacks.clone();
         let measures = measures.clone();
         let sketch = self.settings().sketch.clone();
         let compare_all = move || {
-            let compare = |[before, now]: [Option<&Rollup>; 2], periods: [&[Rollup]; 2], threshold: Threshold| {
-                let noise = Noise::between((before?, periods[0]), (now?, periods[1]), threshold, &sketch);
-                Some(measures.compare(&noise, before?, span_ratio))
-            };
+            let compare =
+                |app: Option<&AppId>, [before, now]: [Option<&Rollup>; 2], periods: [&[Rollup]; 2], threshold| {
+                    let sides = [before?, now?];
+                    let noise = Noise::between((sides[0], periods[0]), (sides[1], periods[1]), threshold, &sketch);
+                    let missing =
+                        [0, 1].map(|place| lacks.missing(Within { app, place: Some(place) }, sides[place].count()));
+                    Some(measures.compare(Judge::new(sides[0], &noise, missing), span_ratio))
+                };
             let of_series = |series: &SeriesRollups| {
                 let key = key_of(series);
                 let own = periods.each_ref().map(|all| all.series.get(&key).map(Vec::as_slice).unwrap_or_default());
                 // A ranking shows the extremes of all its series, however few it lists.
-                compare([series.of(0), series.of(1)], own, Threshold::among(found.series_count as usize))
+                let threshold = Threshold::among(found.series_count as usize);
+                compare(Some(&series.app), [series.of(0), series.of(1)], own, threshold)
             };
             Changes {
                 total: compare(
+                    None,
                     [found.total(0), found.total(1)],
                     [&periods[0].total, &periods[1].total],
                     Threshold::SINGLE,
@@ -112,5 +124,5 @@ fn key_of(series: &SeriesRollups) -> SeriesKey {
 
 /// Returns whether it has a difference that noise could explain.
 fn is_marked(comparison: &Comparison) -> bool {
-    comparison.verdict.is_some_and(Verdict::is_difference)
+    comparison.judged().any(|change| change.verdict.is_some_and(Verdict::is_difference))
 }

@@ -5,13 +5,15 @@
 //!
 //! The percentiles of histograms have wide bounds, and the place of a generated value within its bucket depends on the size of its point.
 //! So they are judged by the counts of the buckets, which are exact.
+//!
+//! This file judges the counted requests. A result shows [`Judge::judgement`], which also allows for the missing ones.
 
 use crate::noise::Noise;
 use crate::route_mix::{Expected, RouteMix};
 use crate::scan::accumulator::Criterion;
 use crate::significance::{outcome_samples, shares_differ};
 use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, Statistic};
-use hourmark_result_rows::Verdict;
+use hourmark_result_rows::{Missing, Verdict};
 
 /// With fewer requests beyond a percentile, chance can explain almost any change of it.
 pub const TAIL_REQUESTS_MIN: f64 = 5.0;
@@ -33,17 +35,30 @@ const SHARE_REQUESTS_MIN: f64 = 3.0 / HIDDEN_SHARE_MAX;
 pub struct Judge<'a> {
     /// The sum of the baselines. It is not empty.
     pub before: &'a Rollup,
-    /// The run, and the noise between it and the baselines.
+    /// The run. It is not empty.
+    pub now: &'a Rollup,
+    /// The noise between the run and the baselines.
     pub noise: &'a Noise<'a>,
     /// Present if the baseline is weighted to the run's mix of routes.
     pub mix: Option<&'a RouteMix<'a>>,
+    /// What the baselines and the run have not counted.
+    pub missing: [Missing; 2],
 }
 
-impl Judge<'_> {
-    /// Judges a response time, a share, an Apdex score or the error rate. Returns `None` if either side lacks the statistic.
+impl<'a> Judge<'a> {
+    /// Returns the judge of the run in `noise`, without a mix of routes.
+    pub fn new(before: &'a Rollup, noise: &'a Noise<'a>, missing: [Missing; 2]) -> Judge<'a> {
+        Judge { before, now: noise.now.whole, noise, mix: None, missing }
+    }
+
+    /// Judges a response time, a share, an Apdex score or the error rate. Returns `None` for errors if a side has no outcomes.
     pub fn verdict(&self, criterion: Criterion) -> Option<Verdict> {
-        let Noise { now, sketch, .. } = *self.noise;
-        let to = criterion.of(now.whole, sketch)?;
+        if let Criterion::Latency(statistic) = criterion
+            && !self.rollups().iter().all(|side| statistic.is_known(side))
+        {
+            return Some(Verdict::UndecidedFewRequests);
+        }
+        let to = criterion.of(self.now, self.noise.sketch)?;
         let Expected { value: from, differs } = self.expected(criterion)?;
         if differs && !self.noise.explains(criterion, from, to) {
             let is_higher_better = matches!(criterion, Criterion::Latency(Statistic::Below(_) | Statistic::Apdex(_)));
@@ -75,12 +90,25 @@ impl Judge<'_> {
 
     /// Returns the baseline and the run.
     pub fn rollups(&self) -> [&Rollup; 2] {
-        [self.before, self.noise.now.whole]
+        [self.before, self.now]
+    }
+
+    /// Returns whether a statistic has changed by more than "the same" allows for.
+    pub(crate) fn is_large_change(&self, criterion: Criterion) -> bool {
+        let values = self.expected(criterion).zip(criterion.of(self.now, self.noise.sketch));
+        values.is_some_and(|(Expected { value: from, .. }, to)| {
+            let change_max = match criterion {
+                Criterion::Latency(Statistic::Below(_) | Statistic::Apdex(_)) => hidden_share_max(1.0 - from),
+                Criterion::Latency(_) => HIDDEN_CHANGE_MAX * from,
+                Criterion::ErrorRate | Criterion::ErrorCount => hidden_share_max(from),
+            };
+            (to - from).abs() > change_max
+        })
     }
 
     /// Returns the baseline's value, and whether the run differs from it if requests are independent.
     fn expected(&self, criterion: Criterion) -> Option<Expected> {
-        let Noise { now, sketch, .. } = *self.noise;
+        let sketch = self.noise.sketch;
         let of_mix = self.mix.and_then(|mix| mix.expected(criterion));
         let plain = || Some(Expected { value: criterion.of(self.before, sketch)?, differs: self.differs(criterion) });
         let Expected { value, differs } = of_mix.or_else(plain)?;
@@ -90,7 +118,7 @@ impl Judge<'_> {
         };
         // The test for a mix of routes takes generated values for measured ones.
         let is_beyond_bounds = differs && of_mix.is_none();
-        let to = criterion.of(now.whole, sketch)?;
+        let to = criterion.of(self.now, sketch)?;
         Some(Expected { value, differs: is_beyond_bounds || self.bucket_counts_differ(value, to, width) })
     }
 
@@ -222,7 +250,7 @@ mod tests {
         let p95 = Statistic::Quantile(Quantile::new(0.95).unwrap());
         let [average, p95, below] =
             [Statistic::Average, p95, Statistic::Below(900 * NS_PER_MS)].map(Criterion::Latency);
-        let judge = Judge { before, noise: &noise, mix: None };
+        let judge = Judge::new(before, &noise, Default::default());
         [average, p95, below, Criterion::ErrorRate].map(|criterion| judge.verdict(criterion).unwrap())
     }
 

@@ -23,6 +23,8 @@ type Version<'a> = (&'a Rollup, BTreeMap<&'a String, &'a Rollup>);
 #[derive(Debug)]
 pub struct RouteMix<'a> {
     totals: [&'a Rollup; 2],
+    /// The totals that the routes are parts of. The other requests of `totals` stand for missing ones.
+    counted: [&'a Rollup; 2],
     routes: Vec<[Option<&'a Rollup>; 2]>,
     sketch: &'a SketchConfig,
 }
@@ -58,14 +60,21 @@ impl<'a> RouteMix<'a> {
     pub fn new(before: Version<'a>, now: Version<'a>, sketch: &'a SketchConfig) -> Option<RouteMix<'a>> {
         let names: BTreeSet<&String> = before.1.keys().chain(now.1.keys()).copied().collect();
         let routes = names.into_iter().map(|name| [before.1.get(name).copied(), now.1.get(name).copied()]).collect();
-        let mix = RouteMix { totals: [before.0, now.0], routes, sketch };
+        let totals = [before.0, now.0];
+        let mix = RouteMix { totals, counted: totals, routes, sketch };
         let strata = mix.strata(|rollup| Sums::of_share(rollup, 0, rollup.count()));
         (strata.len() > 1).then_some(mix)
+    }
+
+    /// Returns the mix for totals with further requests. Their routes are unknown, so each stratum gets its share of them.
+    pub(crate) fn completed<'b>(&'b self, totals: [&'b Rollup; 2]) -> RouteMix<'b> {
+        RouteMix { totals, counted: self.counted, routes: self.routes.clone(), sketch: self.sketch }
     }
 
     /// Returns `None` for a statistic that is not weighted, or that a version lacks.
     pub fn expected(&self, criterion: Criterion) -> Option<Expected> {
         match criterion {
+            Criterion::Latency(statistic) if !self.totals.iter().all(|total| statistic.is_known(total)) => None,
             Criterion::Latency(Statistic::Quantile(quantile)) => Some(self.quantile(quantile)),
             Criterion::Latency(Statistic::Average) => Some(self.average()),
             Criterion::ErrorRate => self.error_rate(),
@@ -108,7 +117,7 @@ impl<'a> RouteMix<'a> {
         let border = if now_key > expected_key { now_key - 2 } else { now_key + 1 };
         let expected_ms = self.value_ms(expected_key);
         let is_beyond_tick = (now_ms - expected_ms).abs()
-            > tick_ms(self.totals) + (now_ms + expected_ms) * self.sketch.relative_accuracy();
+            > tick_ms(self.totals, self.sketch) + (now_ms + expected_ms) * self.sketch.relative_accuracy();
         let differs = now_key.abs_diff(expected_key) > 1
             && is_beyond_tick
             && self.share_up_to(border).differs_from_share(q, now.events() as f64);
@@ -118,8 +127,8 @@ impl<'a> RouteMix<'a> {
     /// Tests the average by Welch's test, as for a single route.
     fn average(&self) -> Expected {
         let times = |rollup: &Rollup| Sums {
-            sum: rollup.sum_ns() as f64 / NS_PER_MS as f64,
-            ..Sums::of_share(rollup, 0, rollup.count() - self.untimed(rollup))
+            sum: rollup.timed_sum_ns(self.sketch) as f64 / NS_PER_MS as f64,
+            ..Sums::of_share(rollup, 0, rollup.timed_count())
         };
         let value = Mean::of(&self.strata(times)).value;
         // A variance needs sums and squares of the same values, so both come from the bins.
@@ -130,7 +139,7 @@ impl<'a> RouteMix<'a> {
         let squared_error = before.squared_error + now.variance() / now.samples;
         Expected {
             value,
-            differs: means_differ([value, self.totals[1].average_ms()], squared_error, samples, self.sketch),
+            differs: means_differ([value, self.totals[1].average_ms(self.sketch)], squared_error, samples, self.sketch),
         }
     }
 
@@ -140,7 +149,8 @@ impl<'a> RouteMix<'a> {
 
     /// Returns the strata that have events in either version.
     fn strata(&self, measure: impl Fn(&Rollup) -> Sums) -> Vec<[Sums; 2]> {
-        let mut without_route = self.totals.map(&measure);
+        let counted = self.counted.map(&measure);
+        let mut without_route = counted;
         let mut strata = Vec::new();
         for pair in &self.routes {
             let sums = pair.map(|rollup| rollup.map(&measure).unwrap_or_default());
@@ -149,34 +159,31 @@ impl<'a> RouteMix<'a> {
         }
         strata.push(without_route);
         strata.retain(|[before, now]| before.count + now.count > 0.0);
+        for side in (0..2).filter(|side| self.totals[*side].count() > self.counted[*side].count()) {
+            let added = measure(self.totals[side]).minus(counted[side]);
+            for sums in strata.iter_mut().map(|stratum| &mut stratum[side]).filter(|sums| sums.count > 0.0) {
+                *sums = sums.plus(added.times(sums.count / counted[side].count));
+            }
+        }
         strata
     }
 
     /// Sums a function of each event's bin. Exact values are binned too, so that routes add up to their total.
     fn sums(&self, rollup: &Rollup, of_key: impl Fn(i32) -> f64) -> Sums {
-        let untimed = self.untimed(rollup);
-        let mut sums = Sums::of_share(rollup, 0, rollup.count() - untimed);
+        let mut sums = Sums::of_share(rollup, 0, rollup.timed_count());
         let mut add = |key: i32, count: u64| {
             let value = of_key(key);
             sums.sum += count as f64 * value;
             sums.squares += count as f64 * value * value;
         };
-        match rollup.values() {
-            Values::Exact(values) => {
-                values.iter().skip(untimed as usize).for_each(|ns| add(self.key(ResponseTime(*ns)), 1));
-            }
+        match &*rollup.timed_values(self.sketch) {
+            Values::Exact(values) => values.iter().for_each(|ns| add(self.key(ResponseTime(*ns)), 1)),
             Values::Sketch(sketch) => {
-                add(ZERO_KEY, sketch.zeros().saturating_sub(untimed));
+                add(ZERO_KEY, sketch.zeros());
                 sketch.bins().for_each(|(key, count)| add(key, count));
             }
         }
         sums
-    }
-
-    /// Returns how many events have no duration. The totals decide, so that routes add up to them.
-    fn untimed(&self, rollup: &Rollup) -> u64 {
-        let untimed = self.totals.map(|total| total.count() - total.timed_count());
-        if untimed == self.totals.map(Rollup::failed_zeros) { rollup.failed_zeros() } else { 0 }
     }
 
     fn key(&self, value: ResponseTime) -> i32 {
@@ -213,6 +220,15 @@ impl Sums {
             count: self.count + other.count,
             sum: self.sum + other.sum,
             squares: self.squares + other.squares,
+        }
+    }
+
+    fn times(self, factor: f64) -> Sums {
+        Sums {
+            samples: self.samples * factor,
+            count: self.count * factor,
+            sum: self.sum * factor,
+            squares: self.squares * factor,
         }
     }
 

@@ -2,8 +2,7 @@
 
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Range, Schedule};
-use crate::queries::hints;
-use crate::queries::uncounted::Uncounted;
+use crate::queries::{hints, notes};
 use clap::builder::NonEmptyStringValueParser;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
@@ -20,8 +19,8 @@ const LISTED_MAX: usize = 20;
 ///
 /// Selects events by their label `version`, and prints the same report as `report --baseline`. The default range is the last 24 hours.
 ///
-/// The exit code is 1 if a --fail-if condition is true or cannot be checked. If a version has no events, it is 1 with --fail-if, and
-/// otherwise 3.
+/// The exit code is 1 if a --fail-if condition is true, if missing requests could make it true, or if it cannot be checked. If a version
+/// has no events, it is 1 with --fail-if, and otherwise 3.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Conditions:
@@ -89,18 +88,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if pair.current.has_overflow || pair.baseline.has_overflow {
         tell("note: some events of the app count in (other) instead of their route or version");
     }
-    let uncounted = Uncounted::of_app(&client, app).await;
     if pair.buckets.is_some() {
-        uncounted.tell_with_buckets()
-    } else {
-        uncounted.tell()
-    }
-    // The rejected instance may be the canary.
-    if uncounted.has_rejections() && !fail_if.is_empty() {
-        return Err(Failure::new(
-            Exit::Failed,
-            "the conditions cannot be checked while requests of the app are discarded",
-        ));
+        tell(format_args!("note: {}", notes::FROM_BUCKETS));
     }
     match compare_versions(pair, &arguments.noise.applied_to(fail_if), arguments.format) {
         Err(Failure { exit: Exit::NotFound, message }) => {

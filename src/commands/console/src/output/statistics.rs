@@ -3,7 +3,7 @@
 use super::table::{Cell, Color, Column, NEEDED};
 use crate::output::row::Row;
 use crate::percentile::parse_percentile;
-use hourmark_result_rows::{Measured, SloState, Verdict};
+use hourmark_result_rows::{Change, Judgement, Measured, SloState, UndecidedReason, Verdict};
 
 /// One number of a rollup. Columns are in the order of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
@@ -100,11 +100,13 @@ impl Statistic {
             Statistic::Late => Some(numbers.late as f64),
             Statistic::Errors => Some(numbers.error_count? as f64),
             Statistic::ErrorRate => numbers.error_rate,
-            Statistic::Sum => Some(numbers.sum_ms.as_f64()),
-            Statistic::Average => Some(numbers.average_ms.as_f64()),
+            Statistic::Sum => Some(numbers.known(numbers.sum_ms)?.as_f64()),
+            Statistic::Average => Some(numbers.known(numbers.average_ms)?.as_f64()),
             Statistic::Min => Some(numbers.known_min_ms()?.as_f64()),
-            Statistic::Median => Some(numbers.median_ms.as_f64()),
-            Statistic::Quantile(q) => Some(numbers.quantiles.iter().find(|one| one.q == q)?.value_ms.as_f64()),
+            Statistic::Median => Some(numbers.known(numbers.median_ms)?.as_f64()),
+            Statistic::Quantile(q) => {
+                Some(numbers.known(numbers.quantiles.iter().find(|one| one.q == q)?.value_ms)?.as_f64())
+            }
             Statistic::Max => Some(numbers.known_max_ms()?.as_f64()),
             Statistic::Below => Some(row.below.as_ref()?.share),
             Statistic::Budget => Some(row.slo.as_ref()?.spent),
@@ -134,11 +136,14 @@ impl Statistic {
     /// Its cell in a row; an empty one without a row.
     pub fn cell(self, row: Option<&Measured>, decimals: usize) -> Cell {
         let text = row.and_then(|row| self.of(row)).map(|value| self.text(value, decimals)).unwrap_or_default();
-        match row.and_then(|row| row.slo.as_ref()).filter(|_| self == Statistic::Budget).map(|slo| slo.state) {
-            Some(SloState::Met) => Cell { text, tone: Color::Good },
-            Some(SloState::Missed) => Cell { text, tone: Color::Bad },
-            Some(SloState::WithinBounds) => format!("about {text}").into(),
-            None => text.into(),
+        let Some(slo) = row.and_then(|row| row.slo.as_ref()).filter(|_| self == Statistic::Budget) else {
+            return text.into();
+        };
+        match (slo.state, slo.undecided_reason) {
+            (SloState::Met, _) => Cell { text, tone: Color::Good },
+            (SloState::Missed, _) => Cell { text, tone: Color::Bad },
+            (SloState::WithinBounds, None | Some(UndecidedReason::Bounds)) => format!("about {text}").into(),
+            (SloState::WithinBounds, Some(reason)) => format!("{text} (undecided: {})", reason.words()).into(),
         }
     }
 
@@ -162,19 +167,26 @@ impl Statistic {
 
     /// Returns the verdict on its change in a row; `None` if the row is not compared, or the statistic is not judged.
     pub fn verdict(self, row: &Row) -> Option<Verdict> {
+        self.judgement(row).map(|judgement| judgement.verdict)
+    }
+
+    /// Returns that verdict with its reason.
+    pub fn judgement(self, row: &Row) -> Option<Judgement> {
         let change = row.context.change.as_ref()?;
         match self {
-            Statistic::Average => change.average.verdict,
-            Statistic::Median => change.median.verdict,
+            Statistic::Average => change.average.judgement(),
+            Statistic::Median => change.median.judgement(),
             Statistic::Quantile(q) => {
                 let place = row.measured.numbers.quantiles.iter().position(|one| one.q == q)?;
-                change.quantiles.get(place)?.verdict
+                change.quantiles.get(place)?.judgement()
             }
-            Statistic::Below => change.below.as_ref()?.verdict,
-            Statistic::Apdex => change.apdex.as_ref()?.verdict,
-            Statistic::Errors | Statistic::ErrorRate => change.error_rate.as_ref()?.verdict,
+            Statistic::Below => change.below.as_ref()?.judgement(),
+            Statistic::Apdex => change.apdex.as_ref()?.judgement(),
+            Statistic::Errors | Statistic::ErrorRate => change.error_rate.as_ref()?.judgement(),
             // Both slow and failed requests spend the budget.
-            Statistic::Budget => change.below.iter().chain(&change.error_rate).filter_map(|part| part.verdict).min(),
+            Statistic::Budget => {
+                Judgement::of_all(change.below.iter().chain(&change.error_rate).filter_map(Change::judgement))
+            }
             Statistic::Count | Statistic::Late | Statistic::Sum | Statistic::Min | Statistic::Max => None,
         }
     }
@@ -221,10 +233,22 @@ impl Statistic {
 }
 
 /// Returns the column that says why changes are undecided, if any of these verdicts is.
-pub fn undecided_column(verdicts: impl Iterator<Item = Option<Verdict>>) -> Option<Column> {
+pub fn undecided_column(verdicts: impl Iterator<Item = Option<Judgement>>) -> Option<Column> {
     let cells: Vec<_> =
-        verdicts.map(|verdict| verdict.and_then(Verdict::doubt).unwrap_or_default().to_owned()).collect();
+        verdicts.map(|verdict| verdict.and_then(Judgement::doubt).unwrap_or_default().to_owned()).collect();
     cells.iter().any(|cell| !cell.is_empty()).then(|| Column::left("undecided", 1, cells.into_iter()))
+}
+
+/// Returns the column that marks the rows with missing requests, if there are any.
+pub fn missing_column(rows: &[&Row]) -> Option<Column> {
+    let cell = |row: &&Row| {
+        let Some(coverage) = &row.context.coverage else { return String::new() };
+        let lost = (coverage.lost > 0).then(|| format!("{} lost", coverage.lost));
+        let unread = coverage.read_until.as_ref().map(|_| "some unread".to_owned());
+        Vec::from_iter(lost.into_iter().chain(unread)).join(", ")
+    };
+    let cells = Vec::from_iter(rows.iter().map(cell));
+    cells.iter().any(|cell| !cell.is_empty()).then(|| Column::left("missing", 1, cells.into_iter()))
 }
 
 /// Returns the column of the counts by status, if any row has them. It is the first to be left out.

@@ -3,13 +3,12 @@
 use super::parse_quantiles;
 use crate::error::InvalidParameter;
 use crate::judge::Judge;
-use crate::noise::Noise;
 use crate::scan::accumulator::Criterion;
 use crate::significance::counts_differ;
 use hourmark_analysis::good_requests::count_good;
 use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
 use hourmark_result_rows::{
-    ApdexResponse, BelowResponse, Change, Comparison, Measured, Numbers, SloResponse, histogram,
+    ApdexResponse, BelowResponse, Change, Comparison, Measured, Missing, Numbers, SloResponse, histogram,
 };
 
 /// The parameters that request optional statistics, as the client wrote them.
@@ -101,6 +100,11 @@ impl Measures {
 
     /// Measures a rollup that is not empty.
     pub fn of(&self, rollup: &Rollup) -> Measured {
+        self.with_missing(rollup, Missing::default())
+    }
+
+    /// Like [`Measures::of`]. The status of the objective allows for the `missing` requests.
+    pub fn with_missing(&self, rollup: &Rollup, missing: Missing) -> Measured {
         let below = self.below.map(|limit| {
             let (below, share) =
                 (rollup.below(limit, &self.sketch), Statistic::Below(limit.0).of(rollup, &self.sketch));
@@ -119,27 +123,26 @@ impl Measures {
             ApdexResponse { target_ms: target.as_ms(), value, low, high }
         });
         let slo = self.slo.zip(self.below).map(|(objective, limit)| {
-            SloResponse::new(objective, count_good(rollup, limit, &self.sketch), rollup.count())
+            SloResponse::new(objective, count_good(rollup, limit, &self.sketch), rollup, missing)
         });
         let histogram = self.has_histogram.then(|| histogram::buckets(rollup, &self.sketch));
         Measured { numbers: Numbers::in_table(rollup, &self.quantiles, &self.sketch), below, apdex, slo, histogram }
     }
 
-    /// Compares a run with `before`, the sum of its baselines, which is not empty. The run covers `span_ratio` times as much time.
-    pub fn compare(&self, noise: &Noise<'_>, before: &Rollup, span_ratio: f64) -> Comparison {
-        let now = noise.now.whole;
-        let judge = Judge { before, noise, mix: None };
+    /// Compares a run with its baselines. The run covers `span_ratio` times as much time.
+    pub fn compare(&self, judge: Judge<'_>, span_ratio: f64) -> Comparison {
+        let Judge { before, now, .. } = judge;
         let change = |statistic: Statistic| {
-            let verdict = judge.verdict(Criterion::Latency(statistic)).expect("neither rollup is empty");
-            Change::judged(statistic.of(before, &self.sketch), statistic.of(now, &self.sketch), verdict)
+            let judgement = judge.judgement(Criterion::Latency(statistic)).expect("only errors can lack a verdict");
+            Change::judged(statistic.of(before, &self.sketch), statistic.of(now, &self.sketch), judgement)
         };
         let error_rate = || {
-            let verdict = judge.verdict(Criterion::ErrorRate)?;
-            Some(Change::judged(exactly(before.error_rate()?), exactly(now.error_rate()?), verdict))
+            let judgement = judge.judgement(Criterion::ErrorRate)?;
+            Some(Change::judged(exactly(before.error_rate()?), exactly(now.error_rate()?), judgement))
         };
         let comparison = Comparison {
-            before: self.of(before),
-            count: count_change(noise, before, span_ratio),
+            before: self.with_missing(before, judge.missing[0]),
+            count: count_change(judge, span_ratio),
             average: change(Statistic::Average),
             median: change(Statistic::Quantile(Quantile::MEDIAN)),
             quantiles: self.quantiles.iter().map(|quantile| change(Statistic::Quantile(*quantile))).collect(),
@@ -147,15 +150,15 @@ impl Measures {
             apdex: self.apdex.map(|target| change(Statistic::Apdex(target.0))),
             error_rate: error_rate(),
             verdict: None,
+            undecided_reason: None,
         };
-        let verdict = comparison.judged().filter_map(|change| change.verdict).min();
-        Comparison { verdict, ..comparison }
+        let overall = judge.overall(comparison.judged().filter_map(Change::judgement)).expect("the average is judged");
+        Comparison { verdict: Some(overall.verdict), undecided_reason: overall.undecided_reason, ..comparison }
     }
 }
 
-/// Compares the counts of a run and of `before`, like [`Measures::compare`].
-pub fn count_change(noise: &Noise<'_>, before: &Rollup, span_ratio: f64) -> Change {
-    let now = noise.now.whole;
+/// Compares the counts of a run and of its baselines, like [`Measures::compare`].
+pub fn count_change(Judge { before, now, noise, .. }: Judge<'_>, span_ratio: f64) -> Change {
     // The count of the longer span is scaled down. Scaling up would claim events that were never observed.
     let count_before = before.count() as f64 * span_ratio.min(1.0);
     let count_now = now.count() as f64 / span_ratio.max(1.0);
@@ -226,6 +229,8 @@ mod tests {
             let failures = events.iter().filter(|(_, has_failed)| *has_failed == Some(true)).count() as u64;
             prop_assert!(good.high + failures <= rollup.count(), "a failure is bad at any speed");
             let bounds = good.low..=good.high;
+            let successes = events.iter().filter(|(ms, has_failed)| *ms < 300 && *has_failed == Some(false)).count();
+            prop_assert!(good.low <= successes as u64, "a request without an outcome may have failed");
             prop_assert!(bounds.contains(&exact) && bounds.contains(&good.count), "{} {:?}", exact, good);
         }
     }

@@ -3,6 +3,7 @@
 use super::rollups::{EncodedPeriods, EncodedRollup, VersionPair, VersionRollups};
 use crate::error::{Error, InvalidParameter};
 use crate::execute::Query;
+use crate::lacks::{Lacks, Within};
 use crate::periods::divide;
 use crate::request::Consistency;
 use crate::request::time_range::TimeRange;
@@ -11,7 +12,7 @@ use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{PERIODS_MAX, Scan};
 use futures::future::BoxFuture;
 use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
-use hourmark_result_rows::{Caveats, Times};
+use hourmark_result_rows::{Caveats, Missing, Times};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans, TimeFilter};
 use std::ops::Range;
 
@@ -87,7 +88,16 @@ impl Query {
                 baseline: VersionRollups { windows_ms: self.so_far_ms(&old_windows, times), ..baseline },
                 concurrent: if is_paired { Some(old.rollups(&new_span, PAIRED_PERIODS).await?) } else { None },
             };
-            self.mark_sides(app, [old_span, new_span], pair.rollups_mut(), consistency).await?;
+            self.mark_sides(app, [old_span.clone(), new_span.clone()], pair.rollups_mut(), consistency).await?;
+            // A new version may have lost all of its first or latest requests, so its time is not only that of its events.
+            let since_deploy = new_span.start.min(old_span.end)..period.end;
+            new.find_missing(&mut pair.current, since_deploy).await?;
+            old.find_missing(&mut pair.baseline, old_span).await?;
+            if let Some(concurrent) = &mut pair.concurrent {
+                old.find_missing(concurrent, new_span).await?;
+            }
+            let totals = pair.current.total.iter().chain(&pair.baseline.total).map(|total| &total.0);
+            pair.caveats.coverage = new.lacks(period).await?.coverage(Within::default(), totals);
             Ok((pair, as_of))
         })
     }
@@ -164,7 +174,18 @@ impl Reader<'_> {
             has_overflow: found.has_overflow,
             windows_ms: Vec::new(),
             periods: of_routes.chain([(String::new(), EncodedPeriods(periods.total))]).collect(),
+            missing: Missing::default(),
         })
+    }
+
+    async fn find_missing(&self, version: &mut VersionRollups, span: Range<Minute>) -> Result<(), Error> {
+        let counted = version.total.as_ref().map_or(0, |total| total.0.count());
+        version.missing = self.lacks(span).await?.missing(Within::default(), counted);
+        Ok(())
+    }
+
+    async fn lacks(&self, span: Range<Minute>) -> Result<Lacks, Error> {
+        self.query.lacks_in(&[AppFilter::named(self.app)], span, self.times, self.consistency).await
     }
 
     fn scan(&self, periods: Spans, reduction: Reduction) -> Scan {

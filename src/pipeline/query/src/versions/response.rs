@@ -10,7 +10,9 @@ use crate::route_mix::RouteMix;
 use crate::scan::accumulator::Criterion;
 use crate::significance::Threshold;
 use hourmark_model::domain::{Quantile, SketchConfig, Statistic};
-use hourmark_result_rows::{Caveats, Cell, Comparison, Measured, Row, Times, Value, Verdict, unflatten};
+use hourmark_result_rows::{
+    Caveats, Cell, Comparison, Judgement, Measured, Row, Times, UndecidedReason, Value, Verdict, unflatten,
+};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -34,6 +36,11 @@ pub struct CompareResponse {
     /// The verdict on the new version: `worse` or else `better` if that is the verdict on the total or on any route, and otherwise the
     /// verdict on the total. Null unless both versions have events.
     pub verdict: Option<Verdict>,
+    /// Present if missing requests or unknown outcomes could overturn the verdict on the total, or make a route worse. `verdict` is then
+    /// `undecided_few_requests`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub undecided_reason: Option<UndecidedReason>,
     /// All events of the two versions, including those without a route. For `verdicts` and `significant`, the baseline is weighted to
     /// the new version's mix of routes. The other fields are not weighted.
     pub total: ComparedVersions,
@@ -81,7 +88,8 @@ pub struct ComparedVersions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = VersionVerdicts)]
 pub struct Verdicts {
-    /// All statistics together: the first of their verdicts in the order of the type's values.
+    /// All statistics together: the first of their verdicts in the order of the type's values. One with an `undecided_reason`
+    /// comes right after `worse`.
     pub overall: Verdict,
     /// The error rate. Null unless both versions have events with an outcome.
     pub errors: Option<Verdict>,
@@ -93,6 +101,10 @@ pub struct Verdicts {
     pub p95: Verdict,
     /// The 99th percentile.
     pub p99: Verdict,
+    /// Present if missing requests or unknown outcomes leave any of these verdicts `undecided_few_requests`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub undecided_reason: Option<UndecidedReason>,
 }
 
 /// How the new version differs. A statistic is null if it is the same, is undecided, or cannot be compared.
@@ -134,39 +146,46 @@ impl CompareResponse {
     pub fn new(pair: VersionPair, measures: &Measures, sketch: &SketchConfig) -> CompareResponse {
         let VersionPair { app_id, times, caveats, current, baseline, concurrent, .. } = pair;
         let tested = concurrent.as_ref().unwrap_or(&baseline);
+        // Also returns what a route adds to the verdict on the whole version.
         let compare = |route: &str, threshold: Threshold, mix: Option<&RouteMix<'_>>| {
             let before = baseline.row(route);
             let now = current.row(route);
             let change = before.zip(now).map(|(before, now)| {
-                measures.compare(&Noise::between(before, now, Threshold::SINGLE, sketch), before.0, 1.0)
+                let noise = Noise::between(before, now, Threshold::SINGLE, sketch);
+                measures.compare(Judge::new(before.0, &noise, [baseline.missing, current.missing]), 1.0)
             });
             let paired = concurrent.as_ref().and_then(|concurrent| concurrent.row(route));
-            let verdicts = paired.or(before).zip(now).and_then(|(before, now)| {
+            let missing = [paired.map_or(baseline.missing, |_| tested.missing), current.missing];
+            let judged = paired.or(before).zip(now).and_then(|(before, now)| {
                 let noise = Noise { is_paired: paired.is_some(), ..Noise::between(before, now, threshold, sketch) };
-                Verdicts::new(Judge { before: before.0, noise: &noise, mix })
+                let judge = Judge { mix, ..Judge::new(before.0, &noise, missing) };
+                Verdicts::new(judge).map(|verdicts| (verdicts, verdicts.for_version(judge)))
             });
-            ComparedVersions {
+            let (verdicts, for_version) = judged.unzip();
+            let versions = ComparedVersions {
                 current: now.map(|now| measures.of(now.0)),
                 baseline: before.map(|before| measures.of(before.0)),
                 change,
                 verdicts,
                 significant: verdicts.map(Differences::of).unwrap_or_default(),
-            }
+            };
+            (versions, for_version.flatten())
         };
         let names: BTreeSet<&String> = current.routes.keys().chain(baseline.routes.keys()).collect();
         let threshold = Threshold::among(current.routes.len() + baseline.routes.len() - names.len());
         let mut routes = Vec::new();
+        let mut of_routes = Vec::new();
         for route in names {
-            let versions = compare(route, threshold, None);
+            let (versions, for_version) = compare(route, threshold, None);
             routes.push(ComparedRoute { route: route.clone(), versions });
+            of_routes.extend(for_version);
         }
         routes.sort_by_key(|route| Reverse(route.versions.current.as_ref().map(|current| current.numbers.count)));
-        let total = compare("", Threshold::SINGLE, route_mix(tested, &current, sketch).as_ref());
-        let overall = |row: &ComparedVersions| row.verdicts.map(|verdicts| verdicts.overall);
-        let of_routes = routes.iter().filter_map(|route| overall(&route.versions));
-        let verdict = of_routes.filter(|verdict| verdict.is_difference()).chain(overall(&total)).min();
+        let (total, _) = compare("", Threshold::SINGLE, route_mix(tested, &current, sketch).as_ref());
+        let overall = Judgement::of_all(total.verdicts.map(Verdicts::judgement).into_iter().chain(of_routes));
         CompareResponse {
-            verdict,
+            verdict: overall.map(|overall| overall.verdict),
+            undecided_reason: overall.and_then(|overall| overall.undecided_reason),
             times,
             app_id,
             version: current.version,
@@ -193,14 +212,45 @@ impl<'de> Deserialize<'de> for ComparedRoute {
 }
 
 impl Verdicts {
-    fn new(judge: Judge<'_>) -> Option<Verdicts> {
-        let percentile = |q: f64| judge.verdict(Criterion::Latency(Statistic::Quantile(Quantile::new(q)?)));
-        let errors = judge.verdict(Criterion::ErrorRate);
-        let average = judge.verdict(Criterion::Latency(Statistic::Average))?;
-        let [median, p95, p99] = [percentile(0.5)?, percentile(0.95)?, percentile(0.99)?];
-        let overall = [average, median, p95, p99].into_iter().chain(errors).min()?;
-        Some(Verdicts { overall, errors, average, median, p95, p99 })
+    /// Returns the verdict on all statistics together, with its reason.
+    pub fn judgement(self) -> Judgement {
+        let undecided_reason = self.undecided_reason.filter(|_| self.overall != Verdict::Worse);
+        Judgement { verdict: self.overall, undecided_reason }
     }
+
+    fn new(judge: Judge<'_>) -> Option<Verdicts> {
+        let errors = judge.judgement(Criterion::ErrorRate);
+        let average = judge.judgement(Criterion::Latency(Statistic::Average))?;
+        let [median, p95, p99] = percentiles().map(|percentile| judge.judgement(percentile));
+        let [median, p95, p99] = [median?, p95?, p99?];
+        let all = errors.into_iter().chain([average, median, p95, p99]);
+        let overall = judge.overall(all.clone())?;
+        Some(Verdicts {
+            overall: overall.verdict,
+            errors: errors.map(|errors| errors.verdict),
+            average: average.verdict,
+            median: median.verdict,
+            p95: p95.verdict,
+            p99: p99.verdict,
+            undecided_reason: all.chain([overall]).find_map(|one| one.undecided_reason),
+        })
+    }
+
+    /// Returns what these verdicts on a route add to that on the whole version: a difference, or that the route may be worse.
+    ///
+    /// All losses of the app count against each route, so a few of them leave the averages of most routes undecided.
+    fn for_version(self, judge: Judge<'_>) -> Option<Judgement> {
+        if self.overall.is_difference() {
+            return Some(self.judgement());
+        }
+        let mut bounded = std::iter::once(Criterion::ErrorRate).chain(percentiles());
+        let reason = bounded.find_map(|criterion| judge.worsened_by(criterion))?;
+        Some(Judgement::new(self.overall, Some(reason)))
+    }
+}
+
+fn percentiles() -> [Criterion; 3] {
+    [0.5, 0.95, 0.99].map(|q| Criterion::Latency(Statistic::Quantile(Quantile::new(q).expect("it is from 0 to 1"))))
 }
 
 impl Differences {
@@ -237,7 +287,8 @@ impl Tabular for CompareResponse {
                 verdicts: versions.verdicts,
             })
         });
-        Csv { overflowed: Some(self.overflowed), ..Csv::of(&lines.collect::<Vec<_>>(), &["route", FIXED_COLUMNS]) }
+        let rows = Csv::of(&lines.collect::<Vec<_>>(), &["route", FIXED_COLUMNS]);
+        Csv { overflowed: Some(self.overflowed), ..rows }.with_coverage(&self.caveats)
     }
 }
 
@@ -256,6 +307,7 @@ mod tests {
     use crate::request::measures::MeasureParameters;
     use crate::versions::EncodedRollup;
     use hourmark_model::domain::{Minute, NS_PER_MS, Outcome, ResponseTime, Rollup};
+    use hourmark_result_rows::Missing;
 
     /// The total and each route have 1,000 events.
     fn version(routes: usize, errors: usize, ms: u64) -> VersionRollups {
@@ -292,6 +344,21 @@ mod tests {
             let verdicts = response.routes[0].versions.significant;
             assert_eq!((verdicts.errors, verdicts.median), (expected, Some(Difference::Better)), "{routes} {errors}");
             assert_eq!(response.total.significant.errors, worse);
+        }
+    }
+
+    #[test]
+    fn a_version_is_undecided_if_its_losses_could_make_one_route_worse() {
+        let with_lost = |lost| {
+            let mut large = version(1, 100, 100);
+            let route = large.routes["/0"].0.clone();
+            let total = &mut large.total.as_mut().unwrap().0;
+            (0..999).for_each(|_| total.merge(&route, &SketchConfig::default()));
+            VersionRollups { missing: Missing { lost, ..Missing::default() }, ..large }
+        };
+        for (lost, reason) in [(1, None), (100, Some(UndecidedReason::LostRequests))] {
+            let response = compare(with_lost(0), with_lost(lost));
+            assert_eq!((response.total.verdicts.unwrap().overall, response.undecided_reason), (Verdict::Same, reason));
         }
     }
 

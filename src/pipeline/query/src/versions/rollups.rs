@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hourmark_model::domain::{BucketBounds, Rollup};
 use hourmark_model::format::StoredRollup;
-use hourmark_result_rows::{Caveats, Times};
+use hourmark_result_rows::{Caveats, Missing, Times};
 use serde::de::Error as _;
 use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -81,6 +81,9 @@ pub struct VersionRollups {
     /// The busiest routes in equal periods, and with the empty name the total.
     #[serde(default)]
     pub periods: BTreeMap<String, EncodedPeriods>,
+    /// The requests that the app lacks in the time of the version. Any of them may belong to any of its routes.
+    #[serde(default, skip_serializing_if = "Missing::is_empty")]
+    pub missing: Missing,
 }
 
 impl VersionRollups {

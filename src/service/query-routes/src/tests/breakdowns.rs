@@ -138,10 +138,10 @@ async fn pages_of_an_outcome_are_full_and_skip_hours_without_it() {
 async fn quick_failures_spend_the_error_budget_but_count_as_below_the_limit() {
     let fake = fake();
     // In the first case, one event has no outcome.
-    for (filter, below, spent) in [("", 4, 1.2), ("&route=%3Dpay", 1, 2.0)] {
+    for (filter, below, spent, high) in [("", 4, 1.2, 1.6), ("&route=%3Dpay", 1, 2.0, 2.0)] {
         let summary = json_of(&fake, &format!("/v1/apps/shop/summary?below=150&slo=0.5{filter}")).await;
         assert_eq!(summary["below"]["count"], below);
-        assert_eq!(fields(&summary["slo"], "state spent spent_low spent_high"), json!(["missed", spent, spent, spent]));
+        assert_eq!(fields(&summary["slo"], "state spent spent_low spent_high"), json!(["missed", spent, spent, high]));
     }
 }
 

@@ -3,7 +3,7 @@
 use super::Router as _;
 use axum::body::Body;
 use axum::http::{Request, header};
-use hourmark_model::domain::{EventTime, Hour, QuarterHour, Window};
+use hourmark_model::domain::{Details, Event, EventTime, Hour, Outcome, QuarterHour, ResponseTime, Window};
 use hourmark_query_testing::{Fake, Leaders};
 use hourmark_server_testing::{ask, send};
 use proptest::prelude::*;
@@ -115,14 +115,11 @@ async fn steady_traffic_and_few_events_are_no_significant_change() {
 #[tokio::test]
 async fn shares_apdex_and_the_error_budget_are_those_of_the_events() {
     let fake = fake();
-    record(
-        &fake,
-        HOUR,
-        &[
-            ("a", &[[100; 6].as_slice(), &[299, 300, 1200, 1201]].concat()),
-            ("b", &[[10; 999].as_slice(), &[500]].concat()),
-        ],
-    );
+    record(&fake, HOUR, &[("a", &[[100; 6].as_slice(), &[299, 300, 1200, 1201]].concat())]);
+    for ms in [10; 999].into_iter().chain([500]) {
+        let succeeded = Details { outcome: Outcome::new(Some(200), None), ..Details::default() };
+        fake.record_event(&Event::new("b", Hour(HOUR).start(), ResponseTime(ms * MS), succeeded));
+    }
     let few = get_json(&fake, "/v1/apps/a/summary?last=30d&below=300&apdex=300&slo=90").await;
     assert_eq!(
         (&few["below"]["count"], &few["below"]["share_low"], &few["apdex"]["value"]),
@@ -130,8 +127,11 @@ async fn shares_apdex_and_the_error_budget_are_those_of_the_events() {
     );
     assert_eq!(
         few["slo"],
-        json!({"objective": 0.9, "state": "missed", "budget": 1.0, "spent": 3.0, "spent_low": 3.0, "spent_high": 3.0})
+        json!({"objective": 0.9, "state": "missed", "budget": 1.0, "spent": 3.0, "spent_low": 3.0, "spent_high": 10.0})
     );
+    // The events of `a` are fast enough, but have no outcome.
+    let blind = &get_json(&fake, "/v1/apps/a/summary?below=2s&slo=90").await["slo"];
+    assert_eq!([&blind["state"], &blind["undecided_reason"]], ["within_bounds", "unknown_outcomes"]);
     for (below, state) in [("300", "met"), ("10.001", "within_bounds"), ("10", "missed")] {
         assert_eq!(
             get_json(&fake, &format!("/v1/apps/b/summary?below={below}&slo=0.999")).await["slo"]["state"],

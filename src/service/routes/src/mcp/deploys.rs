@@ -17,7 +17,7 @@ pub async fn deploys(api: &Api, mut given: Parameters) -> Outcome {
     let wanted = given.take("version");
     let given = given.or_last("7d");
     let response: DeploysResponse = api.get(&given).await?;
-    let mut page = api.page_of_counts(&given, response.context()).await?;
+    let mut page = Page::of(api.now, &response.context());
     let newest_first = Vec::from_iter(response.deploys.iter().rev());
     match newest_first.iter().find(|deploy| wanted.as_deref().is_none_or(|version| deploy.version == version)) {
         Some(deploy) => judge(api, given.get("app_id").unwrap_or_default(), deploy, &mut page).await?,
@@ -57,6 +57,9 @@ async fn judge(api: &Api, app: &str, deploy: &Deploy, page: &mut Page) -> Result
         if let (Some(old), Some(new)) = (statuses(&baseline.numbers), statuses(&current.numbers)) {
             page.line(format!("Statuses of the old version: {old}. Of the new one: {new}. A 4xx is not an error."));
         }
+        if let Some(reason) = comparison.undecided_reason {
+            page.line(format!("The verdict on this version is undecided ({}).", reason.words()));
+        }
         let is_changed =
             |route: &ComparedVersions| route.verdicts.is_none_or(|verdicts| verdicts.overall.is_difference());
         let changed = comparison.routes.iter().filter(|route| is_changed(&route.versions));
@@ -80,17 +83,19 @@ fn row(name: &str, compared: &ComparedVersions) -> String {
     let cells = [
         pair(|side| side.map_or(0, |side| side.count).to_string()),
         pair(|side| percent(side.and_then(|side| side.error_rate))),
-        pair(|side| number(side.map(|side| side.average_ms.as_f64()))),
-        pair(|side| number(side.map(|side| side.median_ms.as_f64()))),
+        pair(|side| number(side.and_then(|side| Some(side.known(side.average_ms)?.as_f64())))),
+        pair(|side| number(side.and_then(|side| Some(side.known(side.median_ms)?.as_f64())))),
         pair(|side| number(side.and_then(|side| quantile(side, 0.95)))),
         pair(|side| number(side.and_then(|side| quantile(side, 0.99)))),
     ];
     format!("{name},{},{}", cells.join(","), compared.verdicts.map_or("only one version has it".to_owned(), verdicts))
 }
 
-fn verdicts(Verdicts { overall, errors, average, median, p95, p99 }: Verdicts) -> String {
+fn verdicts(verdicts: Verdicts) -> String {
+    let Verdicts { errors, average, median, p95, p99, .. } = verdicts;
     let times = [("average", average), ("median", median), ("p95", p95), ("p99", p99)];
     let all = errors.map(|verdict| ("errors", verdict)).into_iter().chain(times);
     let differences = all.clone().filter(|(_, verdict)| verdict.is_difference());
-    verdict_list(differences.map(|(name, verdict)| format!("{name} {}", verdict.name())).collect(), all, Some(overall))
+    let differences = differences.map(|(name, verdict)| format!("{name} {}", verdict.name())).collect();
+    verdict_list(differences, all, Some(verdicts.judgement()))
 }

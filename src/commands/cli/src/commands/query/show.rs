@@ -5,7 +5,7 @@ use crate::queries::flags::Filter;
 use hourmark_console::failure::Failure;
 use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::screen::Screen;
-use hourmark_console::output::statistics::{Statistic, decimals, status_column, undecided_column};
+use hourmark_console::output::statistics::{Statistic, decimals, missing_column, status_column, undecided_column};
 use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::{Clock, Step};
 use hourmark_console::output::{Format, chart, json, table};
@@ -87,6 +87,7 @@ impl View<'_> {
             }
             columns.push(column);
         }
+        columns.extend(missing_column(rows));
         columns.extend(status_column(rows));
         let names = Column::left(step.noun(), NEEDED, labels.iter().cloned());
         let title = screen.wrap(&format!(
@@ -130,7 +131,7 @@ impl View<'_> {
         if before.is_some() {
             columns.push(values("before", before));
             columns.push(Column::right("change", NEEDED, statistics.iter().map(|statistic| statistic.change(row))));
-            columns.extend(undecided_column(statistics.iter().map(|statistic| statistic.verdict(row))));
+            columns.extend(undecided_column(statistics.iter().map(|statistic| statistic.judgement(row))));
         }
         let bounds: Vec<_> = statistics.iter().map(|statistic| bounds(*statistic, row).unwrap_or_default()).collect();
         if bounds.iter().any(|bounds| !bounds.is_empty()) {

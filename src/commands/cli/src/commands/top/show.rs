@@ -4,7 +4,7 @@ use crate::queries::flags::Filter;
 use crate::queries::rows;
 use hourmark_console::output::row::Row;
 use hourmark_console::output::screen::Screen;
-use hourmark_console::output::statistics::{Statistic, decimals, status_column, undecided_column};
+use hourmark_console::output::statistics::{Statistic, decimals, missing_column, status_column, undecided_column};
 use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{chart, table};
@@ -115,7 +115,7 @@ impl View<'_> {
             let cells = before.iter().map(|row| ranked.cell(*row, decimals));
             columns.push(Column::right(format!("{title} before"), NEEDED, cells));
             columns.push(Column::right("change", NEEDED, rows.iter().map(|row| ranked.change(row))));
-            columns.extend(undecided_column(rows.iter().map(|row| ranked.verdict(row))));
+            columns.extend(undecided_column(rows.iter().map(|row| ranked.judgement(row))));
         }
         if self.screen.has_charts {
             let length = |(place, row): (usize, &&Row)| {
@@ -132,6 +132,7 @@ impl View<'_> {
             let curves = rows.iter().map(|row| chart::small_curve(row.context.curve.as_deref().unwrap_or_default()));
             columns.push(Column::charts(format!("{title} over 24 hours"), 1, curves));
         }
+        columns.extend(missing_column(rows));
         columns.extend(status_column(rows));
         columns
     }

@@ -2,7 +2,7 @@
 
 import { h } from "./components/dom.js";
 import { countText, counted, durationText, moment, shortName, visibleName, whole } from "./components/format.js";
-import { BUCKETS_NOTE, VERDICT_TITLES, bucketMark, errorRateText, isDifference, sumMark } from "./components/statistics.js";
+import { BUCKETS_NOTE, bucketMark, errorRateText, hasTimes, isDifference, sumMark, verdictTitle } from "./components/statistics.js";
 import { hasOtherStatuses, rejectsMore } from "./components/statuses.js";
 import { card, dropdown, head, nameText, table } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
@@ -11,18 +11,23 @@ import { moreRowsLink } from "./table.js";
 
 const VERSION_ROWS = 10;
 
+/** @param {Statistics} statistics @param {string} mark @param {number} ms */
+function timeText(statistics, mark, ms) {
+  return hasTimes(statistics) ? mark + durationText(ms) : "–";
+}
+
 /** @param {Statistics} statistics @param {number} q */
 function quantileText(statistics, q) {
   const found = statistics.quantiles.find(quantile => quantile.q === q);
-  return found ? bucketMark(statistics) + durationText(found.value_ms) : "–";
+  return found ? timeText(statistics, bucketMark(statistics), found.value_ms) : "–";
 }
 
-/** @type {{label: string, text: (statistics: Statistics) => string, test?: keyof NonNullable<VersionRow["verdicts"]>}[]} */
+/** @type {{label: string, text: (statistics: Statistics) => string, test?: VersionTest}[]} */
 const VERSION_COLUMNS = [
   { label: "Requests", text: statistics => countText(statistics) },
   { label: "Errors", text: errorRateText, test: "errors" },
-  { label: "Average", text: statistics => sumMark(statistics) + durationText(statistics.average_ms), test: "average" },
-  { label: "Median", text: statistics => bucketMark(statistics) + durationText(statistics.median_ms), test: "median" },
+  { label: "Average", text: statistics => timeText(statistics, sumMark(statistics), statistics.average_ms), test: "average" },
+  { label: "Median", text: statistics => timeText(statistics, bucketMark(statistics), statistics.median_ms), test: "median" },
   { label: "p95", text: statistics => quantileText(statistics, 0.95), test: "p95" },
   { label: "p99", text: statistics => quantileText(statistics, 0.99), test: "p99" },
 ];
@@ -42,7 +47,7 @@ function versionRow({ route, current, baseline, verdicts }, app) {
     const betterTone = verdicts?.errors === "worse" || isMisleading ? "plain" : "good";
     return h(
       "td.number",
-      { title: verdict ? VERDICT_TITLES[verdict] : undefined },
+      { title: verdict ? verdictTitle(verdict, verdicts?.undecided_reason) : undefined },
       isDifference(verdict) && [h(`span.change.${verdict === "worse" ? "bad" : betterTone}`, {}, verdict), " "],
       h("span.unit", {}, baseline ? text(baseline) : "–", " → "),
       current ? text(current) : "–",
@@ -53,9 +58,10 @@ function versionRow({ route, current, baseline, verdicts }, app) {
 
 /**
  * Puts the node's verdict on these rows into words.
- * @param {Verdict | null | undefined} verdict @param {VersionRow[]} rows @param {VersionPair} pair
+ * @param {Verdict | null | undefined} verdict @param {UndecidedReason | undefined} reason
+ * @param {VersionRow[]} rows @param {VersionPair} pair
  */
-function verdictText(verdict, rows, pair) {
+function verdictText(verdict, reason, rows, pair) {
   const version = shortName(pair.version);
   const baseline = shortName(pair.baseline);
   if (!rows.some(row => row.current)) return `${version} has no requests here in this time range.`;
@@ -64,7 +70,7 @@ function verdictText(verdict, rows, pair) {
   if (verdict !== "worse" && rejectsMore(rows[0].current, rows[0].baseline)) return `${version} has a higher 4xx rate than ${baseline}.`;
   if (verdict === "same") return `${version} performs the same as ${baseline}.`;
   if (verdict === "undecided_chance") return `Undecided: chance can explain the differences between ${version} and ${baseline}.`;
-  if (!isDifference(verdict)) return `${VERDICT_TITLES[verdict]} to rule out a difference between ${version} and ${baseline}.`;
+  if (!isDifference(verdict)) return `${verdictTitle(verdict, reason)} to rule out a difference between ${version} and ${baseline}.`;
   const routes = rows.filter(row => row.route !== undefined && hasVerdict(row, verdict));
   return `${version} is ${verdict} than ${baseline}${routes.length ? ` on ${counted(routes.length, "route")}` : ""}.`;
 }
@@ -94,6 +100,7 @@ export function versionsCard(state, versions) {
   const routes = comparison.routes.toSorted((one, other) => Number(hasVerdict(other, "worse")) - Number(hasVerdict(one, "worse")));
   const rows = state.route ? routes.filter(row => row.route === state.route) : [comparison.total, ...routes];
   const verdict = state.route ? rows[0]?.verdicts?.overall : comparison.verdict;
+  const reason = state.route ? rows[0]?.verdicts?.undecided_reason : comparison.undecided_reason;
   const limit = Number(state.rows) || VERSION_ROWS;
   const isCut = rows.length > limit + 1;
   const deploy = deploys.findLast(({ version }) => version === pair.version);
@@ -105,7 +112,7 @@ export function versionsCard(state, versions) {
   return card(
     "Compare versions",
     selectors,
-    h("p.remark", {}, h("b", {}, verdictText(verdict, rows, pair)), deploy && deployText(deploy)),
+    h("p.remark", {}, h("b", {}, verdictText(verdict, reason, rows, pair)), deploy && deployText(deploy)),
     h("div.versions", {}, table("Version comparison", heads, body)),
     h("footer", {}, h("span", {}, showing, `Marked differences are beyond chance, ${basis}.`, estimates), isCut && moreRowsLink(limit)),
   );

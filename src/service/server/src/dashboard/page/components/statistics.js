@@ -33,19 +33,30 @@ export function sumMark(statistics) {
   return statistics.sum_estimated ? "≈" : "";
 }
 
+/** Returns whether any request has a duration. Otherwise the response times mean nothing. @param {Statistics} statistics */
+export function hasTimes(statistics) {
+  return statistics.untimed_count !== statistics.count;
+}
+
+/** Says how many failures have no duration, if there are any. @param {Statistics | null | undefined} statistics */
+export function untimedNote(statistics) {
+  const count = statistics?.untimed_count;
+  return count ? `The response times leave out ${counted(count, "failed request")} without a duration.` : undefined;
+}
+
 /** Shows the average. @param {Statistics} statistics @returns {Child} */
 export function averageAmount(statistics) {
-  return [sumMark(statistics), amount(duration(statistics.average_ms))];
+  return hasTimes(statistics) ? [sumMark(statistics), amount(duration(statistics.average_ms))] : "–";
 }
 
 /** Shows the minimum or the maximum, if it is that of a real request. @param {Statistics} statistics @param {"min" | "max"} which */
 export function extremeAmount(statistics, which) {
-  return statistics[`${which}_unknown`] ? "–" : amount(duration(statistics[`${which}_ms`]));
+  return statistics[`${which}_unknown`] || !hasTimes(statistics) ? "–" : amount(duration(statistics[`${which}_ms`]));
 }
 
 /** Shows a percentile of `statistics`. @param {Statistics} statistics @param {number} ms @returns {Child} */
 export function latencyAmount(statistics, ms) {
-  return [bucketMark(statistics), amount(duration(ms))];
+  return hasTimes(statistics) ? [bucketMark(statistics), amount(duration(ms))] : "–";
 }
 
 /** Returns whether either period has events from histogram buckets. @param {Compared} statistics */
@@ -54,7 +65,7 @@ export function involvesBuckets(statistics) {
 }
 
 /** @type {Record<Verdict, string>} */
-export const VERDICT_TITLES = {
+const VERDICT_TITLES = {
   worse: "Worse, beyond chance",
   better: "Better, beyond chance",
   undecided_buckets: "Undecided: the histogram buckets are too coarse",
@@ -62,6 +73,18 @@ export const VERDICT_TITLES = {
   undecided_chance: "Undecided: could be chance",
   same: "A large change is ruled out",
 };
+
+/** @type {Partial<Record<UndecidedReason, string>>} */
+const MISSING_TITLES = {
+  unknown_outcomes: "Undecided: too many outcomes are unknown",
+  lost_requests: "Undecided: too many requests were lost",
+  lagging_source: "Undecided: a source is too far behind",
+};
+
+/** @param {Verdict} verdict @param {UndecidedReason | undefined} reason says more than `undecided_few_requests` */
+export function verdictTitle(verdict, reason) {
+  return (verdict === "undecided_few_requests" && reason && MISSING_TITLES[reason]) || VERDICT_TITLES[verdict];
+}
 
 /** @param {Verdict | null | undefined} verdict */
 export function isDifference(verdict) {
@@ -78,7 +101,7 @@ export function changeTone(change) {
 /** @param {Change | undefined} change @param {Tone} tone @param {string} mark precedes the size of the change */
 export function changeBadge(change, tone = changeTone(change), mark = "") {
   if (!change) return h("span.change.plain", { title: "Nothing to compare with in the earlier period" }, "–");
-  const title = change.verdict ? VERDICT_TITLES[change.verdict] : "Statistically significant";
+  const title = change.verdict ? verdictTitle(change.verdict, change.undecided_reason) : "Statistically significant";
   if (change.verdict === "same") return h("span.change.plain", { title }, mark, "same");
   // A value that stays at zero has no ratio.
   const ratio = change.ratio ?? (change.direction === "higher" ? Infinity : 1);

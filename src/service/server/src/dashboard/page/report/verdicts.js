@@ -81,8 +81,9 @@ export function differencesCard(subjects, missing, caveats) {
   const heads = [head("Name", "name"), ["Statistic", "Baseline", "This run", "Change"].map(label => head(label))];
   const more = missing.length > DIFFERENCES_MAX ? ` and ${whole(missing.length - DIFFERENCES_MAX)} more` : "";
   const undecided = subjects.filter(([, statistics]) => hasFewRequests(statistics.change)).length;
+  const causes = subjects.some(([, statistics]) => statistics.change?.undecided_reason) ? "Chance or missing requests" : "Chance";
   const remarks = [
-    undecided > 0 && `Some changes of ${counted(undecided, "row")} are undecided, because there are too few requests.`,
+    undecided > 0 && `Some changes of ${counted(undecided, "row")} are undecided, because too few requests were counted.`,
     shown.length < rows.length && `Not shown: ${counted(rows.length - shown.length, "smaller improvement")}.`,
     missing.length > 0 && `Only in the baseline: ${missing.slice(0, DIFFERENCES_MAX).map(visibleName).join(", ")}${more}.`,
     ...caveats,
@@ -95,7 +96,7 @@ export function differencesCard(subjects, missing, caveats) {
     worse > 0 && statusText("bad", `${whole(worse)} worse`),
     rows.length > 0
       ? h("div.differences", {}, table("Differences", heads, shown.map(differenceRow)))
-      : h("p.remark", {}, "Chance can explain all changes of the error rate, median, p95 and p99."),
+      : h("p.remark", {}, `${causes} can explain all changes of the error rate, median, p95 and p99.`),
     remarks.length > 0 && h("footer", {}, h("span", {}, remarks.join(" "))),
   );
 }
