@@ -7,6 +7,7 @@ use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_detect::{Edge, RollupPage, RollupPages, RollupSource, Selection};
 use hourmark_model::domain::{AppId, EventTime, Hour, Minute, SketchConfig, slot_of};
+use hourmark_model::format::PrometheusSource;
 use hourmark_query::Query;
 use hourmark_query::error::Error;
 use hourmark_query::request::Consistency;
@@ -57,7 +58,8 @@ impl RollupSource for Scans {
     }
 
     fn read_until(&self, app: &AppId) -> Option<EventTime> {
-        self.query.app_read_until(app)
+        // The detector allows for the interval of the scrapes itself.
+        self.query.app_read_until(app).map(|until| EventTime(until.0 + PrometheusSource::SCRAPE_INTERVAL_MS))
     }
 
     async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, hourmark_detect::Error> {

@@ -2,8 +2,8 @@
 //! `/v1/deploys`, `/v1/exemplars`, `/v1/calls` and `/v1/compare`, and the reads of `/v1/events`.
 //!
 //! Every result but an export or events has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while it is the same. The
-//! tag is a hash of the response, so it changes exactly when a number does. A local result says in `as_of` how old it is, which changes
-//! all the time: its tag covers everything else, and is therefore weak.
+//! tag is a hash of the response, so it changes exactly when a number or the coverage does. A local result says in `as_of` how old it
+//! is, which changes all the time: its tag covers everything else, and is therefore weak.
 
 mod attention;
 mod calls;
@@ -24,8 +24,6 @@ mod shortcut;
 mod tests;
 mod top;
 
-pub use prometheus::{DiscardSource, warn_of_discards};
-
 use axum::extract::Request;
 use axum::response::Response;
 use hourmark_attention::Attention;
@@ -36,14 +34,16 @@ use hourmark_query::Query;
 use hourmark_query::cache::responses::HourKey;
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::gaps::OutOfScope;
+use hourmark_query::lacks::{Lacks, Within};
 use hourmark_query::request::grid::Grid;
+use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::request::{self, Consistency, ConsistencyName};
 use hourmark_query::response::body::Encoding;
 use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppsResponse, HourResponse, HoursResponse, SummaryResponse};
-use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::{Accumulator, Reduction};
-use hourmark_result_rows::{Caveats, Times};
+use hourmark_query::scan::{EventFilter, Scan};
+use hourmark_result_rows::{Caveats, Times, UnknownOutcomes};
 use hourmark_scan::{AppFilter, AppSelection, HourSelection, Spans};
 use hourmark_server::access::Caller;
 use hourmark_server::api::{
@@ -321,7 +321,7 @@ async fn hours(query: Query, Incoming { caller, path, parameters, headers, .. }:
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
         match query.hours(selection, &consistency, writer).await {
             Ok((result, as_of)) => exchange.respond(result, as_of.as_ref()),
-            Err(error) => Ok(app_error_response(&query, error, &app, Searched::default())),
+            Err(error) => Ok(app_error_response(&query, error, &app, Searched::default(), &consistency).await),
         }
     };
     exchange.finish(response.await)
@@ -338,21 +338,36 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
         let measures = measures.with_histogram(given.get(&HISTOGRAM))?;
         let filter = event_filter(&given)?;
         let consistency = consistency(&query, &given)?;
+        let apps = [AppFilter::named(&app)];
         let read_summary = async |grid: Grid| {
             let (mut summary, as_of) = query.summary(&app, &range, grid, &filter, &consistency).await?;
             let selected = range.selected_with(before.as_ref(), grid);
             let mut has_overflow = summary.has_overflow;
             if summary.hours == 0 {
-                let left_out = query.left_out(&[AppFilter::named(&app)], &filter, &range, grid, &consistency).await?;
-                let searched =
-                    Searched { filter: filter.clone(), cut: range.cut(grid), selected, left_out, has_overflow };
+                let period = range.period(grid);
+                let mut searched = Searched {
+                    times: range.times_in(&period, grid),
+                    period,
+                    filter: filter.clone(),
+                    unknown_outcomes: UnknownOutcomes::default(),
+                    cut: range.cut(grid),
+                    selected,
+                    left_out: query.left_out(&apps, &filter, &range, grid, &consistency).await?,
+                    has_overflow,
+                };
+                if filter.outcome.is_some() {
+                    let any_outcome = EventFilter { outcome: None, ..filter.clone() };
+                    let (all, _) = query.summary(&app, &range, grid, &any_outcome, &consistency).await?;
+                    searched.unknown_outcomes = UnknownOutcomes::of_rollup(&all.rollup);
+                }
                 let error = Error::NoEvents { is_known: summary.is_known, as_of };
-                return Ok(Err(app_error_response(&query, error, &app, searched)));
+                return Ok(Err(app_error_response(&query, error, &app, searched, &consistency).await));
             }
+            let lacks = read_lacks(&query, &apps, &range, grid, &consistency).await?;
+            let mut compared_coverage = None;
             let (compared, mut change) = (before.as_ref().map(|before| before.period(grid)), None);
             let mut compared_incomplete = None;
             if let Some((before, period)) = before.as_ref().zip(compared.clone()) {
-                let apps = vec![AppFilter::named(&app)];
                 compared_incomplete = query.incomplete(&apps, period.start, &consistency).await?;
                 let (mut earlier, ..) = query.summary(&app, before, grid, &filter, &consistency).await?;
                 let span_ratio = range.span_ratio(before, grid);
@@ -360,21 +375,25 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
                     let periods = [period, range.period(grid)];
                     let sides = vec![&mut earlier.rollup, &mut summary.rollup];
                     Box::pin(query.mark_sides(&app, periods.clone(), sides, &consistency)).await?;
-                    let scan = Scan::new(apps, Spans(periods.into()), Reduction::Totals).filtered(&filter);
+                    let scan = Scan::new(apps.to_vec(), Spans(periods.into()), Reduction::Totals).filtered(&filter);
                     let scan = range.restrict(scan, grid);
-                    let totals = vec![(0, earlier.rollup), (1, summary.rollup.clone())];
+                    let totals = vec![(0, earlier.rollup.clone()), (1, summary.rollup.clone())];
                     let found = Arc::new(Accumulator { totals, ..Accumulator::default() });
-                    change = query.changes(scan, &found, &measures, span_ratio, &consistency).await?.total;
+                    let of_both = query.lacks(&apps, &scan.periods, &scan.times, &consistency).await?;
+                    change = query.changes(scan, &found, &of_both, &measures, span_ratio, &consistency).await?.total;
                 }
+                let earlier_lacks = read_lacks(&query, &apps, before, grid, &consistency).await?;
+                compared_coverage = earlier_lacks.coverage(Within::default(), [&earlier.rollup]);
                 has_overflow |= earlier.has_overflow;
             }
             let Times { from, to } = Times::from(&range.period(grid));
+            let missing = lacks.missing(Within::default(), summary.rollup.count());
             let result = SummaryResponse {
                 app_id: app.to_string(),
                 from,
                 to,
                 hours: summary.hours,
-                measured: measures.of(&summary.rollup),
+                measured: measures.with_missing(&summary.rollup, missing),
                 overflowed: filter.has_series().then_some(has_overflow),
                 change,
                 caveats: Caveats {
@@ -382,6 +401,8 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
                     compared_incomplete,
                     selected,
                     cut: range.cut_with(before.as_ref(), grid),
+                    coverage: lacks.coverage(Within::default(), [&summary.rollup]),
+                    compared_coverage,
                     ..Caveats::default()
                 },
                 as_of: None,
@@ -396,6 +417,17 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
         exchange.respond(exchange.encoding.write(&result), as_of.as_ref())
     };
     exchange.finish(response.await)
+}
+
+async fn read_lacks(
+    query: &Query,
+    apps: &[AppFilter],
+    range: &TimeRange,
+    grid: Grid,
+    consistency: &Consistency,
+) -> Result<Lacks, Error> {
+    let period = range.period(grid);
+    query.lacks_in(apps, period.clone(), &range.times_in(&period, grid), consistency).await
 }
 
 async fn apps(query: Query, Incoming { caller, parameters, headers, .. }: Incoming) -> Response {

@@ -35,7 +35,7 @@ struct Lag {
     read_until: Option<EventTime>,
     /// When it was last seen lagging.
     lagged_ms: Option<u64>,
-    /// Follows `read_until`, except during a lag and its grace period.
+    /// Follows `read_until`, except during the grace period after a lag.
     trusted_until_ms: u64,
 }
 
@@ -57,7 +57,7 @@ impl Lags {
     /// Returns a function for the time before which all requests of a source have arrived. That is `None` if there is no such source.
     pub fn reader(&self) -> Arc<dyn Fn(SourceId) -> Option<EventTime> + Send + Sync> {
         let known = self.known.clone();
-        Arc::new(move |source| lock(&known).get(&source).map(|lag| EventTime(lag.trusted_until_ms)))
+        Arc::new(move |source| lock(&known).get(&source).map(Lag::requests_until))
     }
 
     /// Says why the results for the apps of each source may lack requests, if they may.
@@ -113,11 +113,18 @@ impl Lag {
     /// `reported` is `None` if no reader has answered, as during a failover.
     fn observe(&mut self, reported: Option<EventTime>, now_ms: u64) {
         self.read_until = self.read_until.max(reported);
-        if self.is_behind(now_ms) {
+        let is_behind = self.is_behind(now_ms);
+        if is_behind {
             self.lagged_ms = Some(now_ms);
-        } else if self.lagged_ms.is_none_or(|lagged_ms| now_ms >= lagged_ms + GRACE_MS) {
+        }
+        if is_behind || self.lagged_ms.is_none_or(|lagged_ms| now_ms >= lagged_ms + GRACE_MS) {
             self.trusted_until_ms = self.read_until.map_or(0, |time| time.0);
         }
+    }
+
+    /// Returns the time before which all requests have arrived; 0 if no reader has reported yet.
+    fn requests_until(&self) -> EventTime {
+        EventTime(self.trusted_until_ms.saturating_sub(PrometheusSource::SCRAPE_INTERVAL_MS))
     }
 
     fn is_behind(&self, now_ms: u64) -> bool {
@@ -152,5 +159,14 @@ mod tests {
         assert_eq!(observe(Some(60), 500), (60, true));
         assert_eq!(observe(Some(490), 510), (60, false));
         assert_eq!(observe(Some(590), 620), (590, false));
+    }
+
+    #[test]
+    fn the_requests_of_a_source_that_stays_behind_end_a_scrape_before_its_position() {
+        let mut lag = Lag::default();
+        for read_ms in [600_000, 900_000] {
+            lag.observe(Some(EventTime(read_ms)), read_ms + 2 * PrometheusSource::LAG_MS_MAX);
+            assert_eq!(lag.requests_until(), EventTime(read_ms - 60_000));
+        }
     }
 }

@@ -81,6 +81,10 @@ pub struct PrometheusSelection {
 impl PrometheusSource {
     /// A source lags if it has not read the scrapes up to this age. With a scrape a minute, it is up to two minutes behind.
     pub const LAG_MS_MAX: u64 = 3 * MS_PER_MINUTE;
+
+    /// A request is in the next scrape after it, so the requests end up to this long before the scrapes that have been read. It is
+    /// Prometheus's default interval, and most servers scrape more often.
+    pub const SCRAPE_INTERVAL_MS: u64 = MS_PER_MINUTE;
 }
 
 impl PrometheusServer {

@@ -3,6 +3,7 @@
 //! If a range equals the step and is longer than a window, it is not rounded up: each window counts in the step in which it begins. With a
 //! 20-minute step and 15-minute windows, every third point therefore covers two windows, and the response has a warning.
 
+use super::ends::DataEnd;
 use super::limits::{MINUTE_HOURS_MAX, PromqlError, STEPS_MAX, bad};
 use super::minutes::{self, Asked, HOUR_MS, MINUTE_MS, Minutes, SECOND_MS};
 use super::plan::{Moment, Plan, Read, ResultType};
@@ -31,6 +32,14 @@ pub struct Columns {
     pub(super) times: Vec<i64>,
     /// The evaluation times of the result, each with its column.
     pub(super) steps: Vec<(i64, usize)>,
+}
+
+/// How the series with one [end](super::ends) are made from the periods of a scan.
+pub(super) struct Layout {
+    /// The places of the periods of each column.
+    pub places: Vec<Range<usize>>,
+    /// For a request metric, the scale of each column.
+    pub scales: Vec<Scale>,
 }
 
 /// What turns the count or sum of a range into its sample. It is a fraction, so that whole results stay whole.
@@ -84,8 +93,7 @@ impl Columns {
         for time in
             (0..=(requested.end - requested.start) / requested.step).map(|step| requested.start + step * requested.step)
         {
-            let is_like =
-                |last: &i64| plan.reads.iter().all(|read| columns.windows(read, *last) == columns.windows(read, time));
+            let is_like = |last: &i64| plan.reads.iter().all(|read| columns.has_same_windows(read, *last, time));
             if plan.tells_time || !columns.times.last().is_some_and(is_like) {
                 columns.times.push(time);
             }
@@ -125,19 +133,23 @@ impl Columns {
         time - read.offset_ms
     }
 
-    fn asked(&self, read: &Read, step: i64) -> Asked {
-        Asked { end_ms: self.time(read, step), range_ms: read.range_ms, is_fixed: !self.slides(read) }
+    fn asked(&self, read: &Read, data_end: Option<DataEnd>, step: i64) -> Asked {
+        Asked { end_ms: self.time(read, step), range_ms: read.range_ms, is_fixed: !self.slides(read), data_end }
+    }
+
+    fn has_same_windows(&self, read: &Read, step: i64, other_step: i64) -> bool {
+        read.ends.iter().all(|end| self.windows(read, end, step) == self.windows(read, end, other_step))
     }
 
     /// The numbers of the windows that a read covers at a step. For a request metric, they are those of minutes.
-    fn windows(&self, read: &Read, step: i64) -> Range<i64> {
-        let time = self.time(read, step);
+    fn windows(&self, read: &Read, end: Option<DataEnd>, step: i64) -> Range<i64> {
         if self.has_bars(read) {
-            return self.minutes.tile(time, read.range_ms);
+            return self.minutes.tile(self.asked(read, end, step));
         }
         if read.requests.is_some() {
-            return self.minutes.covered(self.asked(read, step));
+            return self.minutes.covered(self.asked(read, end, step));
         }
+        let time = self.time(read, step);
         if read.range_ms > 0 {
             return self.windows_before(time, read.range_ms);
         }
@@ -181,16 +193,17 @@ impl Columns {
     /// What to say if ranges are read longer than they are written.
     pub(super) fn warnings(&self, plan: &Plan) -> impl Iterator<Item = String> {
         let requests = plan.reads.iter().filter(|read| read.requests.is_some());
-        self.window_warnings(plan).chain(requests.filter_map(move |read| self.minute_warning(read)))
+        let of_minutes = move |read: &Read| read.ends.iter().find_map(|end| self.minute_warning(read, end));
+        self.window_warnings(plan).chain(requests.filter_map(of_minutes))
     }
 
-    fn minute_warning(&self, read: &Read) -> Option<String> {
+    fn minute_warning(&self, read: &Read, end: Option<DataEnd>) -> Option<String> {
         if self.has_bars(read) {
-            return self.bar_warning(read);
+            return self.bar_warning(read, end);
         }
         let is_rounded = |(step, _): &(i64, usize)| {
-            let exact = self.minutes.exact(self.asked(read, *step));
-            !exact.is_empty() && exact != self.windows(read, *step)
+            let exact = self.minutes.exact(self.asked(read, end, *step));
+            !exact.is_empty() && exact != self.windows(read, end, *step)
         };
         if self.steps.iter().any(is_rounded) {
             let Steps { start, step, .. } = self.requested;
@@ -204,16 +217,15 @@ impl Columns {
         }
         // A rate hardly depends on its range, and Grafana's `$__rate_interval` is rarely whole minutes.
         let added_ms = minutes::length(read.range_ms) * MINUTE_MS - read.range_ms;
-        let is_scaled = |time: &i64| self.scale(read, *time) != Scale::NONE;
+        let is_scaled = |time: &i64| self.scale(read, end, *time) != Scale::NONE;
         (!read.is_rate && added_ms > SECOND_MS && self.times.iter().any(is_scaled))
             .then(|| format!("[{}] is estimated from whole minutes, because the resolution is 1m", text(read.range_ms)))
     }
 
-    fn bar_warning(&self, read: &Read) -> Option<String> {
+    fn bar_warning(&self, read: &Read, end: Option<DataEnd>) -> Option<String> {
         let in_minutes = Minutes { from: Some(Hour(0)), ..self.minutes };
-        let is_rounded = |(step, _): &(i64, usize)| {
-            in_minutes.tile(self.time(read, *step), read.range_ms) != self.windows(read, *step)
-        };
+        let is_rounded =
+            |(step, _): &(i64, usize)| in_minutes.tile(self.asked(read, end, *step)) != self.windows(read, end, *step);
         if self.steps.iter().any(is_rounded) {
             let effect = match read.range_ms % HOUR_MS {
                 0 => "the current hour counts only when it is over",
@@ -243,39 +255,30 @@ impl Columns {
         })
     }
 
-    /// Returns the scale of each column, or nothing if the read is not of a request metric.
-    pub(super) fn scales(&self, read: &Read) -> Vec<Scale> {
-        self.times.iter().filter(|_| read.requests.is_some()).map(|time| self.scale(read, *time)).collect()
-    }
-
     /// A rate is for one second of the covered time, and an increase for the length of its range. Bars count each event once instead.
-    fn scale(&self, read: &Read, step: i64) -> Scale {
-        let covered = self.windows(read, step);
+    fn scale(&self, read: &Read, end: Option<DataEnd>, step: i64) -> Scale {
+        let covered = self.windows(read, end, step);
         let covered_seconds = (covered.end - covered.start) as f64 * 60.0;
         if read.is_rate {
             return Scale { times: 1.0, per: covered_seconds };
         }
-        let wanted_seconds = self.minutes.wanted_ms(self.asked(read, step)) / SECOND_MS as f64;
+        let wanted_seconds = self.minutes.wanted_ms(self.asked(read, end, step)) / SECOND_MS as f64;
         if self.has_bars(read) || wanted_seconds == covered_seconds {
             return Scale::NONE;
         }
         Scale { times: wanted_seconds, per: covered_seconds }
     }
 
-    /// The periods to scan for a read, and the places of those that each column is made of.
+    /// The periods to scan for a read, and a layout for each of its ends.
     ///
     /// They do not overlap, even where the ranges of columns do: a page of a scan would grow by the number of overlaps.
-    pub(super) fn periods(&self, read: &Read) -> Result<(Spans, Vec<Range<usize>>), PromqlError> {
-        let window_ms = if read.requests.is_some() { MINUTE_MS } else { self.window_ms() };
-        let possible = |window: i64| window.clamp(0, EventTime::end().0 as i64 / window_ms);
-        let windows = self.times.iter().map(|time| self.windows(read, *time));
-        let ranges: Vec<_> = windows.map(|windows| possible(windows.start)..possible(windows.end)).collect();
-        let mut borders: Vec<_> = ranges.iter().flat_map(|range| [range.start, range.end]).collect();
+    pub(super) fn periods(&self, read: &Read) -> Result<(Spans, Vec<Layout>), PromqlError> {
+        let of_ends: Vec<_> = read.ends.iter().map(|end| (end, self.ranges(read, end))).collect();
+        let all = of_ends.iter().flat_map(|(_, ranges)| ranges);
+        let mut borders: Vec<_> = all.flat_map(|range| [range.start, range.end]).collect();
         borders.sort_unstable();
         borders.dedup();
-        let is_wanted = |start: i64| {
-            ranges.get(ranges.partition_point(|range| range.end <= start)).is_some_and(|range| range.start <= start)
-        };
+        let is_wanted = |window: i64| of_ends.iter().any(|(_, ranges)| has_window(ranges, window));
         let pieces = borders.windows(2).filter(|pair| is_wanted(pair[0])).flat_map(|pair| {
             let length = if read.over_time.is_some() { 1 } else { pair[1] - pair[0] };
             (pair[0]..pair[1]).step_by(length as usize).map(move |start| start..start + length)
@@ -285,10 +288,44 @@ impl Columns {
             return Err(too_many_windows());
         }
         let place = |window: i64| pieces.partition_point(|piece| piece.start < window);
-        let minute = |window: i64| Minute::at(EventTime((window * window_ms).unsigned_abs()));
-        let periods = pieces.iter().map(|piece| minute(piece.start)..minute(piece.end)).collect();
-        Ok((Spans(periods), ranges.iter().map(|range| place(range.start)..place(range.end)).collect()))
+        let layout = |(end, ranges): &(Option<DataEnd>, Vec<Range<i64>>)| {
+            let scaled = self.times.iter().filter(|_| read.requests.is_some());
+            Layout {
+                places: ranges.iter().map(|range| place(range.start)..place(range.end)).collect(),
+                scales: scaled.map(|time| self.scale(read, *end, *time)).collect(),
+            }
+        };
+        let periods = pieces.iter().map(|piece| self.minutes_of(read, piece)).collect();
+        Ok((Spans(periods), of_ends.iter().map(layout).collect()))
     }
+
+    /// Returns the time from the first to the last minute that a read is about, including those that a source has not read.
+    pub(super) fn span(&self, read: &Read) -> Option<Range<Minute>> {
+        let ranges = read.ends.iter().chain([None]).flat_map(|end| self.ranges(read, end));
+        let hull = |one: Range<i64>, other: Range<i64>| one.start.min(other.start)..one.end.max(other.end);
+        Some(self.minutes_of(read, &ranges.filter(|range| !range.is_empty()).reduce(hull)?))
+    }
+
+    /// Returns the windows of each column, without those in which no event can be.
+    fn ranges(&self, read: &Read, end: Option<DataEnd>) -> Vec<Range<i64>> {
+        let possible = |window: i64| window.clamp(0, EventTime::end().0 as i64 / self.window_ms_of(read));
+        let windows = self.times.iter().map(|time| self.windows(read, end, *time));
+        windows.map(|windows| possible(windows.start)..possible(windows.end)).collect()
+    }
+
+    fn minutes_of(&self, read: &Read, windows: &Range<i64>) -> Range<Minute> {
+        let minute = |window: i64| Minute::at(EventTime((window * self.window_ms_of(read)).unsigned_abs()));
+        minute(windows.start)..minute(windows.end)
+    }
+
+    fn window_ms_of(&self, read: &Read) -> i64 {
+        if read.requests.is_some() { MINUTE_MS } else { self.window_ms() }
+    }
+}
+
+/// Returns whether a window is in any of some ranges, whose starts and ends ascend.
+fn has_window(ranges: &[Range<i64>], window: i64) -> bool {
+    ranges.get(ranges.partition_point(|range| range.end <= window)).is_some_and(|range| range.start <= window)
 }
 
 /// Returns the number of hours within which a period begins or ends. The periods must not overlap.

@@ -1,8 +1,13 @@
 //! Decides which minutes the range of a request metric covers.
 //!
 //! A range has only complete windows, so a rate does not dip when a window begins. Both ends are rounded down: to a minute where the
-//! query can use minutes, and to an hour elsewhere. A count is then scaled to the length that was asked for. All numbers are minutes since the Unix epoch.
+//! query can use minutes, and to an hour elsewhere. A count is then scaled to the length that was asked for. All numbers are minutes since
+//! the Unix epoch.
+//!
+//! A minute that a source has not read is not complete either. A range moves back to the end of the data, so that it keeps its length. It
+//! is cut there instead if it must keep its start, or if the source lags, because old minutes must not pass for current ones.
 
+use super::ends::DataEnd;
 use hourmark_model::domain::{EventTime, Hour, MINUTES, MS_PER_MINUTE, Minute};
 use std::ops::Range;
 
@@ -37,6 +42,8 @@ pub(super) struct Asked {
     pub range_ms: i64,
     /// Whether it is evaluated at one time only, as `[$__range]` is, and does not slide with the steps of a chart.
     pub is_fixed: bool,
+    /// Where the data ends, if a source reads it.
+    pub data_end: Option<DataEnd>,
 }
 
 impl Minutes {
@@ -48,7 +55,10 @@ impl Minutes {
     /// Returns the complete minutes of a range.
     pub(super) fn exact(self, asked: Asked) -> Range<i64> {
         let all = self.rounded(asked);
-        all.start.min(self.running())..all.end.min(self.running())
+        let past = all.start.min(self.running())..all.end.min(self.running());
+        let end = past.end.min(self.incomplete(asked));
+        let moves = asked.data_end.is_some_and(|data| !data.is_lagging) && self.kept_start(asked).is_none();
+        if moves { end - (past.end - past.start)..end } else { past.start.min(end)..end }
     }
 
     /// Returns the ms that a count over the [exact](Minutes::exact) minutes is to stand for.
@@ -75,14 +85,14 @@ impl Minutes {
         let start = shifted_ms.div_euclid(MINUTE_MS);
         let is_whole = shifted_ms.rem_euclid(MINUTE_MS) <= 2 * SECOND_MS;
         // "Today" has nothing during its first minute, whereas a rate up to now needs the previous minute.
-        let is_usable = start < self.running() || asked.end_ms - SECOND_MS > (self.running() + 1) * MINUTE_MS;
+        let is_usable = start < self.incomplete(asked) || asked.end_ms - SECOND_MS > (self.running() + 1) * MINUTE_MS;
         (asked.is_fixed && asked.range_ms % MINUTE_MS != 0 && is_whole && is_usable).then_some(start)
     }
 
     /// Returns the minutes that are read for a range that directly follows another one. Each minute is in exactly one such range.
-    pub(super) fn tile(self, end_ms: i64, range_ms: i64) -> Range<i64> {
-        let border = |time_ms| self.border(self.end_at(time_ms).min(self.running()));
-        border(end_ms - range_ms)..border(end_ms)
+    pub(super) fn tile(self, asked: Asked) -> Range<i64> {
+        let border = |time_ms| self.border(self.end_at(time_ms).min(self.incomplete(asked)));
+        border(asked.end_ms - asked.range_ms)..border(asked.end_ms)
     }
 
     /// Returns the first minute after a range that ends at this time. Grafana ends a day at 23:59:59, and means its last minute too.
@@ -99,8 +109,13 @@ impl Minutes {
             return rounded;
         }
         // The range lies within an hour without minutes. That hour stands in for it, or the previous one while it is incomplete.
-        let end = (rounded.end + HOUR).min(self.border(self.running()));
+        let end = (rounded.end + HOUR).min(self.border(self.incomplete(asked)));
         end - HOUR..end
+    }
+
+    /// Returns the first minute that does not have all its requests yet.
+    fn incomplete(self, asked: Asked) -> i64 {
+        asked.data_end.map_or(self.running(), |data| self.running().min(data.minute.0.into()))
     }
 
     fn running(self) -> i64 {

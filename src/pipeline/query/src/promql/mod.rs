@@ -9,13 +9,14 @@
 //! selectors are one *column*, which is computed once.
 //!
 //! The request metrics are different: they exist only inside `rate` and `increase`, and their ranges consist of complete minutes. See
-//! `requests` and `minutes`, `breakdown` for the labels of events, and `zero` for shares that fall to 0.
+//! `requests` and `minutes`, `ends` for the apps of sources, `breakdown` for the labels of events, and `zero` for shares that fall to 0.
 
 mod aggregation;
 mod apps;
 mod breakdown;
 mod catalog;
 mod columns;
+mod ends;
 mod evaluate;
 mod exposition;
 mod label_names;
@@ -40,6 +41,7 @@ mod zero;
 pub use apps::Apps;
 pub use catalog::{DISTRIBUTION, METRICS};
 pub use columns::{Columns, Steps};
+pub use ends::DataEnd;
 pub use exposition::exposition;
 pub use label_names::{exported_name, stored_name, unescaped_name};
 pub use limits::{Budget, LISTED_MAX, PromqlError, SELECTORS_MAX, TIME_MS_MAX};

@@ -1,11 +1,15 @@
 //! A query as it is carried out: what is read, and what is computed of that.
 
-use super::aggregation::{Aggregation, Order, Reduce};
+use super::aggregation::{Aggregation, Order, Outcome, Reduce};
 use super::apps::Apps;
 use super::catalog::Kind;
+use super::ends::{DataEnd, Ends};
 use super::operator::{Operator, Pairing, SetOperator};
 use super::requests::Requests;
-use super::series::{Labels, Names};
+use super::series::{APP, Labels, Names};
+use hourmark_auth::Scope;
+use hourmark_scan::AppFilter;
+use std::collections::BTreeMap;
 
 /// A query.
 pub struct Plan {
@@ -50,6 +54,8 @@ pub struct Read {
     pub offset_ms: i64,
     /// How long the windows of a sample are together; 0 for one window.
     pub range_ms: i64,
+    /// Where the data of its apps ends.
+    pub(super) ends: Ends,
     /// How the statistics of these windows are combined. With `None`, the windows are merged before the statistic is computed.
     pub over_time: Option<Reduce>,
     /// The series of a request metric. A counter has these instead of `kinds`.
@@ -63,6 +69,30 @@ pub struct Read {
 }
 
 impl Read {
+    /// Lets the ranges of a request metric end with the data of sources. `read_apps` has those of its apps in `scope` that a source reads.
+    pub fn end_with_sources(&mut self, read_apps: BTreeMap<String, DataEnd>, scope: Option<&Scope>) {
+        if read_apps.is_empty() || self.requests.is_none() || self.has_calls() {
+            return;
+        }
+        self.ends = if self.adds_up_apps() {
+            let is_other = |filter: &AppFilter| filter.is_prefix || !read_apps.contains_key(&filter.text);
+            let others = self.apps.narrow(scope).filters.iter().any(is_other).then_some(None);
+            Ends::of_sum(&Vec::from_iter(read_apps.values().copied().map(Some).chain(others)))
+        } else {
+            Ends::of_each(read_apps)
+        };
+    }
+
+    /// Returns whether it reads outgoing calls instead of requests.
+    pub(super) fn has_calls(&self) -> bool {
+        self.requests.as_ref().is_some_and(|requests| requests.metric.has_calls())
+    }
+
+    fn adds_up_apps(&self) -> bool {
+        let sum = self.aggregation.filter(|aggregation| aggregation.outcome == Outcome::Reduced(Reduce::Sum));
+        self.merge_by.or(sum.map(|sum| sum.by)).is_some_and(|by| !by.has(APP))
+    }
+
     /// Returns whether it can have series, but none with this label, which is neither the name nor the app.
     pub(super) fn lacks_label(&self, label: &str) -> bool {
         match &self.requests {

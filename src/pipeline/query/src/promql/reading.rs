@@ -1,7 +1,7 @@
 //! Makes the series of a selector out of the pages of its scans. Keeps the rollups of an app only to subtract a label's values.
 
 use super::catalog::Kind;
-use super::columns::{Columns, Scale};
+use super::columns::{Columns, Layout};
 use super::limits::{Budget, PromqlError};
 use super::plan::Read;
 use super::remainder;
@@ -11,7 +11,7 @@ use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{Rollup, SketchConfig};
-use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, add_to};
+use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, Spans, add_to};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -26,11 +26,11 @@ const FRESH_SAMPLES_MAX: usize = 16 * 1024;
 pub struct Reading {
     read: Read,
     sketch: SketchConfig,
-    /// The places of the periods of each column.
-    places: Vec<Range<usize>>,
+    /// One for each of the read's ends.
+    layouts: Vec<Layout>,
+    column_count: usize,
+    extent: Option<Scan>,
     budget: Budget,
-    /// For a request metric, the scale of each column.
-    scales: Vec<Scale>,
     /// The rollups of each group of apps or routes, by period.
     groups: BTreeMap<Labels, Vec<(usize, Rollup)>>,
     /// What to subtract from groups to get the events without a label.
@@ -54,7 +54,10 @@ impl Reading {
         sketch: &SketchConfig,
         budget: Budget,
     ) -> Result<(Reading, Option<Scan>), PromqlError> {
-        let ((periods, places), apps) = (columns.periods(read)?, read.apps.narrow(scope));
+        let (periods, layouts) = columns.periods(read)?;
+        let apps = read.apps.narrow(scope);
+        let span = columns.span(read).filter(|_| !read.has_calls() && !read.kinds.is_empty());
+        let extent = span.map(|span| Scan::new(apps.filters.clone(), Spans(vec![span]), Reduction::Totals));
         let is_total = read.merge_by.is_some_and(|by| !by.has(APP)) && !reads_each_route(read);
         let reduction = if is_total && apps.is_exact { Reduction::Totals } else { Reduction::Apps };
         let scan = match &read.requests {
@@ -65,9 +68,10 @@ impl Reading {
         let reading = Reading {
             read: read.clone(),
             sketch: sketch.clone(),
-            places,
+            layouts,
+            column_count: columns.times.len(),
+            extent,
             budget,
-            scales: columns.scales(read),
             groups: BTreeMap::new(),
             excluded: BTreeMap::new(),
             group_bytes: 0,
@@ -76,6 +80,11 @@ impl Reading {
             aggregated: Vec::new(),
         };
         Ok((reading, scan))
+    }
+
+    /// Returns the apps and the time whose requests it is about, also if its scan has nothing to read.
+    pub fn extent(&self) -> Option<&Scan> {
+        self.extent.as_ref()
     }
 
     /// Begins one of the [passes](Requests::passes) of a request metric. Returns the scan that replaces the one from [`Reading::begin`].
@@ -116,7 +125,7 @@ impl Reading {
             return self.add_series(&labels, &found.rollups, &[]);
         }
         merge(self.groups.entry(labels).or_default(), &found.rollups, &self.sketch, &mut self.group_bytes);
-        self.budget.check(self.groups.len(), self.places.len())
+        self.budget.check(self.groups.len(), self.column_count)
     }
 
     /// Frees the caches of the regular expressions. Each thread that matches names gets a cache of its own, of up to 2 MiB.
@@ -127,7 +136,7 @@ impl Reading {
     /// Estimates the memory that the query needs if this read finds no more series.
     pub fn bytes(&self, columns: &Columns) -> usize {
         let series = self.fresh.len() + self.aggregated.len() + self.groups.len();
-        self.group_bytes + self.budget.bytes(series, self.places.len(), columns.steps.len())
+        self.group_bytes + self.budget.bytes(series, self.column_count, columns.steps.len())
     }
 
     /// Takes the totals of a page.
@@ -148,7 +157,7 @@ impl Reading {
         self.aggregate()?;
         self.fresh.sort_unstable_by(|one, other| one.labels.cmp(&other.labels));
         self.fresh.append(&mut self.aggregated);
-        self.budget.hold(self.fresh.len(), self.places.len())?;
+        self.budget.hold(self.fresh.len(), self.column_count)?;
         Ok((self.fresh, self.budget))
     }
 
@@ -166,16 +175,19 @@ impl Reading {
         rollups: &[(usize, Rollup)],
         excluded: &[(usize, Rollup)],
     ) -> Result<(), PromqlError> {
-        let columns = self.places.len();
+        let columns = self.column_count;
+        let end = self.read.ends.place_of(labels.get(APP));
         let found = |place: usize| rollups.partition_point(|(other, _)| *other < place);
-        let parts: Vec<_> = self.places.iter().map(|places| found(places.start)..found(places.end)).collect();
+        let parts: Vec<_> =
+            self.layouts[end].places.iter().map(|places| found(places.start)..found(places.end)).collect();
         let counter = self.read.requests.as_ref().filter(|requests| requests.metric.is_counter());
         let mut series = match counter.map(|requests| requests.counters(rollups, excluded)) {
             Some(counters) => self.increases(labels, &counters, &parts)?,
             None => self.statistics(labels, rollups, excluded, &parts)?,
         };
         if self.read.kinds.iter().all(Kind::adds_up) {
-            for (value, scale) in series.iter_mut().flat_map(|one| one.values.iter_mut().zip(&self.scales)) {
+            let scales = &self.layouts[end].scales;
+            for (value, scale) in series.iter_mut().flat_map(|one| one.values.iter_mut().zip(scales)) {
                 *value = value.map(|value| value * scale.times / scale.per);
             }
         }
@@ -224,7 +236,8 @@ impl Reading {
             for (kind, values) in kinds.iter().zip(&mut values) {
                 let statistics: Vec<_> = rollups.iter().map(|(_, rollup)| kind.of(rollup, &self.sketch)).collect();
                 for run in runs() {
-                    values.resize(values.len() + run.len(), reduce.of(&mut statistics[run[0].clone()].to_vec()));
+                    let mut known = Vec::from_iter(statistics[run[0].clone()].iter().flatten().copied());
+                    values.resize(values.len() + run.len(), reduce.of(&mut known));
                 }
             }
         } else {
@@ -249,7 +262,7 @@ impl Reading {
         let Some((first, second)) = self.read.aggregation.and_then(|first| Some((first, first.of_parts()?))) else {
             return Ok(());
         };
-        self.budget.work((self.fresh.len() + self.aggregated.len()) * self.places.len())?;
+        self.budget.work((self.fresh.len() + self.aggregated.len()) * self.column_count)?;
         self.aggregated.extend(first.of(std::mem::take(&mut self.fresh)));
         self.aggregated = second.of(std::mem::take(&mut self.aggregated));
         Ok(())

@@ -2,15 +2,13 @@
 //!
 //! Prometheus defines these routes, and their errors use its format instead of [`Problem`], so `/openapi.json` omits them.
 
-mod discarded;
 mod form;
 mod labels;
+mod lacks;
 mod lists;
 mod run;
 #[cfg(test)]
 mod tests;
-
-pub use discarded::{DiscardSource, warn_of_discards};
 
 use super::respond::{Exchange, to_problem};
 use axum::Json;
@@ -50,7 +48,6 @@ struct ApiRequest {
     form: Form,
     scope: Option<Scope>,
     consistency: Consistency,
-    discards: Option<Arc<dyn DiscardSource>>,
     /// Dropped with the request, see [`ApiRequest::check_alive`].
     alive: Arc<()>,
 }
@@ -128,12 +125,11 @@ async fn serve(
     let start = Instant::now();
     let body = async {
         let scope = Caller::of(request.extensions()).0.scope().cloned();
-        let discards = request.extensions().get().cloned();
         let form = Form::read(request).await?;
         let consistency = super::parse_consistency(&query, form.get("consistency"), form.get("after"))?;
         query.admit(&consistency, start + ADMISSION_WAIT_MAX).await?;
         let alive = Arc::new(());
-        let body = handler(ApiRequest { query: query.clone(), form, scope, consistency, discards, alive }).await?;
+        let body = handler(ApiRequest { query: query.clone(), form, scope, consistency, alive }).await?;
         query.count_response(body.into())
     };
     let response = match timeout_at(start + TIME_MAX, body).await.unwrap_or_else(|_| Err(too_long())) {

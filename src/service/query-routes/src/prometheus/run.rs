@@ -1,11 +1,13 @@
 //! Carries out a query: a scan for each selector, with all computing off the async threads.
 
-use super::{ApiRequest, discarded};
+use super::ApiRequest;
 use futures::TryStreamExt as _;
 use hourmark_admin_api::LACKS_QUARANTINED;
+use hourmark_auth::Scope;
 use hourmark_model::domain::{Hour, Resolution};
+use hourmark_query::Query;
 use hourmark_query::error::{Error, InvalidParameter};
-use hourmark_query::promql::{Budget, Columns, Minutes, Plan, Reading, Shape, Steps, check_regexes, render};
+use hourmark_query::promql::{Budget, Columns, DataEnd, Minutes, Plan, Reading, Shape, Steps, check_regexes, render};
 use hourmark_query::scan::accumulator::{Accumulator, Reduction};
 use hourmark_query::scan::{MINUTE_ATTEMPTS_MAX, Scan};
 use hourmark_scan::{LabelFilter, RouteFilter};
@@ -75,10 +77,14 @@ impl ApiRequest {
     async fn run(&self, steps: Steps, shape: Shape) -> Result<String, Error> {
         let text = self.form.get("query").ok_or_else(|| missing("query"))?.to_owned();
         let query = self.query.clone();
+        let scope = self.scope.clone();
+        let check_alive = self.check_alive();
         let compile = move || {
             let regex_bytes = check_regexes([text.as_str()])?;
             query.reserve(regex_bytes)?;
-            Ok::<_, Error>(Compiled { plan: Plan::parse(&text)?, regex_bytes })
+            let mut plan = Plan::parse(&text)?;
+            end_with_sources(&mut plan, &query, scope.as_ref(), check_alive)?;
+            Ok::<_, Error>(Compiled { plan, regex_bytes })
         };
         let compiled = Arc::new(self.query.compute(compile).await?);
         shape.check(&compiled.plan)?;
@@ -119,7 +125,7 @@ impl ApiRequest {
         let mut read = Vec::new();
         let mut budget = Budget::default();
         let mut caveats = Caveats::default();
-        let mut method_warnings = Vec::new();
+        let mut selector_warnings = Vec::new();
         for place in 0..compiled.plan.reads.len() {
             let (mut reading, scan) = self.begin(&compiled, place, &columns, budget).await?;
             let selector = &compiled.plan.reads[place];
@@ -139,10 +145,13 @@ impl ApiRequest {
                     }
                 }
             }
+            if let Some(extent) = reading.extent() {
+                selector_warnings.extend(self.lack_warnings(&selector.apps, extent).await?);
+            }
             let (series, taken) = self.query.compute(move || reading.finish()).await?;
             let check = selector.requests.as_ref().and_then(|requests| requests.method_check(!series.is_empty()));
             if let Some((check, scan)) = check.zip(scan) {
-                method_warnings.extend(self.check_methods(check, &selector.apps, &scan).await?);
+                selector_warnings.extend(self.check_methods(check, &selector.apps, &scan).await?);
             }
             read.push(series);
             budget = taken;
@@ -160,30 +169,11 @@ impl ApiRequest {
             .iter()
             .filter(|(applies, _)| *applies)
             .map(|(_, text)| (*text).to_owned())
-            .chain(method_warnings)
-            .chain(self.discard_warnings(&compiled).await?)
+            .chain(selector_warnings)
             .collect();
         let if_empty = self.scope_warning();
         let write = move || render(&compiled.plan, &columns, (read, budget), shape, warnings, if_empty);
         Ok(Attempt::Done(self.query.compute(write).await?))
-    }
-
-    async fn discard_warnings(&self, compiled: &Arc<Compiled>) -> Result<Vec<String>, Error> {
-        let Some(source) = &self.discards else { return Ok(Vec::new()) };
-        let discarded = source.discarded().await;
-        if discarded.is_empty() {
-            return Ok(Vec::new());
-        }
-        let compiled = compiled.clone();
-        let scope = self.scope.clone();
-        let check_alive = self.check_alive();
-        let select = move || {
-            let is_read =
-                |app: &str| compiled.plan.reads.iter().any(|read| check_alive().is_ok() && read.apps.has(app));
-            let is_selected = |app: &str| scope.as_ref().is_none_or(|scope| scope.has(app)) && is_read(app);
-            Ok::<_, Error>(discarded::warnings(&discarded, is_selected))
-        };
-        self.query.compute(select).await
     }
 
     /// Begins the read at `place`. That parses its regular expressions once more, to narrow the scan.
@@ -242,4 +232,22 @@ impl ApiRequest {
         }
         Ok(reading)
     }
+}
+
+/// Tells each selector where the data of its apps ends. The sources of apps outside the key's scope have no effect.
+fn end_with_sources(
+    plan: &mut Plan,
+    query: &Query,
+    scope: Option<&Scope>,
+    check_alive: impl Fn() -> Result<(), Error>,
+) -> Result<(), Error> {
+    let now = query.conditions().now();
+    let mut read_apps = query.apps_read_until();
+    read_apps.retain(|(app, _)| scope.is_none_or(|scope| scope.has(app)));
+    for read in &mut plan.reads {
+        let selected = read_apps.iter().filter(|(app, _)| check_alive().is_ok() && read.apps.has(app));
+        let ends = selected.map(|(app, until)| (app.clone(), DataEnd::new(*until, now))).collect();
+        read.end_with_sources(ends, scope);
+    }
+    check_alive()
 }

@@ -5,6 +5,7 @@ mod requests;
 
 use super::aggregation::{Aggregation, Order, Outcome, Reduce};
 use super::catalog::{DISTRIBUTION, Kind};
+use super::ends::Ends;
 use super::limits::{PromqlError, SELECTORS_MAX, TIME_MS_MAX, bad};
 use super::operator::{Operator, Pairing, SetOperator};
 use super::plan::{Moment, Node, Plan, Read, ResultType};
@@ -169,6 +170,7 @@ impl Lowering {
             moment,
             offset_ms,
             range_ms: 0,
+            ends: Ends::default(),
             over_time: None,
             requests: None,
             is_rate: false,

@@ -6,7 +6,7 @@ mod labels;
 use super::limits::{OPERATORS_MAX, QUERY_BYTES_MAX};
 use super::*;
 use hourmark_auth::Scope;
-use hourmark_model::domain::{AppId, EventTime, Hour, Resolution, ResponseTime, Rollup, Route, SketchConfig};
+use hourmark_model::domain::{AppId, EventTime, Hour, Minute, Resolution, ResponseTime, Rollup, Route, SketchConfig};
 use hourmark_scan::SeriesRollups;
 use promql_parser::label::Matcher;
 use promql_parser::parser::token::T_EQL_REGEX;
@@ -233,16 +233,20 @@ proptest! {
         from in prop::option::of(0..6_u32),
         now in 120..300_i64,
         length in 1..150_i64,
+        data_end in prop::option::of((110..300_u32, any::<bool>())),
     ) {
+        let data_end = data_end.map(|(minute, is_lagging)| DataEnd { minute: Minute(minute), is_lagging });
+        let incomplete = data_end.map_or(now, |data| now.min(data.minute.0.into()));
         let minutes = Minutes { from: from.map(Hour), now: EventTime(now.unsigned_abs() * 60_000 + 1) };
         let is_border = |minute: i64| minute % 60 == 0 || from.is_some_and(|from| minute >= i64::from(from) * 60);
-        let asked = |end: i64| super::minutes::Asked { end_ms: end * 60_000, range_ms: length * 60_000, is_fixed: false };
+        let asked = |end: i64| super::minutes::Asked { end_ms: end * 60_000, range_ms: length * 60_000, is_fixed: false, data_end };
         let ranges: Vec<_> = (0..500).map(|end| (end, minutes.covered(asked(end)))).collect();
         for pair in ranges.windows(2) {
             let ((end, range), (_, next)) = (&pair[0], &pair[1]);
             prop_assert!(range.start <= next.start && range.end <= next.end, "{pair:?}");
-            prop_assert!(is_border(range.start) && is_border(range.end) && range.end <= now, "{pair:?}");
-            prop_assert!(*end > now || !range.is_empty(), "{pair:?}");
+            prop_assert!(is_border(range.start) && is_border(range.end) && range.end <= incomplete, "{pair:?}");
+            let last_answered = if data_end.is_some_and(|data| data.is_lagging) { incomplete } else { now };
+            prop_assert!(*end > last_answered || !range.is_empty(), "{pair:?}");
         }
     }
 

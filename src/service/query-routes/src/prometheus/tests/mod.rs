@@ -1,6 +1,7 @@
 //! Tests the Prometheus API against a cluster in memory.
 
 mod requests;
+mod sources;
 
 use super::form::Form;
 use crate::tests::Router as _;

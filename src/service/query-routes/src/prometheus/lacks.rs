@@ -1,0 +1,48 @@
+//! Warns in the results of PromQL of the selected apps that lack requests. An empty result gets the warnings too.
+
+use super::ApiRequest;
+use hourmark_model::domain::{AppId, EventTime};
+use hourmark_query::error::Error;
+use hourmark_query::lacks::{Lacks, Within};
+use hourmark_query::promql::{Apps, DataEnd};
+use hourmark_query::scan::Scan;
+use hourmark_result_rows::Coverage;
+
+/// The apps of a selector that get warnings of their own. A shared setting can be wrong for a whole fleet.
+const NAMED_APPS_MAX: usize = 5;
+
+impl ApiRequest {
+    /// Returns the warnings for those apps of `extent` that match `apps`. This request must have read them.
+    pub(super) async fn lack_warnings(&self, apps: &Apps, extent: &Scan) -> Result<Vec<String>, Error> {
+        let lacks = self.query.lacks(&extent.apps, &extent.periods, &extent.times, &self.consistency).await?;
+        if lacks.apps().next().is_none() {
+            return Ok(Vec::new());
+        }
+        let apps = apps.clone();
+        let now = self.query.conditions().now();
+        let check_alive = self.check_alive();
+        let is_selected = move |app: &AppId| check_alive().is_ok() && apps.has(app.as_str());
+        Ok(self.query.compute(move || warnings(&lacks, is_selected, now)).await)
+    }
+}
+
+fn warnings(lacks: &Lacks, is_selected: impl Fn(&AppId) -> bool, now: EventTime) -> Vec<String> {
+    let lacking = lacks.apps().filter_map(|app| Some((app, coverage(lacks, app, now)?)));
+    let mut selected = lacking.filter(|(app, _)| is_selected(app));
+    let mut warnings = Vec::new();
+    for (app, coverage) in selected.by_ref().take(NAMED_APPS_MAX) {
+        warnings.extend(coverage.sentences().iter().map(|sentence| format!("app {:?}: {sentence}", app.as_str())));
+    }
+    warnings.extend(selected.next().map(|_| "further apps lack requests: select fewer apps to see which".to_owned()));
+    warnings
+}
+
+/// Returns what an app lacks. Ranges allow for the usual delay of a source, so only a lag counts.
+fn coverage(lacks: &Lacks, app: &AppId, now: EventTime) -> Option<Coverage> {
+    let within = Within { app: Some(app), place: None };
+    let mut coverage = lacks.coverage(within, [])?;
+    if lacks.read_until(within).is_some_and(|until| !DataEnd::new(until, now).is_lagging) {
+        coverage.read_until = None;
+    }
+    coverage.unless_complete()
+}
