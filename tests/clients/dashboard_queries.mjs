@@ -156,3 +156,19 @@ test("a cluster whose warnings cannot be loaded is not healthy", async () => {
     assert.deepEqual({ ...page.run("clusterVerdict()") }, { tone: "plain", text: "Warnings not checked" });
   }
 });
+
+test("a rate ends where a source has read, unless the source lags beside other apps", () => {
+  const { run } = openPage(MORNING, {});
+  const time = minute => new Date(minute * 60_000).toISOString();
+  const points = [6000, 6000, 6000, 2259].map((count, minute) => ({ from: time(minute), to: time(minute + 1), count }));
+  const ratesAt = (minute, app) => {
+    const series = JSON.stringify({ from: time(0), to: time(5), points, coverage: { read_until: time(3.1) } });
+    const now = minute * 60_000;
+    const timeline = `timelineOf(${series}, 60000, ${now}, ratesEnd(${series}, ${now}, "${app}"))`;
+    const average = run(`averageRate({ timeline: ${timeline}, activeMs: activeTime(loadsOf(${timeline}), ${now}) })`);
+    return [...run(timeline).steps.map(step => step.rate), average];
+  };
+  assert.deepEqual(ratesAt(5.5, ""), [100, 100, 100, null, null, 100]);
+  assert.deepEqual(ratesAt(20, "shop"), [100, 100, 100, null, null, 100]);
+  assert.deepEqual(ratesAt(20, "").slice(3, 5), [37.65, 0]);
+});

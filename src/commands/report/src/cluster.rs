@@ -43,6 +43,8 @@ pub struct Ranked {
     pub count: u64,
     /// The time that their counts are divided by.
     pub seconds: f64,
+    /// The rows whose rates end earlier, because a source has read only a part of the time.
+    pub read: Option<Box<Ranked>>,
 }
 
 /// The points of a page's charts.
@@ -87,7 +89,7 @@ impl ClusterReport {
             source: Provenance { active_seconds: Some(self.apps.seconds), ..self.provenance(&self.range) },
             app_count: self.apps.count as usize,
             apps: self.apps.rows.iter().map(|app| self.app(app)).collect(),
-            total: self.apps.entry(&self.total),
+            total: self.apps.total_entry(&self.total),
             change: self.change(&self.total),
             compared: self.compared.as_ref().map(|period| self.provenance(period)),
             caveat: None,
@@ -136,12 +138,51 @@ impl ClusterReport {
 
 impl Ranked {
     fn entry(&self, row: &Row) -> Entry {
-        let rate_per_second = (self.seconds > 0.0).then(|| row.measured.numbers.count as f64 / self.seconds);
-        Entry { measured: without_histogram(&row.measured), rate_per_second }
+        let read = self.read.as_deref().and_then(|read| read.rate(read.row_like(row)?));
+        Entry { measured: without_histogram(&row.measured), rate_per_second: read.or(self.rate(row)) }
+    }
+
+    /// The rate of the total is the sum of the rates of its rows.
+    fn total_entry(&self, total: &Row) -> Entry {
+        let unread = |row: &Row| Some(self.entry(row).rate_per_second? - self.rate(row)?);
+        let rate_per_second = self.rate(total).map(|rate| rate + self.rows.iter().filter_map(unread).sum::<f64>());
+        Entry { measured: without_histogram(&total.measured), rate_per_second }
+    }
+
+    fn rate(&self, row: &Row) -> Option<f64> {
+        (self.seconds > 0.0).then(|| row.measured.numbers.count as f64 / self.seconds)
+    }
+
+    fn row_like(&self, other: &Row) -> Option<&Row> {
+        let other = &other.context;
+        self.rows.iter().find(|row| row.context.app_id == other.app_id && row.context.route == other.route)
     }
 }
 
 /// Keeps the JSON output the same with and without a page.
 fn without_histogram(measured: &Measured) -> Measured {
     Measured { histogram: None, ..measured.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_console::output::row::Context;
+    use serde_json::json;
+
+    fn row(app: &str, count: u64) -> Row {
+        let numbers = json!({"count": count, "late": 0, "sum_ms": 1, "average_ms": 1, "min_ms": 1, "max_ms": 1,
+            "median_ms": 1, "quantiles": [], "relative_accuracy": 0.01});
+        let context = Context { app_id: app.to_owned(), ..Context::default() };
+        Row { measured: serde_json::from_str(&numbers.to_string()).unwrap(), context }
+    }
+
+    #[test]
+    fn the_rate_of_an_app_ends_where_its_source_has_read() {
+        let read = Ranked { rows: vec![row("shop", 18_000)], count: 1, seconds: 180.0, read: None };
+        let rows = vec![row("shop", 21_000), row("web", 15_000)];
+        let apps = Ranked { rows, count: 2, seconds: 300.0, read: Some(Box::new(read)) };
+        let entries = [apps.entry(&apps.rows[0]), apps.entry(&apps.rows[1]), apps.total_entry(&row("", 36_000))];
+        assert_eq!(entries.map(|entry| entry.rate_per_second), [100.0, 50.0, 150.0].map(Some));
+    }
 }

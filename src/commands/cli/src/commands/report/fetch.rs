@@ -12,10 +12,11 @@ use hourmark_console::connection::DEFAULT_TIMEOUT;
 use hourmark_console::failure::{Exit, Failure, unreadable};
 use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Clock;
-use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR};
+use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR, Minute};
 use hourmark_query::response::overview::{Point, SeriesResponse, TopResponse};
 use hourmark_report::{ClusterReport, Curves, Highlights, Period, QUANTILES, Ranked, Section};
 use hourmark_result_rows::{Caveats, Times, Topic};
+use std::collections::BTreeMap;
 
 /// The tables have this many apps, and as many routes. A node adds histograms to no more.
 const ROWS_MAX: usize = 200;
@@ -70,8 +71,8 @@ impl<'a> Request<'a> {
         let compared = usable_comparison(&top)?.map(|times| self.period(times));
         let by_route = self.ranking(Some("route"), "count", None).await?;
         let mut remarks = [self.remarks(&top.caveats), self.remarks(&by_route.caveats)].concat();
-        let apps = ranked(&top)?;
-        let routes = ranked(&by_route)?;
+        let apps = Ranked { read: self.read_part(&top, None).await?, ..ranked(&top)? };
+        let routes = Ranked { read: self.read_part(&top, Some("route")).await?, ..ranked(&by_route)? };
 
         let mut sections = vec![self.incidents(&range.times).await?];
         sections.push(match &compared {
@@ -142,6 +143,27 @@ impl<'a> Request<'a> {
             ("below", self.flags.below.clone()),
         ];
         self.client.get("top", [own, shared, self.selection.parameters(), self.schedule.parameters()].concat()).await
+    }
+
+    /// Ranks those apps of `top` that a source has not read to the end, or their routes, in the whole minutes that it has read.
+    async fn read_part(&self, top: &TopResponse, group_by: Option<&str>) -> Result<Option<Box<Ranked>>, Failure> {
+        let ends =
+            top.apps.iter().filter_map(|app| Some((app.app_id.as_str(), app.coverage.as_ref()?.read_until.as_ref()?)));
+        let ends = BTreeMap::from_iter(ends);
+        let Some(earliest) = ends.values().min() else { return Ok(None) };
+        let end = Minute::at(time(earliest)?).start();
+        if end <= time(&top.times.from)? {
+            return Ok(None);
+        }
+        let times = Times { to: end.to_string(), ..top.times.clone() };
+        let order = vec![("group_by", group_by.map(str::to_owned)), ("by", Some("count".to_owned()))];
+        let mut read = match self.top([self.within(&times), order].concat()).await {
+            // The cluster has no minutes to end the range there.
+            Err(Failure { exit: Exit::Usage, .. }) => return Ok(None),
+            found => ranked(&found?)?,
+        };
+        read.rows.retain(|row| ends.contains_key(row.context.app_id.as_str()));
+        Ok(Some(Box::new(read)))
     }
 
     /// Also searches the rows that the tables leave out.
@@ -224,6 +246,7 @@ fn ranked(top: &TopResponse) -> Result<Ranked, Failure> {
         rows: rows::ranked(top),
         count: top.route_count.unwrap_or(top.app_count),
         seconds: top.caveats.selected.as_ref().map_or(elapsed, |selected| selected.seconds as f64),
+        read: None,
     })
 }
 

@@ -4,7 +4,7 @@ import { ifAvailable, query, serverNow } from "./api.js";
 import { DAY, HOUR, MINUTE, iso, localTime, parseLocalTime, spanOf } from "./components/format.js";
 import { rowName } from "./components/ranking.js";
 import { SPLIT_COLORS } from "./components/split.js";
-import { stepOf } from "./components/timeline.js";
+import { ratesEnd, stepOf } from "./components/timeline.js";
 import { STEPS, curveStep, rangeParams, rankingParams, rankingSource, readCurves, readRange, rowsOf } from "./sources.js";
 import { canGroupBy, filterOf } from "./state.js";
 
@@ -117,15 +117,16 @@ export function splitSource(state) {
       const starts = [...curveByTime(counts, names[0]).keys()];
       const spans = starts.map((start, index) => ({ from: Math.max(start, range.from), to: starts[index + 1] ?? range.to }));
       const now = serverNow();
+      const readUntil = ratesEnd(counts.top, now, state.app);
       const lines = names.map(value => {
         // A new minute may begin between the queries, so their steps are matched by time.
         const byTime = [counts, errors, p95].map(one => curveByTime(one, value));
         const curves = byTime.map(curve => starts.map(start => curve.get(start) ?? null));
-        const rates = curves[0].map((count, index) => stepOf(spans[index], count ?? 0, now).rate);
+        const rates = curves[0].map((count, index) => stepOf(spans[index], count ?? 0, now, readUntil).rate);
         const isFromBuckets = rowsOf(p95.top).some(row => rowName(row) === value && row.from_buckets);
         return { value, isFromBuckets, counts: curves[0], rates, errors: curves[1], p95: curves[2] };
       });
-      const timeline = { ...range, stepMs: STEPS[counts.step], steps: spans.map(span => stepOf(span, 0, now)) };
+      const timeline = { ...range, stepMs: STEPS[counts.step], steps: spans.map(span => stepOf(span, 0, now, readUntil)) };
       return { split: { timeline, lines, valueCount: counts.top.group_count ?? 0 } };
     },
   };

@@ -3,7 +3,7 @@
 import { query, serverNow, unless } from "./api.js";
 import { callParams } from "./calls.js";
 import { HOUR, MINUTE, spanOf, spanText, timeOfDay } from "./components/format.js";
-import { totalCount } from "./components/timeline.js";
+import { ratesEnd, totalCount } from "./components/timeline.js";
 import { attentionSource } from "./sources.js";
 import { absoluteRange, prefixOf, selectedSpan, widen } from "./state.js";
 
@@ -34,16 +34,22 @@ export function presentSource(state) {
     keepMs: PRESENT_KEEP_MS,
     async load(signal) {
       const attention = await problems.load(signal, () => undefined);
+      const readApps = (/** @type {State} */ period) =>
+        query("v1/top", callParams(period, { prefix: prefixOf(state), limit: 1000, by: "count" }), signal);
       const read = (/** @type {State} */ period) =>
         Promise.all([
           query("v1/calls", callParams(period, { prefix: prefixOf(state), limit: MAP_CALLS_MAX }), signal),
-          query("v1/top", callParams(period, { prefix: prefixOf(state), limit: 1000, by: "count" }), signal),
+          readApps(period),
         ]);
       const recent = { ...state, ...absoluteRange(lastMinutes(state, attention.apps)) };
       // An old range may have no minutes.
       const hours = { ...state, ...absoluteRange(widen(selectedSpan(state), HOUR)) };
       const [calls, top] = (await unless(400, read(recent))) ?? (await read(hours));
-      return { attention, calls, top, at: serverNow() };
+      const at = serverNow();
+      const end = Math.floor(ratesEnd(top, at) / MINUTE) * MINUTE;
+      if (end === Infinity) return { attention, calls, top, at };
+      const readTop = await unless(400, readApps({ ...state, ...absoluteRange({ from: end - MEASURED_MS, to: end }) }));
+      return { attention, calls, top, readTop, at };
     },
   };
 }
@@ -52,6 +58,16 @@ export function presentSource(state) {
 export function presentRate(parts, period, at) {
   const { from, to } = spanOf(period);
   return (1000 * totalCount(parts)) / Math.max(Math.min(to, at) - from, 1000);
+}
+
+/**
+ * Returns the requests per second of an app. If a source reads them, the rate ends with its data, or is unknown.
+ * @param {TopRow} row @param {Present} present
+ */
+export function requestRate(row, { top, readTop, at }) {
+  if (!row.coverage?.read_until) return presentRate([row], top, at);
+  const read = readTop?.apps.find(one => one.app_id === row.app_id);
+  return readTop && read && presentRate([read], readTop, at);
 }
 
 /** Says which time the numbers cover. @param {Present} present */

@@ -10,6 +10,8 @@ interface Step extends Span {
   point?: Point;
   rate: number | null;
   isRunning: boolean;
+  /** Whether a source has read too little of it for a rate. */
+  isUnread: boolean;
 }
 /** A series with its empty steps filled in. */
 interface Timeline extends Span {
@@ -161,7 +163,7 @@ interface Extent {
   isComplete: boolean;
 }
 /** Has `latest` instead of `summary` if the range has no events. */
-interface SummaryResult {
+interface SummaryResult extends Covered {
   summary?: SummaryResponse;
   latest?: Extent;
 }
@@ -293,6 +295,8 @@ interface Present {
   attention: AttentionResponse;
   calls: CallList;
   top: TopResponse;
+  /** The last minutes that sources have read, if `top` has later ones. */
+  readTop?: TopResponse;
   at: number;
 }
 /** The present, by the parts of a graph. `origins` has the worst finding of each node's ID, and `findings` that of each app. */

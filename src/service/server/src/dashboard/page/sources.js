@@ -11,7 +11,7 @@ import { ApiError, getOptional, ifAvailable, query, serverNow, unless } from "./
 import { DAY, HOUR, MINUTE, iso, spanOf, timeZone } from "./components/format.js";
 import { rowName } from "./components/ranking.js";
 import { QUANTILES } from "./components/statistics.js";
-import { activeTime, isDense, loadsOf, timelineOf, totalCount } from "./components/timeline.js";
+import { activeTime, isDense, loadsOf, ratesEnd, timelineOf, totalCount } from "./components/timeline.js";
 import { findExtent, hasMoreAppsThan } from "./extent.js";
 import { RANGES, ROWS_MAX, absoluteRange, comparisonOf, prefixOf, rangeName, selectedSpan, sortingOf, widen } from "./state.js";
 
@@ -155,7 +155,9 @@ async function readTimeline(state, wanted, extra, signal) {
   const first = await (STEPS[wanted] < HOUR ? unless(400, read(wanted)) : read(wanted));
   const isHourly = !first || (STEPS[wanted] < HOUR && startsLate(first));
   const step = isHourly ? "hour" : wanted;
-  return { timeline: timelineOf(isHourly ? await read(step) : first, STEPS[step], serverNow()), isHourly, params: paramsFor(step) };
+  const series = isHourly ? await read(step) : first;
+  const readUntil = ratesEnd(series, serverNow(), String(extra.app_id ?? state.app ?? ""));
+  return { timeline: timelineOf(series, STEPS[step], serverNow(), readUntil), isHourly, params: paramsFor(step) };
 }
 
 /** `selection` overrides the state's. @param {State} state @param {Params} selection @param {AbortSignal} signal */
@@ -408,7 +410,8 @@ export function summarySource(state, objective) {
       const top = withoutEmptyComparison(/** @type {TopResponse} */ (response));
       const { from, to, cut, compared, compared_incomplete, hidesChanges } = top;
       const summary = top.apps[0] && { ...top.apps[0], from, to, cut, compared, compared_incomplete, hidesChanges };
-      return summary ? { summary } : { latest: await findExtent(state, signal) };
+      const lacks = { coverage: top.coverage, compared_coverage: top.compared_coverage };
+      return summary ? { summary, ...lacks } : { latest: await findExtent(state, signal), ...lacks };
     },
   };
 }

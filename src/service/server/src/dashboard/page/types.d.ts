@@ -19,6 +19,8 @@ interface Statistics {
   /** A histogram has not reported that extreme. */
   min_unknown?: boolean;
   sum_estimated?: boolean;
+  /** The failures without a duration. */
+  untimed_count?: number;
   max_unknown?: boolean;
   quantiles: { q: number; value_ms: number }[];
   error_count: number | null;
@@ -29,17 +31,20 @@ interface Statistics {
   from_buckets?: boolean;
   histogram?: Bucket[];
   below?: { limit_ms: number };
-  slo?: { objective: number; state: BudgetState; budget: number; spent: number; spent_low: number; spent_high: number };
+  slo?: { state: BudgetState; undecided_reason?: string; budget: number; spent: number; spent_low: number; spent_high: number };
 }
 type Verdict = "worse" | "better" | "undecided_buckets" | "undecided_few_requests" | "undecided_chance" | "same";
+type UndecidedReason = "bounds" | "unknown_outcomes" | "lost_requests" | "lagging_source" | "cut_hours";
 interface Change {
   ratio: number | null;
   direction: "higher" | "lower" | "within_bounds";
   is_significant?: boolean;
   /** Absent for the count. */
   verdict?: Verdict;
+  undecided_reason?: UndecidedReason;
 }
 interface Comparison {
+  undecided_reason?: UndecidedReason;
   before: Statistics;
   count: Change;
   median: Change;
@@ -49,6 +54,17 @@ interface Comparison {
 interface Compared extends Statistics {
   change?: Comparison;
 }
+interface Coverage {
+  lost?: number;
+  lost_by_reason?: Record<string, number>;
+  lost_by_app?: Record<string, number>;
+  without_outcome?: number;
+  read_until?: string;
+}
+interface Covered {
+  coverage?: Coverage;
+  compared_coverage?: Coverage;
+}
 interface RangeResponse extends Period {
   cut?: { asked: Period; window: string };
 }
@@ -57,6 +73,7 @@ interface TopRow extends Compared {
   route?: string;
   value?: string;
   curve?: (number | null)[];
+  coverage?: Coverage;
 }
 interface ComparedRange extends RangeResponse {
   compared?: Period;
@@ -64,7 +81,7 @@ interface ComparedRange extends RangeResponse {
   /** Set by the page, not by the API: the changes were removed, because the earlier period is mostly empty. */
   hidesChanges?: boolean;
 }
-interface TopResponse extends ComparedRange {
+interface TopResponse extends ComparedRange, Covered {
   app_count: number;
   apps: TopRow[];
   route_count?: number;
@@ -79,9 +96,10 @@ interface TopResponse extends ComparedRange {
   total?: Statistics;
   change?: Comparison;
 }
-interface Point extends Period, Statistics {}
-interface SeriesResponse extends RangeResponse {
+interface Point extends Period, Statistics, Covered {}
+interface SeriesResponse extends RangeResponse, Covered {
   points: Point[];
+  missing_points?: Period[];
 }
 interface SummaryResponse extends ComparedRange, Compared {}
 interface AppsResponse {
@@ -105,15 +123,17 @@ interface DeploysResponse extends Period {
   deploys: Deploy[];
   truncated: boolean;
 }
+type VersionTest = "errors" | "average" | "median" | "p95" | "p99";
 interface VersionRow {
   route?: string;
   current: Statistics | null;
   baseline: Statistics | null;
-  verdicts: Record<"overall" | "errors" | "average" | "median" | "p95" | "p99", Verdict | null> | null;
+  verdicts: Record<"overall" | VersionTest, Verdict | null> & { undecided_reason?: UndecidedReason } | null;
 }
 interface CompareResponse {
   side_by_side?: boolean;
   verdict: Verdict | null;
+  undecided_reason?: UndecidedReason;
   total: VersionRow;
   routes: VersionRow[];
 }
@@ -205,7 +225,9 @@ interface Budget {
   remaining: number | null;
   state?: BudgetState;
   without_outcome?: number;
-  hours_rounded?: boolean;
+  undecided_reason?: string;
+  staging_count?: number;
+  coverage?: { lost?: number };
 }
 type BudgetState = "met" | "missed" | "within_bounds";
 interface BudgetedObjective extends ObjectiveStatus {
@@ -219,6 +241,7 @@ interface Exemplar {
   app_id: string;
   timestamp: string;
   response_time_ms: number;
+  untimed?: boolean;
   route: string | null;
   status: number | null;
   trace_id: string | null;
@@ -279,11 +302,11 @@ interface AttentionResponse {
   unchecked?: { detail: string };
   unavailable?: string;
 }
-/** `histograms` has an entry for each listed app that sends request histograms, and for each switched app whose points are rejected. */
+/** `histograms` has an entry for each listed app that sends request histograms, and for some apps that have events. */
 interface MetricsOnly {
   apps: string[];
   apps_with_spans?: string[];
-  histograms?: Record<string, { switched: boolean; advice: string | null; outcome_advice?: string }>;
+  histograms?: Record<string, { switched: boolean; advice: string | null }>;
 }
 interface IngestResponse {
   accepted: number;

@@ -6,23 +6,40 @@ import { MINUTE, spanOf } from "./format.js";
 const ARRIVAL_MS = 10_000;
 /** The rate of a step that is still filling is too low until the step has run for this long. */
 const RUNNING_MS_MIN = 3 * MINUTE;
+/** A source whose requests end longer ago than this lags. */
+const SOURCE_DELAY_MS_MAX = 4 * MINUTE;
 /** With this many events per step, an empty step is a pause and not chance. */
 const DENSE_COUNT = 10;
+
+/**
+ * Returns the time from which on a response has no rates, because a source has not read it. As in PromQL, a lagging source does not take
+ * the rates of other apps away.
+ * @param {Covered} response @param {number} now @param {string} [app] if the response is about only this app
+ */
+export function ratesEnd({ coverage }, now, app) {
+  const end = coverage?.read_until ? Date.parse(coverage.read_until) : Infinity;
+  return app || end >= now - SOURCE_DELAY_MS_MAX ? end : Infinity;
+}
 
 /**
  * Fills in the empty steps of a series, and computes the rate of each step over the part of it that has passed.
  * @param {SeriesResponse} series
  * @param {number} stepMs
  * @param {number} now when the series was read
+ * @param {number} readUntil see `ratesEnd`
  * @returns {Timeline}
  */
-export function timelineOf(series, stepMs, now = Infinity) {
+export function timelineOf(series, stepMs, now = Infinity, readUntil = Infinity) {
   const range = spanOf(series);
   /** @type {Step[]} */
   const steps = [];
+  const missing = series.missing_points?.map(spanOf) ?? [];
   let end = range.from;
   const add = (/** @type {number} */ to, /** @type {Point | undefined} */ point) => {
-    steps.push({ ...stepOf({ from: end, to }, point?.count ?? 0, now), point });
+    const step = stepOf({ from: end, to }, point?.count ?? 0, now, readUntil);
+    // The rate of a step whose requests are all missing is not zero.
+    const isMissing = !point && missing.some(span => span.from < to && step.from < span.to);
+    steps.push({ ...step, rate: isMissing ? null : step.rate, point });
     end = to;
   };
   const skipTo = (/** @type {number} */ to) => {
@@ -39,17 +56,24 @@ export function timelineOf(series, stepMs, now = Infinity) {
   return { ...range, stepMs, steps };
 }
 
-/** @param {Span} span @param {number} count of its events @param {number} now when they were counted @returns {Step} */
-export function stepOf({ from, to }, count, now) {
-  const isRunning = to > now - ARRIVAL_MS;
+/**
+ * @param {Span} span @param {number} count of its events @param {number} now when they were counted
+ * @param {number} readUntil see `ratesEnd` @returns {Step}
+ */
+export function stepOf({ from, to }, count, now, readUntil = Infinity) {
+  const isRunning = to > Math.min(now - ARRIVAL_MS, readUntil);
   const passed = Math.min(to, now) - from;
-  const isKnown = !isRunning || passed >= RUNNING_MS_MIN;
-  return { from, to, isRunning, rate: isKnown ? (1000 * count) / passed : null };
+  // A source may leave no larger a part of a step unread than late events do.
+  const isUnread = Math.min(to, now) - readUntil > (passed * ARRIVAL_MS) / RUNNING_MS_MIN;
+  const isKnown = !isUnread && (!isRunning || passed >= RUNNING_MS_MIN);
+  return { from, to, isRunning, isUnread, rate: isKnown ? (1000 * count) / passed : null };
 }
 
-/** Returns the steps that have events. @param {Timeline} timeline @returns {Load[]} */
+/** Returns the steps that have events. Unread ones count only if there are no others. @param {Timeline} timeline @returns {Load[]} */
 export function loadsOf(timeline) {
-  return timeline.steps.flatMap(({ from, to, point }) => (point ? [{ from, to, count: point.count }] : []));
+  const filled = timeline.steps.filter(step => step.point);
+  const read = filled.filter(step => !step.isUnread);
+  return (read.length ? read : filled).map(({ from, to, point }) => ({ from, to, count: point?.count ?? 0 }));
 }
 
 /** @param {{count: number}[]} parts */

@@ -7,8 +7,8 @@ import { counted, durationText, elapsed, setTimeZone, spanOf, spanText, timeZone
 import { statusCards, statusCodes } from "../components/outcomes.js";
 import { rankingTable, rowName } from "../components/ranking.js";
 import { errorText, requestLine, requestList } from "../components/requests.js";
-import { PERCENTILES, statisticTiles } from "../components/statistics.js";
-import { timelineOf } from "../components/timeline.js";
+import { PERCENTILES, hasTimes, statisticTiles, untimedNote } from "../components/statistics.js";
+import { ratesEnd, timelineOf } from "../components/timeline.js";
 import { card, nameText, pageHeading, withCode } from "../components/widgets.js";
 import { conditionsCard, differencesCard, mismatchCard, sectionCard } from "./verdicts.js";
 
@@ -45,7 +45,9 @@ function reportLink(changes) {
 /** All timelines cover the whole run. @param {Point[]} points */
 function runTimeline(points) {
   const all = DATA.total.points;
-  const timeline = timelineOf({ from: all[0].from, to: all[all.length - 1].to, points }, DATA.step_ms);
+  const { to } = all[all.length - 1];
+  const readUntil = ratesEnd(points.at(-1) ?? {}, Date.parse(to));
+  const timeline = timelineOf({ from: all[0].from, to, points }, DATA.step_ms, Infinity, readUntil);
   // The hours that are left out are gaps, because their rate is not zero.
   const steps = timeline.steps.map(step => (DATA.has_selected_hours && !step.point ? { ...step, rate: null } : step));
   return { ...timeline, steps };
@@ -64,7 +66,8 @@ function curveOf(points) {
   const { steps } = runTimeline(points);
   const size = Math.ceil(steps.length / CURVE_POINTS_MAX);
   return Array.from({ length: Math.ceil(steps.length / size) }, (_, index) => {
-    const values = steps.slice(index * size, (index + 1) * size).flatMap(({ point }) => (point ? [PERCENTILES.p95.of(point)] : []));
+    const part = steps.slice(index * size, (index + 1) * size);
+    const values = part.flatMap(({ point }) => (point && hasTimes(point) ? [PERCENTILES.p95.of(point)] : []));
     return values.length ? Math.max(...values) : null;
   });
 }
@@ -82,7 +85,8 @@ function summaryTiles(row) {
   // Rounded down, so that 100% means all.
   const share = Math.floor(10_000 * (row.below?.share ?? 0) + 1e-9) / 100;
   const below = row.below && `${share}% of the requests took less than ${row.below.limit_ms} ms.`;
-  return [statisticTiles(row, rate, REPORT.sections ? "period before" : "baseline"), below && h("p.remark", {}, below)];
+  const remarks = [below, untimedNote(row)].map(remark => remark && h("p.remark", {}, remark));
+  return [statisticTiles(row, rate, REPORT.sections ? "period before" : "baseline"), ...remarks];
 }
 
 /** @param {ReportRow} row @param {ReportCharts} charts */

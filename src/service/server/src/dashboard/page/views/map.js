@@ -9,7 +9,7 @@ import { appNode, edgesOf, neighborhood, nodesOf, originNode } from "../componen
 import { errorShare, totalCount } from "../components/timeline.js";
 import { card, dropdown, gapsRemark, message, pageHeading, placeholder } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
-import { MAP_CALLS_MAX, presentRate, presentSource, presentText } from "../present.js";
+import { MAP_CALLS_MAX, presentRate, presentSource, presentText, requestRate } from "../present.js";
 import { callsLink, go, prefixOf, subjectLink } from "../state.js";
 
 /** A larger graph is unreadable, so the map then shows the neighborhood of one app. */
@@ -20,7 +20,8 @@ const PLAIN_TARGETS_MAX = 6;
 const FAILING_SHARE = 0.05;
 
 /** @param {MapEdge[]} edges @param {Present} present @returns {MapHealth} */
-function mapHealth(edges, { attention, calls, top, at }) {
+function mapHealth(edges, present) {
+  const { attention, calls, top, at } = present;
   const recent = new Map(calls.calls.map(one => [`${one.caller}\n${one.target}`, one]));
   /** @type {Map<string, Finding>} */
   const origins = new Map();
@@ -35,7 +36,10 @@ function mapHealth(edges, { attention, calls, top, at }) {
     callsOf: edge => edge.calls.flatMap(one => recent.get(`${one.caller}\n${one.target}`) ?? []),
     requestsOf: app => top.apps.filter(row => row.app_id === app),
     rateText: (parts, kind) => {
-      if (parts.length) return roughRate(presentRate(parts, kind === "calls" ? calls : top, at), largest);
+      if (parts.length) {
+        const rate = kind === "calls" ? presentRate(parts, calls, at) : requestRate(/** @type {TopRow} */ (parts[0]), present);
+        return rate === undefined ? "" : roughRate(rate, largest);
+      }
       // What a truncated response lacks is unknown.
       return (kind === "calls" ? calls.truncated : top.app_count > top.apps.length) ? "" : `no ${kind}`;
     },
