@@ -292,6 +292,17 @@ def by_step(events: list[Event], times: range, window: int, shift: int) -> list[
     return [(times[step], event) for step, event in steps if 0 <= step < len(times)]
 
 
+def totaled(view: View, events: list[Event], resolution: int) -> tuple[list[Event], float]:
+    """Returns the events of a total, and the factor of their count. The rules are in docs/reference/time-ranges.md."""
+    length = round((view.end - view.start) / SECOND) * SECOND
+    end = (view.end + SECOND) // MINUTE * MINUTE
+    if length % MINUTE and (view.end - length + SECOND) % MINUTE <= 2 * SECOND:
+        length = end - (view.end - length + SECOND) // MINUTE * MINUTE
+    start, end = (time - time % resolution for time in (end - math.ceil(length / MINUTE) * MINUTE, end))
+    end = max(end, start + resolution)
+    return [event for event in events if start <= event.time < end], length / (end - start)
+
+
 def check_view(url: str, view: View, all_events: list[Event], cluster_window: int) -> None:
     """Every value of every panel is the statistic of the right events, and no point is missing."""
     grafana = Grafana(url, view)
@@ -300,12 +311,13 @@ def check_view(url: str, view: View, all_events: list[Event], cluster_window: in
     touched = [event for event in events if view.start // window <= event.time // window <= (view.end - 1) // window]
     assert {event.app for event in touched} <= set(grafana.options["app"]), grafana.options["app"]
     slowest = grafana.options["slowest"]
-    check_slowest(slowest, touched)
+    total, scale = totaled(view, events, HOUR)
+    check_slowest(slowest, total)
     assert [key for key in ALL_PANELS if key not in REQUEST_PANELS] == list(PANELS)
     panels = [ALL_PANELS[key] for key in PANELS]
     for panel in panels:
         for target, statistic in zip(panel["targets"], PANELS[panel["type"], panel["title"]], strict=True):
-            placed: list[tuple[int | None, Event]] = [(None, event) for event in touched]
+            placed: list[tuple[int | None, Event]] = [(None, event) for event in total]
             if panel["type"] == "timeseries":
                 shift = WEEK if "last week" in target["legendFormat"] else 0
                 placed = by_step(events, grafana.times(panel), cluster_window, shift)
@@ -320,9 +332,11 @@ def check_view(url: str, view: View, all_events: list[Event], cluster_window: in
             assert shown.keys() == expected.keys(), f"{where}: missing or extra points {sorted(shown.keys() ^ expected.keys())[:5]}"
             for point, value in shown.items():
                 low, high = bounds(statistic, expected[point])
-                assert low <= value <= high, f"{where}: {point} is {value}, expected {low} to {high}"
+                factor = scale if statistic == "count" and target["instant"] else 1
+                assert low <= value / factor <= high, f"{where}: {point} is {value}, expected {factor} times {low} to {high}"
     has_uneven_steps = any(grafana.times(panel).step % cluster_window for panel in panels if "interval" in panel)
-    assert all(has_uneven_steps and "different numbers of windows" in warning for warning in grafana.warnings), grafana.warnings
+    of_charts = [warning for warning in grafana.warnings if view.start % HOUR == 0 == view.end % HOUR or "whole hours" not in warning]
+    assert all(has_uneven_steps and "different numbers of windows" in warning for warning in of_charts), grafana.warnings
 
 
 def check_request_panels(url: str, view: View, all_events: list[Event], resolution: int) -> None:
@@ -332,9 +346,10 @@ def check_request_panels(url: str, view: View, all_events: list[Event], resoluti
     touched = [event for event in events if view.start // HOUR <= event.time // HOUR <= (view.end - 1) // HOUR]
     assert {event.route for event in touched if event.route} <= set(grafana.options["route"]), grafana.options["route"]
     assert set(grafana.options["route"]) <= {event.route for event in events}, grafana.options["route"]
+    total, scale = totaled(view, events, resolution)
     for (kind, title), shown_statistics in REQUEST_PANELS.items():
         panel = ALL_PANELS[kind, title]
-        selected = touched if kind == "table" else events
+        selected = total if kind == "table" else events
         if "routes" in title.lower():
             selected = [event for event in selected if event.route and (event.route in view.routes or not view.routes)]
         groups: dict[Point, list[Event]] = defaultdict(list)
@@ -359,7 +374,7 @@ def check_request_panels(url: str, view: View, all_events: list[Event], resoluti
             assert shown.keys() == expected.keys(), f"{where}: missing or extra points {sorted(shown.keys() ^ expected.keys())[:5]}"
             for point, value in shown.items():
                 low, high = bounds("count" if statistic == "rate" else statistic, expected[point])
-                assert low <= value * (seconds if statistic == "rate" else 1) <= high, f"{where}: {point} is {value}"
+                assert low <= value * {"rate": seconds, "count": 1 / scale}.get(str(statistic), 1) <= high, f"{where}: {point} is {value}"
     is_rounded = grafana.times(ALL_PANELS["timeseries", "Duration"]).step < resolution
     assert bool(grafana.warnings) == is_rounded and all("whole hours" in warning for warning in grafana.warnings), grafana.warnings
 
@@ -392,19 +407,24 @@ def check_requests(url: str) -> None:
         check_request_panels(url, view, events, resolution)
 
 
-def events_panel(url: str, view: View, kind: str) -> dict[int | None, float]:
-    panel = ALL_PANELS[kind, "Events"]
+def events_chart(url: str, view: View) -> dict[int | None, float]:
+    panel = ALL_PANELS["timeseries", "Events"]
     return {time: value for (_, time), value in Grafana(url, view).query(panel, panel["targets"][0]).items()}
 
 
-def check_totals_cover_the_selected_time(url: str, window: str) -> None:
-    for view, count in [
-        (View("one hour", INCIDENT, INCIDENT + HOUR), 1000),
-        (View("zoomed", INCIDENT + 10 * MINUTE, INCIDENT + 65 * MINUTE), {"1h": 1007, "15m": 1000}[window]),
-        (View("last hour", NOW - HOUR, NOW), 250),
+def check_totals_cover_the_selected_time(url: str) -> None:
+    """An incident in the first half of a recent hour is no part of the totals of its last quarter."""
+    hour = int(datetime.now(UTC).timestamp()) * SECOND // HOUR * HOUR - HOUR
+    incident = [Event("recovered", hour + second * SECOND, 900) for second in range(1800)]
+    write(url, incident + [Event("recovered", hour + second * SECOND, 10) for second in range(1800, 3600)])
+    for view, count, median in [
+        (View("last quarter", hour + 45 * MINUTE, hour + HOUR), 900, 0.01),
+        (View("zoomed", hour + 10 * MINUTE + 417, hour + 35 * MINUTE), 1500, 0.9),
     ]:
-        shown = events_panel(url, replace(view, apps=("checkout",), window=window), "stat")
-        assert shown == {None: count}, f"{view.name}: {shown}, expected {count}"
+        grafana = Grafana(url, replace(view, apps=("recovered",)))
+        panels = [ALL_PANELS["stat", title] for title in ("Events", "Median")]
+        shown = [grafana.query(panel, panel["targets"][0])["", None] for panel in panels]
+        assert shown[0] == count and abs(shown[1] / median - 1) <= ACCURACY and not grafana.warnings, f"{view.name}: {shown}"
 
 
 def check_long_charts_show_the_incident_and_the_newest_events(url: str, window: str) -> None:
@@ -412,14 +432,14 @@ def check_long_charts_show_the_incident_and_the_newest_events(url: str, window: 
         (30, {YESTERDAY + 12 * HOUR: 1000, YESTERDAY + 15 * HOUR: 7, TODAY + 9 * HOUR: 250}),
         (90, {YESTERDAY + 12 * HOUR: 1007, TODAY: 250}),
     ]:
-        shown = events_panel(url, View("long", NOW - days * DAY, NOW, ("checkout",), window), "timeseries")
+        shown = events_chart(url, View("long", NOW - days * DAY, NOW, ("checkout",), window))
         assert shown == expected, f"{days} days: {shown}, expected {expected}"
 
 
 def check_points_add_up_to_the_events(url: str, window: str, events: list[Event]) -> None:
     """With 15-minute windows, the step of this range is 20 minutes."""
     view = View("3 days", TODAY - 3 * DAY, NOW, window=window)
-    total = sum(events_panel(url, view, "timeseries").values())
+    total = sum(events_chart(url, view).values())
     expected = sum(event.time >= view.start for event in events)
     assert total == expected, f"the points add up to {total}, expected {expected}"
 
@@ -465,7 +485,6 @@ def check_cluster(url: str, window: str) -> None:
     subprocess.run([harness.BINARY, "settings", "--window", window, "--server", url], check=True, stdout=subprocess.DEVNULL)
     events = history()
     write(url, events)
-    check_totals_cover_the_selected_time(url, window)
     check_long_charts_show_the_incident_and_the_newest_events(url, window)
     check_points_add_up_to_the_events(url, window, events)
     check_a_long_app_list_is_readable(url, events)
@@ -478,6 +497,7 @@ def check_cluster(url: str, window: str) -> None:
             error.add_note(f"in the view {view.name!r} with Window {view.window}, on a cluster with windows of {window}")
             raise
     check_requests(url)
+    check_totals_cover_the_selected_time(url)
     harness.say(f"with windows of {window}, the Grafana dashboard shows the right values in {len(all_views)} views")
 
 
