@@ -1,9 +1,10 @@
 //! How far an event that was generated from a histogram can be from the request that it stands for.
 //!
-//! The event and the request lie in the same bucket. Both limits below grow with the event's value, so they also hold for the value of a
-//! rank, and therefore for quantiles.
+//! The event and the request lie in the same bucket, which includes its end. So no edge that all histograms have in common lies between
+//! them, and neither is more than the width of a bucket from the other. The tighter of these two bounds counts. Both grow with the event's
+//! value, so they also hold for the value of a rank, and therefore for quantiles. They hold for a measured event too.
 
-use super::ResponseTime;
+use super::{NS_PER_MS, ResponseTime};
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -146,26 +147,51 @@ impl BucketBounds {
 
     /// Returns the least time that the request of an event can have taken.
     pub(super) fn least_ms(&self, event_ms: f64) -> f64 {
-        if event_ms <= as_ms(self.floor_ms) { 0.0 } else { (event_ms / self.width()).min(as_ms(self.ceiling_ms)) }
+        let by_width = self.least_by_width_ms(event_ms);
+        let [edge, _] = self.edges_around(|edge| edge.as_ms() < event_ms);
+        edge.map_or(by_width, |edge| by_width.max(edge.as_ms()))
     }
 
     /// Returns the most time that the request of an event can have taken. It may be infinite.
     pub(super) fn most_ms(&self, event_ms: f64) -> f64 {
-        if event_ms > as_ms(self.ceiling_ms) {
-            return f64::INFINITY;
-        }
-        (event_ms * self.width()).max(as_ms(self.floor_ms))
+        let by_width = self.most_by_width_ms(event_ms);
+        let [_, edge] = self.edges_around(|edge| edge.as_ms() < event_ms);
+        edge.map_or(by_width, |edge| by_width.min(edge.as_ms()))
     }
 
-    /// Returns two times for a limit. The requests of the events below the first one are certainly below the limit. Those of the events
-    /// above the second one are certainly not.
-    pub(super) fn around_ms(&self, limit_ms: f64) -> [f64; 2] {
-        let [floor, ceiling] = [self.floor_ms, self.ceiling_ms].map(as_ms);
-        [
-            if limit_ms <= floor { 0.0 } else { (limit_ms / self.width()).min(ceiling) },
-            if limit_ms > ceiling { f64::INFINITY } else { (limit_ms * self.width()).max(floor) },
-        ]
+    /// Returns the time below which an event stands for a request that is certainly below a limit, or on an edge that is the limit.
+    pub(super) fn surely_below(&self, limit: ResponseTime) -> ResponseTime {
+        let by_width = ResponseTime((self.least_by_width_ms(limit.as_ms()) * NS_PER_MS as f64) as u64);
+        let [edge, _] = self.edges_around(|edge| edge <= limit);
+        edge.map_or(by_width, |edge| by_width.max(just_above(edge))).min(limit)
     }
+
+    /// Returns the time from which on an event stands for a request that is certainly not below a limit.
+    pub(super) fn possibly_below(&self, limit: ResponseTime) -> ResponseTime {
+        // The cast saturates.
+        let by_width = ResponseTime((self.most_by_width_ms(limit.as_ms()) * NS_PER_MS as f64) as u64);
+        let [_, edge] = self.edges_around(|edge| just_above(edge) < limit);
+        just_above(edge.map_or(by_width, |edge| by_width.min(edge)))
+    }
+
+    fn least_by_width_ms(&self, ms: f64) -> f64 {
+        if ms <= as_ms(self.floor_ms) { 0.0 } else { (ms / self.width()).min(as_ms(self.ceiling_ms)) }
+    }
+
+    fn most_by_width_ms(&self, ms: f64) -> f64 {
+        if ms > as_ms(self.ceiling_ms) { f64::INFINITY } else { (ms * self.width()).max(as_ms(self.floor_ms)) }
+    }
+
+    /// Returns the last edge that `is_before` accepts, and the first one that it does not.
+    fn edges_around(&self, is_before: impl Fn(ResponseTime) -> bool) -> [Option<ResponseTime>; 2] {
+        let edges = self.edges_ns().unwrap_or_default();
+        let (before, after) = edges.split_at(edges.partition_point(|edge| is_before(ResponseTime(*edge))));
+        [before.last(), after.first()].map(|edge| edge.copied().map(ResponseTime))
+    }
+}
+
+fn just_above(time: ResponseTime) -> ResponseTime {
+    ResponseTime(time.0.saturating_add(1))
 }
 
 fn no_edges() -> Option<Arc<[u64]>> {

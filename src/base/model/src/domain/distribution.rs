@@ -41,27 +41,32 @@ impl Rollup {
         self.interpolated(quantile, config, estimator)
     }
 
-    /// How many values are less than `limit`. Only those in the bin of the limit are in doubt, or in its bucket if they come from histograms.
+    /// How many durations are less than `limit`. Only those in the bin of the limit are in doubt, or in its bucket if they come from
+    /// histograms. A failure without a duration is below no limit.
     ///
     /// A bucket includes its end. If the limit is such an end, the requests of exactly that time therefore count too.
     pub fn below(&self, limit: ResponseTime, config: &SketchConfig) -> Below {
+        let zeros = self.ranks_of_zero(config);
+        let least = if limit == ResponseTime::INSTANT { zeros.end } else { 0 };
+        let Below { count, low, high } = self.below_with_buckets(limit, config);
+        let [count, low, high] = [count, low, high].map(|stored| stored.max(least).saturating_sub(zeros.start));
+        Below { count, low, high }
+    }
+
+    /// Like [`Rollup::stored_below`], with the bounds of the buckets.
+    fn below_with_buckets(&self, limit: ResponseTime, config: &SketchConfig) -> Below {
         let stored = self.stored_below(limit, config);
         let Some(buckets) = self.buckets().filter(|buckets| buckets.lacks_max() || limit <= self.max()) else {
             return stored;
         };
-        if buckets.has_edge(limit) {
-            return Below { high: self.stored_below(ResponseTime(limit.0.saturating_add(1)), config).high, ..stored };
-        }
-        // The casts saturate.
-        let [surely, possibly] = buckets.around_ms(limit.as_ms()).map(|ms| (ms * NS_PER_MS as f64) as u64);
         Below {
             count: stored.count,
-            low: self.stored_below(ResponseTime(surely), config).low.min(stored.low),
-            high: self.stored_below(ResponseTime(possibly.saturating_add(1)), config).high,
+            low: self.stored_below(buckets.surely_below(limit), config).low,
+            high: self.stored_below(buckets.possibly_below(limit), config).high,
         }
     }
 
-    /// Like [`Rollup::below`], but as if values from histograms had been measured.
+    /// Like [`Rollup::below`], but as if values from histograms had been measured, and failures without a duration had taken 0 ms.
     pub fn stored_below(&self, limit: ResponseTime, config: &SketchConfig) -> Below {
         let exactly = |count| Below { count, low: count, high: count };
         match self.values() {
@@ -84,8 +89,13 @@ impl Rollup {
 
     /// `estimate`: what the sketch says of the value of a rank.
     fn interpolated(&self, quantile: Quantile, config: &SketchConfig, estimate: impl Fn(u64) -> f64) -> Estimate {
-        let untimed = self.count() - self.timed_count();
+        let zeros = self.ranks_of_zero(config);
+        let untimed = zeros.start;
+        if untimed == self.count() {
+            return Estimate::exact(ResponseTime(0));
+        }
         let stored = |rank: u64| match self.values() {
+            _ if zeros.contains(&rank) => Estimate::exact(ResponseTime(0)),
             Values::Exact(exact) => Estimate::exact(ResponseTime(exact[rank as usize])),
             Values::Sketch(_) if rank == 0 => Estimate::exact(self.min()),
             Values::Sketch(_) if rank + 1 == self.count() => Estimate::exact(self.max()),
@@ -205,7 +215,60 @@ mod tests {
         prop_oneof![of(3), of(1000), of(ResponseTime::MAX.0)]
     }
 
+    /// The edges of two senders in ms. They have 10, 100 and 1000 in common.
+    const EDGES: [&[u64]; 2] = [&[3, 10, 30, 100, 300, 1000], &[10, 25, 50, 100, 250, 500, 1000, 2500]];
+
+    fn bounds_of(edges_ms: &[u64]) -> BucketBounds {
+        let width = edges_ms.windows(2).map(|pair| pair[1] as f64 / pair[0] as f64).fold(1.0, f64::max);
+        let bounds = BucketBounds::new(width, edges_ms[0] as f64, edges_ms[edges_ms.len() - 1] as f64).unwrap();
+        bounds.with_edges_ns(Some(edges_ms.iter().map(|ms| ms * NS_PER_MS))).without_max()
+    }
+
+    /// Times of up to 3 s in ns, many of them on an edge, or within a bin of one.
+    fn times() -> impl Strategy<Value = u64> {
+        let distance = prop_oneof![-1..=1_i64, -200_000..200_000_i64];
+        let near = (prop::sample::select(EDGES.concat()), distance);
+        prop_oneof![1..3000 * NS_PER_MS, near.prop_map(|(ms, by)| (ms * NS_PER_MS).strict_add_signed(by))]
+    }
+
+    /// Moves a time into the bucket of a request.
+    fn into_bucket(ns: u64, request_ns: u64, edges_ms: &[u64]) -> u64 {
+        let edges = || edges_ms.iter().map(|ms| ms * NS_PER_MS);
+        let start = edges().rfind(|edge| *edge < request_ns).unwrap_or(0);
+        ns.clamp(start + 1, edges().find(|edge| *edge >= request_ns).unwrap_or(u64::MAX))
+    }
+
     proptest! {
+        /// A request is measured, or is in a histogram of one of two senders. Its event then has any other time in its bucket.
+        #[test]
+        fn the_edges_of_buckets_bound_the_truth(
+            mut requests in prop::collection::vec((times(), times(), 0..3_usize), 1..300),
+            senders in 1..=2_usize,
+            limit in times(),
+        ) {
+            let config = SketchConfig::default();
+            // The sum bounds the slowest request, and these events do not keep it. A slow measured request makes up for that.
+            requests.push((3000 * NS_PER_MS, 0, EDGES.len()));
+            let event = |&(ns, other, sender): &(u64, u64, usize)| {
+                EDGES[..senders].get(sender).map_or(ns, |edges| into_bucket(other, ns, edges))
+            };
+            let mut rollup = rollup_of(&Vec::from_iter(requests.iter().map(event)), &config);
+            EDGES[..senders].iter().for_each(|edges| rollup.mark_buckets(&bounds_of(edges).into()));
+            let mut real = Vec::from_iter(requests.iter().map(|(ns, ..)| *ns));
+            real.sort_unstable();
+
+            for quantile in (0..=20).map(|step| Quantile::new(f64::from(step) / 20.0).unwrap()) {
+                let (rank, part) = quantile.place(real.len() as u64);
+                let [one, next] = [rank, rank + 1].map(|rank| ResponseTime(real[(rank as usize).min(real.len() - 1)]).as_ms());
+                let (truth, found) = (one + part * (next - one), rollup.quantile(quantile, &config));
+                prop_assert!(found.low_ms - 1e-9 <= truth && truth <= found.high_ms + 1e-9, "{truth} in {found:?}");
+            }
+            let found = rollup.below(ResponseTime(limit), &config);
+            let is_edge = rollup.buckets().unwrap().has_edge(ResponseTime(limit));
+            let truth = real.partition_point(|ns| *ns < limit || (is_edge && *ns == limit)) as u64;
+            prop_assert!(found.low <= truth.min(found.count) && truth.max(found.count) <= found.high, "{truth} in {found:?}");
+        }
+
         #[test]
         fn quantiles_rise_and_bound_the_truth(mut values in values()) {
             let config = SketchConfig::default();
