@@ -51,10 +51,12 @@ export class Client {
 
   /**
    * Adds an event. The optional fields are { method, route, status, error, labels }, where error is a boolean, an error text or an Error.
+   * The value is null for a failure without a duration.
    * Rejects NaN and Infinity with a RangeError. Any other error means that a flush failed. The event is kept, so do not record it again.
    */
   async record(app, timeMs, valueMs, fields = {}) {
-    if (!Number.isSafeInteger(timeMs) || !Number.isFinite(valueMs)) throw new RangeError("expected an integer time and a finite value");
+    const isValid = Number.isSafeInteger(timeMs) && (valueMs === null || Number.isFinite(valueMs));
+    if (!isValid) throw new RangeError("expected an integer time and a finite value");
     const error = fields.error instanceof Error ? String(fields.error) : fields.error; // JSON would make it {}, which is ignored.
     this.#lines.push(JSON.stringify({ ...fields, error, app_id: app, timestamp: timeMs, response_time_ms: valueMs }) + "\n");
     if (this.#lines.length >= BATCH_EVENTS) await this.flush();

@@ -48,9 +48,10 @@ class Client:
         self._frozen: tuple[dict[str, str], bytes] | None = None
         self._not_before, self._failure = time.monotonic(), ""
 
-    def record(self, app: str, time_ms: int, value_ms: float, **fields: str | int | bool | dict[str, str] | None) -> None:
+    def record(self, app: str, time_ms: int, value_ms: float | None, **fields: str | int | bool | dict[str, str] | None) -> None:
         """Adds an event. The optional fields are method, route, status, error (a boolean or an error text), and labels (a dict).
 
+        The value is None for a failure without a duration.
         Raises ValueError for NaN and infinity. An OSError means that a flush failed. The event is kept, so do not record it again.
         """
         line = json.dumps({**fields, "app_id": app, "timestamp": time_ms, "response_time_ms": value_ms}, allow_nan=False)

@@ -9,10 +9,9 @@
 
 use cluster::PartitionId;
 use hourmark_ingest::Request;
-use hourmark_model::domain::{AnnotationPolicy, EventTime, RouteKind, RouteTemplates, SLOTS, TimeLimits};
-use hourmark_model::format::{Batch, BatchBuilder};
-use hourmark_readers::ndjson::exact_line;
-use hourmark_readers::{Format, Reason};
+use hourmark_model::domain::{EventTime, SLOTS, TimeLimits};
+use hourmark_model::format::BatchBuilder;
+use hourmark_readers::{Expired, Format, Layout, Reason, Sink};
 
 const LINES_DEFAULT: u64 = 300_000;
 const BODY_LINES: u64 = 500;
@@ -211,26 +210,11 @@ fn body(random: &mut Random) -> Vec<u8> {
 
 /// What the reference reader makes of a body: its batch, and the refused lines.
 fn exact(body: &[u8], limits: &TimeLimits) -> (Vec<u8>, Vec<(u64, Reason)>) {
-    let (mut builder, mut refused) = (BatchBuilder::default(), Vec::new());
-    let body = body.strip_suffix(b"\n").unwrap_or(body);
-    for (number, line) in (1..).zip(body.split(|byte| *byte == b'\n')) {
-        match exact_line(line, limits, None) {
-            Ok(None) => {}
-            Ok(Some(record)) => builder.add_event(&record.event(number)),
-            Err(reason) => refused.push((number, reason)),
-        }
-    }
-    let batch = if builder.is_empty() { Vec::new() } else { builder.finish().to_vec() };
-    (batch, refused)
-}
-
-fn without_annotations(bytes: &[u8]) -> Vec<u8> {
-    if !Batch::has_annotations(bytes) {
-        return bytes.to_vec();
-    }
-    let mut batch = Batch::decode(bytes).expect("a request has valid batches");
-    batch.restrict_annotations(AnnotationPolicy::Nothing);
-    batch.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, |_, _| true).remove(0).2.into()
+    let mut builder = BatchBuilder::default();
+    let mut sink = Sink::new(&mut builder, *limits, Expired::default(), &|_| 0);
+    Layout::default().read_by_reference(body, &mut sink);
+    let (batches, rejections) = sink.finish();
+    (batches.first().map_or_else(Vec::new, |(_, _, batch)| batch.to_vec()), rejections.listed)
 }
 
 fn number(name: &str, default: u64) -> u64 {
@@ -252,8 +236,6 @@ fn quick_ways_agree_with_the_exact_one() {
             .expect("one body is no batch too large");
         let (events, read) =
             request.partitions.first().map_or((0, &[][..]), |events| (events.events, &events.batch[..]));
-        // The event of a `Line` has no annotation. The tests of the executor compare those.
-        let read = without_annotations(read);
         let (batch, refused) = exact(&body, &limits);
         assert!(
             read == batch && request.rejections.listed == refused,

@@ -51,12 +51,13 @@ export class Sender {
    * Buffers an event without waiting or throwing. Drops the event if it cannot be encoded, the buffer is full, or the sender is closed.
    * @param {string} app
    * @param {number} timeMs
-   * @param {number} valueMs
+   * @param {number | null} valueMs Null for a failure without a duration.
    * @param {Record<string, unknown>} fields Optional fields, such as method, route, status, error and labels.
    * @returns {void}
    */
   record(app, timeMs, valueMs, fields = {}) {
-    const line = Number.isFinite(valueMs) ? encode({ ...fields, app_id: app, timestamp: timeMs, response_time_ms: valueMs }) : null;
+    const isValid = valueMs === null || Number.isFinite(valueMs);
+    const line = isValid ? encode({ ...fields, app_id: app, timestamp: timeMs, response_time_ms: valueMs }) : null;
     if (!line || this.#isClosed || this.#bufferBytes + Buffer.byteLength(line) > this.#bufferBytesMax) {
       this.#counts.dropped += 1;
       return;

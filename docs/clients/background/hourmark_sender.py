@@ -86,9 +86,10 @@ class Sender:
                 if self._process_id != os.getpid():
                     self._reset()
 
-    def record(self, app: str, time_ms: int, value_ms: float, **fields: object) -> None:
+    def record(self, app: str, time_ms: int, value_ms: float | None, **fields: object) -> None:
         """Buffers an event without waiting or raising. The optional fields include method, route, status, error and labels.
 
+        The value is None for a failure without a duration.
         Drops the event if it cannot be encoded, the buffer is full, the sender is closed, or this is uWSGI's master process.
         """
         line = _encode({**fields, "app_id": app, "timestamp": time_ms, "response_time_ms": value_ms})

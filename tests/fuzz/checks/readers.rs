@@ -96,10 +96,8 @@ fn check_with(input: &[u8], options: &Options) {
         assert_eq!(Batch::decode(&whole.batch).expect("what was made here can be read here").events(), whole.events);
     }
     // The hash of a request must not depend on the optional fields.
-    let plain = Batch::decode(&whole.batch)
-        .ok()
-        .and_then(|batch| batch.without_details())
-        .unwrap_or_else(|| whole.batch.clone());
+    let legacy = plan.layout.legacy().encode(&lines).batch;
+    let plain = Batch::decode(&legacy).ok().and_then(|batch| batch.without_details()).unwrap_or_else(|| legacy.clone());
     assert_eq!(plain, plan.layout.encode_without_details(&lines).batch);
     let places = plan.layout.places(&lines);
     assert_eq!(places.len() as u64, whole.events);

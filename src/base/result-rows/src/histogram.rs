@@ -23,7 +23,7 @@ pub struct Bucket {
     pub count: u64,
 }
 
-/// Returns the buckets that have events, in ascending order. Their counts add up to that of the rollup.
+/// Returns the buckets that have events, in ascending order. Their counts add up to the requests with a duration.
 pub fn buckets(rollup: &Rollup, sketch: &SketchConfig) -> Vec<Bucket> {
     let bound_ms = |index: i32| (f64::from(index) / BUCKETS_PER_DOUBLING).exp2();
     // One bucket early, in case the logarithm was rounded up.
@@ -31,7 +31,7 @@ pub fn buckets(rollup: &Rollup, sketch: &SketchConfig) -> Vec<Bucket> {
     let mut index = first.max(f64::from(FIRST_BUCKET)) as i32;
     let mut buckets = Vec::new();
     let mut counted = 0;
-    while counted < rollup.count() {
+    while counted < rollup.timed_count() {
         let high_ms = bound_ms(index + 1);
         let below = rollup.below(ResponseTime((high_ms * NS_PER_MS as f64).ceil() as u64), sketch).count;
         if below > counted {

@@ -70,6 +70,11 @@ pub struct Numbers {
     /// Present and true if a histogram may not have reported its sum. `sum_ms` and `average_ms` are then estimates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sum_estimated: bool,
+    /// The number of failures without a duration. Present only if there are any. They are in no response time, and below no limit. If
+    /// this is `count`, all response times are 0: do not show them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub untimed_count: Option<u64>,
 }
 
 /// A quantile: the value at the zero-based rank `q * (count - 1)` in sorted order, interpolated between the adjacent
@@ -102,14 +107,19 @@ impl Numbers {
         Numbers::estimated_by(table_quantiles, rollup, quantiles, sketch)
     }
 
+    /// Returns one of its response times, unless no request has a duration.
+    pub fn known(&self, time: Milliseconds) -> Option<Milliseconds> {
+        (self.untimed_count != Some(self.count)).then_some(time)
+    }
+
     /// Returns the minimum if it is that of a real request.
     pub fn known_min_ms(&self) -> Option<Milliseconds> {
-        (!self.min_unknown).then_some(self.min_ms)
+        self.known(self.min_ms).filter(|_| !self.min_unknown)
     }
 
     /// Returns the maximum if it is that of a real request.
     pub fn known_max_ms(&self) -> Option<Milliseconds> {
-        (!self.max_unknown).then_some(self.max_ms)
+        self.known(self.max_ms).filter(|_| !self.max_unknown)
     }
 
     /// Returns its first cells, up to the quantiles.
@@ -154,7 +164,7 @@ impl Numbers {
         let with_median: Vec<Quantile> = std::iter::once(Quantile::MEDIAN).chain(quantiles.iter().copied()).collect();
         let estimates = estimate(rollup, &with_median, sketch);
         // An estimate that was limited to the smallest or largest value has its digits.
-        let extremes = [rollup.timed_min(sketch), rollup.max()];
+        let extremes = [rollup.timed_min(sketch), rollup.timed_max(sketch)];
         let written = |ms: f64, exact: Option<ResponseTime>| {
             let exact = exact.or_else(|| extremes.into_iter().find(|extreme| extreme.as_ms() == ms));
             exact.map_or(Milliseconds::Near(ms), Milliseconds::from)
@@ -165,17 +175,17 @@ impl Numbers {
             low_ms: written(estimate.low_ms, estimate.exact),
             high_ms: written(estimate.high_ms, estimate.exact),
         });
-        let (sum_ns, count) = (rollup.sum_ns(), u128::from(rollup.timed_count()));
+        let (sum_ns, count) = (rollup.timed_sum_ns(sketch), u128::from(rollup.timed_count().max(1)));
         let error_count = rollup.error_count();
         Numbers {
             count: rollup.count(),
             late: rollup.late(),
             average_ms: match sum_ns.is_multiple_of(count) {
                 true => Milliseconds::Exact(sum_ns / count),
-                false => Milliseconds::Near(rollup.average_ms()),
+                false => Milliseconds::Near(rollup.average_ms(sketch)),
             },
             min_ms: extremes[0].into(),
-            max_ms: rollup.max().into(),
+            max_ms: extremes[1].into(),
             median_ms: written(estimates[0].value_ms, estimates[0].exact),
             sum_ms: Milliseconds::Exact(sum_ns),
             quantiles: quantiles.collect(),
@@ -190,8 +200,17 @@ impl Numbers {
             min_unknown: rollup.buckets().is_some_and(BucketBounds::lacks_min),
             max_unknown: rollup.buckets().is_some_and(BucketBounds::lacks_max),
             sum_estimated: rollup.buckets().is_some_and(BucketBounds::lacks_sum),
+            untimed_count: Some(rollup.untimed_count()).filter(|count| *count > 0),
         }
     }
+}
+
+/// Returns the note that some requests have no duration, if any of these rows has such requests. No two rows may share a request.
+pub fn untimed_note<'a>(rows: impl IntoIterator<Item = &'a Numbers>) -> Option<String> {
+    Some(match rows.into_iter().filter_map(|row| row.untimed_count).reduce(u64::saturating_add)? {
+        1 => "1 failed request has no duration, and is not in the response times.".to_owned(),
+        count => format!("{count} failed requests have no duration, and are not in the response times."),
+    })
 }
 
 /// A rollup lists the successes and the failures of a status separately.

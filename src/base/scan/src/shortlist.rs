@@ -50,10 +50,10 @@ pub struct LeftOut {
 }
 
 impl Criterion {
-    /// Returns its value in a rollup that is not empty; `None` if it needs outcomes, and no event has one.
+    /// Returns its value in a rollup that is not empty; `None` if it needs outcomes or durations, and no event has one.
     pub fn of(self, rollup: &Rollup, sketch: &SketchConfig) -> Option<f64> {
         match self {
-            Criterion::Latency(statistic) => Some(statistic.of(rollup, sketch).value),
+            Criterion::Latency(statistic) => statistic.is_known(rollup).then(|| statistic.of(rollup, sketch).value),
             Criterion::ErrorRate => rollup.error_rate(),
             Criterion::ErrorCount => rollup.error_count().map(|errors| errors as f64),
         }
@@ -70,11 +70,13 @@ impl Criterion {
             }
             Criterion::ErrorCount => failures as f64,
             Criterion::Latency(Statistic::Count) => count as f64,
-            Criterion::Latency(Statistic::Sum) => ms(sum_ns as f64),
-            // Some failures may have no duration.
-            Criterion::Latency(Statistic::Average) if min_ns == 0 && failures > 0 => {
-                return [ms(sum_ns as f64) / count as f64, ms(max_ns as f64)];
+            // The stored time of such a failure may not be its duration.
+            Criterion::Latency(statistic @ (Statistic::Sum | Statistic::Average | Statistic::Quantile(_)))
+                if min_ns <= 1 && failures > 0 =>
+            {
+                return [0.0, ms(if statistic == Statistic::Sum { sum_ns as f64 } else { max_ns as f64 })];
             }
+            Criterion::Latency(Statistic::Sum) => ms(sum_ns as f64),
             Criterion::Latency(Statistic::Average) => ms(sum_ns as f64) / count as f64,
             Criterion::Latency(Statistic::Quantile(_)) => return [ms(min_ns as f64), ms(max_ns as f64)],
             Criterion::Latency(Statistic::Below(_) | Statistic::Apdex(_)) => return [0.0, 1.0],

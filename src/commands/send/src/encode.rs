@@ -6,10 +6,12 @@
 use super::contents::Contents;
 use bytes::Bytes;
 use hourmark_client::{LineError, Receipt};
+use hourmark_model::domain::Loss;
 use hourmark_model::format::Overflow;
 use hourmark_readers as readers;
-use hourmark_readers::{Layout, Rejections};
+use hourmark_readers::{Layout, LostLines, Rejections};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 /// Lines of up to this total size fit into one batch, because an event is longer as a line than in a batch.
 pub const LINES_BYTES_MAX: usize = hourmark_model::format::BATCH_BYTES_MAX;
@@ -23,6 +25,8 @@ pub struct Encoded {
     layout: Layout,
     events: u64,
     rejected_lines: Vec<LineError>,
+    losses: BTreeMap<Loss, u64>,
+    has_environments: bool,
     /// What may be wrong with the events.
     pub warnings: Vec<String>,
 }
@@ -30,10 +34,20 @@ pub struct Encoded {
 /// Encodes and counts lines of up to [`LINES_BYTES_MAX`] bytes, a large body, or a single line.
 pub fn encode(lines: Bytes, layout: Layout, overflow: Overflow) -> (Encoded, Contents) {
     let mut contents = Contents::default();
-    let readers::Encoded { batch, events, rejections, left_out } =
+    let readers::Encoded { batch, events, rejections, left_out, losses } =
         layout.encode_inspecting(&lines, overflow, &mut |events| contents = Contents::of(events));
     let rejected_lines = list_rejected(&lines, &layout, &rejections);
-    let encoded = Encoded { batch, lines, layout, events, rejected_lines, warnings: rejections.warnings };
+    let has_environments = contents.has_environments();
+    let encoded = Encoded {
+        batch,
+        lines,
+        layout,
+        events,
+        rejected_lines,
+        losses,
+        has_environments,
+        warnings: rejections.warnings,
+    };
     (encoded, contents.with_left_out(left_out))
 }
 
@@ -60,9 +74,20 @@ fn list_rejected(mut lines: &[u8], layout: &Layout, rejections: &Rejections) -> 
 }
 
 impl Encoded {
+    /// Returns the body of the request: the batch, after the losses among the rejected lines.
+    pub fn body(&self) -> Bytes {
+        if self.losses.is_empty() {
+            return self.batch.clone();
+        }
+        // Only the cluster knows whether it splits environments.
+        let may_be_renamed = self.has_environments || self.events == 0;
+        let by_environment = may_be_renamed.then(|| self.layout.losses_by_environment(&self.lines));
+        LostLines::new(&self.losses, by_environment.as_ref().unwrap_or(&self.losses)).before(&self.batch)
+    }
+
     /// Translates the receipt for the batch into one for the lines; `None` if the receipt does not fit this batch.
     pub fn receipt(self, of_batch: Receipt) -> Option<Receipt> {
-        let Receipt { accepted, duplicate, rejected, errors, token, .. } = of_batch;
+        let Receipt { accepted, duplicate, rejected, errors, token, losses, .. } = of_batch;
         if accepted + duplicate + rejected != self.events {
             return None;
         }
@@ -76,20 +101,28 @@ impl Encoded {
             }
             all.sort_by_key(|error| error.line);
         }
-        Some(Receipt { accepted, duplicate, rejected, errors: all, token, warnings: self.warnings })
+        Some(Receipt { accepted, duplicate, rejected, errors: all, token, warnings: self.warnings, losses })
     }
 
-    /// The receipt for lines without a single event, which are never sent.
+    /// Encodes the same lines as 0.8.0 has sent them; `None` if that is the same batch, or if it has sent nothing.
+    pub fn legacy(&self) -> Option<Encoded> {
+        let (mut legacy, _) = encode(self.lines.clone(), self.layout.legacy(), Overflow::Exceed);
+        if legacy.batch == self.batch || (legacy.batch.is_empty() && self.layout.is_usual()) {
+            return None;
+        }
+        for error in &mut legacy.rejected_lines {
+            if self.rejected_lines.binary_search_by_key(&error.line, |own| own.line).is_err() {
+                error.message =
+                    "the earlier import has rejected this failure; send the line alone to count it".to_owned();
+            }
+        }
+        Some(Encoded { warnings: self.warnings.clone(), ..legacy })
+    }
+
+    /// The receipt for lines without a single event or loss, which are never sent.
     pub fn without_events(self) -> Receipt {
         let rejected = self.rejected_lines.len() as u64;
-        Receipt {
-            accepted: 0,
-            duplicate: 0,
-            rejected,
-            errors: self.rejected_lines,
-            token: None,
-            warnings: self.warnings,
-        }
+        Receipt { rejected, errors: self.rejected_lines, warnings: self.warnings, ..Receipt::default() }
     }
 }
 
@@ -125,11 +158,9 @@ mod tests {
         };
         Receipt {
             accepted: request.partitions.iter().map(|part| u64::from(part.events)).sum(),
-            duplicate: 0,
             rejected: request.rejections.count,
             errors: request.rejections.listed.iter().copied().map(error).collect(),
-            token: None,
-            warnings: Vec::new(),
+            ..Receipt::default()
         }
     }
 
@@ -152,6 +183,14 @@ mod tests {
     }
 
     #[test]
+    fn rejected_lines_go_before_the_batch_and_do_not_change_it() {
+        let good = line("a", 60_000);
+        let (losses, batch) = LostLines::split(&encode(format!("x\n{good}y\n").into()).body());
+        assert_eq!(batch, encode(good.into()).body());
+        assert_eq!(losses, "{\"losses\":[{\"app_id\":\"a\",\"minute\":1,\"reason\":\"invalid\",\"requests\":2}]}\n");
+    }
+
+    #[test]
     fn lines_without_events_need_no_node() {
         let encoded = encode("x\n\n".into());
         assert!(encoded.batch.is_empty());
@@ -170,14 +209,7 @@ mod tests {
         let encoded = || encode(line("a", 5).into());
         let receipt = |accepted, rejected, lines: &[u64]| {
             let error = |line: &u64| LineError { line: *line, code: "invalid_batch".into(), message: String::new() };
-            Receipt {
-                accepted,
-                duplicate: 0,
-                rejected,
-                errors: lines.iter().map(error).collect(),
-                token: None,
-                warnings: Vec::new(),
-            }
+            Receipt { accepted, rejected, errors: lines.iter().map(error).collect(), ..Receipt::default() }
         };
         assert!(encoded().receipt(receipt(1, 0, &[])).is_some());
         for wrong in [receipt(2, 0, &[]), receipt(0, 0, &[]), receipt(0, 1, &[2]), receipt(0, 1, &[0])] {

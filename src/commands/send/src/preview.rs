@@ -40,7 +40,7 @@ struct Row {
     route: Option<String>,
     status: Option<u16>,
     failed: Option<bool>,
-    response_time_ms: f64,
+    response_time_ms: Option<f64>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     labels: BTreeMap<String, String>,
 }
@@ -94,7 +94,7 @@ fn table(previews: &[Preview]) -> Table {
                 cell(row.route.as_ref()),
                 cell(row.status),
                 cell(row.failed),
-                row.response_time_ms.to_string(),
+                row.response_time_ms.map_or("-".to_owned(), |ms| ms.to_string()),
             ]
         }));
     }
@@ -199,7 +199,7 @@ impl Row {
             route: (!route.is_empty()).then(|| route.to_owned()),
             status: event.details.outcome.status(),
             failed: event.details.outcome.kind().map(|kind| kind == OutcomeKind::Error),
-            response_time_ms: event.response_time.as_ms(),
+            response_time_ms: event.duration().map(|duration| duration.as_ms()),
             labels,
         }
     }

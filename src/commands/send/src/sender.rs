@@ -8,7 +8,7 @@ use cluster_base::environment::Tasks;
 use hourmark_client::{Client, Error, ErrorResponse, Events, Receipt};
 use hourmark_console::body_format::BodyFormat;
 use hourmark_model::format::{Batch, Overflow};
-use hourmark_readers::Layout;
+use hourmark_readers::{Layout, LostLines};
 use std::cell::Cell;
 use std::io::{self, Write as _};
 use std::time::Duration;
@@ -56,7 +56,7 @@ impl Prepared {
     }
 
     fn of(encoded: Encoded) -> Prepared {
-        Prepared { bytes: encoded.batch.clone(), format: BodyFormat::Binary, encoded: Some(encoded) }
+        Prepared { bytes: encoded.body(), format: BodyFormat::Binary, encoded: Some(encoded) }
     }
 
     /// Translates the receipt for the request into a receipt for the lines.
@@ -95,15 +95,31 @@ impl Sender<'_> {
     /// Sends prepared lines. The receipt is the same whether they go as they are or as a batch.
     pub async fn send(&self, sequence: u64, mut prepared: Prepared, layout: &Layout) -> Result<Receipt, Error> {
         // Other layouts send an empty batch, too: its sequence tells a run with other bodies that the file was sent before.
-        let receipt = match prepared.encoded.take_if(|encoded| encoded.batch.is_empty() && layout.is_usual()) {
+        let receipt = match prepared.encoded.take_if(|_| prepared.bytes.is_empty() && layout.is_usual()) {
             Some(encoded) => encoded.without_events(),
-            None => {
-                let receipt = self.request(sequence, prepared.bytes.clone(), prepared.format).await?;
-                prepared.receipt(receipt)?
-            }
+            None => match self.offer(sequence, prepared.bytes.clone(), prepared.format).await? {
+                Ok(receipt) => prepared.receipt(receipt)?,
+                Err(response) => self.repeat_legacy(sequence, prepared, response).await?,
+            },
         };
         self.progressed_at.set(Instant::now());
         Ok(receipt)
+    }
+
+    /// Returns the error for a rejected request, unless its sequence number belongs to the [legacy](Layout::legacy) batch of its lines.
+    async fn repeat_legacy(
+        &self,
+        sequence: u64,
+        rejected: Prepared,
+        response: Box<ErrorResponse>,
+    ) -> Result<Receipt, Error> {
+        let legacy = match rejected.encoded.filter(|_| response.code == "sequence_reused") {
+            Some(encoded) => self.tasks.in_turn(move || encoded.legacy()).await,
+            None => None,
+        };
+        let legacy = Prepared::of(legacy.ok_or(Error::Refused(response))?);
+        let receipt = self.request(sequence, legacy.bytes.clone(), legacy.format).await?;
+        legacy.receipt(receipt)
     }
 
     fn sends_lines(&self, layout: &Layout) -> bool {
@@ -118,9 +134,17 @@ impl Sender<'_> {
     pub async fn offer(
         &self,
         sequence: u64,
-        body: Bytes,
+        mut body: Bytes,
         format: BodyFormat,
     ) -> Result<Result<Receipt, Box<ErrorResponse>>, Error> {
+        let (losses, batch) = LostLines::split(&body);
+        if format == BodyFormat::Binary && !losses.is_empty() {
+            match self.post(sequence, body, "application/vnd.hourmark.batch.losses; routes=named").await? {
+                // A node of 0.8.0 stores no losses, and has left the sequence number unused.
+                Err(rejection) if rejection.code == "unsupported_media_type" => body = batch,
+                response => return Ok(response),
+            }
+        }
         let media_type = match format {
             // The node must not take the literal parts of templates for IDs.
             BodyFormat::Binary if Batch::has_annotations(&body) => "application/vnd.hourmark.batch.v3; routes=named",
@@ -128,6 +152,15 @@ impl Sender<'_> {
             BodyFormat::Binary if Batch::has_details(&body) => "application/vnd.hourmark.batch.v2; routes=named",
             _ => format.media_type(),
         };
+        self.post(sequence, body, media_type).await
+    }
+
+    async fn post(
+        &self,
+        sequence: u64,
+        body: Bytes,
+        media_type: &'static str,
+    ) -> Result<Result<Receipt, Box<ErrorResponse>>, Error> {
         let (body, encoding) = self.compress(body).await;
         let events = Events { body, media_type, encoding, producer: &self.producer, sequence, errors_max: LINES_MAX };
         self.client.offer(&events, || self.progressed_at.get() + self.timeout).await

@@ -42,6 +42,7 @@ impl Beginning {
     /// Returns the beginning of a file with these first lines, unless they have no events.
     pub fn of_lines(lines: &[u8], layout: &Layout, fixed_app: Option<&str>) -> Option<Beginning> {
         let lines = lines.strip_prefix(BYTE_ORDER_MARK).unwrap_or(lines);
+        let layout = layout.legacy();
         let mut has_rejected = false;
         // Records that the options leave out take part, because a later import may have other options.
         let record = |line| {

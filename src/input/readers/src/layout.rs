@@ -19,7 +19,7 @@ use crate::reader::Reader;
 use crate::reference::{self, Syntax};
 use crate::sink::Sink;
 use bytes::Bytes;
-use hourmark_model::domain::{Event, RouteKind, RouteTemplates};
+use hourmark_model::domain::{Event, Loss, RouteKind, RouteTemplates};
 use hourmark_model::format::{BatchBuilder, Overflow};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -35,6 +35,7 @@ pub struct Layout {
     /// What the routes of the native format are.
     route_kind: RouteKind,
     is_retained: bool,
+    is_legacy: bool,
     /// Clones of the layout share this pool. The executors of the native format are in a pool of their own.
     pool: Arc<Pool>,
 }
@@ -50,6 +51,8 @@ pub struct Encoded {
     pub rejections: Rejections,
     /// The valid records that did not become events.
     pub left_out: LeftOutSummary,
+    /// The number of requests in each loss among the rejected lines. Only [`Layout::encode_inspecting`] counts them.
+    pub losses: BTreeMap<Loss, u64>,
 }
 
 impl Layout {
@@ -97,6 +100,13 @@ impl Layout {
     /// Says whether its batches will be retained, and so need all trace IDs.
     pub fn with_retention(self, is_retained: bool) -> Layout {
         Layout { is_retained, ..self }
+    }
+
+    /// Returns the layout that makes the events of 0.8.0, by which clusters remember files and requests.
+    ///
+    /// It accepts a failure without a duration only if a log marks its time as missing, and stores a failure of 0 ms as such a failure.
+    pub fn legacy(&self) -> Layout {
+        Layout { is_legacy: true, ..self.clone() }
     }
 
     /// Returns whether a node would read the lines as this layout does.
@@ -284,12 +294,14 @@ impl Layout {
 
     /// Like [`Layout::read`], and returns how many lines did not need the reference reader.
     pub fn read_counting_hits(&self, text: &[u8], sink: &mut Sink<'_>) -> u64 {
+        sink.is_legacy |= self.is_legacy;
         let pool = if self.is_usual() { Pool::native() } else { &self.pool };
         pool.read(self.syntax(), text, sink)
     }
 
     /// Like [`Layout::read`] with the reference reader alone.
     pub fn read_by_reference(&self, text: &[u8], sink: &mut Sink<'_>) {
+        sink.is_legacy |= self.is_legacy;
         reference::read(self.syntax(), text, sink, &mut |sink, record| record.push_to(sink));
     }
 
@@ -301,7 +313,7 @@ impl Layout {
 
     /// Reads lines into a batch.
     pub fn encode(&self, text: &[u8]) -> Encoded {
-        self.encode_with_sink(text, &mut |_| {})
+        self.with_sink(|sink| self.encode_into(text, sink, &mut |_| {}))
     }
 
     /// Like [`Layout::encode`] for one of many parts of an input, and passes the events to `inspect` before it encodes them. The
@@ -317,16 +329,35 @@ impl Layout {
             builder.set_keeps_label_sets(true);
             let mut sink = Sink::unlimited(builder);
             sink.set_overflow(overflow);
+            sink.keep_lost_lines();
             self.encode_into(text, sink, &mut |sink| inspect(sink.events()))
         })
     }
 
-    /// Like [`Layout::encode`], and passes the sink to `inspect` before it encodes the events.
-    pub(crate) fn encode_with_sink(&self, text: &[u8], inspect: &mut dyn FnMut(&Sink<'_>)) -> Encoded {
+    /// Returns [`Encoded::losses`] for a cluster that splits environments.
+    pub fn losses_by_environment(&self, text: &[u8]) -> BTreeMap<Loss, u64> {
+        let mut builder = BatchBuilder::default();
+        let mut sink = Sink::unlimited(&mut builder);
+        sink.split_environments();
+        sink.keep_lost_lines();
+        self.read(text, &mut sink);
+        sink.take_losses()
+    }
+
+    /// Like [`Layout::encode`] for detection, and passes the sink to `inspect` before it encodes the events. The events are the
+    /// [legacy](Layout::legacy) ones, because a failure without a duration would also fit a layout with the wrong response time.
+    pub(crate) fn try_on(&self, text: &[u8], inspect: &mut dyn FnMut(&Sink<'_>)) -> Encoded {
+        self.with_sink(|mut sink| {
+            sink.is_legacy = true;
+            self.encode_into(text, sink, inspect)
+        })
+    }
+
+    fn with_sink(&self, encode: impl FnOnce(Sink<'_>) -> Encoded) -> Encoded {
         self.pool.with_builder(|builder| {
             builder.set_retained(self.is_retained);
             builder.set_keeps_label_sets(false);
-            self.encode_into(text, Sink::unlimited(builder), inspect)
+            encode(Sink::unlimited(builder))
         })
     }
 
@@ -335,11 +366,12 @@ impl Layout {
         self.encode_into(text, Sink::unlimited(builder), &mut |_| {})
     }
 
-    /// Like [`Layout::encode`], without routes, outcomes, weights and labels. Its batch identifies a request.
+    /// Encodes the [legacy](Layout::legacy) events without routes, outcomes, weights and labels. Their batch identifies a request.
     pub fn encode_without_details(&self, text: &[u8]) -> Encoded {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
         sink.drop_details();
+        sink.is_legacy = true;
         self.encode_into(text, sink, &mut |_| {})
     }
 
@@ -349,9 +381,10 @@ impl Layout {
         self.read(text, &mut sink);
         inspect(&sink);
         let left_out = std::mem::take(&mut sink.left_out);
+        let losses = sink.take_losses();
         let (mut batches, rejections) = sink.finish();
         let (_, events, batch) = batches.pop().unwrap_or_default();
-        Encoded { batch, events: events.into(), rejections, left_out }
+        Encoded { batch, events: events.into(), rejections, left_out, losses }
     }
 
     /// Calls `each` with the line and the event of every request, without building a batch. Routes are as the input has them,
@@ -387,6 +420,7 @@ impl Layout {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
         sink.set_route_kind(self.route_kind);
+        sink.is_legacy = self.is_legacy;
         reference::read(self.syntax(), text, &mut sink, &mut |sink, record| {
             if let Ok(event) = &record.event {
                 sink.rejections.warn_if_implausible(event.app_id, event.response_time);

@@ -48,7 +48,7 @@ pub struct Mapped {
     pub rules: Rules,
     /// The names of the fields with the route and with the status.
     pub request_fields: [Option<String>; 2],
-    /// Whether a failed request counts without a response time.
+    /// Whether the format is that of a log with a field for the response time.
     may_lack_duration: bool,
     /// Whether a request counts without an app.
     may_lack_app: bool,
@@ -102,7 +102,8 @@ pub enum Attempt {
     Only,
     /// Other layouts may follow, and get any line that lacks a field.
     First,
-    /// The layout was chosen by looking at the whole line, so the result must not be cached by the used fields alone.
+    /// The layout was chosen by looking at the whole line, so the result must not be cached by the used fields alone. The line is a
+    /// request, and no other layout has its response time.
     Second,
 }
 
@@ -356,21 +357,25 @@ impl Mapped {
             }
         };
 
-        // Add the fields from outside the line, and give a failure without a response time the value 0.
+        // Add the fields from outside the line, and give a request that no server has answered the value 0.
         outer.cells.iter().for_each(|(place, value)| cells[*place] = value.as_bytes().into());
         outer.labels.iter().for_each(|(name, value)| optional.labels.add_cell(name, value.as_bytes()));
         let is_special = optional.correct_unhandled(&cells[VALUE])
             || (self.statuses == Statuses::Native && neighbors.complete(&mut optional, line, &mut sink.rejections));
-        let is_untimed = !cells[VALUE].first().is_some_and(u8::is_ascii_digit)
-            && self.is_untimed_failure(line, &cells[VALUE], &optional);
-        if is_untimed {
+        let lacks_value = !cells[VALUE].first().is_some_and(u8::is_ascii_digit)
+            && (is_missing(&cells[VALUE]) || &cells[VALUE][..] == b"-1");
+        let is_unanswered = lacks_value && self.is_unanswered(line, &cells[VALUE], &optional);
+        if is_unanswered {
             cells[VALUE] = if self.rules.unit.is_some() { "0" } else { "0ms" }.as_bytes().into();
         }
         let cells = &*cells;
 
         // Skip the lines of other metrics.
-        let is_repeatable =
-            optional.has_whole_weight() && optional.samples <= 1 && attempt != Attempt::Second && !is_special;
+        let is_repeatable = optional.has_whole_weight()
+            && !optional.lacks_weight()
+            && optional.samples <= 1
+            && attempt != Attempt::Second
+            && !is_special;
         let mut record =
             Record { number, event: Err(Skip::OtherMetric), optional: &optional, profile: None, is_repeatable };
         if !self.is_wanted_metric(cells) {
@@ -401,19 +406,19 @@ impl Mapped {
         let is_grpc_metric = !self.rules.kinds.is_empty() && cells[KIND].starts_with(b"grpc");
         let statuses = if is_grpc_metric { Statuses::GrpcClient } else { self.statuses };
         let app = self.app_of(cells, &optional, name);
-        let added = self.rules.read(cells, last_day, detail).and_then(|(time, response_time)| {
+        let outcome = self.error_statuses.apply(optional.status(), optional.outcome(statuses));
+        let may_be_untimed = lacks_value && attempt == Attempt::Second && optional.samples <= 1 && !sink.is_legacy;
+        let is_untimed = (is_unanswered || may_be_untimed) && outcome.is_failure();
+        let read = match is_untimed {
+            true => self.rules.time(cells, last_day, detail).map(|time| (time, ResponseTime(0))),
+            false => self.rules.read(cells, last_day, detail),
+        };
+        let added = read.and_then(|(time, response_time)| {
             let profile = self.doubts.profile(cells, &optional, statuses);
             self.doubts.check(&profile, seen, &mut sink.rejections);
             let app_id = &self.checked_app(app, detail, &mut sink.rejections)?;
-            if is_untimed {
-                sink.rejections.warn("some failures have no response time", || {
-                    "they count as requests and errors, but not in the minimum, the average and the quantiles."
-                        .to_owned()
-                });
-            }
-            let outcome = self.error_statuses.apply(optional.status(), optional.outcome(statuses));
             let details = optional.details_with(outcome, number, time, response_time);
-            let event = Event::new(app_id, time, response_time, details);
+            let event = Event { is_untimed, ..Event::new(app_id, time, response_time, details) };
             let mut add = |event| each(sink, &Record { event: Ok(event), profile: Some(&profile), ..record });
             match optional.samples {
                 0 | 1 => add(event),
@@ -424,15 +429,12 @@ impl Mapped {
         added.or_else(|error| self.invalid(line, app, error, self.resembles_request(cells, &optional)))
     }
 
-    /// Returns whether a proxy has left the response time of a failure empty, because no server answered.
+    /// Returns whether a line without a response time is surely that of a request which no server has answered.
     #[cold]
-    fn is_untimed_failure(&self, line: &[u8], value: &[u8], optional: &Optional<'_>) -> bool {
-        // A line that lacks the field altogether may be cut short, or be a message about a request that has its own line.
+    fn is_unanswered(&self, line: &[u8], value: &[u8], optional: &Optional<'_>) -> bool {
+        // A line that lacks the field altogether may have another layout, or be a message about a request that has its own line.
         let has_field = || !value.is_empty() || self.table().is_some() || self.names_response_time(line);
-        self.may_lack_duration
-            && (is_missing(value) || value == b"-1")
-            && matches!(optional.status(), Some(500..600))
-            && has_field()
+        self.may_lack_duration && matches!(optional.status(), Some(500..600)) && has_field()
     }
 
     #[inline]

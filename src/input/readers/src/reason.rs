@@ -121,7 +121,7 @@ impl fmt::Display for Reason {
             Reason::InvalidRow => "the line does not match the format of the other lines",
             Reason::DuplicateField(field) => return write!(f, "{} appears more than once", field.name()),
             Reason::MissingField(Field::ResponseTime) => {
-                "response_time_ms is missing; for a failure without a duration, send 0"
+                "response_time_ms is missing, which only a failed request may lack"
             }
             Reason::MissingField(field) => return write!(f, "{} is missing", field.name()),
             Reason::BadAppId => "app_id must be a string of 1 to 256 bytes without control characters",
@@ -135,9 +135,7 @@ impl fmt::Display for Reason {
                 "timestamp must be in the years 1970 to 2261, and no older than the event_age_max setting allows"
             }
             Reason::TimestampInFuture => "timestamp is too far ahead of this node's clock",
-            Reason::BadResponseTime => {
-                "response_time_ms must be a JSON number; for a failure without a duration, send 0"
-            }
+            Reason::BadResponseTime => "response_time_ms must be a JSON number, or null if the request has failed",
             Reason::ResponseTimeOutOfRange => "response_time_ms must be at most 1e11",
             Reason::Negative => "response_time_ms must not be negative",
             Reason::Expired => "timestamp is older than the retention period of this app; see `hourmark settings`",

@@ -158,8 +158,7 @@ fn is_other_row(cells: &Cells<'_>, optional: &Optional<'_>) -> bool {
     }
 }
 
-/// Returns whether a record is a failed request. If such a record has no response time, it is rejected instead of left out, because leaving
-/// it out would hide a failure from a CI job.
+/// Returns whether a record is a failed request. Such a record counts even if it has no response time.
 fn is_failed_request(optional: &Optional<'_>) -> bool {
     optional.status().is_some()
         && optional.evidence.status.has_failed(Statuses::Http) == Some(true)

@@ -114,17 +114,23 @@ impl Rules {
         last_day: &mut LastDay,
         detail: Detail,
     ) -> Result<(EventTime, ResponseTime), RowError> {
-        let time = match self.offsets {
-            Some((start, unit)) => self.after_start(&cells[TIME], start, unit),
-            None if cells[CLOCK].is_empty() => self.times.read(&cells[TIME], last_day),
-            None => self.times.read(&time_of(cells), last_day),
-        };
-        let time = time.map_err(|error| self.time_error(cells, error, detail))?;
+        let time = self.time(cells, last_day, detail)?;
         let value = match self.is_value_end {
             true => self.until_end(cells, time),
             false => number::response_time(&cells[VALUE], self.unit, self.marks),
         };
         Ok((time, value.map_err(|error| self.value_error(&cells[VALUE], error, detail))?))
+    }
+
+    /// The time of a record.
+    #[inline]
+    pub fn time(&self, cells: &Cells<'_>, last_day: &mut LastDay, detail: Detail) -> Result<EventTime, RowError> {
+        let time = match self.offsets {
+            Some((start, unit)) => self.after_start(&cells[TIME], start, unit),
+            None if cells[CLOCK].is_empty() => self.times.read(&cells[TIME], last_day),
+            None => self.times.read(&time_of(cells), last_day),
+        };
+        time.map_err(|error| self.time_error(cells, error, detail))
     }
 
     /// Returns the time from `start` to the end time in the value's cell. Unix times in nanoseconds keep their full precision, and other

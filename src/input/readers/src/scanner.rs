@@ -29,8 +29,8 @@ impl Scanner {
         }
     }
 
-    /// Calls `each` with every event, in order. If `each` sets [`Series::numbers`], later events of that series usually come with these
-    /// numbers.
+    /// Calls `each` with every event and its [stored](ResponseTime::stored) time, in order. If `each` sets [`Series::numbers`], later
+    /// events of that series usually come with these numbers.
     ///
     /// Returns the rejected lines, and how many records of each kind were left out.
     pub fn read(
@@ -54,7 +54,8 @@ impl<F: FnMut(&mut Series, EventTime, ResponseTime, Annotation<'_>)> Output for 
             if let Some(series) = entries.series[hit.series as usize].unless_skipped(sink) {
                 let annotation =
                     if hit.annotation.is_empty() { Annotation::default() } else { hit.annotation.within(text) };
-                (self.each)(series, hit.time, hit.response_time, annotation);
+                let stored = hit.response_time.stored(series.outcome);
+                (self.each)(series, hit.time, stored, annotation);
             }
         }
     }
@@ -67,7 +68,7 @@ impl<F: FnMut(&mut Series, EventTime, ResponseTime, Annotation<'_>)> Output for 
             (self.each)(
                 &mut self.series,
                 event.time,
-                event.response_time,
+                event.stored_time(),
                 Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) },
             );
         }

@@ -3,13 +3,13 @@
 use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
+use crate::read::extent::Extent;
 use crate::read::message::{LeaderRequest, LeaderResponse};
-use crate::read::quarantine::Extent;
 use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
 use futures::future::BoxFuture;
-use hourmark_model::domain::{Exemplar, OutcomeKind, error_group, ms_from_ns};
+use hourmark_model::domain::{Exemplar, OutcomeKind, error_group};
 use hourmark_result_rows::{Caveats, Cell, Milliseconds, Row, Times, Value};
 use hourmark_scan::{ExemplarList, ExemplarSelection};
 use serde::{Deserialize, Serialize};
@@ -47,8 +47,11 @@ pub struct ExemplarView {
     /// Its time, in UTC.
     #[schema(format = DateTime)]
     pub timestamp: String,
-    /// How long it took.
+    /// How long it took, or 0 with `untimed`.
     pub response_time_ms: f64,
+    /// Present and true for a failure without a duration.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub untimed: bool,
     /// Its route, or null.
     pub route: Option<String>,
     /// Its status, or null.
@@ -68,10 +71,12 @@ pub struct ExemplarView {
 impl ExemplarView {
     /// Describes an event of this app and route.
     pub fn new(app: &str, route: Option<&str>, exemplar: Exemplar<'_>) -> ExemplarView {
+        let duration = exemplar.response_time.duration(exemplar.outcome);
         ExemplarView {
             app_id: app.to_owned(),
             timestamp: exemplar.time.to_string(),
-            response_time_ms: ms_from_ns(exemplar.response_time.0.into()),
+            response_time_ms: duration.unwrap_or_default().as_ms(),
+            untimed: duration.is_none(),
             route: route.map(str::to_owned),
             status: exemplar.outcome.status(),
             error: exemplar.outcome.kind().map(|kind| kind == OutcomeKind::Error),
@@ -85,7 +90,8 @@ impl ExemplarView {
     /// Returns its duration, route, status and trace in one line.
     pub fn summary(&self) -> String {
         let ms = self.response_time_ms;
-        let duration = format!("{ms:.*} ms", if ms < 100.0 { 2 } else { 0 });
+        let decimals = if ms < 100.0 { 2 } else { 0 };
+        let duration = if self.untimed { "no duration".to_owned() } else { format!("{ms:.decimals$} ms") };
         let status = self.status.map(|status| format!("status {status}"));
         let trace = self.trace_id.as_ref().map(|id| format!("trace {id}"));
         [Some(duration), self.route.clone(), status, trace].into_iter().flatten().collect::<Vec<_>>().join("  ")

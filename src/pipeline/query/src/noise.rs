@@ -140,13 +140,18 @@ impl<'a> Noise<'a> {
                 let mut range = before.whole.min().0..before.whole.max().0;
                 while range.end - range.start > 1 + range.start / SEARCH_PRECISION {
                     let middle = range.start.midpoint(range.end);
-                    let share = reweighted(&|period| Some(Statistic::Below(middle).of(period, self.sketch).value));
+                    let share = reweighted(&|period| {
+                        let timed = Some(period.timed_count() as f64).filter(|timed| *timed > 0.0)?;
+                        Some(period.below(ResponseTime(middle), self.sketch).count as f64 / timed)
+                    });
                     range = if share < quantile.value() { middle..range.end } else { range.start..middle };
                 }
                 let has_pairs = reweighted(&|_| Some(1.0)).is_finite();
                 if has_pairs { (ResponseTime(range.start).as_ms() / plain).ln() } else { 0.0 }
             }
-            Criterion::Latency(Statistic::Average) => (reweighted(&|period| Some(period.average_ms())) / plain).ln(),
+            Criterion::Latency(Statistic::Average) => {
+                (reweighted(&|period| criterion.of(period, self.sketch)) / plain).ln()
+            }
             Criterion::ErrorRate => reweighted(&Rollup::error_rate) - plain,
             Criterion::Latency(_) | Criterion::ErrorCount => 0.0,
         };
@@ -210,7 +215,8 @@ impl Observed<'_> {
             match criterion {
                 _ if period.count() == 0 => [0.0; 2],
                 Criterion::Latency(Statistic::Quantile(_)) => {
-                    [period.below(ResponseTime((overall * NS_PER_MS as f64) as u64), sketch).count as f64, count]
+                    let below = period.below(ResponseTime((overall * NS_PER_MS as f64) as u64), sketch);
+                    [below.count as f64, period.timed_count() as f64]
                 }
                 Criterion::Latency(mean @ (Statistic::Average | Statistic::Below(_) | Statistic::Apdex(_))) => {
                     [count * mean.of(period, sketch).value / overall, count]
@@ -237,7 +243,7 @@ impl Observed<'_> {
                 (at(q + direction * of_periods.max((q * (1.0 - q) / samples).sqrt())) / at(q)).ln().abs()
             }
             Criterion::Latency(Statistic::Average) => {
-                of_periods.max((variance(whole, sketch) / samples).sqrt() / whole.average_ms())
+                of_periods.max((variance(whole, sketch) / samples).sqrt() / whole.average_ms(sketch))
             }
             Criterion::ErrorRate => {
                 let rate = whole.error_rate().unwrap_or(0.0);

@@ -24,9 +24,11 @@ pub fn shares_differ(before: (u64, u64), now: (u64, u64)) -> bool {
 }
 
 /// Returns 1 if a rollup has only whole milliseconds, and otherwise 0. With such a clock, any change at all can move a quantile by 1 ms.
-pub fn tick_ms(rollups: [&Rollup; 2]) -> f64 {
+pub fn tick_ms(rollups: [&Rollup; 2], sketch: &SketchConfig) -> f64 {
+    // Beside untimed values, the shortest duration may be only an estimate.
+    let min = |rollup: &Rollup| rollup.min().min(rollup.timed_min(sketch));
     let is_whole = |rollup: &Rollup| {
-        [rollup.sum_ns(), rollup.min().0.into(), rollup.max().0.into()]
+        [rollup.timed_sum_ns(sketch), min(rollup).0.into(), rollup.timed_max(sketch).0.into()]
             .iter()
             .all(|ns| ns.is_multiple_of(NS_PER_MS.into()))
     };
@@ -76,7 +78,7 @@ impl Threshold {
             |rollup: &Rollup| self.factor().powi(2) * variance(rollup, sketch) / (rollup.events() as f64 - 1.0);
         let samples = before.events().min(now.events()) as f64;
         means_differ(
-            [before.average_ms(), now.average_ms()],
+            [before.average_ms(sketch), now.average_ms(sketch)],
             squared_error(before) + squared_error(now),
             samples,
             sketch,
@@ -118,7 +120,7 @@ impl Threshold {
     ) -> Option<f64> {
         let [(before_low, before_high), (now_low, now_high)] = [before, now]
             .map(|rollup| quantile_interval(rollup, quantile, INTERVAL_STANDARD_ERRORS * self.factor(), sketch));
-        let tick = tick_ms([before, now]);
+        let tick = tick_ms([before, now], sketch);
         let factor = if direction > 0.0 { (before_high + tick) / now_low } else { (before_low - tick) / now_high };
         (factor.is_finite() && factor > 0.0).then(|| factor * Statistic::Quantile(quantile).of(now, sketch).value)
     }
@@ -137,7 +139,7 @@ impl Threshold {
         let standard_errors = INTERVAL_STANDARD_ERRORS * self.factor();
         let (before_low, before_high) = quantile_interval(before, quantile, standard_errors, sketch);
         let (now_low, now_high) = quantile_interval(now, quantile, standard_errors, sketch);
-        (now_low - before_high).max(before_low - now_high) > tick_ms([before, now])
+        (now_low - before_high).max(before_low - now_high) > tick_ms([before, now], sketch)
     }
 
     pub(crate) fn shares_differ(self, before: (u64, u64), now: (u64, u64)) -> bool {
@@ -163,10 +165,11 @@ fn quantile_interval(rollup: &Rollup, quantile: Quantile, standard_errors: f64, 
     (low, high)
 }
 
-/// Returns the variance of the values in ms².
+/// Returns the variance of the durations in ms².
 pub(crate) fn variance(rollup: &Rollup, sketch: &SketchConfig) -> f64 {
-    let square = |ms: f64| (ms - rollup.average_ms()).powi(2);
-    let sum: f64 = match rollup.values() {
+    let average_ms = rollup.average_ms(sketch);
+    let square = |ms: f64| (ms - average_ms).powi(2);
+    let sum: f64 = match &*rollup.timed_values(sketch) {
         Values::Exact(values) => values.iter().map(|ns| square(*ns as f64 / NS_PER_MS as f64)).sum(),
         Values::Sketch(bins) => {
             // The last bin holds the maximum, and each bin is a fixed factor below the next.
@@ -177,7 +180,7 @@ pub(crate) fn variance(rollup: &Rollup, sketch: &SketchConfig) -> f64 {
             bins.bins().map(of_bin).sum::<f64>() + bins.zeros() as f64 * square(0.0)
         }
     };
-    sum / rollup.count() as f64
+    sum / rollup.timed_count().max(1) as f64
 }
 
 #[cfg(test)]

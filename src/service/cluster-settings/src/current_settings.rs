@@ -6,7 +6,7 @@ use crate::stored::{Origin, decode};
 use cluster::Cluster;
 use cluster::environment::{Environment, lock};
 use hourmark_model::domain::{
-    EventSettings, EventTime, Expiry, Hour, MinuteRetention, OtlpSettings, RouteTemplates, Window,
+    Environments, EventSettings, EventTime, Expiry, Hour, MinuteRetention, OtlpSettings, RouteTemplates, Window,
 };
 use hourmark_query::Conditions;
 use std::sync::{Arc, Mutex};
@@ -106,8 +106,16 @@ impl Conditions for CurrentSettings {
         self.get().map(|current| current.settings.window).unwrap_or_default()
     }
 
+    fn is_upgraded(&self) -> bool {
+        self.cluster.feature_level() >= hourmark_model::features::FEATURE_LEVEL
+    }
+
     fn splits_environments(&self) -> bool {
         self.get().is_some_and(|current| current.settings.labels.split_environments)
+    }
+
+    fn environments(&self) -> Environments {
+        self.get().map(|current| current.settings.environments.clone()).unwrap_or_default()
     }
 
     fn otlp_settings(&self) -> Option<Arc<OtlpSettings>> {

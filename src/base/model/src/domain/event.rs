@@ -12,8 +12,10 @@ pub struct Event<'a> {
     pub app_id: &'a str,
     /// When the request happened.
     pub time: EventTime,
-    /// How long it took.
+    /// How long it took, or 0 if it is untimed.
     pub response_time: ResponseTime,
+    /// Whether it is a failure without a duration.
+    pub is_untimed: bool,
     /// The route, the outcome and the weight.
     pub details: Details<'a>,
     /// The number of its labels in the [`LabelSets`](crate::format::LabelSets) of the builder that gets the event.
@@ -25,11 +27,37 @@ pub struct Event<'a> {
 }
 
 impl<'a> Event<'a> {
-    /// Returns an event without labels, annotation and link.
+    /// Returns a timed event without labels, annotation and link.
     #[inline(always)]
     pub fn new(app_id: &'a str, time: EventTime, response_time: ResponseTime, details: Details<'a>) -> Event<'a> {
         let annotation = Annotation::default();
-        Event { app_id, time, response_time, details, labels: LabelSet::EMPTY, annotation, link: None }
+        Event {
+            app_id,
+            time,
+            response_time,
+            is_untimed: false,
+            details,
+            labels: LabelSet::EMPTY,
+            annotation,
+            link: None,
+        }
+    }
+
+    /// Like [`Event::new`] for a [stored](ResponseTime::stored) time.
+    pub fn of_stored(app_id: &'a str, time: EventTime, stored: ResponseTime, details: Details<'a>) -> Event<'a> {
+        let duration = stored.duration(details.outcome);
+        Event { is_untimed: duration.is_none(), ..Event::new(app_id, time, duration.unwrap_or_default(), details) }
+    }
+
+    /// Returns how long it took, if that is known.
+    pub fn duration(&self) -> Option<ResponseTime> {
+        (!self.is_untimed).then_some(self.response_time)
+    }
+
+    /// Returns its [stored](ResponseTime::stored) time.
+    #[inline(always)]
+    pub fn stored_time(&self) -> ResponseTime {
+        if self.is_untimed { ResponseTime(0) } else { self.response_time.stored(self.details.outcome) }
     }
 }
 

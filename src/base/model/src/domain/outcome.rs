@@ -72,6 +72,12 @@ impl Outcome {
         }
     }
 
+    /// Returns whether the request is known to have failed.
+    #[inline]
+    pub fn is_failure(self) -> bool {
+        self.kind() == Some(OutcomeKind::Error)
+    }
+
     /// Returns the status, if the event had one.
     #[inline]
     pub fn status(self) -> Option<u16> {

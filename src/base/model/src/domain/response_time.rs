@@ -1,6 +1,14 @@
 //! Response times in whole nanoseconds, and their conversion to milliseconds.
+//!
+//! A failure may have no duration, as when no server has answered. Batches, rollups and exemplars hold the *stored* time of an event:
+//!
+//! | event | stored time |
+//! |---|---|
+//! | a failure without a duration | 0, as in every release |
+//! | a failure that took 0 ms | 1 ns, which no clock can tell from 0 |
+//! | any other event | its duration |
 
-use super::ratio;
+use super::{Outcome, ratio};
 use serde::{Deserialize, Serialize};
 
 /// Nanoseconds in a millisecond.
@@ -13,6 +21,28 @@ pub struct ResponseTime(pub u64);
 impl ResponseTime {
     /// The longest: 1e11 ms, about three years. Up to here, all bins of a sketch fit into [`super::BINS_MAX`].
     pub const MAX: ResponseTime = ResponseTime(100_000_000_000 * NS_PER_MS);
+
+    /// The stored time of a failure that took 0 ms.
+    pub(super) const INSTANT: ResponseTime = ResponseTime(1);
+
+    /// Returns the stored time of an event that took this long.
+    #[inline(always)]
+    pub fn stored(self, outcome: Outcome) -> ResponseTime {
+        if self.0 > 0 {
+            return self;
+        }
+        std::hint::cold_path();
+        if outcome.is_failure() { ResponseTime::INSTANT } else { self }
+    }
+
+    /// Returns the duration of an event with this stored time; `None` if it has none.
+    #[inline]
+    pub fn duration(self, outcome: Outcome) -> Option<ResponseTime> {
+        if self > ResponseTime::INSTANT || !outcome.is_failure() {
+            return Some(self);
+        }
+        (self == ResponseTime::INSTANT).then_some(ResponseTime(0))
+    }
 
     /// Milliseconds, the double nearest to the exact value.
     pub fn as_ms(self) -> f64 {

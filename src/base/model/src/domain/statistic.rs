@@ -35,7 +35,12 @@ pub struct Bounded {
 }
 
 impl Statistic {
-    /// Its value in a rollup that is not empty.
+    /// Returns whether a rollup that is not empty has this statistic. An average and a quantile need a request with a duration.
+    pub fn is_known(self, rollup: &Rollup) -> bool {
+        !matches!(self, Statistic::Average | Statistic::Quantile(_)) || rollup.timed_count() > 0
+    }
+
+    /// Its value in a rollup that is not empty; zero if it is not [known](Statistic::is_known).
     pub fn of(self, rollup: &Rollup, config: &SketchConfig) -> Bounded {
         let exactly = |value| Bounded { value, low: value, high: value };
         let shares = |below: Below, of: u64| {
@@ -44,8 +49,8 @@ impl Statistic {
         };
         match self {
             Statistic::Count => exactly(rollup.count() as f64),
-            Statistic::Sum => exactly(ms_from_ns(rollup.sum_ns())),
-            Statistic::Average => exactly(rollup.average_ms()),
+            Statistic::Sum => exactly(ms_from_ns(rollup.timed_sum_ns(config))),
+            Statistic::Average => exactly(rollup.average_ms(config)),
             Statistic::Quantile(quantile) => {
                 let estimate = rollup.quantile(quantile, config);
                 Bounded { value: estimate.value_ms, low: estimate.low_ms, high: estimate.high_ms }

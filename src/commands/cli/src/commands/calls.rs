@@ -136,8 +136,10 @@ fn table(calls: &[CallsRow<'_>], screen: &Screen) -> String {
     let columns = [
         column("count", NEEDED, 0, |one| Some(one.measured.numbers.count as f64)),
         column("errors", NEEDED, 0, |one| Some(one.measured.numbers.error_count? as f64)),
-        column("median ms", 1, 1, |one| Some(one.measured.numbers.median_ms.as_f64())),
-        column("p99 ms", 2, 1, |one| Some(one.measured.numbers.quantiles.last()?.value_ms.as_f64())),
+        column("median ms", 1, 1, |one| Some(one.measured.numbers.known(one.measured.numbers.median_ms)?.as_f64())),
+        column("p99 ms", 2, 1, |one| {
+            Some(one.measured.numbers.known(one.measured.numbers.quantiles.last()?.value_ms)?.as_f64())
+        }),
         column("calls/request", 3, 2, |one| one.per_request.calls_per_request),
         column("ms/request", 3, 1, |one| one.per_request.ms_per_request),
         Column::left("via", 4, calls.iter().map(via)),

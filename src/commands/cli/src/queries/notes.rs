@@ -4,15 +4,19 @@ use super::flags::Filter;
 use hourmark_model::domain::{LABEL_NAMES_MAX, LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
 use hourmark_result_rows::Measured;
 
-/// Nodes forget discarded requests, so a result without a warning may lack some too.
-pub const FROM_BUCKETS: &str = "some numbers come from histogram buckets: their percentiles are estimates, and they \
-                                count only the accepted points. Warnings about discarded requests last at most 10 minutes";
+/// Explains the results whose numbers have `from_buckets`.
+pub const FROM_BUCKETS: &str = "some numbers come from histogram buckets, so their percentiles are estimates";
 
 /// Returns the note that weights have contributed to these rows, if they have.
 pub fn estimates(rows: &[&Measured]) -> Option<String> {
     let received: u128 = rows.iter().map(|row| u128::from(row.numbers.sample_count.unwrap_or(row.numbers.count))).sum();
     let note = || format!("note: these numbers are estimates from weighted samples (events received: {received})");
     rows.iter().any(|row| row.numbers.sample_count.is_some()).then(note)
+}
+
+/// Returns the note that some requests of these rows have no duration, if there are any.
+pub fn untimed(rows: &[&Measured]) -> Option<String> {
+    hourmark_result_rows::untimed_note(rows.iter().map(|row| &row.numbers)).map(|note| format!("note: {note}"))
 }
 
 /// Returns the note that an app had too many routes or label values, given the response's `overflowed` and the query's flags.

@@ -93,7 +93,8 @@ fn describe(event: &Event<'_>, route: &str) -> String {
     let route = if route.is_empty() { "no route".to_owned() } else { format!("route {route}") };
     let status = event.details.outcome.status().map_or("no status".to_owned(), |status| format!("status {status}"));
     let failed = if event.details.outcome.kind() == Some(OutcomeKind::Error) { ", failed" } else { "" };
-    format!("{}, app {}, {} ms, {route}, {status}{failed}", event.time, event.app_id, event.response_time.as_ms())
+    let duration = event.duration().map_or("no duration".to_owned(), |duration| format!("{} ms", duration.as_ms()));
+    format!("{}, app {}, {duration}, {route}, {status}{failed}", event.time, event.app_id)
 }
 
 /// A mistyped field rejects no record, so nothing else would point to it.

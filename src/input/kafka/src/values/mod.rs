@@ -2,7 +2,7 @@
 //!
 //! A value has one or several JSON objects or lines of a log. Avro becomes JSON first, and OTLP exports are kept apart for their own reader.
 //! If a single object lacks the app or the time, the record's key or timestamp is added under the name of that field. The events of a
-//! record never depend on other records.
+//! record never depend on other records, except that a sampled root vouches for the weights of other spans.
 
 mod avro;
 mod format;
@@ -12,20 +12,20 @@ mod schemas;
 mod tests;
 
 pub(crate) use format::Unreadable;
-pub use mapper::{Mapper, SpanRules};
+pub use mapper::{Mapper, NoteRoots, SpanRules};
 pub use schemas::{Schema, SchemaId};
 pub(crate) use schemas::{Schemas, UnknownSchema};
 
 use crate::records::Record;
 use hourmark_ingest::intake::{Content, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Source};
-use hourmark_model::domain::{Details, Event};
+use hourmark_model::domain::{Details, Event, EventTime, WeightLimit};
 use hourmark_model::format::{Batch, BatchBuilder, Detail, Overflow, RecordCounts};
 use hourmark_otlp::{Encoding, read_exports};
 use hourmark_readers::{Rejections, Sink};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The bytes of a value that a sample shows.
@@ -41,6 +41,8 @@ pub struct Values {
     starts: Vec<(u64, i64)>,
     exports: Vec<Export>,
     export_bytes: usize,
+    /// What the sampled roots of the exports vouch for, once they have been read.
+    root_limit: OnceLock<Option<WeightLimit>>,
     /// The schema of the last value that had one, so that most values take no lock.
     schema: Option<(SchemaId, Arc<Schema>)>,
     /// Scratch memory.
@@ -48,6 +50,10 @@ pub struct Values {
     /// Covers keys and values, but no timestamps: some clients set them again for a retry.
     hash: u64,
     unreadable: BTreeMap<Unreadable, Skipped>,
+    /// How many of these records, apart from tombstones, follow each number of lines and exports.
+    lost: BTreeMap<usize, u64>,
+    /// The first timestamp that a record has.
+    time: Option<EventTime>,
     counts: RecordCounts,
 }
 
@@ -76,10 +82,13 @@ impl Values {
             starts: Vec::new(),
             exports: Vec::new(),
             export_bytes: 0,
+            root_limit: OnceLock::new(),
             schema: None,
             json: Vec::new(),
             hash: 0,
             unreadable: BTreeMap::new(),
+            lost: BTreeMap::new(),
+            time: None,
             counts: RecordCounts::default(),
         }
     }
@@ -88,6 +97,7 @@ impl Values {
     pub fn push(&mut self, record: &Record<'_>) {
         let value = record.value.unwrap_or_default();
         self.hash = xxh3_64_with_seed(value, xxh3_64_with_seed(record.key.unwrap_or_default(), self.hash));
+        self.note_time(record);
         self.push_without_schema(value, record);
     }
 
@@ -95,6 +105,7 @@ impl Values {
     /// After an error, nothing was added.
     pub(crate) fn push_unhashed(&mut self, record: &Record<'_>) -> Result<(), UnknownSchema> {
         let value = record.value.unwrap_or_default();
+        self.note_time(record);
         let found = self
             .mapper
             .schemas
@@ -118,10 +129,13 @@ impl Values {
         Ok(())
     }
 
-    /// Gives `sink` the event or the rejection of each line and span.
-    pub fn read_into(&self, sink: &mut Sink<'_>) {
+    /// Gives `sink` the event or the rejection of each line and span, and the loss of each unreadable record. `previous_app` is that of
+    /// the last event before these records, if it is known.
+    pub fn read_into(&self, sink: &mut Sink<'_>, previous_app: Option<&str>) {
+        sink.assume_neighbor(previous_app.or(self.mapper.fixed_app.as_deref()).unwrap_or_default(), self.time);
         self.mapper.layout().read(&self.lines, sink);
         self.read_exports_into(sink);
+        self.lost.iter().for_each(|(before, records)| sink.lose_unreadable(*records, *before));
     }
 
     /// Calls `each` with every event and the name of its route.
@@ -133,11 +147,11 @@ impl Values {
         let (batches, _) = sink.finish();
         for batch in batches.iter().filter_map(|(_, _, bytes)| Batch::decode(bytes).ok()) {
             batch.for_each_app_with_labels(|app_id, events, details, _| {
-                for (place, &(time, response_time)) in events.iter().enumerate() {
+                for (place, &(time, stored)) in events.iter().enumerate() {
                     let Detail { route, outcome, weight } = details.get(place).copied().unwrap_or_default();
                     let route = (route as usize).checked_sub(1).map_or("", |index| batch.routes()[index]);
                     each(
-                        &Event::new(app_id, time, response_time, Details { method: "", route, outcome, weight }),
+                        &Event::of_stored(app_id, time, stored, Details { method: "", route, outcome, weight }),
                         route,
                     );
                 }
@@ -153,6 +167,11 @@ impl Values {
     /// Returns whether any value is an OTLP export.
     pub(crate) fn has_spans(&self) -> bool {
         !self.exports.is_empty()
+    }
+
+    /// Returns what the sampled roots among its spans vouch for. They must have been read.
+    pub(crate) fn root_limit(&self) -> Option<WeightLimit> {
+        self.root_limit.get().copied().flatten()
     }
 
     /// Counts the records. `rejections` are those of a sink that has read only these values.
@@ -194,7 +213,9 @@ impl Values {
     fn read_exports_into(&self, sink: &mut Sink<'_>) {
         if let Some(rules) = self.mapper.span_rules.as_ref().filter(|_| self.has_spans()) {
             let numbered = (self.line_count + 1..).zip(&self.exports);
-            read_exports(numbered.map(|(number, export)| (number, &export.body[..], export.encoding)), &rules(), sink);
+            let bodies = numbered.map(|(number, export)| (number, &export.body[..], export.encoding));
+            let limit = read_exports(bodies, &rules(), sink);
+            self.root_limit.get_or_init(|| limit);
         }
     }
 
@@ -215,6 +236,15 @@ impl Values {
     fn skip(&mut self, reason: Unreadable, value: &[u8], record: &Record<'_>) {
         let first = || Skipped { count: 0, first_offset: record.offset, first_value: sample(value).to_vec() };
         self.unreadable.entry(reason).or_insert_with(first).count += 1;
+        if reason != Unreadable::Empty {
+            *self.lost.entry(self.line_count as usize + self.exports.len()).or_default() += 1;
+        }
+    }
+
+    fn note_time(&mut self, record: &Record<'_>) {
+        if self.time.is_none() && record.timestamp_ms > 0 {
+            self.time = Some(EventTime(record.timestamp_ms.unsigned_abs()));
+        }
     }
 
     fn push_element(&mut self, element: &[u8]) {
@@ -274,7 +304,7 @@ impl Source for Values {
     fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error> {
         hash.update(&self.hash.to_le_bytes());
         catching_panics(|| {
-            self.read_into(sink);
+            self.read_into(sink, None);
             Ok(())
         })
     }

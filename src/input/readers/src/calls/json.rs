@@ -3,7 +3,7 @@
 use super::peer::Peer;
 use crate::json::scalar;
 use crate::json_members::elements;
-use crate::ndjson::exact_line;
+use crate::ndjson::{Neighbors, accept_untimed_failure, exact_line};
 use crate::sink::Sink;
 use crate::spans::json::fields;
 use serde::de::IgnoredAny;
@@ -29,8 +29,9 @@ pub fn read_json(body: &[u8], sink: &mut Sink<'_>) -> Result<(), String> {
 }
 
 fn read_call(number: u64, text: &str, sink: &mut Sink<'_>) -> Result<(), String> {
-    let read = exact_line(text.as_bytes(), &sink.limits(), None).inspect_err(|reason| sink.reject(number, *reason, ""));
-    let Ok(Some(line)) = read else { return Ok(()) };
+    let mut read = exact_line(text.as_bytes(), &sink.limits(), None);
+    accept_untimed_failure(&mut read, text.as_bytes(), None, &Neighbors::default(), sink);
+    let Ok(Some(line)) = read.inspect_err(|reason| sink.reject(number, *reason, "")) else { return Ok(()) };
     let [target, operation] = fields(text.trim(), ["target", "operation"]);
     if !target.starts_with('"') || target == r#""""# {
         return Err(format!("call {number} needs the string `target`; to send requests, use /v1/events"));

@@ -155,6 +155,7 @@ impl<'a> Head<'a> {
             }
         }
         match why {
+            Some(_) if self.may_be_native() && self.has_only_untimed_failures() => Ok(self.native_plan(name)),
             Some(why) => Err(DetectError::unclear((shown_name, why))),
             None if is_few && self.may_be_native() => Ok(self.native_plan(name)),
             None => self.checked_on_head(self.native_plan(name)),

@@ -122,7 +122,8 @@ impl Head<'_> {
     }
 
     pub(super) fn is_mostly_read(&self, plan: &Plan) -> bool {
-        let encoded = plan.layout.encode(&plan.layout.join(self.original_lines(), &mut Unfinished::default()));
+        let lines = plan.layout.join(self.original_lines(), &mut Unfinished::default());
+        let encoded = plan.layout.try_on(&lines, &mut |_| {});
         plan.has_event && encoded.rejections.count < encoded.events.max(1)
     }
 }

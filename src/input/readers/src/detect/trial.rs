@@ -10,15 +10,21 @@ use crate::kinds::Kinds;
 use crate::layout::{Encoded, Layout};
 use crate::left_out::LeftOut;
 use crate::mapped::{Mapped, Shape};
-use crate::ndjson::exact_line;
+use crate::ndjson::{exact_line, is_untimed_failure};
 use crate::reader::Reader;
 use crate::reason::Reason;
 use hourmark_model::domain::TimeLimits;
 
 impl Head<'_> {
     pub(super) fn native_plan(&self, name: &str) -> Plan {
-        let has_event = self.lines().any(|line| matches!(exact_line(line, &TimeLimits::NONE, None), Ok(Some(_))));
+        let has_event = self.lines().any(|line| matches!(exact_line(line, &TimeLimits::NONE, None), Ok(Some(_))))
+            || self.has_only_untimed_failures();
         Plan { steps: self.steps.clone(), name: name.to_owned(), has_event, ..Plan::default() }
+    }
+
+    /// Returns whether native lines without a response time are all that the head begins with, as during an outage.
+    pub(super) fn has_only_untimed_failures(&self) -> bool {
+        self.lines().next().is_some() && self.lines().take(SAMPLED).all(is_untimed_failure)
     }
 
     pub(super) fn mapped(&self, shape: Shape, choice: &Choice, name: &str) -> Result<Plan, DetectError> {
@@ -71,12 +77,12 @@ impl Head<'_> {
                     )
                 })
         };
-        plan.has_event = start.is_some_and(|start| has_event(&plan.layout.encode(start)));
+        plan.has_event = start.is_some_and(|start| has_event(&plan.layout.try_on(start, &mut |_| {})));
         if plan.has_event {
             return Ok(plan);
         }
         let mut needs = None;
-        let encoded = plan.layout.encode_with_sink(&records, &mut |sink| needs = sink.needed_option);
+        let encoded = plan.layout.try_on(&records, &mut |sink| needs = sink.needed_option);
         plan.has_event = has_event(&encoded);
         // For the message, prefer a line that matches the layout. Its error says more about what is missing than that of an unrelated line.
         let first = encoded

@@ -12,8 +12,9 @@ pub struct Line<'a> {
     pub app_id: Cow<'a, str>,
     /// When the request happened.
     pub time: EventTime,
-    /// How long it took.
+    /// How long it took, or 0 for a failure without a duration.
     pub response_time: ResponseTime,
+    pub(crate) is_untimed: bool,
     pub(crate) optional: Optional<'a>,
 }
 
@@ -22,7 +23,7 @@ impl Line<'_> {
     #[inline]
     pub fn event(&self, number: u64) -> Event<'_> {
         let details = self.optional.details(number, self.time, self.response_time);
-        Event::new(&self.app_id, self.time, self.response_time, details)
+        Event { is_untimed: self.is_untimed, ..Event::new(&self.app_id, self.time, self.response_time, details) }
     }
 }
 

@@ -7,6 +7,7 @@ mod neighbors;
 mod rejected;
 #[cfg(test)]
 mod tests;
+mod untimed;
 
 pub use crate::cells::decimal::AMBIGUOUS_MIN;
 pub(crate) use exact::{response_time, time_ms};
@@ -14,6 +15,7 @@ pub use line::Line;
 pub(crate) use line::check_time;
 pub(crate) use lookalikes::{Meanings, warn_of_lookalikes};
 pub(crate) use neighbors::Neighbors;
+pub(crate) use untimed::{accept_untimed_failure, is_untimed_failure};
 
 use super::syntax::BYTE_ORDER_MARK;
 use crate::Reason;
@@ -23,6 +25,8 @@ use hourmark_model::domain::TimeLimits;
 pub const LINE_BYTES_MAX: usize = 1 << 20;
 
 /// Reads one line without its LF. `None` for a blank line.
+///
+/// It rejects a failure without a duration, because the outcome of a line may depend on other lines.
 pub fn exact_line<'a>(
     line: &'a [u8],
     limits: &TimeLimits,

@@ -103,19 +103,6 @@ fn each_broken_rule_has_its_reason() {
     assert_eq!(read(&[0x80; 64]), Err(Reason::InvalidUtf8));
 }
 
-/// Accepting such a line would change the batch, and so the hash, of a file that an earlier release has sent.
-#[test]
-fn a_failure_without_a_response_time_is_rejected_with_advice() {
-    let failure = |time: &str| format!(r#"{{"app_id":"a","timestamp":1709208000,"status":500{time}}}"#);
-    for (time, reason) in
-        [("", Reason::MissingField(Field::ResponseTime)), (r#","response_time_ms":null"#, Reason::BadResponseTime)]
-    {
-        assert_eq!(read(failure(time).as_bytes()), Err(reason));
-        assert!(reason.to_string().ends_with("for a failure without a duration, send 0"), "{reason}");
-    }
-    assert_eq!(read(failure(r#","response_time_ms":0"#).as_bytes()), Ok(Some(("a".into(), NOON, ResponseTime(0)))));
-}
-
 #[test]
 fn a_line_may_have_one_mebibyte_and_no_more() {
     for padded in [

@@ -12,6 +12,7 @@ mod logs;
 mod optional;
 mod requests;
 mod tables;
+mod untimed;
 
 use super::*;
 use hourmark_model::domain::EventTime;

@@ -12,7 +12,8 @@ fn details(input: &str, weight_field: Option<&str>) -> Vec<String> {
     let layout = plan.layout.with_weights(weight_field);
     let encoded = layout.encode(&lines);
     assert_eq!(encoded.rejections.listed, [], "{input}");
-    let plain = Batch::decode(&encoded.batch).unwrap().without_details().unwrap_or(encoded.batch.clone());
+    let legacy = layout.legacy().encode(&lines).batch;
+    let plain = Batch::decode(&legacy).unwrap().without_details().unwrap_or(legacy.clone());
     assert_eq!(plain, layout.encode_without_details(&lines).batch);
     let batch = Batch::decode(&encoded.batch).unwrap();
     let mut all = Vec::new();

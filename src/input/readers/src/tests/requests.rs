@@ -185,7 +185,7 @@ fn rejected_logs_get_advice_that_helps() {
 }
 
 #[test]
-fn a_failure_late_in_a_log_is_counted_or_rejected_but_never_left_out() {
+fn a_failure_late_in_a_log_is_counted() {
     let line = |fields: &str| {
         format!(r#"{{"time":"2026-12-22T20:00:00Z","level":"info","msg":"m","service":"shop","path":"/a",{fields}}}"#)
             + "\n"
@@ -196,8 +196,9 @@ fn a_failure_late_in_a_log_is_counted_or_rejected_but_never_left_out() {
     {
         assert_eq!(found(&(head.clone() + &line(fields)), "").totals, ["shop 201 1 201 1"], "{fields}");
     }
-    assert_eq!(results((head.clone() + &line(r#""status":504"#)).as_bytes(), "").unwrap().1.rejected, 1);
-    assert_eq!(found(&(head + &line(r#""duration_ms":null,"status":504"#)), "").totals, ["shop 201 1 200 1"]);
+    for fields in [r#""status":504"#, r#""duration_ms":null,"status":504"#] {
+        assert_eq!(found(&(head.clone() + &line(fields)), "").totals, ["shop 201 1 200 1"], "{fields}");
+    }
 }
 
 #[test]

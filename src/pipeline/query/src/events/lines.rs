@@ -98,7 +98,7 @@ impl Lines {
                     let detail = Detail { weight: Weight(copies.max(detail.weight.0)), ..detail };
                     writer.put(&head);
                     writer.put_time(time);
-                    writer.put_duration(duration);
+                    writer.put_duration(duration.duration(detail.outcome));
                     writer.put_detail(detail);
                     writer.put_labels(labels);
                     writer.put_annotation(self.done);
@@ -167,8 +167,9 @@ impl<'a> Writer<'a> {
     }
 
     /// A float could not hold every duration exactly.
-    fn put_duration(&mut self, ResponseTime(ns): ResponseTime) {
+    fn put_duration(&mut self, duration: Option<ResponseTime>) {
         self.put(",\"response_time_ms\":");
+        let Some(ResponseTime(ns)) = duration else { return self.put("null") };
         self.put(itoa::Buffer::new().format(ns / NS_PER_MS));
         if !ns.is_multiple_of(NS_PER_MS) {
             self.put(".");

@@ -111,14 +111,11 @@ impl Metric {
 }
 
 impl Kind {
-    /// Its sample in a rollup. Times are in seconds, as Prometheus wants them.
-    pub fn of(&self, rollup: &Rollup, sketch: &SketchConfig) -> f64 {
+    /// Its sample in a rollup, unless that needs a duration and no request has one. Times are in seconds, as Prometheus wants them.
+    pub fn of(&self, rollup: &Rollup, sketch: &SketchConfig) -> Option<f64> {
         let value = self.statistic.of(rollup, sketch).value;
-        if matches!(self.statistic, Statistic::Sum | Statistic::Average | Statistic::Quantile(_)) {
-            value / 1e3
-        } else {
-            value
-        }
+        let is_time = matches!(self.statistic, Statistic::Sum | Statistic::Average | Statistic::Quantile(_));
+        self.statistic.is_known(rollup).then_some(if is_time { value / 1e3 } else { value })
     }
 
     /// Whether the statistic of merged rollups is the sum of their statistics.

@@ -16,7 +16,9 @@ pub fn exposition(apps: &[SeriesRollups], sketch: &SketchConfig) -> String {
             for (value, kind) in metric.default_choices().iter().filter_map(|value| Some((value, metric.kind(value)?)))
             {
                 let choice = metric.choice.map(|(label, _)| format!(r#",{label}="{value}""#)).unwrap_or_default();
-                text += &format!("{name}{{app_id=\"{app}\"{choice}}} {}\n", kind.of(rollup, sketch));
+                text.extend(
+                    kind.of(rollup, sketch).map(|sample| format!("{name}{{app_id=\"{app}\"{choice}}} {sample}\n")),
+                );
             }
         }
     }

@@ -11,15 +11,20 @@ use std::collections::BTreeMap;
 
 /// Returns the sample of the events of `all` that are not in `part`; `None` if there are none.
 pub fn sample(kind: &Kind, all: &Rollup, part: Option<&Rollup>, sketch: &SketchConfig) -> Option<f64> {
-    let Some(part) = part.filter(|part| part.count() > 0) else { return Some(kind.of(all, sketch)) };
+    let Some(part) = part.filter(|part| part.count() > 0) else { return kind.of(all, sketch) };
     let count = all.count().checked_sub(part.count()).filter(|count| *count > 0)? as f64;
-    let sum_ns = all.sum_ns().saturating_sub(part.sum_ns()) as f64;
-    Some(match kind.statistic {
-        Statistic::Count => count,
-        Statistic::Sum => sum_ns / 1e9,
-        Statistic::Average => sum_ns / count / 1e9,
-        _ => kind.of(&distribution(all, part, sketch)?, sketch),
-    })
+    let timed = all.timed_count().saturating_sub(part.timed_count()) as f64;
+    let sum_ns = all.timed_sum_ns(sketch).saturating_sub(part.timed_sum_ns(sketch)) as f64;
+    let of_timed = || kind.of(&distribution(all, part, sketch)?, sketch);
+    match kind.statistic {
+        Statistic::Count => Some(count),
+        Statistic::Sum => Some(sum_ns / 1e9),
+        Statistic::Average | Statistic::Quantile(_) if timed == 0.0 => None,
+        Statistic::Average => Some(sum_ns / timed / 1e9),
+        Statistic::Quantile(_) => of_timed(),
+        Statistic::Below(_) | Statistic::Apdex(_) if timed == 0.0 => Some(0.0),
+        Statistic::Below(_) | Statistic::Apdex(_) => Some(of_timed()? * (timed / count).min(1.0)),
+    }
 }
 
 /// Returns the counts that remain above zero after subtracting `part`.
@@ -35,14 +40,14 @@ pub fn subtract<K: Ord>(all: Vec<(K, u64)>, part: Vec<(K, u64)>) -> BTreeMap<K, 
     rest
 }
 
-/// Returns a rollup with the distribution of the remaining events. Its sum means nothing.
+/// Returns a rollup with the distribution of the remaining durations. Its sum means nothing.
 fn distribution(all: &Rollup, part: &Rollup, sketch: &SketchConfig) -> Option<Rollup> {
-    if let (Values::Exact(all), Values::Exact(part)) = (all.values(), part.values()) {
+    if let (Values::Exact(all), Values::Exact(part)) = (&*all.timed_values(sketch), &*part.timed_values(sketch)) {
         let counted = |values: &[u64]| -> Vec<(u64, u64)> { values.iter().map(|ns| (*ns, 1)).collect() };
         return of_values(subtract(counted(all), counted(part)).into_iter());
     }
     let rest = subtract(bins(all, sketch), bins(part, sketch));
-    let value = |bin: Option<i32>| value_of_bin(bin, sketch).0.clamp(all.min().0, all.max().0);
+    let value = |bin: Option<i32>| bin.map_or(0, |_| value_of_bin(bin, sketch).0.clamp(all.min().0, all.max().0));
     let count: u64 = rest.values().sum();
     if count <= EXACT_VALUES_MAX as u64 {
         return of_values(rest.iter().map(|(bin, count)| (value(*bin), *count)));
@@ -66,7 +71,7 @@ fn of_values(counted: impl Iterator<Item = (u64, u64)>) -> Option<Rollup> {
 
 /// Returns keys of bins with counts. Zero has no key.
 fn bins(rollup: &Rollup, sketch: &SketchConfig) -> Vec<(Option<i32>, u64)> {
-    match rollup.values() {
+    match &*rollup.timed_values(sketch) {
         Values::Exact(values) => values.iter().map(|ns| (sketch.bin(ResponseTime(*ns)), 1)).collect(),
         Values::Sketch(own) => own.bins().map(|(key, count)| (Some(key), count)).chain([(None, own.zeros())]).collect(),
     }
@@ -76,7 +81,7 @@ fn bins(rollup: &Rollup, sketch: &SketchConfig) -> Vec<(Option<i32>, u64)> {
 mod tests {
     use super::*;
     use crate::promql::series::Labels;
-    use hourmark_model::domain::{NS_PER_MS, Quantile};
+    use hourmark_model::domain::{NS_PER_MS, Outcome, Quantile};
 
     #[test]
     fn a_remainder_has_the_statistics_of_its_own_events() {
@@ -95,11 +100,31 @@ mod tests {
             all.merge_whole(&part, &sketch);
             for (statistic, accuracy) in exact.into_iter().chain(estimated) {
                 let kind = Kind { labels: Labels::default(), statistic };
-                let expected = kind.of(&rest, &sketch);
+                let expected = kind.of(&rest, &sketch).unwrap();
                 let found = sample(&kind, &all, Some(&part), &sketch).unwrap();
                 assert!((found - expected).abs() <= expected * accuracy, "{statistic:?}: {found}, not {expected}");
                 assert_eq!(sample(&kind, &part, Some(&all), &sketch), None);
             }
         }
+    }
+
+    #[test]
+    fn failures_without_a_duration_are_in_no_time_of_a_remainder() {
+        let sketch = SketchConfig::default();
+        let record = |rollup: &Rollup, status: u64, ms: u64| {
+            let mut rollup = rollup.clone();
+            let values = std::iter::once(ResponseTime(ms * NS_PER_MS));
+            rollup.record_with(Outcome::new(Some(status), None), values, 0, &sketch);
+            rollup
+        };
+        let part = record(&Rollup::default(), 200, 70);
+        let statistics = [Statistic::Average, Statistic::Quantile(Quantile::MEDIAN), Statistic::Below(u64::MAX)];
+        let samples = |all: &Rollup| {
+            statistics
+                .map(|statistic| sample(&Kind { labels: Labels::default(), statistic }, all, Some(&part), &sketch))
+        };
+        let untimed = record(&part, 504, 0);
+        assert_eq!(samples(&untimed), [None, None, Some(0.0)]);
+        assert_eq!(samples(&record(&untimed, 200, 500)), [Some(0.5); 3]);
     }
 }

@@ -2,15 +2,25 @@
 //!
 //! The leader then need not encode a sketch, and the receiver need not rebuild one. The bytes are a [`WireNumbers`] in postcard.
 //! [`Numbers`] itself is not sent, because its serialized form is the JSON of responses, which gains fields.
+//!
+//! Version 2 appends `untimed_count` in postcard. It is used only if there is such a count, and if the cluster is upgraded.
 
 use bytes::Bytes;
 use hourmark_model::domain::{Quantile, Rollup, SketchConfig};
+use hourmark_model::format::codec::with_value;
 use hourmark_result_rows::{Milliseconds, Numbers, QuantileResponse};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Enough for the default quantiles, so that encoding allocates once.
 const BYTES_USUAL: usize = 256;
+
+/// The newest layout that the receiver reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Version {
+    V1,
+    V2,
+}
 
 /// The fields of [`Numbers`] that the receiver does not know.
 #[derive(Serialize, Deserialize)]
@@ -41,8 +51,8 @@ enum MillisecondsLayout {
     Near(f64),
 }
 
-/// Computes the statistics of a rollup that is not empty, and encodes them.
-pub fn encode(rollup: &Rollup, quantiles: &[Quantile], sketch: &SketchConfig) -> Bytes {
+/// Computes the statistics of a rollup that is not empty, and encodes them in at most this version.
+pub fn encode(rollup: &Rollup, quantiles: &[Quantile], sketch: &SketchConfig, version: Version) -> Bytes {
     let numbers = Numbers::in_table(rollup, quantiles, sketch);
     let estimates = numbers.quantiles.iter().map(|found| [found.value_ms, found.low_ms, found.high_ms].map(WireMs));
     let wire = WireNumbers {
@@ -60,12 +70,18 @@ pub fn encode(rollup: &Rollup, quantiles: &[Quantile], sketch: &SketchConfig) ->
         statuses: numbers.statuses,
         sample_count: numbers.sample_count,
     };
-    hourmark_model::format::codec::with_value(Vec::with_capacity(BYTES_USUAL), &wire).into()
+    let bytes = with_value(Vec::with_capacity(BYTES_USUAL), &wire);
+    match numbers.untimed_count.filter(|_| version == Version::V2) {
+        Some(count) => with_value(bytes, &count).into(),
+        None => bytes.into(),
+    }
 }
 
 /// Decodes what [`encode`] wrote for these quantiles. Returns `None` for any other bytes.
 pub fn decode(bytes: &[u8], quantiles: &[Quantile], sketch: &SketchConfig) -> Option<Numbers> {
     let (wire, rest): (WireNumbers, _) = postcard::take_from_bytes(bytes).ok()?;
+    let (untimed_count, rest) =
+        postcard::take_from_bytes(rest).map_or((None, rest), |(count, rest)| (Some(count), rest));
     if !rest.is_empty() || wire.quantiles.len() != quantiles.len() {
         return None;
     }
@@ -96,6 +112,7 @@ pub fn decode(bytes: &[u8], quantiles: &[Quantile], sketch: &SketchConfig) -> Op
         min_unknown: false,
         max_unknown: false,
         sum_estimated: false,
+        untimed_count,
     })
 }
 
@@ -119,9 +136,20 @@ mod tests {
     fn layout_never_changes() {
         let (sketch, quantiles) = (SketchConfig::default(), [Quantile::new(0.9).unwrap()]);
         let rollup = rollup([(7_000_000, Some(200), 1), (9_000_001, Some(503), 2), (1_000, None, 1)]);
-        golden::check("answer-numbers-v1", &encode(&rollup, &quantiles, &sketch));
+        golden::check("answer-numbers-v1", &encode(&rollup, &quantiles, &sketch, Version::V2));
         let decoded = decode(&golden::read("answer-numbers-v1"), &quantiles, &sketch);
         assert_eq!(decoded, Some(Numbers::new(&rollup, &quantiles, &sketch)));
+    }
+
+    #[test]
+    fn only_version_2_has_the_failures_without_a_duration() {
+        let (sketch, quantiles) = (SketchConfig::default(), [Quantile::MEDIAN]);
+        let rollup = rollup([(7_000_000, Some(200), 1), (0, Some(504), 300)]);
+        let [first, second] = [Version::V1, Version::V2].map(|version| encode(&rollup, &quantiles, &sketch, version));
+        assert_eq!(second, [&first[..], &[0xac, 0x02]].concat());
+        let numbers = Numbers::new(&rollup, &quantiles, &sketch);
+        assert_eq!(decode(&second, &quantiles, &sketch).as_ref(), Some(&numbers));
+        assert_eq!(decode(&first, &quantiles, &sketch), Some(Numbers { untimed_count: None, ..numbers }));
     }
 
     proptest! {
@@ -134,7 +162,7 @@ mod tests {
             quantiles in prop::collection::vec((0.0..=1.0).prop_map(|q| Quantile::new(q).unwrap()), 1..6),
         ) {
             let (rollup, sketch) = (rollup(events), SketchConfig::default());
-            let bytes = encode(&rollup, &quantiles, &sketch);
+            let bytes = encode(&rollup, &quantiles, &sketch, Version::V2);
             prop_assert_eq!(decode(&bytes, &quantiles, &sketch), Some(Numbers::new(&rollup, &quantiles, &sketch)));
             prop_assert_eq!(decode(&bytes, &quantiles[1..], &sketch), None);
             prop_assert_eq!(decode(&bytes[..bytes.len() - 1], &quantiles, &sketch), None);

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{EventSettings, EventTime, Expiry, Hour, OtlpSettings, Window};
+use hourmark_model::domain::{Environments, EventSettings, EventTime, Expiry, Hour, OtlpSettings, Window};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -33,9 +33,19 @@ pub trait Conditions: Send + Sync + 'static {
     /// The window that events are counted in now.
     fn window(&self) -> Window;
 
+    /// Whether all nodes have the feature level of this build.
+    fn is_upgraded(&self) -> bool {
+        true
+    }
+
     /// Whether the apps of new events are named `ENVIRONMENT/APP`.
     fn splits_environments(&self) -> bool {
         false
+    }
+
+    /// The environments that an operator has classified as production or staging.
+    fn environments(&self) -> Environments {
+        Environments::default()
     }
 
     /// The settings for OTLP, which say when an app is counted from histograms; `None` if they were never changed.

@@ -76,7 +76,7 @@ pub async fn examples(api: &Api, given: Parameters) -> Outcome {
         let labels = Vec::from_iter(example.labels.iter().map(|(name, value)| format!("{name}:{value}"))).join(" ");
         let texts =
             [example.route.as_deref(), Some(&labels), example.trace_id.as_deref(), example.error_message.as_deref()];
-        let ms = number(Some(example.response_time_ms));
+        let ms = number((!example.untimed).then_some(example.response_time_ms));
         format!("{},{ms},{status},{}", example.timestamp, texts.map(quoted_or_empty).join(","))
     };
     let rows = Vec::from_iter(all.iter().take(EXAMPLES_MAX).map(row));
@@ -114,30 +114,30 @@ pub fn one_of_each_error(response: &ExemplarsResponse) -> Vec<&ExemplarView> {
 pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
     let given = given.or_last("30d");
     let response: ObjectiveList = api.get(&given).await?;
-    let mut page = api.page_of_counts(&given, response.context()).await?;
+    let mut page = Page::of(api.now, &response.context());
     let all = response.objectives.iter();
     let mut budgets =
         Vec::from_iter(all.flat_map(|status| status.budgets.iter().flatten().map(|app| (&status.definition, app))));
-    let remaining = |app: &AppBudget| app.budget.remaining.unwrap_or(1.0);
-    budgets.sort_by(|one, other| remaining(one.1).total_cmp(&remaining(other.1)));
+    budgets.sort_by(|one, other| one.1.budget.worst_first(&other.1.budget));
     let row = |(definition, AppBudget { app_id, budget }): &(&ObjectiveDefinition, &AppBudget)| {
         let names = [Some(app_id.as_str()), definition.route.as_deref(), definition.environment.as_deref()];
-        let verdict = match budget.state {
-            Some(SloState::WithinBounds) => "undecided",
-            Some(state) => state.as_str(),
-            None if budget.count == 0 => "no requests",
-            None => "unknown: no request has an outcome so this objective can never burn",
+        let verdict = match budget.undecided_reason {
+            Some(reason) => format!("undecided: {}", reason.words()),
+            None => budget.state.map_or("no requests", SloState::as_str).to_owned(),
         };
-        let bad = [None, budget.bad_count_low, budget.bad_count_high]
-            .map(|bound| budget.state.map(|_| bound.unwrap_or(budget.bad_count).to_string()).unwrap_or_default());
+        let [low, high] = budget.bad_bounds();
+        // An undecided budget has only bounds.
+        let bad = [budget.remaining.map(|_| budget.bad_count), budget.state.map(|_| low), budget.state.map(|_| high)];
         format!(
-            "{},{:?},{},{verdict},{},{},{},{},{}",
+            "{},{:?},{},{verdict},{},{},{},{},{},{},{}",
             names.map(quoted_or_empty).join(","),
             definition.objective,
             number(definition.below_ms),
             budget.count,
             budget.without_outcome.unwrap_or(0),
-            bad.join(","),
+            budget.lost().unwrap_or(0),
+            budget.staging_count.unwrap_or(0),
+            bad.map(|count| count.map(|count| count.to_string()).unwrap_or_default()).join(","),
             percent(budget.remaining),
             quoted_or_empty(definition.service_hours.as_ref().map(ToString::to_string).as_deref())
         )
@@ -146,9 +146,10 @@ pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
     if rows.is_empty() {
         page.none("No objective applies to any requests in this range.");
     }
-    let header = "A request is bad if it fails, or does not finish within below_ms.\n\
-                  app,route,environment,objective_%,below_ms,verdict,count,without_outcome,bad,bad_lower_bound,bad_upper_bound,\
-                  budget_left_%,service_hours";
+    let header = "A request is bad if it fails, or does not finish within below_ms. An undecided objective may be missed. The app's \
+                  requests in_staging are left out, but the count of a route may include some.\n\
+                  app,route,environment,objective_%,below_ms,verdict,count,without_outcome,lost,in_staging,bad,bad_lower_bound,\
+                  bad_upper_bound,budget_left_%,service_hours";
     page.list(header, &rows, Omitted::NONE, "Name an app.");
     Ok(page.finish())
 }

@@ -3,7 +3,8 @@
 use super::responses::Context;
 use hourmark_model::domain::{EventTime, Hour, Resolution};
 use hourmark_result_rows::{
-    Comparison, Cut, Incomplete, Measured, Milliseconds, Numbers, SelectedTime, Times, Topic, Verdict, Wording,
+    Comparison, Cut, Incomplete, Judgement, Measured, Milliseconds, Numbers, SelectedTime, Times, Topic, Verdict,
+    Wording,
 };
 use std::fmt::Write as _;
 
@@ -54,14 +55,18 @@ impl Page {
     /// Adds the caveats of a response that it does not have yet.
     pub fn add_caveats(&mut self, context: &Context<'_>) {
         let rows = || context.rows.iter();
+        let has_unknown_outcomes = rows().any(|row| row.outcome_count.is_some_and(|known| known < row.count));
+        // Calls have no coverage.
+        let counts_them = context.caveats.coverage.as_ref().is_some_and(|coverage| coverage.without_outcome > 0);
         let flags = [
             (rows().any(|row| row.estimated == Some(true)), ESTIMATED),
             (context.from_buckets || rows().any(|row| row.from_buckets), FROM_BUCKETS),
             (context.overflowed, OVERFLOWED),
-            (rows().any(|row| row.outcome_count.is_some_and(|known| known < row.count)), WITHOUT_OUTCOME),
+            (has_unknown_outcomes && !counts_them, WITHOUT_OUTCOME),
         ];
         let mut caveats =
             Vec::from_iter(flags.into_iter().filter(|(holds, _)| *holds).map(|(_, text)| text.to_owned()));
+        caveats.extend(hourmark_result_rows::untimed_note(context.totals.iter().copied()));
         let mut notes = context.caveats.notes(&ForAssistant);
         let gaps = notes.take(Topic::Gap);
         self.has_gaps |= gaps.len() > 0;
@@ -76,12 +81,6 @@ impl Page {
                 self.line(caveat);
             }
         }
-    }
-
-    /// Adds a line about something that the result lacks.
-    pub fn add_gap(&mut self, line: &str) {
-        self.has_gaps = true;
-        self.line(line);
     }
 
     /// Adds a sentence that says "none", unless a gap may hide the answer.
@@ -213,11 +212,11 @@ fn cells(Measured { numbers: row, below, .. }: &Measured) -> Vec<(String, String
         ("count".to_owned(), row.count.to_string()),
         ("errors".to_owned(), row.error_count.map(|count| count.to_string()).unwrap_or_default()),
         ("error_%".to_owned(), percent(row.error_rate)),
-        time("average", Some(row.average_ms)),
+        time("average", row.known(row.average_ms)),
         time("min", row.known_min_ms()),
-        time("median", Some(row.median_ms)),
+        time("median", row.known(row.median_ms)),
     ];
-    cells.extend(row.quantiles.iter().map(|found| time(&percentile(found.q), Some(found.value_ms))));
+    cells.extend(row.quantiles.iter().map(|found| time(&percentile(found.q), row.known(found.value_ms))));
     cells.push(time("max", row.known_max_ms()));
     if let Some(below) = below {
         let [share, low, high] = [below.share, below.share_low, below.share_high].map(|share| percent(Some(share)));
@@ -234,13 +233,12 @@ fn percentile(q: f64) -> String {
 
 /// Returns the value of a quantile in ms, if the query has asked for it.
 pub fn quantile(row: &Numbers, q: f64) -> Option<f64> {
-    row.quantiles.iter().find(|found| found.q == q).map(|found| found.value_ms.as_f64())
+    Some(row.known(row.quantiles.iter().find(|found| found.q == q)?.value_ms)?.as_f64())
 }
 
 /// Lists the significant changes of a row as factors, such as `p95 x2.10`.
 pub fn changes(comparison: Option<&Comparison>) -> String {
-    let Some(Comparison { before, count, error_rate, average, median, quantiles, below, verdict, .. }) = comparison
-    else {
+    let Some(Comparison { before, count, error_rate, average, median, quantiles, below, .. }) = comparison else {
         return "no earlier requests".to_owned();
     };
     let percentiles = Vec::from_iter(before.numbers.quantiles.iter().map(|found| percentile(found.q)));
@@ -257,19 +255,21 @@ pub fn changes(comparison: Option<&Comparison>) -> String {
         Some(if ratio.is_some() { format!("{name} x{}", number(ratio)) } else { format!("{name} up from 0") })
     });
     let verdicts = all.iter().copied().filter_map(|(name, change)| Some((name, change?.verdict?)));
-    verdict_list(significant.collect(), verdicts, *verdict)
+    verdict_list(significant.collect(), verdicts, comparison.and_then(Comparison::judgement))
 }
 
 /// Joins the `differences` of a row with the statistics that its buckets leave undecided. Only a row that is the same has `none`.
 pub fn verdict_list<'a>(
     mut differences: Vec<String>,
     verdicts: impl Iterator<Item = (&'a str, Verdict)>,
-    overall: Option<Verdict>,
+    overall: Option<Judgement>,
 ) -> String {
     let coarse = Vec::from_iter(verdicts.filter_map(|(name, one)| (one == Verdict::UndecidedBuckets).then_some(name)));
     if !coarse.is_empty() {
         differences.push(format!("{} undecided (coarse buckets)", coarse.join(" and ")));
-    } else if let Some(doubt) = overall.and_then(Verdict::doubt) {
+    }
+    let unsaid = overall.filter(|overall| overall.verdict != Verdict::UndecidedBuckets);
+    if let Some(doubt) = unsaid.and_then(Judgement::doubt) {
         differences.push(format!("undecided ({doubt})"));
     }
     if differences.is_empty() { "none".to_owned() } else { differences.join("; ") }
@@ -300,6 +300,10 @@ impl Wording for ForAssistant {
 
     fn incomplete(&self, incomplete: &Incomplete) -> String {
         format!("The earlier range is incomplete, because the data begins at {}.", incomplete.data_from)
+    }
+
+    fn name(&self, app: &str) -> String {
+        quoted(app)
     }
 }
 

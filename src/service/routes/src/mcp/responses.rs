@@ -1,6 +1,6 @@
 //! The path of each response that the tools read, and what limits its meaning.
 
-use hourmark_admin_api::{MetricsOnlyResponse, ObjectiveList};
+use hourmark_admin_api::ObjectiveList;
 use hourmark_attention::{AttentionResponse, IncidentList};
 use hourmark_query::calls::CallsResponse;
 use hourmark_query::deploys::DeploysResponse;
@@ -27,6 +27,8 @@ pub struct Context<'a> {
     pub caveats: Caveats,
     /// All its statistics.
     pub rows: Vec<&'a Numbers>,
+    /// The statistics that have each request of its time range once.
+    pub totals: Vec<&'a Numbers>,
     /// Whether any of its other numbers come from histograms.
     pub from_buckets: bool,
     /// Whether some requests count as `(other)`.
@@ -53,6 +55,7 @@ impl Response for SummaryResponse {
     fn context(&self) -> Context<'_> {
         Context {
             rows: with_earlier(&self.measured, self.change.as_ref()).collect(),
+            totals: vec![&self.measured.numbers],
             overflowed: self.overflowed == Some(true),
             ..Context::of(&Times { from: self.from.clone(), to: self.to.clone() }, &self.caveats)
         }
@@ -79,6 +82,7 @@ impl Response for TopResponse {
         let rows = total.chain(apps).chain(routes).chain(groups);
         Context {
             rows: rows.flat_map(|(now, change)| with_earlier(now, change.as_ref())).collect(),
+            totals: self.total.iter().map(|total| &total.numbers).collect(),
             overflowed: self.overflowed == Some(true),
             ungrouped: self
                 .count_without_route
@@ -106,6 +110,7 @@ impl Response for CompareResponse {
         let sides = all.flat_map(|versions| versions.current.iter().chain(&versions.baseline));
         Context {
             rows: sides.map(|side| &side.numbers).collect(),
+            totals: self.total.current.iter().chain(&self.total.baseline).map(|side| &side.numbers).collect(),
             overflowed: self.overflowed,
             ..Context::of(&self.times, &self.caveats)
         }
@@ -118,8 +123,9 @@ impl Response for CallsResponse {
     fn context(&self) -> Context<'_> {
         let targets = self.calls.iter().map(|call| &call.measured.numbers);
         let operations = self.calls.iter().flat_map(|call| &call.operations.operations);
+        let totals = targets.clone().collect();
         let rows = targets.chain(operations.map(|operation| &operation.measured.numbers)).collect();
-        Context { rows, ..Context::of(&self.times, &self.caveats) }
+        Context { rows, totals, ..Context::of(&self.times, &self.caveats) }
     }
 }
 
@@ -141,14 +147,6 @@ impl Response for ObjectiveList {
         });
         let times = self.from.clone().zip(self.to.clone()).map(|(from, to)| Times { from, to });
         Context { times, caveats: self.caveats.clone(), from_buckets, ..Context::default() }
-    }
-}
-
-impl Response for MetricsOnlyResponse {
-    const PATH: &str = "otlp/metrics-only";
-
-    fn context(&self) -> Context<'_> {
-        Context::default()
     }
 }
 

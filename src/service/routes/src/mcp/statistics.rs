@@ -27,14 +27,14 @@ pub async fn statistics(api: &Api, given: Parameters) -> Outcome {
     }
     let response: SummaryResponse = match api.get(&given).await {
         Err(error) if error.is_empty_range => {
-            let mut page = api.page_of_counts(&given, Context::default()).await?;
+            let mut page = Page::of(api.now, &Context::default());
             add_gaps(api, &given, &mut page).await?;
             page.line(error.text);
             return Err(page.finish());
         }
         response => response?,
     };
-    let mut page = api.page_of_counts(&given, response.context()).await?;
+    let mut page = Page::of(api.now, &response.context());
     let SummaryResponse { measured: numbers, change, .. } = &response;
     page.line(titles("", numbers));
     page.line(page::statistics(numbers));
@@ -85,9 +85,9 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
         if is_too_long || (step.ends_with('m') && lacks_start(&response)) {
             continue;
         }
-        let context =
-            Context { rows: points.iter().map(|point| &point.measured.numbers).collect(), ..response.context() };
-        let mut page = api.page_of_counts(&given, context).await?;
+        let totals = Vec::from_iter(points.iter().map(|point| &point.measured.numbers));
+        let context = Context { rows: totals.clone(), totals, ..response.context() };
+        let mut page = Page::of(api.now, &context);
         if *step != asked {
             page.line(format!("Note: The step is {step}, because this range is too long or too old for {asked}."));
         }
@@ -96,6 +96,9 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
             page.none("No requests match.");
             return Ok(page.finish());
         };
+        if let Some(note) = incomplete_steps(&response, &points) {
+            page.line(note);
+        }
         page.line("Steps without requests are left out.");
         page.list(
             format!("start,{}", titles("", &first.measured)),
@@ -106,6 +109,18 @@ async fn series(api: &Api, given: Parameters) -> Outcome {
         return Ok(page.finish());
     }
     Err("This range has too many steps. Use a shorter one.".to_owned())
+}
+
+/// Says when requests are missing. A list of the steps would crowd out the rows.
+fn incomplete_steps(response: &SeriesResponse, points: &[Point]) -> Option<String> {
+    let lacks_requests = |point: &&Point| {
+        point.coverage.as_ref().is_some_and(|coverage| coverage.lost > 0 || coverage.read_until.is_some())
+    };
+    let partial = points.iter().filter(lacks_requests).map(|point| &point.times);
+    let steps = Vec::from_iter(partial.chain(response.missing_points.iter().map(|step| &step.times)));
+    let from = steps.iter().map(|times| &times.from).min()?;
+    let to = steps.iter().map(|times| &times.to).max()?;
+    Some(format!("Note: Requests are missing in {} of the steps from {from} to {to}.", steps.len()))
 }
 
 /// Returns whether the API has left out the start of a range, because it no longer has such short windows there.
@@ -127,7 +142,7 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
         given = given.or("group_by", "route");
     }
     let response: TopResponse = api.get(&given).await?;
-    let mut page = api.page_of_counts(&given, response.context()).await?;
+    let mut page = Page::of(api.now, &response.context());
     let Some(total) = &response.total else {
         page.none("No requests match.");
         return Ok(page.finish());

@@ -48,7 +48,7 @@ pub struct Event {
     app_id: String,
     #[schema(schema_with = timestamp)]
     timestamp: String,
-    /// The response time in milliseconds. It is rounded to whole nanoseconds.
+    /// The response time in milliseconds. It is rounded to whole nanoseconds. For a failure without a duration, omit it or send null.
     #[schema(minimum = 0, maximum = 100_000_000_000_u64, example = 12.75)]
     response_time_ms: f64,
     /// The route template, path or URL of the request. IDs in a path become `{id}`.
@@ -122,4 +122,7 @@ pub struct BadRequest {
     /// The same as in a successful response.
     #[schema(nullable = false)]
     warnings: Option<Vec<String>>,
+    /// The same as in a successful response.
+    #[schema(nullable = false)]
+    losses: Option<Vec<hourmark_admin_api::AppRange>>,
 }

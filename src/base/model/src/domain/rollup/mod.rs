@@ -14,7 +14,7 @@ mod untimed;
 
 pub use marking::Marking;
 
-use super::{BucketBounds, NS_PER_MS, Outcome, QUARTERS, ResponseTime, Sketch, SketchConfig, Weight, ratio};
+use super::{BucketBounds, Outcome, QUARTERS, ResponseTime, Sketch, SketchConfig, Weight};
 use outcomes::Outcomes;
 use std::sync::Arc;
 
@@ -400,7 +400,7 @@ impl Rollup {
         self.late
     }
 
-    /// The exact sum in ns.
+    /// The exact sum of the stored values in ns. Results show [`Rollup::timed_sum_ns`].
     pub fn sum_ns(&self) -> u128 {
         self.sum_ns
     }
@@ -410,12 +410,12 @@ impl Rollup {
         self.min
     }
 
-    /// The largest value; zero if there is none.
+    /// The largest stored value; zero if there is none. Results show [`Rollup::timed_max`].
     pub fn max(&self) -> ResponseTime {
         self.max
     }
 
-    /// The distribution.
+    /// The distribution of the stored values. See also [`Rollup::timed_values`].
     pub fn values(&self) -> &Values {
         &self.values
     }
@@ -429,14 +429,6 @@ impl Rollup {
     pub fn has_own_sketch(&self) -> bool {
         let is_exact = |quarter: &Rollup| matches!(&quarter.values, Values::Exact(values) if !values.is_empty());
         matches!(self.values, Values::Sketch(_)) && self.quarters().into_iter().flatten().any(is_exact)
-    }
-
-    /// The average of the [timed](Rollup::timed_count) values in ms, the double nearest to the exact one; zero if there is no value.
-    pub fn average_ms(&self) -> f64 {
-        if self.count == 0 {
-            return 0.0;
-        }
-        ratio::nearest(self.sum_ns, u128::from(self.timed_count()) * u128::from(NS_PER_MS))
     }
 
     /// Bytes it takes in memory.

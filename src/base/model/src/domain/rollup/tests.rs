@@ -1,6 +1,7 @@
 //! Tests of recording and merging.
 
 use super::*;
+use crate::domain::NS_PER_MS;
 use proptest::prelude::*;
 
 fn rollup_of(values: &[u64], config: &SketchConfig) -> Rollup {
@@ -13,7 +14,7 @@ fn rollup_of(values: &[u64], config: &SketchConfig) -> Rollup {
 fn small_rollup_is_exact() {
     let config = SketchConfig::default();
     let rollup = rollup_of(&[3_000_000, 1_000_000, 2_000_000, 10_000_000], &config);
-    assert_eq!(rollup.average_ms(), 4.0);
+    assert_eq!(rollup.average_ms(&SketchConfig::default()), 4.0);
     assert_eq!((rollup.min().as_ms(), rollup.max().as_ms()), (1.0, 10.0));
 }
 
@@ -30,7 +31,7 @@ fn late_events_count_and_are_counted_apart() {
 #[test]
 fn the_longest_response_times_sum_exactly() {
     let rollup = rollup_of(&[ResponseTime::MAX.0; 1000], &SketchConfig::default());
-    assert_eq!((rollup.sum_ns(), rollup.average_ms()), (100_000_000_000_000_000_000, 1e11));
+    assert_eq!((rollup.sum_ns(), rollup.average_ms(&SketchConfig::default())), (100_000_000_000_000_000_000, 1e11));
 }
 
 #[test]
@@ -84,7 +85,7 @@ proptest! {
             text += &(rest / divisor).to_string();
             rest %= divisor;
         }
-        prop_assert_eq!(rollup.average_ms(), text.parse::<f64>().unwrap());
+        prop_assert_eq!(rollup.average_ms(&SketchConfig::default()), text.parse::<f64>().unwrap());
     }
 
     #[test]

@@ -121,17 +121,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
     // JSON output passes on rollups that this version cannot parse.
     let rows = found.rows().unwrap_or_default();
     let measured = Vec::from_iter(rows.iter().map(|row| &row.measured));
+    let has_buckets = measured.iter().any(|row| row.numbers.from_buckets);
     let notes = [
-        output::outcomes::note(measured.iter().copied()),
         notes::estimates(&measured),
+        notes::untimed(&measured),
         notes::overflow(found.overflowed, filter, None),
+        has_buckets.then(|| format!("note: {}", notes::FROM_BUCKETS)),
     ];
     notes.into_iter().flatten().for_each(tell);
-    let uncounted = Uncounted::of_app(&client, app).await;
-    if rows.iter().any(|row| row.measured.numbers.from_buckets) {
-        uncounted.tell_with_buckets()
-    } else {
-        uncounted.tell()
-    }
     Ok(())
 }

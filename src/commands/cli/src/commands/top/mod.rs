@@ -139,7 +139,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         let own =
             vec![("app_id", app.clone()), ("at", range.to()), ("tz", range.zone()), ("limit", Some(limit.to_string()))];
         attention::run(&client, [own, selection.parameters()].concat(), format, &clock).await?;
-        // Detection cannot see a problem in requests that were discarded.
+        // Detection cannot see an app without events.
         Uncounted::fetch(client.plain(), is_selected).await.tell();
         return Ok(());
     }
@@ -188,10 +188,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
             .filter(|count| *count > 0)
             .map(|count| format!("note: events without {field}, included in the total only: {count}{hint}")),
         notes::estimates(&[total]),
+        notes::untimed(&[total]),
         notes::overflow(top.overflowed, filter, arguments.group_by.as_deref()),
     ];
     let apps = Vec::from_iter(top.apps.iter().map(|row| (row.app_id.as_str(), &row.measured)));
-    let mut notices = output::outcomes::notes(Some(total), &apps);
+    let mut notices = output::outcomes::notes_of_apps(Some(total), &apps);
     notices.extend(top.notices.iter().flatten().map(|notice| format!("note: {notice}")));
     let has_quantiles = arguments.measures.quantiles.is_some();
     output::print(&match format {
@@ -203,10 +204,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     remarks.into_iter().flatten().chain(notices).for_each(tell);
     gaps.for_each(tell);
     if total.numbers.from_buckets {
-        uncounted.tell_with_buckets()
-    } else {
-        uncounted.tell()
+        tell(format_args!("note: {}", notes::FROM_BUCKETS));
     }
+    uncounted.tell();
     // A user who has not chosen a ranking may not know which ones exist.
     if screen.is_seen && format == Format::Table && compare.is_none() && as_flags(&arguments.ranking()).is_empty() {
         tell(format_args!("To find apps that got slower:\n  {}", client.command("top --compare week --by p95_change")));

@@ -3,7 +3,7 @@
 import { h } from "./dom.js";
 import { durationText, percent, spanText, throughput, visibleName, whole } from "./format.js";
 import { chart } from "./plot.js";
-import { PERCENTILES } from "./statistics.js";
+import { PERCENTILES, hasTimes } from "./statistics.js";
 import { rejectionRate } from "./statuses.js";
 import { bucketsTag, card, placeholder } from "./widgets.js";
 
@@ -146,7 +146,7 @@ function durationChart(timeline, options) {
     label,
     color: label,
     shape: "line",
-    values: settledPoints(timeline).map(point => (point ? PERCENTILES[label].of(point) : null)),
+    values: settledPoints(timeline).map(point => (point && hasTimes(point) ? PERCENTILES[label].of(point) : null)),
     estimates: timeline.steps.map(step => Boolean(step.point?.from_buckets)),
   }));
   const usual = usualLines(timeline, options.usual, "p95", "p95", ({ point }) => point && PERCENTILES.p95.of(point));

@@ -9,7 +9,8 @@ export function requestLine(request, subject, traceHref) {
   const { timestamp, response_time_ms: ms, status, trace_id: id } = request;
   const trace = id && h("code", { title: "Trace ID" }, traceHref ? h("a", { href: traceHref, target: "_blank", rel: "noreferrer" }, id) : id);
   const time = h("time", { datetime: timestamp, title: timestamp }, moment(Date.parse(timestamp)));
-  const took = request.labels?.from_buckets ? [h("b", {}, `≈${durationText(ms)}`), bucketsTag()] : h("b", {}, durationText(ms));
+  const duration = request.untimed ? "no duration" : durationText(ms);
+  const took = request.labels?.from_buckets ? [h("b", {}, `≈${duration}`), bucketsTag()] : h("b", {}, duration);
   return h("div.request", {}, took, subject, status !== null && h("span", {}, `status ${status}`), time, trace);
 }
 

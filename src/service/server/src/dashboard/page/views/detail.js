@@ -10,7 +10,7 @@ import { h } from "../components/dom.js";
 import { durationText, spanOf } from "../components/format.js";
 import { statusCards } from "../components/outcomes.js";
 import { splitCharts } from "../components/split.js";
-import { bucketsRemark, incompleteNote, statisticTiles } from "../components/statistics.js";
+import { bucketsRemark, hasTimes, incompleteNote, statisticTiles, untimedNote } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { card, nameText, pageHeading, placeholder } from "../components/widgets.js";
 import { chartOptions, coverage, crumb, scaleToggle, scopeHeading, timeControls } from "../controls.js";
@@ -21,6 +21,7 @@ import { hoursCard, hoursSource } from "../hours.js";
 import { findingsInView, incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { labelsSource, splitSource, versionsSource } from "../label-sources.js";
 import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
+import { lacksNotices } from "../lacks.js";
 import { linkBar, linksSource } from "../links.js";
 import { objectiveCards, objectiveOf, objectivesInView, objectivesSource } from "../objectives.js";
 import { lastMinutes } from "../present.js";
@@ -71,7 +72,7 @@ function timeCharts(state, { series, curves }, options) {
 
 /** @param {SummaryResponse | undefined} summary @param {Timeline | undefined} timeline @param {ChartOptions} options */
 function distributionCards(summary, timeline, options) {
-  const largest = summary && !summary.max_unknown && h("span.unit.wider", {}, `max ${durationText(summary.max_ms)}`);
+  const largest = summary && hasTimes(summary) && !summary.max_unknown && h("span.unit.wider", {}, `max ${durationText(summary.max_ms)}`);
   return h(
     "div.charts.distribution",
     {},
@@ -141,6 +142,7 @@ export const detailView = {
     ),
     filterBar(state, labels),
     muteNotices(mutes, [state.app]),
+    lacksNotices(totals),
     mixedEnvironmentsNotice(state, labels),
     !state.wall && histogramNotices(metricsOnly, app => app === state.app),
     !state.wall && routes?.top.notices?.map(notice => h("p.notice.plain", {}, h("span", {}, notice))),
@@ -166,11 +168,12 @@ export const detailView = {
     const [failures, slowest] = exemplarCards(state, others);
     const closed = findingsInView(state, attention?.closed);
     const verdict = list || noProblemNote(attention, state.route ? "route" : "app", closed, outlookOf(attention));
+    const untimed = untimedNote(summary);
     return [
       attentionSection(uncheckedNote(attention), verdict),
       scopeHeading(state, selectionName(state), summary && spanOf(summary)),
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending.two-rows"),
-      h("div.stack", {}, bucketsRemark(summary), incompleteNote(summary)),
+      h("div.stack", {}, bucketsRemark(summary), untimed && h("p.remark", {}, untimed), incompleteNote(summary)),
       timeCharts(state, { series, curves }, options),
       h("div.stack", {}, omittedDeploysNote(versions?.deploysFrom), routeCallsCard(state, others.routeCalls)),
       showsRoutes(state) && rankingCard(state, routes, series, findingsBy("route", findings), routesCsv),
