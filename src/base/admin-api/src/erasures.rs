@@ -61,7 +61,7 @@ pub struct AppRange {
 pub struct EraseResponse {
     /// The number of affected apps.
     pub apps: u64,
-    /// The number of erased hours with events, summed over all apps.
+    /// The number of erased hours with events, summed over all apps. An app without erased events counts its hours with lost requests.
     pub hours: u64,
     /// The number of events in these hours, including quarantined events. A sampled event counts once, whatever its weight.
     pub events: u64,

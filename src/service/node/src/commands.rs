@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::{join, join_all, try_join_all};
-use hourmark_cluster_settings::CurrentSettings;
+use hourmark_cluster_settings::{CurrentSettings, feature_level};
 use hourmark_incidents::Incidents;
 use hourmark_model::domain::{Coverage, DedupResults, ErasedDetails, ErasedSeries, ProducerId, SLOTS, Selection};
 use hourmark_model::format::{
@@ -130,6 +130,9 @@ impl Commands {
         series: Option<&ErasedSeries>,
         key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError> {
+        if command.selection().names_losses() {
+            feature_level::check(&self.cluster)?;
+        }
         if matches!(command, Command::Count(_)) && self.has_stalled_backlog() {
             return Err(CommandError::CannotCount);
         }

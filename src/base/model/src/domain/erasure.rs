@@ -1,14 +1,14 @@
 //! Which hours and series of which apps are erased, and how much that was.
 
-use super::{AppId, CallSite, Expiry, Hour, Label, LabelName, LabelValue, Route, owner_of};
+use super::{AppId, CallSite, Expiry, Hour, Label, LabelName, LabelValue, Route, is_companion, owner_of};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::{AddAssign, Range};
 
-/// Hours of apps, with their outgoing calls.
+/// Hours of apps, with their outgoing calls and their losses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Selection {
-    /// Apps by name, each with ranges that are ascending by their start.
+    /// Apps by name, each with ranges that are ascending by their start. The name of [`AppId::losses`] selects only the losses.
     Named(BTreeMap<AppId, Vec<Range<Hour>>>),
     /// The same hours of all apps whose names begin so.
     Prefix(String, Range<Hour>),
@@ -18,14 +18,20 @@ pub enum Selection {
 
 impl Selection {
     /// The next selected hours of an app, none of them before `from`.
-    pub fn next_hours(&self, app: &str, from: Hour) -> Option<Range<Hour>> {
-        let app = owner_of(app);
+    pub fn next_hours(&self, name: &str, from: Hour) -> Option<Range<Hour>> {
+        let app = owner_of(name);
         let rest = |hours: &Range<Hour>| Some(hours.start.max(from)..hours.end).filter(|rest| !rest.is_empty());
         match self {
+            Selection::Named(apps) if is_companion(name) => apps.get(app).or(apps.get(name))?.iter().find_map(rest),
             Selection::Named(apps) => apps.get(app)?.iter().find_map(rest),
             Selection::Prefix(prefix, hours) => rest(hours).filter(|_| app.starts_with(prefix)),
             Selection::Expired(expiry) => rest(&(Hour(0)..expiry.horizon(app.as_bytes()))),
         }
+    }
+
+    /// Returns whether it names losses, which only nodes with the current feature level can erase apart from their app.
+    pub fn names_losses(&self) -> bool {
+        matches!(self, Selection::Named(apps) if apps.keys().any(|app| is_companion(app.as_str())))
     }
 
     /// Whether an hour of an app is selected.
@@ -97,7 +103,7 @@ impl ErasedSeries {
 pub struct Erased {
     /// Apps that had any of it.
     pub apps: u64,
-    /// Hours with events, of all apps together.
+    /// Hours with events, of all apps together. For an app without selected events, its hours with losses.
     pub hours: u64,
     /// Events in these hours, quarantined ones included.
     pub events: u64,

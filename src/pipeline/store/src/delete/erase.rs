@@ -22,7 +22,7 @@ use crate::state::recent_row::rollup_hash;
 use crate::state::{Inner, quarantine};
 use cluster_base::Offset;
 use cluster_base::environment::has_too_many_files;
-use hourmark_model::domain::{AppId, Erased, ErasedDetails, ErasedSeries, Expiry, Hour, Selection, is_companion};
+use hourmark_model::domain::{AppId, AppKind, Erased, ErasedDetails, ErasedSeries, Expiry, Hour, Selection};
 use hourmark_model::format::{Command, Quarantined};
 use hourmark_model::segment::{Bucket, Checksum, Checksummer, Entries, SeriesKey};
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,11 +61,13 @@ pub struct Erasing {
     copies: BTreeMap<Bucket, Entries>,
     /// The `copies` after the walk has finished, merged into one run for each bucket.
     moved: NewRuns,
-    /// The totals of everything that was found, including calls. The number of apps is not counted here.
+    /// The totals of everything that was found, including calls and losses. The number of apps is not counted here.
     found: Erased,
-    /// The outcome of the command. Calls are included only for a named app without selected requests, because such an app would otherwise
-    /// seem to have nothing to erase.
+    /// The outcome of the command. An app without selected requests would seem to have nothing to erase, so it has the hours of its losses
+    /// here, or else its calls if it is named.
     reported: Erased,
+    /// The calls that are not in `reported`.
+    unreported_calls: u64,
     /// A revision that is higher than the revisions of all rollups that were found.
     revision_floor: u64,
     /// The value to XOR into the digest.
@@ -105,6 +107,7 @@ impl Erasing {
             write_off,
             found,
             reported: Erased::default(),
+            unreported_calls: 0,
             revision_floor,
             digest,
             quarantined,
@@ -166,12 +169,22 @@ impl Erasing {
 
     fn count(&mut self, app: &AppId, found: Erased) {
         self.found += found;
-        let is_named = matches!(self.scoped.command.selection(), Selection::Named(_)) && self.scoped.series.is_none();
-        // A companion holds the calls of its owner, and directly follows the owner in a walk over named apps. See `reported`.
-        if is_companion(app.as_str()) && (!is_named || self.last_app == Some(app.owner())) {
-            return;
+        let selection = self.scoped.command.selection();
+        let is_named = matches!(selection, Selection::Named(_)) && self.scoped.series.is_none();
+        // The companions directly follow their owner in a walk. See `reported`.
+        let is_first = || self.last_app.as_ref().is_none_or(|last| last == app || last.owner() != app.owner());
+        match AppKind::of(app.as_str()) {
+            AppKind::Requests => self.reported += found,
+            AppKind::Losses if is_first() && !matches!(selection, Selection::Expired(_)) => {
+                self.reported.hours += found.hours;
+            }
+            AppKind::Losses => return,
+            AppKind::Calls if is_named && is_first() => self.reported += found,
+            AppKind::Calls => {
+                self.unreported_calls += found.events;
+                return;
+            }
         }
-        self.reported += found;
         if found.hours > 0 && self.last_app.as_ref() != Some(app) {
             self.reported.apps += 1;
             self.last_app = Some(app.clone());
@@ -270,7 +283,7 @@ impl Erasing {
     /// Returns the counts that were found but are not part of the outcome. Valid after the last step.
     pub fn unreported(&self) -> ErasedDetails {
         ErasedDetails {
-            calls: self.found.events - self.reported.events,
+            calls: self.unreported_calls,
             quarantined_entries: self.quarantined.len() as u64,
             ..ErasedDetails::default()
         }

@@ -2,7 +2,7 @@
 
 use super::Batch;
 use super::label_sets::{LabelSet, LabelTable};
-use crate::domain::{ErasedSeries, EventTime, LabelValue, Route, RouteKind, RouteTemplates, Selection};
+use crate::domain::{AppKind, ErasedSeries, EventTime, Hour, LabelValue, Route, RouteKind, RouteTemplates, Selection};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ impl Batch<'_> {
     /// Encodes the batch without the selected events, or with `(other)` in place of their erased `series`. Returns `None` if that changes
     /// nothing, and no bytes if no event is left.
     pub fn after_erasing(mut self, selection: &Selection, series: Option<&ErasedSeries>) -> Option<Bytes> {
-        if self.match_erasure(selection, series) == 0 {
+        if self.match_erasure(|app, hour| selection.contains(app, hour), series) == 0 {
             return None;
         }
         self.is_changed = true;
@@ -19,18 +19,17 @@ impl Batch<'_> {
         Some(rest.map(|(.., bytes)| bytes).unwrap_or_default())
     }
 
-    /// Returns how many events [`Batch::after_erasing`] would remove or change.
+    /// Returns how many events [`Batch::after_erasing`] would remove or change. Losses are no events.
     pub fn count_erased(mut self, selection: &Selection, series: Option<&ErasedSeries>) -> usize {
-        self.match_erasure(selection, series)
+        self.match_erasure(|app, hour| AppKind::of(app) != AppKind::Losses && selection.contains(app, hour), series)
     }
 
     /// Returns how many events an erasure affects, and renames its `series` in them.
-    fn match_erasure(&mut self, selection: &Selection, series: Option<&ErasedSeries>) -> usize {
+    fn match_erasure(&mut self, is_selected: impl Fn(&str, Hour) -> bool, series: Option<&ErasedSeries>) -> usize {
         let apps = self.apps.iter().flat_map(|(app, count)| std::iter::repeat_n(*app, *count));
         let events = apps.zip(self.times()).enumerate();
-        let selected = Vec::from_iter(
-            events.filter_map(|(index, (app, time))| selection.contains(app, time.hour()).then_some(index)),
-        );
+        let selected =
+            Vec::from_iter(events.filter_map(|(index, (app, time))| is_selected(app, time.hour()).then_some(index)));
         match series {
             Some(series) if !selected.is_empty() => self.rename(&selected, series),
             _ => selected.len(),

@@ -1,4 +1,4 @@
-//! `hourmark erase`: permanently removes apps, some of their hours, the name of a route, or values of a label.
+//! `hourmark erase`: permanently removes apps, some of their hours or losses, the name of a route, or values of a label.
 
 mod file;
 
@@ -56,6 +56,9 @@ Examples:
   # Erase one value of a label
   hourmark erase checkout --label tenant:acme
 
+  # Clear the lost requests of an hour, after sending the corrected lines
+  hourmark erase --losses checkout --from 2026-11-22T20 --to 2026-11-22T21
+
   # Undo an import
   hourmark erase --file events.ndjson")]
 pub struct Arguments {
@@ -71,6 +74,9 @@ pub struct Arguments {
     /// Undo an import: for each app, erase the hours in which this file has events. Use - for stdin
     #[arg(long, group = "apps", conflicts_with_all = ["from", "to"], value_hint = clap::ValueHint::FilePath)]
     file: Option<PathBuf>,
+    /// Erase only the record of this app's lost requests, and keep its events. Can be repeated
+    #[arg(long, value_name = "APP", group = "apps", conflicts_with_all = ["route", "erased_labels"])]
+    losses: Vec<String>,
     /// Erase only the route with exactly this name. Its events move to (other), and the app's totals stay
     #[arg(long, conflicts_with = "file", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     route: Option<String>,
@@ -78,14 +84,14 @@ pub struct Arguments {
     #[arg(long = "label", value_name = "NAME[:VALUE]", conflicts_with = "route")]
     erased_labels: Vec<String>,
     /// With --file, erase the hours even if they contain more or fewer events than the file
-    #[arg(long, conflicts_with_all = ["app", "prefix", "all"])]
+    #[arg(long, conflicts_with_all = ["app", "prefix", "all", "losses"])]
     force: bool,
     /// With --file, the number of events that were accepted, if some were rejected because of their timestamps.
     /// `hourmark send` prints this number [default: all events in the file]
-    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["app", "prefix", "all", "force"])]
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["app", "prefix", "all", "losses", "force"])]
     events: Option<u64>,
     /// With --file, whether the cluster split environments during the import [default: its current setting]
-    #[arg(long, value_name = "on|off", value_parser = on_or_off, conflicts_with_all = ["app", "prefix", "all"])]
+    #[arg(long, value_name = "on|off", value_parser = on_or_off, conflicts_with_all = ["app", "prefix", "all", "losses"])]
     split_environments: Option<bool>,
     /// Start of the time range, inclusive: 2026-11-22, 2026-11-22T20 (both UTC, or in --timezone) or RFC 3339 [default: no limit]
     #[arg(long, value_name = "TIME")]
@@ -158,6 +164,7 @@ fn cannot_count(error: &Error) -> bool {
 
 fn is_empty(erasure: &EraseResponse) -> bool {
     erasure.events == 0
+        && erasure.hours == 0
         && erasure.incidents.unwrap_or(0) == 0
         && erasure.details.is_none_or(|details| details.matches_nothing())
 }
@@ -228,8 +235,9 @@ impl Arguments {
         }
         let from = self.from.as_deref().map(|time| in_utc(time, zone.as_ref())).transpose()?;
         let to = self.to.as_deref().map(|time| in_utc(time, zone.as_ref())).transpose()?;
-        if let Some(app_id) = self.app.clone() {
-            let ranges = vec![AppRange { app_id, from, to }];
+        let range = |app: &String| AppRange { app_id: app.clone(), from: from.clone(), to: to.clone() };
+        let ranges = Vec::from_iter(self.app.iter().chain(&self.losses).map(range));
+        if !ranges.is_empty() {
             return Ok((vec![Request::Ranges(EraseRequest { ranges })], None));
         }
         let given = [("prefix", &self.prefix), ("from", &from), ("to", &to)].into_iter();
@@ -286,7 +294,7 @@ impl Arguments {
 
     /// Warns of the periods of histograms that have the name of a completely erased app.
     async fn tell_periods(&self, client: &Client) {
-        let is_partial = self.from.is_some() || self.to.is_some() || self.route.is_some();
+        let is_partial = self.from.is_some() || self.to.is_some() || self.route.is_some() || !self.losses.is_empty();
         if is_partial || self.file.is_some() || !self.erased_labels.is_empty() {
             return;
         }
@@ -313,7 +321,7 @@ impl Arguments {
             (details.retained_events, "retained event"),
             (details.quarantined_entries, "quarantined request"),
         ];
-        let mut parts = Vec::from_iter((found.events > 0).then(|| self.what_of_rollups(found)));
+        let mut parts = Vec::from_iter((found.events > 0 || found.hours > 0).then(|| self.what_of_rollups(found)));
         parts.extend(others.into_iter().filter(|(count, _)| *count > 0).map(|(count, noun)| counted(count, noun)));
         parts.extend(details.incomplete.then(|| "any matching data that could not be counted".to_owned()));
         match parts.split_last() {
@@ -328,6 +336,9 @@ impl Arguments {
                 format!("all values of the label {name:?}, moving {} to (other)", amount(found))
             }
             Some((kind, text)) => format!("the {kind} {text:?}, moving {} to (other)", amount(found)),
+            None if found.events == 0 => {
+                format!("the lost requests in {} of {}", counted(found.hours, "hour"), counted(found.apps, "app"))
+            }
             None => amount(found),
         }
     }
@@ -361,7 +372,8 @@ impl Arguments {
                 }
                 None => "",
             };
-            return Err(Failure::new(Exit::NotFound, format!("no matching events to erase{hint}")));
+            let what = if self.losses.is_empty() { "events" } else { "lost requests" };
+            return Err(Failure::new(Exit::NotFound, format!("no matching {what} to erase{hint}")));
         }
         tell_outcome(client, response, &self.what(response)).await;
         Ok(())
@@ -375,7 +387,8 @@ async fn send(
     dry_run: bool,
     arguments: &Arguments,
 ) -> Result<EraseResponse, Error> {
-    let series = arguments.series().map_or(String::new(), |(name, text)| format!("&{name}={}", encode(text)));
+    let limit = arguments.series().or((!arguments.losses.is_empty()).then_some(("losses", "true")));
+    let limit = limit.map_or(String::new(), |(name, text)| format!("&{name}={}", encode(text)));
     let mut all = EraseResponse { dry_run, incidents: Some(0), ..EraseResponse::default() };
     for (number, request) in (1..).zip(requests) {
         if requests.len() > 1 {
@@ -386,7 +399,7 @@ async fn send(
             Request::Apps(query) => (Method::Delete, format!("/v1/apps?dry_run={dry_run}&{query}"), String::new()),
         };
         let response: EraseResponse = client
-            .change_once(method, &(path + &series), &body, &new_key(), arguments.confirmation.timeout.duration)
+            .change_once(method, &(path + &limit), &body, &new_key(), arguments.confirmation.timeout.duration)
             .await?;
         *all.incidents.get_or_insert(0) += response.incidents.unwrap_or(0);
         if let Some(details) = response.details {
@@ -422,6 +435,15 @@ mod tests {
         assert!(import.check_labels().is_ok() && import.series().is_none());
         for line in ["erase --file f --label tenant:a=", "erase --file f --label a", "erase shop --label a --label b"] {
             assert!(parse(line).check_labels().is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn losses_are_erased_apart_from_anything_else() {
+        let parse = |line: &str| Command::try_parse_from(line.split(' ')).map(|command| command.arguments.losses);
+        assert_eq!(parse("erase --losses shop --losses=-cart").unwrap(), ["shop", "-cart"]);
+        for other in ["cart", "--all", "--route a", "--label a", "--force"] {
+            assert!(parse(&format!("erase --losses shop {other}")).is_err(), "{other}");
         }
     }
 

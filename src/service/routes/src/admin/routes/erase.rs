@@ -11,7 +11,7 @@ use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, ErasedSeries, EventTime, H
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_server::access::{Caller, hashed_name};
 use hourmark_server::api::{
-    Access, BAD_PARAMETER, Endpoint, Endpoints, Incoming, Parameter, Payload, Reply, Tag, Verb, boxed,
+    Access, BAD_PARAMETER, Endpoint, Endpoints, Given, Incoming, Parameter, Payload, Reply, Tag, Verb, boxed,
 };
 use hourmark_server::http::{Problem, read_json};
 use std::collections::BTreeMap;
@@ -33,6 +33,7 @@ const LABEL: Parameter = Parameter::text(
     "Erase only one value of a label (`NAME:VALUE`), or all its values (`NAME`). Their events move to `(other)`, and \
      the totals stay",
 );
+const LOSSES: Parameter = Parameter::flag("losses", "Erase only the record of lost requests, and keep all events");
 const DRY_RUN: Parameter = Parameter::flag("dry_run", "Count what would be erased, without erasing it");
 const IDEMPOTENCY_KEY: Parameter = Parameter::text(
     "Idempotency-Key",
@@ -52,12 +53,12 @@ pub(super) const ROUTES: &[Endpoint<Arc<dyn CommandSender>>] = &[
         summary: "Erases an app, or a time range of an app.",
         description: "All events that were acknowledged before the request are erased. Events that are sent after \
                       the response are kept.",
-        parameters: &[APP_IN_PATH, FROM, TO, ROUTE, LABEL, DRY_RUN, IDEMPOTENCY_KEY],
+        parameters: &[APP_IN_PATH, FROM, TO, ROUTE, LABEL, LOSSES, DRY_RUN, IDEMPOTENCY_KEY],
         payload: None,
         replies: &[
             Reply::json::<EraseResponse>(200, "The counts of erased data, which may be zero"),
             BAD_PARAMETER,
-            Reply::problem(409, "`cannot_count`"),
+            Reply::problem(409, "`cannot_count` or `feature_level`"),
             Reply::problem(503, "`unavailable`: the data may or may not have been erased"),
         ],
         handler: |sender, request| boxed(erase_app(sender, request.into())),
@@ -88,12 +89,12 @@ pub(super) const ROUTES: &[Endpoint<Arc<dyn CommandSender>>] = &[
         id: "erase_ranges",
         summary: "Erases a list of time ranges of any apps.",
         description: "",
-        parameters: &[ROUTE, LABEL, DRY_RUN, IDEMPOTENCY_KEY],
+        parameters: &[ROUTE, LABEL, LOSSES, DRY_RUN, IDEMPOTENCY_KEY],
         payload: Some(Payload::json::<EraseRequest>()),
         replies: &[
             Reply::json::<EraseResponse>(200, "The counts of erased data, which may be zero"),
             BAD_PARAMETER,
-            Reply::problem(409, "`cannot_count`"),
+            Reply::problem(409, "`cannot_count` or `feature_level`"),
             Reply::problem(503, "`unavailable`: the data may or may not have been erased"),
         ],
         handler: |sender, request| boxed(erase_ranges(sender, request.into())),
@@ -116,9 +117,9 @@ async fn erase_app(
     let (app, hours) = (app(&name)?, hours(given.owned(&FROM), given.owned(&TO))?);
     let (dry_run, key) = (given.flag(&DRY_RUN)?, key(&headers)?);
     allowance.check_app(&name)?;
-    let action = action(series.as_ref());
+    let (selection, action) = named([(app, vec![hours.clone()])].into(), series.as_ref(), &given)?;
     audit.begin(&format!("{action} app {}", described(&name, &hours)), dry_run).await?;
-    erase(&*sender, Selection::Named([(app, vec![hours])].into()), series, dry_run, key).await.map(Json)
+    erase(&*sender, selection, series, dry_run, key).await.map(Json)
 }
 
 async fn erase_apps(
@@ -161,12 +162,29 @@ async fn erase_ranges(
     apps.values_mut().for_each(|ranges| ranges.sort_by_key(|range| range.start));
     let (dry_run, key) = (given.flag(&DRY_RUN)?, key(&headers)?);
     apps.keys().try_for_each(|app| allowance.check_app(app.as_str()))?;
-    let named = apps.iter().flat_map(|(app, ranges)| ranges.iter().map(|hours| described(app.as_str(), hours)));
-    let named: Vec<String> = named.take(AUDITED_RANGES_MAX).collect();
+    let listed = apps.iter().flat_map(|(app, ranges)| ranges.iter().map(|hours| described(app.as_str(), hours)));
+    let listed: Vec<String> = listed.take(AUDITED_RANGES_MAX).collect();
     let count: usize = apps.values().map(Vec::len).sum();
-    let action = action(series.as_ref());
-    audit.begin(&format!("{action} {count} ranges of {} apps: {}", apps.len(), named.join(", ")), dry_run).await?;
-    erase(&*sender, Selection::Named(apps), series, dry_run, key).await.map(Json)
+    let app_count = apps.len();
+    let (selection, action) = named(apps, series.as_ref(), &given)?;
+    audit.begin(&format!("{action} {count} ranges of {app_count} apps: {}", listed.join(", ")), dry_run).await?;
+    erase(&*sender, selection, series, dry_run, key).await.map(Json)
+}
+
+/// Returns the selection of some apps, or only of their losses, and the [`action`] for the audit.
+fn named(
+    apps: BTreeMap<AppId, Vec<Range<Hour>>>,
+    series: Option<&ErasedSeries>,
+    given: &Given,
+) -> Result<(Selection, String), Problem> {
+    if !given.flag(&LOSSES)? {
+        return Ok((Selection::Named(apps), action(series)));
+    }
+    if series.is_some() {
+        return Err(Problem::bad_parameter("losses", "cannot be combined with `route` or `label`"));
+    }
+    let losses = apps.into_iter().map(|(app, hours)| (app.losses(), hours)).collect();
+    Ok((Selection::Named(losses), "erase the losses of".to_owned()))
 }
 
 async fn erase(
