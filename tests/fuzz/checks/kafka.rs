@@ -90,7 +90,7 @@ fn count(mapper: &Arc<Mapper>, records: &[Record<'_>]) -> (u32, u64) {
     records.iter().for_each(|record| values.push(record));
     let mut builder = BatchBuilder::default();
     let mut sink = Sink::new(&mut builder, LIMITS, Expired::default(), &|_| 0);
-    values.read_into(&mut sink);
+    values.read_into(&mut sink, None);
     let (batches, rejections) = sink.finish();
     (batches.iter().map(|(_, events, _)| events).sum(), rejections.count)
 }

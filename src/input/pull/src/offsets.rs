@@ -60,6 +60,12 @@ impl Offsets {
         ranges
     }
 
+    /// Returns how many offsets the next range of a topic partition skips, because its start was raised above a stored offset.
+    pub fn skipped(&self, topic_partition: i32) -> u64 {
+        let lowest = self.stored.values().filter_map(|stored| offset_of(stored, topic_partition)).min();
+        lowest.map_or(0, |lowest| self.start_of(topic_partition).saturating_sub(lowest))
+    }
+
     /// Returns whether all Hourmark partitions have the same records of a topic partition.
     pub fn is_level(&self, topic_partition: i32) -> bool {
         self.wanted(topic_partition).end == u64::MAX

@@ -7,7 +7,7 @@ use futures::TryFutureExt;
 use futures::future::join_all;
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_ingest::{AppendError, Confirmation, EventLog, Intake, Lane};
-use hourmark_model::domain::{DedupResult, DedupResults, is_companion};
+use hourmark_model::domain::{AppKind, DedupResult, DedupResults, is_companion};
 use hourmark_model::format::{
     Batch, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part, RESTORING_MESSAGE, SourceId, WriteId,
 };
@@ -157,9 +157,9 @@ impl RangeWriter {
     }
 }
 
-/// Returns how many of a batch's events are not outgoing calls.
+/// Returns how many of a batch's events are requests, and not outgoing calls or losses.
 pub fn requests_in(events: u32, batch: &[u8]) -> u64 {
-    if events == 0 { 0 } else { u64::from(events - Batch::calls_of_own(batch)) }
+    if events == 0 { 0 } else { u64::from(Batch::rows_of_own(batch, AppKind::Requests)) }
 }
 
 fn unknown_apps<'a>(known: &KnownApps, parts: &'a Parts) -> Vec<&'a str> {

@@ -197,6 +197,7 @@ impl Target<'_> {
             intake.confirm_settings(Confirmation::ByMajority, deadline).await?;
         }
         let values = Arc::new(values);
+        let scope = permit.allowance().scope().filter(|_| values.has_spans()).cloned();
         permit.allowance().count_rejected_lines(values.unreadable().values().map(|skipped| skipped.count).sum());
         let checked = loop {
             let submission = Submission { source: values.clone(), key: key.clone(), is_strict: false };
@@ -221,7 +222,7 @@ impl Target<'_> {
         let rejection = self.rejection_of(&values, checked.request());
         let checked = if rejection.is_some() {
             // As in Kafka, a rejected batch does not use up its sequence. Clients such as kafkajs give it to their next batch.
-            checked.without_identity()
+            checked.without_sequence()
         } else {
             if let Some(turn) = turn.take() {
                 turn.clear();
@@ -229,6 +230,9 @@ impl Target<'_> {
             checked
         };
         let receipt = checked.deliver().await?;
+        if let Some(limit) = values.root_limit() {
+            (self.context.note_roots)(limit, scope.as_ref());
+        }
         if key.is_none() && rejection.is_none() {
             self.context.metrics.batches_not_idempotent.inc();
         }
@@ -249,7 +253,8 @@ impl Target<'_> {
     fn rejection_of(&self, values: &Values, request: &Request) -> Option<Failure> {
         let has_age_max = self.context.intake.settings().age_max.is_some();
         let is_too_old = |reason| reason == Reason::Expired || (has_age_max && reason == Reason::TimestampOutOfRange);
-        if !request.partitions.is_empty() || request.rejections.tallies.keys().any(|(_, reason)| is_too_old(*reason)) {
+        let has_events = request.partitions.iter().any(|part| part.events > part.losses);
+        if has_events || request.rejections.tallies.keys().any(|(_, reason)| is_too_old(*reason)) {
             return None;
         }
         let (offset, reason) = values.first_bad_record(&request.rejections)?;

@@ -1,7 +1,7 @@
 //! Follows the idempotent batches on one connection: tells each its [run](KafkaSequence), and keeps it from overtaking a rejected one.
 //!
-//! A batch with only bad records leaves no state. Java and librdkafka then start a new epoch, but kafkajs gives its sequence to their next
-//! batch.
+//! A batch with only bad records leaves only losses. Java and librdkafka then start a new epoch, but kafkajs gives its sequence to their
+//! next batch.
 
 use crate::records::RecordBatch;
 use hourmark_model::domain::{KafkaSequence, ProducerId};

@@ -77,6 +77,7 @@ impl Node {
             gate: Arc::new(FakeGate(account)),
             directory: Arc::new(ThreeNodes),
             mapper: Arc::default(),
+            note_roots: Arc::new(|_, _| {}),
             topics: vec!["events".to_owned(), "any".to_owned()],
             partitions: 3,
             bad_records: BadRecords::new(environment.clock.clone(), metrics.ingest.clone()),
@@ -348,6 +349,22 @@ async fn bad_records_are_acknowledged_counted_and_sampled_within_a_bound() {
         node.context.bad_records.forget_older_than(age);
         assert_eq!(node.context.bad_records.list().len(), left);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn bad_records_are_lost_once_also_in_a_batch_that_leaves_its_sequence_unused() {
+    let node = Node::new(None);
+    let spec = BatchSpec { producer_id: 9, producer_epoch: 0, base_sequence: 0, ..Default::default() };
+    let bad = [r#"{"app_id":"cart","response_time_ms":-1}"#.to_owned()];
+    // The empty value is a tombstone.
+    let mixed = [events(1).remove(0), "text".to_owned(), "Obj\x01".to_owned(), String::new()];
+    for (values, error) in [(&bad[..], ErrorCode::INVALID_RECORD), (&mixed[..], ErrorCode::NONE)] {
+        for _ in 0..2 {
+            assert_eq!(node.connect().produce(request(spec, values)).await, error);
+        }
+    }
+    assert_eq!(node.log.losses(), [("app-0".to_owned(), 2), ("cart".to_owned(), 1)]);
+    assert_eq!((node.counts(), node.context.intake.metrics().accepted.get()), (vec![1], 1));
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,14 +2,15 @@
 
 use crate::codec::{AbortedTransaction, FetchedPartition};
 use crate::records::{self, RecordBatch};
-use crate::values::{Mapper, SchemaId, UnknownSchema, Values};
+use crate::values::{Mapper, NoteRoots, SchemaId, UnknownSchema, Values};
+use bytes::Bytes;
 use hourmark_ingest::{Intake, Permit, Source as _};
-use hourmark_model::domain::TimeLimits;
+use hourmark_model::domain::{EventTime, TimeLimits};
 use hourmark_model::format::{BATCH_BYTES_MAX, Batch, BatchBuilder, RecordCounts, WEIGHTED_BATCH_BYTES_MAX};
 use hourmark_pull::{Destination, requests_in};
-use hourmark_readers::{Batches, Reason, Rejections};
+use hourmark_readers::{Batches, Reason, Rejections, Sink};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -31,6 +32,8 @@ pub struct Chunk {
     pub counts: RecordCounts,
     pub batches: Batches,
     pub rejections: Rejections,
+    /// The app of the last event of the topic partition up to its end, if that is known.
+    pub last_app: Option<String>,
     /// Kept for the sample of bad records.
     pub values: Values,
 }
@@ -52,6 +55,7 @@ impl From<records::Error> for Error {
 /// Decodes the partitions of one response.
 pub struct Decoder {
     pub mapper: Arc<Mapper>,
+    pub note_roots: NoteRoots,
     pub destination: Destination,
     /// Decides whose outgoing calls are kept; `None` if the cluster stores none.
     pub calls: Option<Intake>,
@@ -59,7 +63,18 @@ pub struct Decoder {
     pub batch_bytes_max: usize,
     /// No further record batch is read once this many decompressed bytes were. The rest is fetched again.
     pub budget_bytes: usize,
+    /// By topic partition.
+    pub pasts: BTreeMap<i32, Past>,
     pub builder: BatchBuilder,
+}
+
+/// What precedes the next chunk of a topic partition, and decides its losses.
+#[derive(Default)]
+pub struct Past {
+    /// The app of the last event. A record that names no app and has no event beside it is this app's loss.
+    pub app: Option<String>,
+    /// The number of offsets that are skipped.
+    pub skipped: u64,
 }
 
 /// The transactions that are aborted at the current offset. Source: KIP-98.
@@ -175,26 +190,42 @@ impl Decoder {
         let calls = self.calls.as_ref().filter(|_| values.has_spans());
         let admits = |app: &str| calls.is_some_and(|intake| intake.admits_caller(app));
         let is_known = |app: &str| calls.is_some_and(|intake| intake.has_requests(app));
+        let Past { app: previous_app, skipped } = self.pasts.remove(&topic_partition).unwrap_or_default();
+        let read = |sink: &mut Sink<'_>| {
+            if self.mapper.splits_environments {
+                sink.split_environments();
+            }
+            values.read_into(sink, previous_app.as_deref());
+            sink.lose_skipped(skipped);
+        };
         let mut sink = self.destination.sink(&mut self.builder, limits, &partition_of);
-        if self.mapper.splits_environments {
-            sink.split_environments();
-        }
         if calls.is_some() {
             sink.keep_calls(&admits, &is_known);
         }
-        values.read_into(&mut sink);
-        let (mut batches, mut rejections) = Destination::finish(sink);
+        read(&mut sink);
+        // The next chunks are decoded before this one is committed.
+        if let Some(limit) = values.root_limit() {
+            (self.note_roots)(limit, None);
+        }
+        let last_app = sink.last_app().or(previous_app.as_deref()).map(str::to_owned);
+        let (mut batches, mut rejections) = encode(sink, since);
         let before_since = since.map_or(0, |_| forget(&mut rejections, Reason::TimestampOutOfRange));
-        // Only a single record of very many lines can be this large. It must not block the records after it.
-        if batches.iter().any(|(_, _, batch)| batch.len() > Batch::bytes_max(batch)) {
-            batches.clear();
-            rejections = Rejections::default();
+
+        // Only a single record of very many lines can be this large. It must not block the records after it, so its events become losses.
+        let fits = |(_, _, batch): &(u16, u32, Bytes)| batch.len() <= Batch::bytes_max(batch);
+        if !batches.iter().all(fits) {
+            let mut sink = self.destination.sink(&mut self.builder, limits, &partition_of);
+            read(&mut sink);
+            sink.clear();
+            (batches, rejections) = encode(sink, since);
+            batches.retain(fits);
             rejections.add_explained(1, Reason::InvalidBatch, "", "the record has too many events".to_owned());
         }
+        self.pasts.insert(topic_partition, Past { app: last_app.clone(), skipped: 0 });
         let bytes = values.bytes() + batches.iter().map(|(_, _, batch)| batch.len()).sum::<usize>();
         permit.grow(bytes).map_err(records::Error::Overloaded)?;
         let counts = RecordCounts { before_since, ..values.counts(&rejections) };
-        Ok(Chunk { topic_partition, end, epoch, counts, batches, rejections, values })
+        Ok(Chunk { topic_partition, end, epoch, counts, batches, rejections, last_app, values })
     }
 }
 
@@ -214,6 +245,15 @@ impl Aborted {
     fn contains(&self, batch: &RecordBatch) -> bool {
         batch.is_transactional() && self.producers.contains(&batch.producer_id)
     }
+}
+
+/// Encodes the events and the losses of a sink. What precedes `since`, which is a full hour, is left out on purpose and is no loss.
+fn encode(mut sink: Sink<'_>, since: Option<EventTime>) -> (Batches, Rejections) {
+    if let Some(since) = since {
+        let losses = sink.take_losses().into_iter().filter(|(loss, _)| loss.minute.start() >= since);
+        losses.for_each(|(loss, requests)| sink.lose(loss, requests));
+    }
+    Destination::finish(sink)
 }
 
 /// Removes the rejections that have this reason, and returns their number.

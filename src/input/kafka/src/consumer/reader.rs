@@ -1,9 +1,9 @@
 //! The loop that reads one source. It works in *rounds*: one fetch from every leader, while the previous round is committed.
 //!
-//! The reader keeps nothing that it cannot load again, so every failure has the same remedy: it starts over from the stored offsets.
+//! The reader needs nothing that it cannot load again, so every failure has the same remedy: it starts over from the stored offsets.
 //! It can also be dropped at any time.
 
-use super::decode::{self, Chunk};
+use super::decode::{self, Chunk, Past};
 use super::divergence::divergences;
 use super::fields;
 use super::stops::{
@@ -11,7 +11,7 @@ use super::stops::{
 };
 use super::topic::{Client, Leader, Topic};
 use super::writer::Writer;
-use crate::codec::ErrorCode;
+use crate::codec::{ErrorCode, FetchedPartition};
 use crate::records;
 use crate::values::{Mapper, SchemaId};
 use cluster_base::environment::{Backoff, lock};
@@ -74,6 +74,8 @@ pub struct Reader {
     cursor: Cursor,
     retries: Retries,
     counts: Mutex<RecordCounts>,
+    /// The app of the last committed event of each topic partition.
+    last_apps: Mutex<BTreeMap<i32, String>>,
     /// It outlasts a failure, so that its schemas still work while the registry is down.
     mapper: OnceLock<Result<Arc<Mapper>, String>>,
     writer: Arc<Writer>,
@@ -168,6 +170,7 @@ impl Reader {
             retries: Retries::new(name, &writer.ranges.environment, Backoff::new(RETRY_WAIT_MIN, RETRY_WAIT_MAX)),
             definition,
             counts: Mutex::default(),
+            last_apps: Mutex::default(),
             mapper: OnceLock::new(),
             writer,
             progress: Mutex::default(),
@@ -347,6 +350,10 @@ impl Reader {
         let confirmation = self.writer.ranges.confirm_settings().await?;
         let budget_bytes = ROUND_DECOMPRESSED_BYTES / fetch.leader_count;
         let mut decoder = self.writer.decoder(fetch.mapper.clone(), self.definition.counted.clone(), budget_bytes);
+        for (FetchedPartition { index, .. }, _) in &readable {
+            let app = lock(&self.last_apps).get(index).cloned();
+            decoder.pasts.insert(*index, Past { app, skipped: fetch.offsets.skipped(*index) });
+        }
         let work = move |permit: &mut Permit| {
             catch_unwind(AssertUnwindSafe(|| {
                 for (partition, wanted) in readable {
@@ -412,6 +419,7 @@ impl Reader {
         for chunk in chunks {
             self.writer.report(&self.name, &self.definition.topic, &chunk);
             *lock(&self.counts) += chunk.counts;
+            lock(&self.last_apps).extend(chunk.last_app.clone().map(|app| (chunk.topic_partition, app)));
             let mut progress = lock(&self.progress);
             progress.partitions.entry(chunk.topic_partition).or_default().offset = chunk.end;
             progress.accepted += chunk.accepted();

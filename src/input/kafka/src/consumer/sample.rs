@@ -64,6 +64,7 @@ pub async fn decode(
         let rest = chunks.last().map_or(wanted.start, |chunk| chunk.end)..wanted.end;
         let mut decoder = writer.decoder(mapper.clone(), Vec::new(), writer.ranges.intake.settings().body_bytes_max);
         decoder.calls = None;
+        decoder.destination.drop_losses();
         let fetched = fetched.clone();
         let permit = writer.ranges.intake.admit().map_err(|error| error.to_string())?;
         let decoded = writer

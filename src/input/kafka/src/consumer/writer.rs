@@ -2,11 +2,12 @@
 
 use super::decode::{Chunk, Decoder};
 use crate::bad_records::BadRecords;
-use crate::values::{Mapper, Schema, SchemaId, SpanRules};
+use crate::values::{Mapper, NoteRoots, Schema, SchemaId, SpanRules};
 use async_trait::async_trait;
 use hourmark_metrics::RecordMetrics;
 use hourmark_model::format::{BatchBuilder, CountedOffsets, SourceFields};
 use hourmark_pull::{Destination, RangeWriter};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Reaches the schema registries of sources. `hourmark-sources` implements it.
@@ -27,6 +28,8 @@ pub struct Writer {
     pub record_metrics: RecordMetrics,
     /// The node's rules for `/v1/traces`.
     pub span_rules: SpanRules,
+    /// Learns of their sampled roots.
+    pub note_roots: NoteRoots,
     /// Fetches their schemas.
     pub registry: Arc<dyn SchemaRegistry>,
 }
@@ -37,10 +40,12 @@ impl Writer {
         let RangeWriter { intake, log, .. } = &*self.ranges;
         Decoder {
             mapper,
+            note_roots: self.note_roots.clone(),
             destination: Destination::new(&self.ranges, counted),
             calls: log.stores_calls().then(|| intake.clone()),
             batch_bytes_max: intake.settings().body_bytes_max,
             budget_bytes,
+            pasts: BTreeMap::new(),
             builder: BatchBuilder::default(),
         }
     }

@@ -2,7 +2,8 @@
 
 use super::schemas::Schemas;
 use crate::records::Record;
-use hourmark_model::domain::{APP_ID_BYTES_MAX, EventTime};
+use hourmark_auth::Scope;
+use hourmark_model::domain::{APP_ID_BYTES_MAX, EventTime, WeightLimit};
 use hourmark_model::format::RecordCounts;
 use hourmark_otlp::Rules;
 use hourmark_readers::spans::entries;
@@ -14,6 +15,9 @@ use std::sync::Arc;
 /// Returns the rules for spans that apply now.
 pub type SpanRules = Arc<dyn Fn() -> Rules + Send + Sync>;
 
+/// Tells the node what the sampled roots in some records vouch for, with the scope of their key.
+pub type NoteRoots = Arc<dyn Fn(WeightLimit, Option<&Scope>) + Send + Sync>;
+
 /// How the values of records are read. By default, they have the native fields.
 #[derive(Clone)]
 pub struct Mapper {
@@ -21,6 +25,8 @@ pub struct Mapper {
     /// The fields for which the record's key and timestamp can stand in.
     app: Option<Name>,
     time: Option<Name>,
+    /// The app of all events, if the user has given one.
+    pub(super) fixed_app: Option<String>,
     /// Whether a value that is not JSON has lines of a log.
     pub(super) reads_logs: bool,
     /// Older sources reject arrays, and keep doing so.
@@ -55,6 +61,7 @@ impl Default for Mapper {
             layout: Layout::default(),
             app,
             time: Some(Name::new(Field::Timestamp.name())),
+            fixed_app: None,
             reads_logs: false,
             opens_arrays: true,
             span_rules: None,
@@ -119,7 +126,8 @@ impl Mapper {
         let [app, route, status] = [&app, &options[NamedField::Route], &options[NamedField::Status]]
             .map(|name| name.as_deref().map(Name::new));
         let layout = plan.layout.with_labels(&labels);
-        Ok(Mapper { layout, app, time: Some(Name::new(date)), route, status, labels, ..Mapper::default() })
+        let fixed_app = options.fixed_app.clone();
+        Ok(Mapper { layout, app, time: Some(Name::new(date)), fixed_app, route, status, labels, ..Mapper::default() })
     }
 
     /// Reads lines like those of a stored [`example`].
@@ -138,6 +146,7 @@ impl Mapper {
             layout: if named(&options.value, Field::ResponseTime).is_some() { layout.with_labels(&[]) } else { layout },
             app: named(&options.app, Field::AppId).filter(|_| options.fixed_app.is_none()),
             time: named(&options.time, Field::Timestamp),
+            fixed_app: options.fixed_app.clone(),
             route: options[NamedField::Route].as_deref().and_then(counted),
             status: options[NamedField::Status].as_deref().and_then(counted),
             labels: options.labels.clone(),

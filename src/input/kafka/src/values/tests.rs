@@ -20,7 +20,7 @@ fn read(mapper: &Mapper, key: Option<&str>, value: impl AsRef<[u8]>) -> Read {
     });
     let mut builder = BatchBuilder::default();
     let mut sink = Sink::unlimited(&mut builder);
-    values.read_into(&mut sink);
+    values.read_into(&mut sink, None);
     let (batches, rejections) = sink.finish();
     let mut events = Vec::new();
     for (_, _, batch) in &batches {

@@ -4,6 +4,7 @@ mod broker;
 mod corrections;
 mod formats;
 mod log;
+mod losses;
 mod registry;
 
 use super::reader::Reader;
@@ -15,10 +16,11 @@ use cluster_base::Secret;
 use cluster_base::environment::{Environment, lock};
 use hourmark_ingest::Settings;
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::slot_of;
+use hourmark_model::domain::{Hour, TrustedWeights, slot_of};
 use hourmark_model::format::{
     Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceFields, SourceId, SourceMode, TopicOffsets,
 };
+use hourmark_otlp::Rules;
 use log::Log;
 use registry::Registry;
 use std::sync::{Arc, Mutex};
@@ -50,11 +52,14 @@ impl World {
         let registry = Arc::<Registry>::default();
         let settings = Settings { future_max: None, ..Settings::default() };
         let intake = hourmark_ingest::intake::start(&environment, log.clone(), settings, metrics, Default::default());
+        let trusted = Arc::<Mutex<TrustedWeights>>::default();
+        let known = trusted.clone();
         let writer = Arc::new(Writer {
             ranges: Arc::new(hourmark_pull::RangeWriter::new(&environment, intake, log.clone())),
             bad_records: bad_records.clone(),
             record_metrics: Default::default(),
-            span_rules: Arc::new(hourmark_otlp::Rules::default),
+            span_rules: Arc::new(move || Rules { trusted_weights: lock(&known).clone(), ..Rules::default() }),
+            note_roots: Arc::new(move |limit, _| _ = lock(&trusted).vouch(limit, None, Hour(0))),
             registry: registry.clone(),
         });
         let addresses = ["gone:9092", "broker-0:9092", "broker-1:9092"].map(str::to_owned).to_vec();
