@@ -137,6 +137,10 @@ async fn take(
         memory.refuse = memory.refuse.saturating_sub(1);
         return refusal(memory.refuse_with, "refused", "on demand");
     }
+    // As a node of 0.8.0 does.
+    if header("content-type").starts_with("application/vnd.hourmark.batch.losses") {
+        return refusal(415, "unsupported_media_type", "unsupported Content-Type");
+    }
     let mut events = 0;
     let mut errors = Vec::new();
     let is_batch = header("content-type").starts_with("application/vnd.hourmark.batch");

@@ -291,8 +291,7 @@ mod tests {
             let mut body = Contents::default();
             body.add_events(app, 10);
             let duplicate = 10 - accepted;
-            let receipt =
-                Receipt { accepted, duplicate, rejected: 0, errors: Vec::new(), token: None, warnings: Vec::new() };
+            let receipt = Receipt { accepted, duplicate, ..Receipt::default() };
             run.add(body.without_duplicates(&receipt));
         }
         assert_eq!((run.counts.events, run.named_apps()), (14, "2 apps (mixed, new)".to_owned()));

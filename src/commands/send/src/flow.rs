@@ -346,6 +346,7 @@ impl Flow<'_> {
             None => return Ok(()),
             Some(Ok((receipt, contents))) => {
                 report.footprint.add(&contents);
+                report.lost_hours.add(&receipt.losses);
                 report.contents.add(contents.without_duplicates(&receipt));
                 return Ok(report.acknowledge(piece, &body, receipt, position, ledger)?);
             }

@@ -60,5 +60,6 @@ fn joined(first: Receipt, second: Receipt, first_lines: u64) -> Receipt {
             .chain(second.token)
             .reduce(|one, other| join_tokens([&*one, &*other].into_iter())),
         warnings: [first.warnings, second.warnings].concat(),
+        losses: [first.losses, second.losses].concat(),
     }
 }

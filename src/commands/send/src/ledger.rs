@@ -132,7 +132,7 @@ mod tests {
 
     fn receipt(accepted: u64, rejected: u64, lines: &[u64], token: &str) -> Receipt {
         let errors = lines.iter().map(|line| error(*line)).collect();
-        Receipt { accepted, duplicate: 1, rejected, errors, token: Some(token.into()), warnings: Vec::new() }
+        Receipt { accepted, duplicate: 1, rejected, errors, token: Some(token.into()), ..Receipt::default() }
     }
 
     fn error(line: u64) -> LineError {

@@ -28,6 +28,7 @@ mod import;
 mod input;
 mod ledger;
 mod lines;
+mod lost_hours;
 mod parquet;
 mod parquet_depth;
 mod pipe;

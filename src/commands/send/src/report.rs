@@ -5,6 +5,7 @@ use super::chunk::Body;
 use super::contents::RunContents;
 use super::ledger::{Ledger, Totals};
 use super::lines::Lines;
+use super::lost_hours::LostHours;
 use super::rejects::{RejectedLines, Written};
 use super::undo::Footprint;
 use hourmark_client::{LineError, Receipt};
@@ -30,6 +31,8 @@ pub struct Report {
     pub contents: RunContents,
     /// Where the events of the current input are.
     pub footprint: Footprint,
+    /// Where the rejected lines of all inputs count as lost requests.
+    pub lost_hours: LostHours,
     bar: ProgressBar,
     is_terminal: bool,
     started: Instant,
@@ -64,6 +67,7 @@ impl Report {
         Report {
             contents: RunContents::default(),
             footprint: Footprint::default(),
+            lost_hours: LostHours::default(),
             bar: ProgressBar::hidden(),
             is_terminal: std::io::stderr().is_terminal(),
             started: Instant::now(),
@@ -209,14 +213,7 @@ mod tests {
 
     fn ledger() -> Ledger {
         let mut ledger = Ledger::default();
-        let receipt = Receipt {
-            accepted: 998,
-            duplicate: 0,
-            rejected: 2,
-            errors: Vec::new(),
-            token: Some("0.7".into()),
-            warnings: Vec::new(),
-        };
+        let receipt = Receipt { accepted: 998, rejected: 2, token: Some("0.7".into()), ..Receipt::default() };
         ledger.acknowledge(0, 1, 100_000, receipt);
         ledger
     }

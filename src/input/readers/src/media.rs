@@ -28,7 +28,7 @@ impl Format {
     }
 }
 
-const FORMATS: [(&str, Format); 8] = [
+const FORMATS: [(&str, Format); 9] = [
     ("application/x-ndjson", Format::Lines),
     ("application/ndjson", Format::Lines),
     ("application/jsonl", Format::Lines),
@@ -39,6 +39,7 @@ const FORMATS: [(&str, Format); 8] = [
     // Nodes that cannot read the column of labels reject this type in the same way.
     ("application/vnd.hourmark.batch.v2.labels", Format::Batch),
     ("application/vnd.hourmark.batch.v3", Format::Batch),
+    ("application/vnd.hourmark.batch.losses", Format::Batch),
 ];
 
 /// How a body is compressed.

@@ -16,7 +16,7 @@ mod tls;
 
 pub use download::Download;
 pub use error::{Error, ErrorResponse, RejectedParameter};
-pub use hourmark_admin_api::ErrorCause;
+pub use hourmark_admin_api::{AppRange, ErrorCause};
 pub use servers::without_secret;
 pub use tls::{Credentials, Encrypter};
 
@@ -140,7 +140,7 @@ pub fn batch_media_type(batch: &[u8]) -> &'static str {
 }
 
 /// The answer to events, which are then on disk on a majority of the replicas.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 pub struct Receipt {
     /// Events that were counted by this request.
     pub accepted: u64,
@@ -157,6 +157,9 @@ pub struct Receipt {
     /// What may be wrong with accepted events.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// The hours in which this request has stored lost requests, one range for each.
+    #[serde(default)]
+    pub losses: Vec<AppRange>,
 }
 
 /// Why a line was refused.

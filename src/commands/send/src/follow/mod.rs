@@ -32,7 +32,7 @@ use hourmark_console::process::tell;
 use hourmark_console::signals::Signals;
 use hourmark_file_identity::{Beginning, DISTINCT_EVENTS, Reading};
 use hourmark_readers::ndjson::LINE_BYTES_MAX;
-use hourmark_readers::{HEAD_BYTES, Layout, Plan, Records};
+use hourmark_readers::{HEAD_BYTES, Layout, LostLines, Plan, Records};
 use log_file::History;
 use split::{App, Skipped, Split};
 use state::{Pending, Sample, State};
@@ -369,7 +369,7 @@ impl Follower<'_> {
                 }
                 Err(rejection) if is_batch => self.deliver_in_parts(body, Some(rejection)).await?,
                 // The batch may be accepted as it is, because it has no invalid lines.
-                Err(_) => self.deliver_in_parts(Layout::default().encode(&body).batch, None).await?,
+                Err(_) => self.deliver_in_parts(Prepared::batch(body, Layout::default()).bytes, None).await?,
             }
         };
         self.state.pending = None;
@@ -383,20 +383,25 @@ impl Follower<'_> {
     /// Sends a batch in parts, each of which is saved first. `known`: the response to the whole batch, if it was just sent.
     async fn deliver_in_parts(
         &mut self,
-        batch: Bytes,
+        body: Bytes,
         mut known: Option<Box<ErrorResponse>>,
     ) -> Result<Delivered, Failure> {
+        let (mut losses, batch) = LostLines::split(&body);
         let apps = split::apps_of(&batch)
             .map_err(|error| Failure::new(Exit::Failed, format!("cannot decode the pending request: {error}")))?;
-        self.state.pending = Some(Pending { body: batch, is_batch: true });
-        let mut total =
-            Receipt { accepted: 0, duplicate: 0, rejected: 0, errors: Vec::new(), token: None, warnings: Vec::new() };
+        self.state.pending = Some(Pending { body, is_batch: true });
+        let mut total = Receipt::default();
         while let Some(part) = self.state.split.get_or_insert_with(|| Split::new(&apps)).current() {
             let response = match known.take() {
                 Some(rejection) => Err(rejection),
                 None => {
                     self.save()?;
-                    self.request(split::batch_of(&apps, &part), BodyFormat::Binary).await?
+                    // The losses count once, because they stay with the sequence number of the whole batch.
+                    if !self.state.split.as_ref().is_some_and(|progress| progress.is_at_whole(&apps)) {
+                        losses.clear();
+                    }
+                    self.request([losses.clone(), split::batch_of(&apps, &part)].concat().into(), BodyFormat::Binary)
+                        .await?
                 }
             };
             // If all lines have the same app, the fault is in the flags or in the key, and skipping would discard the whole log.
@@ -416,6 +421,9 @@ impl Follower<'_> {
                         "warning: {events} events were not resent, because an earlier attempt with them reached the cluster; \
                          if that attempt failed midway, some of them are missing"
                     ));
+                }
+                Err(rejection) if rejection.code == "too_large" && part.is_empty() && !losses.is_empty() => {
+                    losses.clear()
                 }
                 Err(rejection) if is_fixed_app && rejection.code == "too_many_apps" => {
                     tell(format_args!("{}; retrying", rejection));

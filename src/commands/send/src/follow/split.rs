@@ -145,6 +145,11 @@ impl Split {
         self.parts.last().map(|part| if self.replacement.is_some() { Vec::new() } else { part.clone() })
     }
 
+    /// Returns whether the current sequence number is that of the whole batch.
+    pub fn is_at_whole(&self, apps: &[App]) -> bool {
+        self.parts.last().is_some_and(|part| part.len() == apps.len())
+    }
+
     /// Notes the receipt for [`Split::current`], which has used up its sequence number.
     pub fn acknowledge(&mut self) {
         self.parts.pop();

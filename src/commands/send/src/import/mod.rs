@@ -85,6 +85,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
             break;
         }
     }
+    run.next_steps.extend(run.report.lost_hours.how_to_clear(&connection.flags()));
     let contents = std::mem::take(&mut run.report.contents);
     if !run.producer.is_empty() || failure.as_ref().is_none_or(|failure| failure.exit != Exit::Usage) {
         output::print(&run.report.finish(&run.all, &run.producer, arguments.output.format()))?;

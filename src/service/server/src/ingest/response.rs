@@ -7,9 +7,10 @@ use crate::http::Problem;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use hourmark_admin_api::AppRange;
 use hourmark_auth::RequestQuota;
 use hourmark_ingest::intake::{Intake, Receipt, Translation};
-use hourmark_model::domain::format_duration;
+use hourmark_model::domain::{Hour, format_duration};
 use hourmark_model::format::Token;
 use hourmark_readers::Reason;
 use serde::{Serialize, Serializer};
@@ -53,6 +54,10 @@ pub struct ReceiptResponse {
     /// Warnings about accepted events that look wrong, such as a response time of several days.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
+    /// The hours in which this attempt has stored lost requests, as ranges for `POST /v1/erase?losses=true`. Present only if the request
+    /// has `errors_max`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    losses: Vec<AppRange>,
 }
 
 fn as_text<S: Serializer>(token: &Token, serializer: S) -> Result<S::Ok, S::Error> {
@@ -120,7 +125,7 @@ pub fn of_problem(mut problem: Problem, key: &RequestQuota, errors_max: Option<u
 /// The response to a request whose lines were parsed.
 pub fn of_receipt(intake: &Intake, receipt: Receipt, translation: Translation, errors_max: Option<usize>) -> Response {
     let Translation { read_as, hint, is_strict, times, .. } = translation;
-    let Receipt { accepted, duplicate, rejections, token } = receipt;
+    let Receipt { accepted, duplicate, rejections, losses, token } = receipt;
     let error = |&(line, reason): &(u64, Reason)| {
         let message = rejections.message(line, reason) + &by_the_clock(intake, reason).unwrap_or_default();
         let message = shortened(message, TEXT_BYTES_MAX);
@@ -129,8 +134,9 @@ pub fn of_receipt(intake: &Intake, receipt: Receipt, translation: Translation, e
     let errors = rejections.listed.iter().take(errors_max.unwrap_or(ERRORS_LISTED_DEFAULT)).map(error).collect();
     let read_as = read_as.map(|text| shortened(text, TEXT_BYTES_MAX));
     let warnings = rejections.warnings.into_iter().map(|text| shortened(text, TEXT_BYTES_MAX)).collect();
+    let losses = losses.into_iter().filter(|_| errors_max.is_some()).map(range_of).collect();
     let mut receipt =
-        ReceiptResponse { accepted, duplicate, rejected: rejections.count, errors, token, read_as, warnings };
+        ReceiptResponse { accepted, duplicate, rejected: rejections.count, errors, token, read_as, warnings, losses };
     if receipt.rejected == 0 || accepted + duplicate > 0 {
         if errors_max.is_none() {
             receipt.drop_errors_beyond(BODY_BYTES_MAX);
@@ -157,6 +163,10 @@ pub fn of_receipt(intake: &Intake, receipt: Receipt, translation: Translation, e
     }
     let body = AllRejected { problem, receipt };
     with_problem(Problem::with_more(StatusCode::BAD_REQUEST, &body), body.problem)
+}
+
+fn range_of((app_id, hour): (String, Hour)) -> AppRange {
+    AppRange { app_id, from: Some(hour.to_string()), to: Some(hour.end().hour().to_string()) }
 }
 
 /// Attaches the problem, as a plain one does by itself, so that the server can report the rejection.
