@@ -65,7 +65,7 @@ impl RoundInputs for Inputs {
     }
 
     fn environments(&self) -> Environments {
-        self.settings.get().unwrap_or_default().settings.environments.clone()
+        hourmark_query::Conditions::environments(&self.settings)
     }
 
     async fn node_notices(&self) -> Vec<Notice> {

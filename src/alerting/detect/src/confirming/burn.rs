@@ -8,24 +8,25 @@
 //! 3. [`Reader::examine_burn`] turns the other burns into findings. A *fast* burn meets one of the [`FAST_RULES`]. A *slow* burn has
 //!    had a rate of at least 1 for days.
 //!
-//! With service hours, the windows have only the requests in those hours, and no burn is open outside them.
+//! With service hours, the windows have only the requests in those hours, and no burn is open outside them. An objective without an
+//! environment [leaves out staging](super::spending).
 //!
 //! Source: Beyer et al., "The Site Reliability Workbook", chapter 5, "Multiwindow, Multi-Burn-Rate Alerts".
 //!
 //! A fast burn supersedes a slow one, and no slow burn opens in the 7 hours after it.
 
+use super::spending::{Requests, Spending, selections};
 use crate::input::history::{DAY_MINUTES, Now, hour_of};
 use crate::input::reader::{Reader, select, spans};
 use crate::input::source::{Error, Selection};
 use crate::measures::statistics::{Tally, highest, suffixes};
-use crate::measures::symptom::weight;
 use crate::records::incident::{Criterion, Ending, Finding, FindingKind, Group, Problem, Reading};
 use crate::records::objective::Objective;
 use crate::severity::harm::Toll;
 use crate::tuning::{FAST_END_PART, HISTORY_MINUTES, HITS_MIN, MISSED_PART_MAX, SLOW_END_RATE};
 use futures::StreamExt as _;
 use hourmark_model::domain::{AppId, MINUTES, Minute, OutcomeKind, Rollup, Route, SketchConfig};
-use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, TimeFilter};
+use hourmark_scan::{AppFilter, TimeFilter};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -131,30 +132,32 @@ impl Reader<'_> {
         // The windows are too coarse to show when the burn began, so this reads single minutes.
         let scope = burn.scope();
         let today = self.today(app, scope.as_ref(), HISTORY_MINUTES).await?;
-        let in_service = |(minute, rollup)| match burn.objective.is_in_service(minute) {
-            true => tally(&burn.objective, rollup, self.sketch()),
-            false => Tally::default(),
-        };
-        let tallies: Vec<Tally> = (today.start..).zip(&today.minutes).map(in_service).collect();
+        let minutes = Vec::from_iter((today.start..today.end()).map(|minute| minute..minute + 1));
+        let times = burn.objective.service_times(today.start..today.end());
+        let requests = self.requests_of(app, burn, &minutes, times).await?;
+        let tallies: Vec<Tally> = requests.iter().map(|minute| minute.tally()).collect();
         let beginning = if is_slow { first_bad_minute(&tallies) } else { burn.likeliest_start(&tallies, burn_rate) };
         let (index, since_start) = beginning.unwrap_or_default();
         let start = today.start + index as u32;
         assert!(start < today.end(), "the burn begins at {start}, but its minutes end at {}", today.end());
+        let rate =
+            requests[index..].iter().map(|minute| minute.count).sum::<u64>() as f64 / f64::from(today.end() - start);
 
         let criterion = Criterion::Budget { percent: burn.objective.percent, burn_rate };
         Ok(Some(Finding {
             kind: FindingKind::Burn { objective: Some(burn.objective.key()), is_slow },
             scope,
             began_earlier: is_slow || index == 0,
-            excess: since_start.share() * today.rate(start..today.end()),
+            excess: since_start.share() * rate,
             ..Finding::new(app.clone(), Problem::Burning, Minute(start), criterion)
         }))
     }
 
     /// Returns whether `requests`, taken alone, have the rate of a fast burn.
     pub fn burns_fast_in(&self, finding: &Finding, requests: &Rollup) -> bool {
-        self.objective_of(finding)
-            .is_some_and(|objective| Burn::of(objective, tally(objective, requests, self.sketch())).is_fast())
+        self.objective_of(finding).is_some_and(|objective| {
+            Burn::of(objective, Requests::of(objective, requests, self.sketch()).tally()).is_fast()
+        })
     }
 
     /// Returns whether at least half of the bad requests in `requests` are failures, as opposed to slow requests.
@@ -166,24 +169,43 @@ impl Reader<'_> {
     /// Returns the burns of one objective, whose route is stored under the name `route`.
     async fn burns_of(&self, apps: &[AppFilter], objective: &Objective, route: Option<Route>) -> Burns {
         let apps = apps.iter().filter_map(|apps| narrowed(apps, objective)).collect();
-        let routes = route.clone().map_or(RouteFilter::Merged, RouteFilter::One);
         let parts = Window::parts(self.now);
         let times = objective.service_times(parts[0].start..self.now.end());
-        let labels = objective.target.label().map_or(LabelFilter::Merged, LabelFilter::One);
-        let mut pages = self.survey(Selection { routes, labels, times, ..Selection::new(apps, spans(&parts)) });
+        let empty = Burn::empty(objective, route);
 
-        let mut burns = Burns::new();
-        while let Some((_, mut page)) = pages.next().await {
-            // An app with the objective's prefix may have a more specific objective.
-            page.series.retain(|series| objective.applies_to(series.app.as_str(), &self.known.objectives));
-            let empty = Burn::empty(objective, route.clone());
-            let count = move |sketch: &SketchConfig| -> Burns {
-                let key = empty.objective.key();
-                page.series.iter().map(|series| ((series.app.clone(), key), empty.with(series, sketch))).collect()
-            };
-            burns.extend(self.compute(count).await);
+        let mut spending = Spending::new(objective, &self.known.environments);
+        for selection in selections(empty.scope(), Selection { times, ..Selection::new(apps, spans(&parts)) }) {
+            let mut pages = self.survey(selection.clone());
+            while let Some((_, mut page)) = pages.next().await {
+                // An app with the objective's prefix may have a more specific objective.
+                page.series.retain(|series| objective.applies_to(series.app.as_str(), &self.known.objectives));
+                let labels = selection.labels.clone();
+                let add = move |sketch: &SketchConfig| {
+                    spending.add(&labels, &page.series, sketch);
+                    spending
+                };
+                spending = self.compute(add).await;
+            }
         }
-        burns
+        let burn_of =
+            |app| Burn { parts: std::array::from_fn(|place| spending.requests(app, place).tally()), ..empty.clone() };
+        spending.apps().map(|app| ((app.clone(), objective.key()), burn_of(app))).collect()
+    }
+
+    /// Returns the requests that count for a burn, in the selected `times` of each period.
+    async fn requests_of(
+        &self,
+        app: &AppId,
+        burn: &Burn,
+        periods: &[Range<u32>],
+        times: TimeFilter,
+    ) -> Result<Vec<Requests>, Error> {
+        let mut spending = Spending::new(&burn.objective, &self.known.environments);
+        for selection in selections(burn.scope(), Selection { times, ..select(app, None, periods) }) {
+            let series = self.series(selection.clone()).await?;
+            spending.add(&selection.labels, &series, self.sketch());
+        }
+        Ok((0..periods.len()).map(|place| spending.requests(app, place)).collect())
     }
 
     /// Returns whether any run of `tolls` that ends with the newest minute has the rate of a fast burn. For example, with three minutes,
@@ -216,9 +238,7 @@ impl Reader<'_> {
 
         let days = hour_of(self.now.ago(SLOW_WINDOW_MINUTES)).start..self.now.end();
         let times = in_whole_hours(burn.objective.service_times(days.clone()), &days);
-        let series = self.series(Selection { times, ..select(app, burn.scope().as_ref(), &[days]) }).await?;
-        let rollup = series.first().and_then(|series| series.of(0));
-        let sum = rollup.map(|rollup| tally(&burn.objective, rollup, self.sketch())).unwrap_or_default();
+        let sum = self.requests_of(app, burn, &[days], times).await?[0].tally();
         Ok(burn.rate(sum) >= SUSTAINABLE_RATE && burn.window(Window::SixHours).hits >= HITS_MIN)
     }
 }
@@ -234,12 +254,6 @@ impl Burn {
         // Every window includes the shortest one.
         burn.parts[Window::FiveMinutes as usize] = requests;
         burn
-    }
-
-    /// Returns a copy of this burn with the requests of `series`, whose periods are [`Window::parts`].
-    fn with(&self, series: &SeriesRollups, sketch: &SketchConfig) -> Burn {
-        let part = |place| series.of(place).map(|rollup| tally(&self.objective, rollup, sketch)).unwrap_or_default();
-        Burn { parts: std::array::from_fn(part), ..self.clone() }
     }
 
     fn scope(&self) -> Option<Group> {
@@ -325,10 +339,6 @@ fn bad_minutes(tallies: &[Tally]) -> impl Iterator<Item = (usize, Tally)> {
 /// Returns the oldest of the [`bad_minutes`]. A slow burn began days ago, so no minute that was read shows its real start.
 fn first_bad_minute(tallies: &[Tally]) -> Option<(usize, Tally)> {
     bad_minutes(tallies).last()
-}
-
-fn tally(objective: &Objective, rollup: &Rollup, sketch: &SketchConfig) -> Tally {
-    Tally { hits: objective.bad_count(rollup, sketch) as f64 / weight(rollup), trials: rollup.events() as f64 }
 }
 
 /// Leaves out the hours that `times` cuts within `minutes`, because their minutes may have expired.

@@ -8,5 +8,6 @@ pub(crate) mod forgotten;
 pub(crate) mod minutes;
 pub(crate) mod mix;
 pub(crate) mod rise;
+mod spending;
 pub(crate) mod traffic;
 pub(crate) mod veto;

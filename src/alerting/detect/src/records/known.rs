@@ -31,7 +31,7 @@ pub struct Known {
     pub node_notices: Vec<Notice>,
     /// Whether the severity of new incidents follows their harm. Only the evaluator sets it.
     pub judges_harm: bool,
-    /// Which environments can page. Only the evaluator sets it.
+    /// Which environments are staging. Only a check needs it.
     pub environments: Environments,
     /// The vetoes that apply. In a cluster, all of them do.
     pub vetoes: Vetoes,

@@ -4,7 +4,7 @@
 
 use hourmark_analysis::good_requests::{count_good, count_good_as_stored};
 use hourmark_model::domain::{
-    Below, Label, LabelName, LabelValue, Minute, OutcomeKind, ResponseTime, Rollup, Route, SketchConfig,
+    Below, Environments, Label, LabelName, LabelValue, Minute, OutcomeKind, ResponseTime, Rollup, Route, SketchConfig,
 };
 use hourmark_model::schedule::Schedule;
 use hourmark_scan::TimeFilter;
@@ -32,7 +32,7 @@ pub struct ObjectiveTarget {
     pub is_prefix: bool,
     /// `None` for all events of the app.
     pub route: Option<Route>,
-    /// `None` for all environments. Routes are not stored by environment, so at most one of the two is set.
+    /// `None` for all environments but staging. Routes are not stored by environment, so at most one of the two is set.
     pub environment: Option<LabelValue>,
 }
 
@@ -40,7 +40,7 @@ impl ObjectiveTarget {
     /// Returns the label of its environment.
     pub fn label(&self) -> Option<Label> {
         let value = self.environment.clone()?;
-        Some(Label { name: LabelName::ENVIRONMENT.parse().expect("it is a standard name"), value })
+        Some(Label { name: LabelName::environment(), value })
     }
 
     /// Returns a text that distinguishes this target from the other targets of its app. An environment gets a leading line break, which no
@@ -86,15 +86,21 @@ impl Objective {
         matching.max_by_key(|target| (!target.is_prefix, target.app.len())) == Some(&self.target)
     }
 
-    /// Counts the good requests, with bounds. Returns `None` if the objective can judge none of them, and so can never burn.
-    pub fn count_good(&self, rollup: &Rollup, sketch: &SketchConfig) -> Option<Below> {
+    /// Returns whether the objective leaves out an environment of an app because it is staging. An app such as `staging/checkout` is an
+    /// environment by itself, so its objective is about that environment.
+    pub fn leaves_out(&self, app: &str, environment: &str, environments: &Environments) -> bool {
+        let is_named_after_it = app.strip_prefix(environment).is_some_and(|rest| rest.starts_with('/'));
+        self.target.environment.is_none() && !is_named_after_it && environments.is_staging(environment)
+    }
+
+    /// Counts the good requests, with bounds. Any request without an outcome may have failed.
+    pub fn count_good(&self, rollup: &Rollup, sketch: &SketchConfig) -> Below {
         if let Some(limit) = self.below {
-            return Some(count_good(rollup, limit, sketch));
+            return count_good(rollup, limit, sketch);
         }
-        // Any request without an outcome may have failed.
-        let errors = rollup.error_count()?;
+        let errors = rollup.count_of(OutcomeKind::Error);
         let count = rollup.count() - errors;
-        Some(Below { count, low: rollup.outcome_count() - errors, high: count })
+        Below { count, low: rollup.outcome_count() - errors, high: count }
     }
 
     /// Returns the number of requests that burn the budget. A request counts as good if the sketch cannot distinguish its response time from the limit.

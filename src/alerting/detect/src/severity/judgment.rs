@@ -275,7 +275,7 @@ impl Reader<'_> {
         Ok(self.earlier_days(&finding.app, Some(&part), periods[0].start).await?.floor(rate).is_some())
     }
 
-    /// Judges a burn. An objective without an environment counts staging too, but pages only if production alone burns fast.
+    /// Judges a burn. A route or a split app can still have requests of staging, so it pages only if production alone burns fast.
     fn reason_of_burn(&self, finding: &Finding, tolls: &[Toll], minutes: &Minutes) -> Reason {
         let environment = self.objective_of(finding).and_then(|objective| objective.target.environment.as_ref());
         let is_of_staging = environment.map_or_else(
@@ -305,7 +305,7 @@ impl Reader<'_> {
                 toll.bad = toll.bad.min(rollup.map_or(0, count_bad) as f64);
                 toll.usual = usual_share * requests;
                 if finding.problem == Problem::Burning {
-                    toll.requests = requests;
+                    toll.requests = toll.requests.min(requests);
                 }
             }
         }

@@ -107,6 +107,6 @@ impl Group {
 }
 
 fn by_environment(app: &AppId, periods: &[Range<u32>]) -> Selection {
-    let labels = LabelFilter::Each(LabelName::ENVIRONMENT.parse().expect("it is a standard name"));
+    let labels = LabelFilter::Each(LabelName::environment());
     Selection { labels, ..select(app, None, periods) }
 }

@@ -2,7 +2,7 @@
 
 use super::{DAY, Fault, HEALTHY, START, Shop};
 use hourmark_detect::{Ending, Objective, ObjectiveTarget, Problem};
-use hourmark_model::domain::{ResponseTime, Route};
+use hourmark_model::domain::{Label, ResponseTime, Route, Tier};
 use hourmark_model::schedule::Schedule;
 
 /// One request in a hundred misses the limit of all objectives here.
@@ -19,6 +19,17 @@ impl Shop {
             below: Some(ResponseTime(5_000_000_000)),
             service_hours: None,
         });
+    }
+
+    /// Sends the same requests to `/pay` in each of five minutes: how many, their environment if they have one, and their status.
+    fn live_in(&mut self, requests: &[(usize, &str, u64)]) {
+        for minute in START..START + 5 {
+            for &(count, environment, status) in requests {
+                let labels = Vec::from_iter(Label::new("environment", environment).ok());
+                (0..count).for_each(|_| self.record(minute, Route::new("/pay"), &labels, 10.0, status));
+            }
+            self.round(minute + 1);
+        }
     }
 
     /// Returns the route, the severity and the ending of each burn, sorted.
@@ -75,6 +86,28 @@ fn only_requests_in_the_service_hours_burn_and_their_end_is_no_recovery() {
     assert_eq!(shop.burns(), [("/pay", true, None)]);
     shop.live(START + 88..START + 93, TOO_SLOW);
     assert_eq!(shop.burns(), [("/pay", true, Some(Ending::Expired))]);
+}
+
+#[test]
+fn a_load_test_in_staging_hides_no_burn() {
+    for (route, production) in [("", "production"), ("", ""), ("/pay", "production")] {
+        let mut shop = Shop::empty();
+        shop.known.judges_harm = true;
+        shop.set_objective(route, 99.0);
+        shop.live_in(&[(80, production, 200), (20, production, 500), (1900, "staging", 200)]);
+        assert!(matches!(shop.burns()[..], [(_, true, None)]), "{route} {production}: {:?}", shop.burns());
+    }
+}
+
+#[test]
+fn failures_in_staging_burn_no_budget() {
+    for (route, production_count) in [("", 100), ("", 0), ("/pay", 100)] {
+        let mut shop = Shop::empty();
+        shop.known.environments.0.insert("sandbox".to_owned(), Tier::Staging);
+        shop.set_objective(route, 99.0);
+        shop.live_in(&[(production_count, "production", 200), (50, "pr-17", 500), (50, "sandbox", 500)]);
+        assert_eq!(shop.burns(), [], "{route} {production_count}");
+    }
 }
 
 #[test]

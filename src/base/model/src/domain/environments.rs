@@ -1,4 +1,4 @@
-//! Tells the environments of production, whose incidents can page, from staging.
+//! Tells the environments of production, whose incidents can page and whose requests count for objectives, from staging.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

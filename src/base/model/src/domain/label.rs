@@ -83,6 +83,11 @@ impl LabelName {
         LabelName(LabelName::VERSION.into())
     }
 
+    /// Returns the name `environment`.
+    pub fn environment() -> LabelName {
+        LabelName(LabelName::ENVIRONMENT.into())
+    }
+
     /// Returns the name `operation`.
     pub fn operation() -> LabelName {
         LabelName(LabelName::OPERATION.into())
