@@ -141,8 +141,9 @@ def a_budget_that_may_be_spent_five_times_is_not_met(page, url):
     for budget in open_budgets(page, url, "near", "99", "300", requests):
         expect(budget.locator(".chip")).to_have_text("Undecided")
         expect(budget).to_contain_text("The true number is between 1 and 51.")
+        expect(budget).not_to_contain_text("remains")
     visit(page, f"{url}/#view=objectives")
-    expect(cells(page, "near").last).to_contain_text("Undecided ≈")
+    expect(cells(page, "near").last).to_have_text("Undecided The estimate is not precise enough")
 
 
 def an_objective_that_is_met_exactly_is_met(page, url):

@@ -1,7 +1,8 @@
 //! The requests and responses of the routes for objectives, receivers, mutes and links.
 
-use hourmark_result_rows::{Caveats, SloState};
+use hourmark_result_rows::{Caveats, Coverage, SloState, UndecidedReason};
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::fmt;
 use utoipa::ToSchema;
 
@@ -21,7 +22,8 @@ pub struct ObjectiveDefinition {
     /// A good request has not failed, and took less than this. Null if only failures are bad.
     #[schema(example = 300)]
     pub below_ms: Option<f64>,
-    /// Counts only the events with this value of the label `environment`. It cannot be combined with `route`.
+    /// Counts only the events with this value of the label `environment`. It cannot be combined with `route`. Without it, the
+    /// objective leaves out the environments of staging.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
     /// Counts only the requests in these hours. Present only if the objective has service hours.
@@ -84,8 +86,8 @@ pub struct ObjectiveStatus {
     pub definition: ObjectiveDefinition,
     /// The budget of the requested app. Null unless the objectives of one app are listed.
     pub budget: Option<ErrorBudget>,
-    /// The budget of each app that the objective applies to, the least remaining first. Present if the query has a time range. Without
-    /// `app_id`, the objective of a prefix lists only the apps that have requests in the range.
+    /// The budget of each app that the objective applies to, the worst first. Present if the query has a time range. Without
+    /// `app_id`, the objective of a prefix lists only the apps that have or lack requests in the range.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub budgets: Option<Vec<AppBudget>>,
@@ -103,12 +105,12 @@ pub struct AppBudget {
 }
 
 /// How many of the bad requests that an objective allows are left.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ErrorBudget {
     /// The length of the period, rounded to whole days.
     #[schema(example = 30)]
     pub days: u32,
-    /// The requests in the period.
+    /// The counted requests in the period.
     pub count: u64,
     /// The best estimate of the bad requests among them. It is exact unless `bad_count_low` or `bad_count_high` is present.
     pub bad_count: u64,
@@ -116,18 +118,17 @@ pub struct ErrorBudget {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub bad_count_low: Option<u64>,
-    /// The most bad requests that there may be. Present if that is more than `bad_count`.
+    /// The most bad requests that there may be, including those that were not counted. Present if that is more than `bad_count`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub bad_count_high: Option<u64>,
-    /// The fraction of the budget that `bad_count` leaves, negative if it is overspent. Null if no request can be judged: there is none, or
-    /// the objective has no `below_ms` and no request has an outcome.
+    /// The fraction of the budget that `bad_count` leaves, negative if it is overspent. Null unless the objective is met or missed.
     pub remaining: Option<f64>,
-    /// What the bounds say about the objective. Present unless `remaining` is null.
+    /// Whether the objective is met. Present unless the period has no requests, and lacks none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub state: Option<SloState>,
-    /// The requests that show neither success nor failure. With `below_ms`, only their time is judged. Present if there are any.
+    /// The requests that show neither success nor failure. Any of them may have failed. Present if there are any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub without_outcome: Option<u64>,
@@ -137,6 +138,42 @@ pub struct ErrorBudget {
     /// Present and true if some service hours were rounded to whole hours of UTC, because their minutes are not stored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hours_rounded: bool,
+    /// Why the state is `within_bounds`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub undecided_reason: Option<UndecidedReason>,
+    /// The app's requests in staging, which the objective leaves out. Routes are not stored by environment, so the counts of a route may
+    /// still include some of them, and its state allows for that. Present if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub staging_count: Option<u64>,
+    /// Present if the budget lacks requests, or their outcomes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub coverage: Option<Coverage>,
+}
+
+impl ErrorBudget {
+    /// Orders the worst first: the missed budgets, the undecided ones, and then the others by what remains.
+    pub fn worst_first(&self, other: &ErrorBudget) -> Ordering {
+        let rank = |budget: &ErrorBudget| match budget.state {
+            Some(SloState::Missed) => 0,
+            Some(SloState::WithinBounds) => 1,
+            Some(SloState::Met) | None => 2,
+        };
+        let remaining = |budget: &ErrorBudget| budget.remaining.unwrap_or(1.0);
+        rank(self).cmp(&rank(other)).then(remaining(self).total_cmp(&remaining(other)))
+    }
+
+    /// Returns the fewest and the most bad requests that there may be.
+    pub fn bad_bounds(&self) -> [u64; 2] {
+        [self.bad_count_low, self.bad_count_high].map(|bound| bound.unwrap_or(self.bad_count))
+    }
+
+    /// Returns the number of requests that could not be counted, if there are any.
+    pub fn lost(&self) -> Option<u64> {
+        self.coverage.as_ref().map(|coverage| coverage.lost).filter(|lost| *lost > 0)
+    }
 }
 
 /// A request to add a receiver of notifications. No response contains its `url` or `secret`.

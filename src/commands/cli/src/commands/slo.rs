@@ -4,7 +4,7 @@ use crate::alert_targets::{self, warn_of_unmatched};
 use crate::confirm::new_key;
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::{Range, Schedule, describe_apps};
-use crate::queries::uncounted::Uncounted;
+use crate::queries::notes::FROM_BUCKETS;
 use hourmark_admin_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ServiceHours};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
@@ -15,12 +15,15 @@ use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::{ms_from_ns, parse_duration};
 use hourmark_model::zone::Zone;
-use hourmark_result_rows::{SloState, Times, Topic};
+use hourmark_result_rows::{SloState, Times, Topic, UndecidedReason};
+use std::collections::BTreeSet;
 
 const PATH: &str = "/v1/objectives";
 
-const CANNOT_BURN: &str = "warning: an objective without --below judges only outcomes, so it can never burn while no request has one. Send \
-                           `status` or `error` with the events, or add --below.";
+const NO_OUTCOMES: &str = "warning: requests without an outcome may have failed, so an objective is undecided, and their failures open \
+                           no incident. Send `status` or `error` with the events.";
+const ONLY_STAGING: &str = "warning: an app has only requests in staging, which its objective leaves out. To count them, name their \
+                            environment with --environment, or run `hourmark settings --environment NAME=production`.";
 
 /// Set service level objectives, and show error budgets
 ///
@@ -33,8 +36,8 @@ Examples:
   hourmark slo set checkout --objective 99.9 --below 300ms
   # An objective for one route
   hourmark slo set checkout --route 'POST /orders' --objective 99 --below 1s
-  # Errors in staging should not spend the budget
-  hourmark slo set checkout --environment production --objective 99.9
+  # An objective for one environment
+  hourmark slo set checkout --environment staging --objective 99
   # Only requests in business hours should count
   hourmark slo set checkout --objective 99.9 \\
     --hours 9-17 --days mon-fri --tz Europe/Berlin
@@ -106,7 +109,7 @@ struct Target {
     /// Only this route, such as 'POST /orders'
     #[arg(long, value_name = "NAME")]
     route: Option<String>,
-    /// Only this value of the label environment, such as production
+    /// Only this value of the label environment [default: all except staging]
     #[arg(long, value_name = "NAME")]
     environment: Option<String>,
     #[command(flatten)]
@@ -152,16 +155,14 @@ impl Target {
             self.description()
         ));
         warn_of_unmatched(&client, [alert_targets::Target::of_objective(&definition)]).await;
-        if self.app.is_some() && below_ms.is_none() {
+        if self.app.is_some() {
             // The objective is stored, so a failure of this query must not fail the command.
             let path = with_query(PATH, vec![("app_id", self.app.clone())]);
             let listed = client.ask::<ObjectiveList>(&path, DEFAULT_TIMEOUT).await.into_iter();
             let is_own =
                 |other: &ObjectiveDefinition| other.route == self.route && other.environment == self.environment;
-            let mut own = listed.flat_map(|list| list.objectives).filter(|status| is_own(&status.definition));
-            if own.any(|status| status.budget.is_some_and(cannot_burn)) {
-                tell(CANNOT_BURN);
-            }
+            let own = listed.flat_map(|list| list.objectives).filter(|status| is_own(&status.definition));
+            own.filter_map(|status| warning(&status.budget?)).for_each(tell);
         }
         Ok(())
     }
@@ -201,19 +202,12 @@ impl Listing {
         })?;
         let mut notes = list.caveats.notes(&self.range.clock());
         notes.take(Topic::Gap).for_each(tell);
-        let shown = lines(&list);
-        // An app whose requests are all discarded has no budget from buckets, and needs the warning most.
-        if shown.iter().any(|line| line.budget.is_some()) {
-            let has_objective = |name: &str| shown.iter().any(|line| line.app.is_none_or(|app| app == name));
-            let is_selected = |name: &str| self.app.as_ref().is_none_or(|app| app == name) && has_objective(name);
-            let uncounted = Uncounted::fetch(&client, is_selected).await;
-            let has_buckets = shown.iter().any(|line| line.budget.is_some_and(|budget| budget.from_buckets));
-            // The other formats mark these budgets themselves.
-            if has_buckets && format == Format::Csv { uncounted.tell_with_buckets() } else { uncounted.tell() }
+        let has_buckets = lines(&list).iter().any(|line| line.budget.is_some_and(|budget| budget.from_buckets));
+        // The other formats mark these budgets themselves.
+        if has_buckets && format == Format::Csv {
+            tell(format_args!("note: {FROM_BUCKETS}"));
         }
-        if lines(&list).iter().any(|line| line.budget.is_some_and(cannot_burn)) {
-            tell(CANNOT_BURN);
-        }
+        BTreeSet::from_iter(lines(&list).iter().filter_map(|line| warning(line.budget?))).into_iter().for_each(tell);
         notes.rest().for_each(tell);
         self.range.tell_if_empty();
         warn_of_unmatched(
@@ -232,7 +226,7 @@ impl Listing {
 pub(super) struct Line<'a> {
     pub definition: &'a ObjectiveDefinition,
     pub app: Option<&'a str>,
-    pub budget: Option<ErrorBudget>,
+    pub budget: Option<&'a ErrorBudget>,
 }
 
 impl Line<'_> {
@@ -251,11 +245,11 @@ pub(super) fn lines(list: &ObjectiveList) -> Vec<Line<'_>> {
     let mut lines = Vec::new();
     for ObjectiveStatus { definition, budget, budgets } in &list.objectives {
         match budgets.as_deref().unwrap_or_default() {
-            [] => lines.push(Line { definition, app: definition.app_id.as_deref(), budget: *budget }),
+            [] => lines.push(Line { definition, app: definition.app_id.as_deref(), budget: budget.as_ref() }),
             apps => lines.extend(apps.iter().map(|app| Line {
                 definition,
                 app: Some(&app.app_id),
-                budget: Some(app.budget),
+                budget: Some(&app.budget),
             })),
         }
     }
@@ -275,7 +269,7 @@ fn text(list: &ObjectiveList, clock: &Clock) -> String {
             cell(definition.below_ms),
         ];
         let period = budget.filter(|_| range.is_none()).map(|budget| format!(" in {} days", budget.days));
-        row.extend(has_budgets.then(|| describe_budget(budget, &period.unwrap_or_default())));
+        row.extend(has_budgets.then(|| describe_budget(line, &period.unwrap_or_default())));
         table.rows.push(row);
     }
     range.map(|range| format!("error budgets {range}\n")).unwrap_or_default() + &table.fitted(2)
@@ -289,41 +283,56 @@ pub(super) fn during(definition: &ObjectiveDefinition) -> String {
     definition.service_hours.as_ref().map(|hours| format!(" during {hours}")).unwrap_or_default()
 }
 
-fn cannot_burn(budget: ErrorBudget) -> bool {
-    budget.count > 0 && budget.remaining.is_none()
+/// Returns what the user must change before a budget can have a verdict.
+fn warning(budget: &ErrorBudget) -> Option<&'static str> {
+    if budget.undecided_reason == Some(UndecidedReason::UnknownOutcomes) {
+        return Some(NO_OUTCOMES);
+    }
+    (budget.state.is_none() && budget.staging_count.is_some()).then_some(ONLY_STAGING)
 }
 
-fn describe_budget(budget: Option<ErrorBudget>, period: &str) -> String {
-    let verdict = match budget.and_then(|budget| budget.state) {
+fn describe_budget(line: &Line<'_>, period: &str) -> String {
+    let verdict = match line.budget.and_then(|budget| budget.state) {
         Some(SloState::Missed) => "missed: ",
         Some(SloState::WithinBounds) => "undecided: ",
         Some(SloState::Met) | None => "",
     };
-    format!("{verdict}{}", describe_spending(budget, period))
+    format!("{verdict}{}", describe_spending(line, period))
 }
 
 /// Says how much of a budget is left or spent, or why that is unknown.
-pub(super) fn describe_spending(budget: Option<ErrorBudget>, period: &str) -> String {
-    let budget @ ErrorBudget { count, bad_count, .. } = budget.unwrap_or_default();
-    let Some(remaining) = budget.remaining else {
-        return match count {
-            0 => format!("no requests{period}"),
-            _ => format!("unknown (none of {count} requests{period} has an outcome)"),
-        };
+pub(super) fn describe_spending(line: &Line<'_>, period: &str) -> String {
+    let Some(budget @ &ErrorBudget { count, bad_count, .. }) = line.budget else {
+        return format!("no requests{period}");
     };
-    let [low, high] = [budget.bad_count_low, budget.bad_count_high].map(|bound| bound.unwrap_or(bad_count));
-    let about = if low < high { "about " } else { "" };
-    let share = match remaining < 0.0 {
-        true => format!("{:.1}% spent", (1.0 - remaining) * 100.0),
-        false => format!("{:.1}% left", remaining * 100.0),
+    let [low, high] = budget.bad_bounds();
+    let may_have_staging = line.definition.route.is_some() && count > 0 && budget.staging_count.is_some();
+    let (headline, mut details) = match budget.remaining {
+        None if budget.state.is_none() && count == 0 => (format!("no requests{period}"), Vec::new()),
+        None => {
+            let reason = budget.undecided_reason.unwrap_or(UndecidedReason::Bounds).words();
+            let bad = if low < high { format!("between {low} and {high}") } else { low.to_string() };
+            (reason.to_owned(), vec![format!("{bad} bad"), format!("{count} counted{period}")])
+        }
+        Some(remaining) => {
+            let about = if low < high || may_have_staging { "about " } else { "" };
+            let share = match remaining < 0.0 {
+                true => format!("{about}{:.1}% spent", (1.0 - remaining) * 100.0),
+                false => format!("{about}{:.1}% left", remaining * 100.0),
+            };
+            let mut details = vec![format!("{bad_count} of {count} bad{period}")];
+            details.extend((low < high).then(|| format!("between {low} and {high}")));
+            (share, details)
+        }
     };
-    let details = [
-        Some(format!("{bad_count} of {count} bad{period}")),
-        (low < high).then(|| format!("between {low} and {high}")),
-        budget.without_outcome.map(|unknown| format!("{unknown} without an outcome")),
-        budget.from_buckets.then(|| "from buckets".to_owned()),
-    ];
-    format!("{about}{share} ({})", Vec::from_iter(details.into_iter().flatten()).join(", "))
+    let staging = if may_have_staging { "with up to" } else { "without" };
+    let read_until = budget.coverage.as_ref().and_then(|coverage| coverage.read_until.as_ref());
+    details.extend(budget.lost().map(|lost| format!("{lost} lost")));
+    details.extend(budget.without_outcome.map(|unknown| format!("{unknown} without an outcome")));
+    details.extend(read_until.map(|until| format!("read until {until}")));
+    details.extend(budget.staging_count.map(|count| format!("{staging} {count} in staging")));
+    details.extend(budget.from_buckets.then(|| "from buckets".to_owned()));
+    if details.is_empty() { headline } else { format!("{headline} ({})", details.join(", ")) }
 }
 
 fn csv(list: &ObjectiveList) -> String {
@@ -339,31 +348,37 @@ fn csv(list: &ObjectiveList) -> String {
             cell(definition.below_ms),
             cell(budget.map(|budget| budget.days)),
             cell(budget.map(|budget| budget.count)),
-            cell(budget.filter(|budget| !cannot_burn(*budget)).map(|budget| budget.bad_count)),
+            // Without a limit and without any outcome, nothing is known about the requests.
+            cell(
+                budget
+                    .filter(|budget| definition.below_ms.is_some() || budget.without_outcome != Some(budget.count))
+                    .map(|budget| budget.bad_count),
+            ),
             cell(budget.and_then(|budget| budget.remaining)),
         ]
     }));
-    // Scripts that know no environments keep their columns.
-    if lines.iter().any(|line| line.definition.environment.is_some()) {
-        table.header.push("environment".to_owned());
-        for (row, line) in table.rows.iter_mut().zip(&lines) {
-            row.push(cell(line.definition.environment.as_deref()));
-        }
-    }
+    add_if_used(&mut table, "environment", lines.iter().map(|line| line.definition.environment.as_deref()));
     table.header.extend(["state", "bad_count_low", "bad_count_high"].map(str::to_owned));
     for (row, line) in table.rows.iter_mut().zip(&lines) {
-        let judged = line.budget.filter(|budget| budget.remaining.is_some());
+        let judged = line.budget.filter(|budget| budget.state.is_some());
         row.push(cell(judged.and_then(|budget| budget.state).map(SloState::as_str)));
-        row.push(cell(judged.map(|budget| budget.bad_count_low.unwrap_or(budget.bad_count))));
-        row.push(cell(judged.map(|budget| budget.bad_count_high.unwrap_or(budget.bad_count))));
+        row.extend([0, 1].map(|end| cell(judged.map(|budget| budget.bad_bounds()[end]))));
     }
-    if lines.iter().any(|line| line.definition.service_hours.is_some()) {
-        table.header.push("service_hours".to_owned());
-        for (row, line) in table.rows.iter_mut().zip(&lines) {
-            row.push(cell(line.definition.service_hours.as_ref()));
-        }
-    }
+    add_if_used(&mut table, "service_hours", lines.iter().map(|line| line.definition.service_hours.as_ref()));
+    let reasons = lines.iter().map(|line| line.budget?.undecided_reason.map(UndecidedReason::name));
+    add_if_used(&mut table, "undecided_reason", reasons);
+    add_if_used(&mut table, "lost", lines.iter().map(|line| line.budget?.lost()));
+    add_if_used(&mut table, "staging_count", lines.iter().map(|line| line.budget?.staging_count));
     table.to_csv()
+}
+
+/// Adds a column only if a row has a value, so that scripts that do not know it keep their columns.
+fn add_if_used(table: &mut Table, title: &str, values: impl Iterator<Item = Option<impl ToString>>) {
+    let values = Vec::from_iter(values);
+    if values.iter().any(Option::is_some) {
+        table.header.push(title.to_owned());
+        table.rows.iter_mut().zip(values).for_each(|(row, value)| row.push(cell(value)));
+    }
 }
 
 fn cell(value: Option<impl ToString>) -> String {
@@ -415,23 +430,40 @@ mod tests {
 
     #[test]
     fn a_budget_says_what_is_not_known() {
-        let unjudged = ErrorBudget { count: 1000, without_outcome: Some(1000), ..ErrorBudget::default() };
-        let missed = ErrorBudget {
-            count: 1000,
-            bad_count: 50,
-            remaining: Some(-4.0),
-            state: Some(SloState::Missed),
-            ..ErrorBudget::default()
+        let budget = |app: &str, mut fields: serde_json::Value| {
+            fields["app_id"] = app.into();
+            fields["days"] = 30.into();
+            fields
         };
-        let undecided = ErrorBudget { bad_count_low: Some(1), state: Some(SloState::WithinBounds), ..missed };
+        let list = serde_json::json!({"objectives": [
+            {"prefix": "", "objective": 99.0, "budgets": [
+                budget("a", serde_json::json!({"count": 1000, "bad_count": 50, "remaining": -4.0, "state": "missed", "staging_count": 7})),
+                budget("b", serde_json::json!({"count": 1000, "bad_count": 0, "bad_count_high": 1000, "without_outcome": 1000,
+                    "state": "within_bounds", "undecided_reason": "unknown_outcomes"})),
+                budget("c", serde_json::json!({"count": 0, "bad_count": 0, "bad_count_high": 9, "coverage": {"lost": 9},
+                    "state": "within_bounds", "undecided_reason": "lost_requests"})),
+                budget("d", serde_json::json!({"count": 0, "bad_count": 0, "staging_count": 7})),
+            ]},
+            {"app_id": "e", "route": "/pay", "objective": 99.0, "budgets": [
+                budget("e", serde_json::json!({"count": 1000, "bad_count": 5, "remaining": 0.5, "state": "met", "staging_count": 7})),
+            ]},
+        ]});
+        let list: ObjectiveList = serde_json::from_value(list).unwrap();
         assert_eq!(
-            [unjudged, missed, undecided].map(|budget| describe_budget(Some(budget), "")),
+            Vec::from_iter(lines(&list).iter().map(|line| describe_budget(line, ""))),
             [
-                "unknown (none of 1000 requests has an outcome)",
-                "missed: 500.0% spent (50 of 1000 bad)",
-                "undecided: about 500.0% spent (50 of 1000 bad, between 1 and 50)",
+                "missed: 500.0% spent (50 of 1000 bad, without 7 in staging)",
+                "undecided: unknown outcomes (between 0 and 1000 bad, 1000 counted, 1000 without an outcome)",
+                "undecided: lost requests (between 0 and 9 bad, 0 counted, 9 lost)",
+                "no requests (without 7 in staging)",
+                "about 50.0% left (5 of 1000 bad, with up to 7 in staging)",
             ]
         );
+        let csv = csv(&list);
+        let rows = Vec::from_iter(csv.lines());
+        assert!(rows[0].ends_with(",state,bad_count_low,bad_count_high,undecided_reason,lost,staging_count"), "{csv}");
+        assert_eq!(rows[2], "b,,,99,,30,1000,,,within_bounds,0,1000,unknown_outcomes,,");
+        assert_eq!(rows[3], "c,,,99,,30,0,0,,within_bounds,0,9,lost_requests,9,");
     }
 
     #[test]

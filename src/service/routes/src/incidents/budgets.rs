@@ -1,24 +1,27 @@
-//! Computes error budgets: one for each objective and each app that it applies to, with one scan for each objective.
+//! Reads the error budgets: one for each objective and each app that it applies to. The scans of an objective cover all of its apps.
 
+use super::spending::{AppCounts, Counts, InService, Spending};
 use futures::TryStreamExt as _;
 use hourmark_admin_api::{AppBudget, ErrorBudget};
 use hourmark_auth::Scope;
 use hourmark_detect::Objective;
-use hourmark_model::domain::{AppId, MINUTES, Minute, Resolution, Rollup, SketchConfig};
+use hourmark_model::domain::{AppId, Environments, LabelName, LabelValue, MINUTES, Minute, Resolution};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
+use hourmark_query::lacks::{Lacks, Within};
 use hourmark_query::request::Consistency;
 use hourmark_query::request::grid::Grid;
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{EventFilter, SCAN_TIME_MAX, Scan, filters};
-use hourmark_result_rows::SloResponse;
-use hourmark_scan::{AppFilter, SeriesRollups, Spans};
+use hourmark_result_rows::Coverage;
+use hourmark_scan::{AppFilter, LabelFilter, SeriesRollups, Spans, TimeFilter};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 /// The memory of one budget, as a value and as JSON, with the longest name of an app.
-const BUDGET_BYTES: usize = 768;
+const BUDGET_BYTES: usize = 1024;
 
 /// The apps whose budgets are wanted.
 #[derive(Clone, Copy)]
@@ -29,9 +32,10 @@ pub enum Wanted<'a> {
     Within(Option<&'a Scope>),
 }
 
-/// Returns the budgets of each listed objective, the least remaining first. `all` also has the objectives that can override these.
+/// Returns the budgets of each listed objective, the worst first. `all` also has the objectives that can override these.
 ///
-/// The listed objectives must concern the wanted apps. An app without requests has a budget only if it is wanted or named by itself.
+/// The listed objectives must concern the wanted apps. An app that neither has nor lacks requests has a budget only if it is
+/// wanted or named by itself.
 pub async fn budgets(
     query: &Query,
     listed: &[Objective],
@@ -45,7 +49,8 @@ pub async fn budgets(
         for objective in listed {
             let range =
                 TimeRange::of(&period, query.conditions().now()).with_schedule(objective.service_hours.clone())?;
-            let read = |grid| budgets_of(query, objective, all, wanted, &period, &range, grid);
+            let reading = Reading::begin(query, objective, all, wanted, &period).await?;
+            let read = |grid| reading.budgets(&range, grid);
             // Service hours are exact wherever minutes are stored, even if the ends of the range had to be rounded.
             let budgets = match objective.service_hours {
                 Some(_) => query.on_finest_grid(read).await?,
@@ -62,75 +67,176 @@ pub async fn budgets(
     tokio::time::timeout(SCAN_TIME_MAX, Box::pin(read_all)).await.map_err(too_long)?
 }
 
-/// `range` is `period` with the objective's service hours, which are rounded to `grid`.
-async fn budgets_of(
-    query: &Query,
-    objective: &Objective,
-    all: &Arc<[Objective]>,
-    wanted: Wanted<'_>,
-    period: &Range<Minute>,
-    range: &TimeRange,
-    grid: Grid,
-) -> Result<Vec<AppBudget>, Error> {
-    let target = &objective.target;
-    let (apps, only_app) = match wanted {
-        Wanted::App(app) => (vec![AppFilter::named(app)], Some(app.as_str())),
-        Wanted::Within(scope) if target.is_prefix => (filters(scope, &target.app, ""), None),
-        Wanted::Within(_) => {
-            let named = AppFilter::new(target.app.clone(), false);
-            (vec![named], Some(target.app.as_str()))
-        }
-    };
-    // Rounded, because a month with a change of clocks is an hour longer or shorter.
-    let days = (period.end.0 - period.start.0 + 12 * MINUTES) / (24 * MINUTES);
-    let filter = EventFilter { route: target.route.clone(), label: target.label(), outcome: None };
-    let periods = Spans(Vec::from_iter(Some(period.clone()).filter(|period| !period.is_empty())));
-    let scan = range.restrict(Scan::new(apps, periods, Reduction::Apps).filtered(&filter), grid);
-    let mut pages = query.pages(scan, &Consistency::Linearizable).await?;
-    let mut budgets = Vec::new();
-    while let Some((page, _)) = pages.try_next().await? {
-        let objective = objective.clone();
-        let all = all.clone();
-        let sketch = query.settings().sketch.clone();
-        let of_page = move || {
-            let of_app = |series: &SeriesRollups| {
-                let rollup = series.of(0).filter(|_| objective.applies_to(series.app.as_str(), &all))?;
-                Some(AppBudget { app_id: series.app.to_string(), budget: budget(&objective, rollup, days, &sketch) })
-            };
-            page.series.iter().filter_map(of_app).collect::<Vec<_>>()
-        };
-        budgets.extend(query.compute(of_page).await);
-    }
-    if let Some(app) = only_app.filter(|_| budgets.is_empty()) {
-        budgets.push(AppBudget { app_id: app.to_owned(), budget: ErrorBudget { days, ..ErrorBudget::default() } });
-    }
-    let is_rounded = range.selected(grid).is_some_and(|selected| selected.rounding.is_some());
-    budgets.iter_mut().for_each(|app| app.budget.hours_rounded = is_rounded);
-    let remaining = |app: &AppBudget| app.budget.remaining.unwrap_or(1.0);
-    budgets
-        .sort_by(|one, other| remaining(one).total_cmp(&remaining(other)).then_with(|| one.app_id.cmp(&other.app_id)));
-    Ok(budgets)
+/// What the scans of one objective share.
+struct Reading<'a> {
+    query: &'a Query,
+    objective: &'a Objective,
+    all: &'a Arc<[Objective]>,
+    apps: Vec<AppFilter>,
+    /// The app that has a budget even without requests.
+    only_app: Option<&'a str>,
+    period: &'a Range<Minute>,
+    environments: Environments,
+    /// Whether the apps must be read by environment.
+    has_staging: bool,
 }
 
-fn budget(objective: &Objective, rollup: &Rollup, days: u32, sketch: &SketchConfig) -> ErrorBudget {
-    let count = rollup.count();
-    let unjudged = ErrorBudget {
-        days,
-        count,
-        without_outcome: Some(count - rollup.outcome_count()).filter(|count| *count > 0),
-        from_buckets: rollup.buckets().is_some(),
-        ..ErrorBudget::default()
-    };
-    let Some(good) = objective.count_good(rollup, sketch) else { return unjudged };
-    let SloResponse { state, spent, .. } = SloResponse::new(objective.percent / 100.0, good, count);
-    ErrorBudget {
-        bad_count: count - good.count,
-        bad_count_low: (good.high > good.count).then(|| count - good.high),
-        bad_count_high: (good.low < good.count).then(|| count - good.low),
-        remaining: Some(1.0 - spent),
-        state: Some(state),
-        ..unjudged
+impl<'a> Reading<'a> {
+    async fn begin(
+        query: &'a Query,
+        objective: &'a Objective,
+        all: &'a Arc<[Objective]>,
+        wanted: Wanted<'a>,
+        period: &'a Range<Minute>,
+    ) -> Result<Reading<'a>, Error> {
+        let target = &objective.target;
+        let (apps, only_app) = match wanted {
+            Wanted::App(app) => (vec![AppFilter::named(app)], Some(app.as_str())),
+            Wanted::Within(scope) if target.is_prefix => (filters(scope, &target.app, ""), None),
+            Wanted::Within(_) => (vec![AppFilter::new(target.app.clone(), false)], Some(target.app.as_str())),
+        };
+        let environments = query.conditions().environments();
+        let reading = Reading { query, objective, all, apps, only_app, period, environments, has_staging: false };
+        Ok(Reading { has_staging: reading.may_have_staging().await?, ..reading })
     }
+
+    /// Returns whether the hours of the period may have requests that the objective leaves out. Only whole apps have 15-minute windows,
+    /// so reading by environment without need would round the period and the service hours further.
+    async fn may_have_staging(&self) -> Result<bool, Error> {
+        if self.objective.target.environment.is_some() {
+            return Ok(false);
+        }
+        let hours = spans(Minute::of(self.period.start.hour())..Minute::of(self.period.end.next_hour()));
+        let labels = LabelFilter::Each(LabelName::environment());
+        let scan = Scan { labels, ..Scan::new(self.apps.clone(), hours, Reduction::Groups) };
+        let may_be_staging = |series: &SeriesRollups| {
+            let is_doubtful = |name: &LabelValue| is_other(name) || self.leaves_out(&series.app, name);
+            series.route.as_ref().is_some_and(is_doubtful) && self.applies_to(&series.app)
+        };
+        let mut pages = self.query.pages(scan, &Consistency::Linearizable).await?;
+        while let Some((page, _)) = pages.try_next().await? {
+            if page.series.iter().any(may_be_staging) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// `range` is the period with the objective's service hours, which are exact as far as `grid` allows.
+    async fn budgets(&self, range: &TimeRange, grid: Grid) -> Result<Vec<AppBudget>, Error> {
+        let hours_rounded = range.selected(grid).is_some_and(|selected| selected.rounding.is_some());
+        let outer_times = range.outer_times_in(self.period, grid);
+        let outer = self.spending(outer_times.clone()).await?;
+        let (inner, rounded) = match hours_rounded {
+            true => (
+                &self.spending(range.inner_times_in(self.period, grid)).await?,
+                &self.spending(range.times_in(self.period, grid)).await?,
+            ),
+            false => (&outer, &outer),
+        };
+        let periods = spans(self.period.clone());
+        let lacks = self.query.lacks(&self.apps, &periods, &outer_times, &Consistency::Linearizable).await?;
+
+        // Rounded, because a month with a change of clocks is an hour longer or shorter.
+        let days = (self.period.end.0 - self.period.start.0 + 12 * MINUTES) / (24 * MINUTES);
+        let empty = ErrorBudget { days, hours_rounded, ..ErrorBudget::default() };
+        let apps: BTreeSet<&AppId> = outer.keys().chain(lacks.apps().filter(|app| self.applies_to(app))).collect();
+        let mut budgets = Vec::new();
+        for app in apps {
+            let [inner, rounded, outer] = [inner, rounded, &outer].map(|all| all.get(app).copied().unwrap_or_default());
+            let budget = self.budget(app, &InService { inner, rounded, outer }, &lacks);
+            if budget.state.is_some() || budget.staging_count.is_some() {
+                budgets
+                    .push(AppBudget { app_id: app.to_string(), budget: ErrorBudget { days, hours_rounded, ..budget } });
+            }
+        }
+        if let Some(app) = self.only_app.filter(|_| budgets.is_empty()) {
+            budgets.push(AppBudget { app_id: app.to_owned(), budget: empty });
+        }
+        // The sort is stable, so equal budgets stay in the order of their names.
+        budgets.sort_by(|one, other| one.budget.worst_first(&other.budget));
+        Ok(budgets)
+    }
+
+    fn budget(&self, app: &AppId, spending: &InService, lacks: &Lacks) -> ErrorBudget {
+        let within = Within { app: Some(app), place: None };
+        // A source that has read nothing of the period has not shown that the app was idle.
+        let uncounted = lacks.missing(within, spending.rounded.count().max(1));
+        let budget = spending.budget(self.objective.percent, uncounted);
+        let without_outcome = budget.without_outcome.unwrap_or(0);
+        let coverage = Coverage { without_outcome, ..lacks.coverage(within, []).unwrap_or_default() };
+        ErrorBudget { coverage: coverage.unless_complete(), ..budget }
+    }
+
+    /// Returns the spending of each app that has requests for the objective in these times.
+    async fn spending(&self, times: TimeFilter) -> Result<BTreeMap<AppId, Spending>, Error> {
+        let target = &self.objective.target;
+        let whole = Scan { times, ..Scan::new(self.apps.clone(), spans(self.period.clone()), Reduction::Apps) };
+        let own =
+            whole.clone().filtered(&EventFilter { route: target.route.clone(), label: target.label(), outcome: None });
+        let by_environment = Scan { labels: LabelFilter::Each(LabelName::environment()), ..whole };
+        if !self.has_staging {
+            return Ok(self.counts(own).await?.into_iter().map(|(app, own)| (app, Spending::of(own.total))).collect());
+        }
+        if target.route.is_none() {
+            let apps = self.counts(by_environment).await?;
+            return Ok(apps.into_iter().map(|(app, counts)| (app, Spending::of_app(counts))).collect());
+        }
+        // The apps are read last, so that they have every request of their routes.
+        let routes = self.counts(own).await?;
+        let apps = self.counts(by_environment).await?;
+        let of_route = |(app, route): (AppId, AppCounts)| {
+            let spending = Spending::of_route(route.total, apps.get(&app).copied().unwrap_or_default());
+            (app, spending)
+        };
+        Ok(routes.into_iter().map(of_route).collect())
+    }
+
+    /// Runs a scan, and judges the requests of the apps that the objective applies to.
+    async fn counts(&self, scan: Scan) -> Result<BTreeMap<AppId, AppCounts>, Error> {
+        let mut pages = self.query.pages(scan, &Consistency::Linearizable).await?;
+        let mut apps: BTreeMap<AppId, AppCounts> = BTreeMap::new();
+        while let Some((page, _)) = pages.try_next().await? {
+            let objective = self.objective.clone();
+            let all = self.all.clone();
+            let sketch = self.query.settings().sketch.clone();
+            let judge_page = move || {
+                let judge = |series: SeriesRollups| {
+                    let rollup = series.of(0).filter(|_| objective.applies_to(series.app.as_str(), &all))?;
+                    let counts = Counts::of(&objective, rollup, &sketch);
+                    Some((series.app, series.route, counts))
+                };
+                page.series.into_iter().filter_map(judge).collect::<Vec<_>>()
+            };
+            for (app, environment, counts) in self.query.compute(judge_page).await {
+                let sums = apps.entry(app.clone()).or_default();
+                let sum = match &environment {
+                    None => &mut sums.total,
+                    Some(name) if is_other(name) => &mut sums.other,
+                    Some(name) if self.leaves_out(&app, name) => &mut sums.staging,
+                    Some(_) => &mut sums.production,
+                };
+                *sum = sum.plus(counts);
+            }
+        }
+        Ok(apps)
+    }
+
+    fn applies_to(&self, app: &AppId) -> bool {
+        self.objective.applies_to(app.as_str(), self.all)
+    }
+
+    fn leaves_out(&self, app: &AppId, environment: &LabelValue) -> bool {
+        self.objective.leaves_out(app.as_str(), environment.as_str(), &self.environments)
+    }
+}
+
+fn is_other(environment: &LabelValue) -> bool {
+    environment.as_str() == LabelValue::OTHER
+}
+
+fn spans(period: Range<Minute>) -> Spans {
+    Spans(Vec::from_iter(Some(period).filter(|period| !period.is_empty())))
 }
 
 #[cfg(test)]
@@ -140,7 +246,6 @@ mod tests {
     use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, Route};
     use hourmark_model::schedule::Schedule;
     use hourmark_query_testing::{Fake, app};
-    use hourmark_result_rows::SloState;
 
     const HOUR: Hour = Hour(498_715);
 
@@ -168,7 +273,8 @@ mod tests {
         let found = budgets(&fake.query(), objectives, &objectives.into(), wanted, period).await.unwrap();
         let text = |AppBudget { app_id, budget }: &AppBudget| {
             let rounded = if budget.hours_rounded { " rounded" } else { "" };
-            format!("{app_id} {}/{} {:?}{rounded}", budget.bad_count, budget.count, budget.remaining)
+            let why = budget.undecided_reason.map(|why| format!(" {}", why.name())).unwrap_or_default();
+            format!("{app_id} {}/{} {:?}{rounded}{why}", budget.bad_count, budget.count, budget.remaining)
         };
         found.iter().map(|budgets| budgets.iter().map(text).collect()).collect()
     }
@@ -195,8 +301,10 @@ mod tests {
             ("20-21", "Europe/Berlin", "shop-a 0/1 Some(1.0)"),
             ("21-6", "Europe/Berlin", "shop-a 1/1 Some(-1.0)"),
             ("9-17", "UTC", "shop-a 0/0 None"),
-            // Without minutes, 19:30 to 20:30 in UTC becomes the next whole hour.
-            ("1-2", "Asia/Kolkata", "shop-a 1/1 Some(-1.0) rounded"),
+            // The success is in the hour from 19:00 in UTC, and the failure in the next one. Neither hour has minutes.
+            ("1-2", "Asia/Kolkata", "shop-a 1/1 None rounded cut_hours"),
+            ("2-4", "Asia/Kolkata", "shop-a 0/0 None rounded cut_hours"),
+            ("22-1", "Asia/Kolkata", "shop-a 0/1 Some(1.0) rounded"),
         ] {
             let service_hours = Schedule::new(hours.parse().ok(), None, zone.parse().unwrap());
             let objectives = [Objective { service_hours, ..objective("shop-a", "") }];
@@ -211,43 +319,6 @@ mod tests {
         for wanted in [Wanted::Within(Some(&scope)), Wanted::App(&app("shop-a"))] {
             assert_eq!(listed(&objectives, wanted, Minute::all_of(HOUR)).await, [["shop-a 0/1 Some(1.0)"]]);
         }
-    }
-
-    /// `requests`: how many, their time in ms, and their status.
-    fn budget_of(percent: f64, below_ms: Option<u64>, requests: &[(usize, u64, Option<u64>)]) -> ErrorBudget {
-        let (mut rollup, sketch) = (Rollup::default(), SketchConfig::default());
-        let time = |ms| ResponseTime(ms * 1_000_000);
-        for (count, ms, status) in requests {
-            rollup.record_with(Outcome::new(*status, None), std::iter::repeat_n(time(*ms), *count), 0, &sketch);
-        }
-        budget(&Objective { percent, below: below_ms.map(time), ..objective("shop", "") }, &rollup, 30, &sketch)
-    }
-
-    #[test]
-    fn requests_near_the_limit_leave_the_objective_undecided() {
-        let near = budget_of(99.0, Some(300), &[(949, 50, Some(200)), (50, 301, Some(200)), (1, 900, Some(200))]);
-        assert_eq!(
-            (near.state, near.bad_count_low, near.bad_count_high),
-            (Some(SloState::WithinBounds), Some(1), Some(51))
-        );
-        let beyond = budget_of(99.0, Some(300), &[(950, 50, Some(200)), (50, 320, Some(200))]);
-        assert_eq!((beyond.state, beyond.remaining, beyond.bad_count_high), (Some(SloState::Missed), Some(-4.0), None));
-    }
-
-    #[test]
-    fn an_objective_that_is_met_exactly_is_met() {
-        let exact = budget_of(99.9, None, &[(999, 50, Some(200)), (1, 50, Some(500))]);
-        assert_eq!((exact.state, exact.remaining), (Some(SloState::Met), Some(0.0)));
-    }
-
-    #[test]
-    fn requests_without_an_outcome_are_judged_only_by_a_limit() {
-        let unjudged = budget_of(99.9, None, &[(4, 50, None)]);
-        assert_eq!((unjudged.state, unjudged.remaining, unjudged.without_outcome), (None, None, Some(4)));
-        let mostly_unknown = budget_of(99.9, None, &[(990, 50, None), (10, 50, Some(200))]);
-        assert_eq!((mostly_unknown.state, mostly_unknown.bad_count_high), (Some(SloState::WithinBounds), Some(990)));
-        let timed = budget_of(99.9, Some(300), &[(4, 50, None)]);
-        assert_eq!((timed.state, timed.without_outcome), (Some(SloState::Met), Some(4)));
     }
 
     #[tokio::test]

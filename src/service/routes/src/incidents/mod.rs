@@ -9,6 +9,7 @@ mod links;
 mod mutes;
 mod objectives;
 mod receivers;
+mod spending;
 
 use axum::extract::Request;
 use axum::http::StatusCode;

@@ -13,11 +13,10 @@ use hourmark_model::domain::{AppId, Hour, Label, LabelName, Minute, NS_PER_MS, R
 use hourmark_model::schedule::Schedule;
 use hourmark_model::zone::Zone;
 use hourmark_query::gaps::OutOfScope;
-use hourmark_query::request::time_range::HOURS_ROUNDED;
 use hourmark_query_routes::parameters::{DATE, FROM, HOUR, LAST, TO, TZ, time_range};
 use hourmark_query_routes::replies::{TIMED_OUT, with_quarantine};
 use hourmark_query_routes::respond::{json_response, to_problem};
-use hourmark_result_rows::{Caveats, Cut, Gap, GapReason, Times};
+use hourmark_result_rows::{Caveats, Cut, Times};
 use hourmark_server::access::Caller;
 use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, Payload, Reply, Tag, Verb, boxed};
 use hourmark_server::http::{Problem, read_json};
@@ -151,13 +150,10 @@ async fn list_objectives(
         read(Minute::of(Hour(now.0.saturating_sub(BUDGET_HOURS)))..Minute::all_of(now).end, None).await
     };
     let (Times { from, to }, cut, found) = found.map_err(|error| to_problem(&error))?;
-    let mut gaps = Vec::from_iter(OutOfScope::Requests.gap(caller.0.scope()).filter(|_| app.is_none()));
-    if found.iter().flatten().any(|app| app.budget.hours_rounded) {
-        gaps.push(Gap::new(GapReason::Rounding, HOURS_ROUNDED));
-    }
+    let gaps = Vec::from_iter(OutOfScope::Requests.gap(caller.0.scope()).filter(|_| app.is_none()));
     let objectives = listed.iter().zip(found).map(|(objective, budgets)| ObjectiveStatus {
         definition: definition(objective, &budgets, &caller),
-        budget: budgets.first().filter(|_| app.is_some()).map(|first| first.budget),
+        budget: budgets.first().filter(|_| app.is_some()).map(|first| first.budget.clone()),
         budgets: has_range.then_some(budgets),
     });
     let list = ObjectiveList {

@@ -65,10 +65,10 @@ pub fn worse<'a>(rows: impl Iterator<Item = &'a Row>, stopped: impl Iterator<Ite
     let items = stopped.chain(changes.into_iter().map(|(_, item)| item)).collect();
     let command = "top --compare previous --by p95_change";
     let mut section = listed(WORSE, items, Vec::new(), "No app or route is worse beyond chance.", command);
-    let verdict = |row: &Row| row.context.change.as_ref()?.verdict;
+    let verdict = |row: &Row| row.context.change.as_ref()?.judgement();
     let undecided = rows.values().filter(|row| verdict(row).is_none_or(|verdict| verdict.doubt().is_some())).count();
     if undecided > 0 {
-        let why = "they are new, or chance, few requests or coarse buckets can hide a change";
+        let why = "they are new, or chance, few or missing requests, or coarse buckets can hide a change";
         section.notes.push(format!("{undecided} of {} apps and routes are undecided: {why}.", rows.len()));
     }
     section
@@ -93,7 +93,7 @@ pub fn objectives(list: &ObjectiveList, selection: &Selection, clock: &Clock) ->
         let definition = line.definition;
         let limit = definition.below_ms.map(|ms| format!(" below {ms} ms")).unwrap_or_default();
         let goal = format!("{}%{limit}{}", definition.objective, slo::during(definition));
-        let detail = format!("{goal}: {}", slo::describe_spending(line.budget, ""));
+        let detail = format!("{goal}: {}", slo::describe_spending(line, ""));
         Item { status, tone, subject: name(&line.apps(), definition.route.as_deref()), detail }
     };
     let mut lines = slo::lines(list);
@@ -105,7 +105,7 @@ pub fn objectives(list: &ObjectiveList, selection: &Selection, clock: &Clock) ->
     listed("Objectives", items, gaps(&list.caveats, clock), "No objective applies to these apps.", "slo list")
 }
 
-/// Lists the warnings about requests that the cluster is not counting, if there are any.
+/// Lists the warnings about services that send request histograms, but have no events.
 pub fn uncounted(warnings: Vec<String>) -> Option<Section> {
     let item = |subject| Item { status: "Warning", tone: Tone::Warn, subject, detail: String::new() };
     let items = Vec::from_iter(warnings.into_iter().map(item));

@@ -6,7 +6,7 @@
 
 mod selected;
 
-pub use selected::{HOURS_ROUNDED, ScheduleParameters};
+pub use selected::ScheduleParameters;
 
 use super::calendar::Day;
 use super::grid::Grid;

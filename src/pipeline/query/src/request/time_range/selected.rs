@@ -19,7 +19,7 @@ const RANGE_YEARS_MAX: u64 = 10;
 const RANGE_MS_MAX: u64 = RANGE_YEARS_MAX * 366 * 24 * MS_PER_HOUR;
 
 /// The text of [`SelectedTime::rounding`].
-pub const HOURS_ROUNDED: &str = "Some selected hours begin and end at the next whole hour of UTC instead, because their minutes are \
+const HOURS_ROUNDED: &str = "Some selected hours begin and end at the next whole hour of UTC instead, because their minutes are \
                                  not stored. To keep new data of whole apps exact, run `hourmark settings --window 15m`.";
 
 /// The parameters that select a part of each week.
@@ -68,11 +68,30 @@ impl TimeRange {
     }
 
     /// Returns the windows that its schedule selects among these minutes, which may lie outside the range.
-    pub(crate) fn times_in(&self, minutes: &Range<Minute>, grid: Grid) -> TimeFilter {
+    pub fn times_in(&self, minutes: &Range<Minute>, grid: Grid) -> TimeFilter {
+        self.rounded(minutes, |part| grid.ceil(part.start.start())..grid.ceil(part.end.start()))
+    }
+
+    /// Like [`TimeRange::times_in`], but returns only the windows of which the schedule selects every minute.
+    pub fn inner_times_in(&self, minutes: &Range<Minute>, grid: Grid) -> TimeFilter {
+        self.rounded(minutes, |part| grid.ceil(part.start.start())..grid.floor(part.end.start()))
+    }
+
+    /// Like [`TimeRange::times_in`], but returns all windows of which the schedule selects any minute.
+    pub fn outer_times_in(&self, minutes: &Range<Minute>, grid: Grid) -> TimeFilter {
+        // Two parts share a window if a change of the clocks shortens the pause between them.
+        let mut end = Minute(0);
+        self.rounded(minutes, |part| {
+            let start = grid.floor(part.start.start()).max(end);
+            end = grid.ceil(part.end.start());
+            start..end
+        })
+    }
+
+    fn rounded(&self, minutes: &Range<Minute>, round: impl FnMut(Range<Minute>) -> Range<Minute>) -> TimeFilter {
         let Some(schedule) = &self.schedule else { return TimeFilter::default() };
         let hours = Minute::of(minutes.start.hour())..Minute::of(minutes.end.next_hour());
-        let parts = schedule.parts_of(hours).into_iter();
-        TimeFilter::new(parts.map(|part| grid.ceil(part.start.start())..grid.ceil(part.end.start())))
+        TimeFilter::new(schedule.parts_of(hours).into_iter().map(round))
     }
 
     /// Returns what its schedule selects of it, if it has one.

@@ -9,6 +9,8 @@ import { card, dropdown } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
 import { OBJECTIVE_LIMITS, currentState, filterOf, go, link, subjectLink } from "./state.js";
 
+const STAGING_NOTE = " Unlike the budget above, a saved objective leaves out staging.";
+
 /** @param {State} state @returns {Source<ObjectiveList | undefined>} */
 export function objectivesSource({ app }) {
   return {
@@ -180,7 +182,7 @@ function sloCard(state, summary, stored, environments) {
         environmentField(state, stored, environments),
       ),
       h("div", {}, summary && errorBudget(summary, isChosen ? "chosen" : "example")),
-      h("p.remark.actions", {}, save, savingText(current)),
+      h("p.remark.actions", {}, save, savingText(current), environments.length > 0 && !target.environment && STAGING_NOTE),
     ),
   );
 }

@@ -31,10 +31,10 @@ interface Statistics {
   from_buckets?: boolean;
   histogram?: Bucket[];
   below?: { limit_ms: number };
-  slo?: { state: BudgetState; undecided_reason?: string; budget: number; spent: number; spent_low: number; spent_high: number };
+  slo?: { state: BudgetState; undecided_reason?: UndecidedReason; budget: number; spent: number; spent_low: number; spent_high: number };
 }
 type Verdict = "worse" | "better" | "undecided_buckets" | "undecided_few_requests" | "undecided_chance" | "same";
-type UndecidedReason = "bounds" | "unknown_outcomes" | "lost_requests" | "lagging_source" | "cut_hours";
+type UndecidedReason = "bounds" | "unknown_outcomes" | "lost_requests" | "lagging_source" | "mixed_environments" | "cut_hours";
 interface Change {
   ratio: number | null;
   direction: "higher" | "lower" | "within_bounds";
@@ -225,9 +225,9 @@ interface Budget {
   remaining: number | null;
   state?: BudgetState;
   without_outcome?: number;
-  undecided_reason?: string;
+  undecided_reason?: UndecidedReason;
   staging_count?: number;
-  coverage?: { lost?: number };
+  coverage?: Coverage;
 }
 type BudgetState = "met" | "missed" | "within_bounds";
 interface BudgetedObjective extends ObjectiveStatus {

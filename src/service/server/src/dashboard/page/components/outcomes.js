@@ -9,10 +9,20 @@ import { totalCount } from "./timeline.js";
 import { card, meter, placeholder } from "./widgets.js";
 
 export const BUDGET_ESTIMATE_NOTE =
-  "≈ marks estimates: some requests are too near the limit to tell, share a histogram bucket with it, or have no outcome.";
+  "≈ marks estimates: some requests are too near the limit to tell, have no outcome, were lost, or may not count for the objective.";
 
 /** The tone and the word for the server's verdict on an objective. @type {Record<BudgetState, [string, string]>} */
 export const BUDGET_VERDICTS = { met: ["good", "Met"], missed: ["bad", "Missed"], within_bounds: ["warn", "Undecided"] };
+
+/** Why an objective is undecided. @type {Record<string, string>} */
+const UNDECIDED_REASONS = {
+  bounds: "The estimate is not precise enough",
+  unknown_outcomes: "Requests without an outcome may have failed",
+  lost_requests: "Lost requests may have failed",
+  lagging_source: "A source has not read all requests yet",
+  mixed_environments: "Some requests may be in staging",
+  cut_hours: "The service hours cut stored hours",
+};
 
 const STATUS_ROWS_MAX = 6;
 /** From the bottom of the chart to its top. @type {Record<string, string>} */
@@ -97,9 +107,24 @@ function budgetMeter(spent, tone, verdict, mark) {
   return [h("p", {}, remaining, words, h(`span.chip.${tone}`, {}, verdict)), meter(1 - spent, tone)];
 }
 
-/** Returns the mark for a budget whose bad requests are estimated. @param {Budget} budget */
-export function budgetMark(budget) {
-  return (budget.bad_count_low ?? budget.bad_count_high) === undefined ? "" : "≈";
+/** @param {string | undefined} reason */
+export function undecidedText(reason) {
+  return UNDECIDED_REASONS[reason ?? "bounds"] ?? "Some requests are not known";
+}
+
+/** Takes the place of the meter, because nobody knows how much remains. @param {string | undefined} reason */
+function undecidedLine(reason) {
+  return h("p", {}, `${undecidedText(reason)}.`, h("span.chip.warn", {}, BUDGET_VERDICTS.within_bounds[1]));
+}
+
+/** Returns the mark for a budget whose requests are estimated. @param {Budget} budget @param {ObjectiveTarget} target */
+export function budgetMark(budget, { route }) {
+  return (budget.bad_count_low ?? budget.bad_count_high) !== undefined || (route && budget.staging_count) ? "≈" : "";
+}
+
+/** Says that a budget leaves out staging. @param {Budget} budget @param {ObjectiveTarget} target */
+export function stagingText({ staging_count: staging, count }, { route }) {
+  return staging ? `${route && count ? "with up to" : "without"} ${whole(staging)} in staging` : "";
 }
 
 /** @param {number} low @param {number} high */
@@ -128,7 +153,7 @@ export function errorBudget(statistics, origin) {
   return h(
     "div.budget",
     {},
-    budgetMeter(slo.spent, tone, verdict, mark),
+    slo.state === "within_bounds" ? undecidedLine(slo.undecided_reason) : budgetMeter(slo.spent, tone, verdict, mark),
     h("p", {}, `${badShare} failed or were too slow, and ${allowed}.`, boundsText(low, high)),
     rejected > 0 && h("p", {}, `${percent(rejected)} had a 4xx status, which by default is not a failure.`),
     mark && h("p", {}, BUDGET_ESTIMATE_NOTE),
@@ -155,27 +180,26 @@ export function serviceHoursText({ service_hours: service }) {
 export function storedBudget(status, actions) {
   const { budget } = status;
   const title = h("p", {}, h("b", {}, h("bdi", {}, scopeText(status))), `: ${goalText(status)}`);
-  if (budget?.remaining == null || !budget.state) {
-    const why = budget?.count
-      ? `None of the ${whole(budget.count)} requests has an outcome, so this objective can never burn. Send a status, or add a time limit.`
-      : budget && `No requests in the last ${budget.days} days.`;
-    return h("div.budget", {}, title, why && h("p", {}, why), actions);
+  const staging = budget?.staging_count ? `, ${stagingText(budget, status)}` : "";
+  if (!budget?.state) {
+    return h("div.budget", {}, title, budget && h("p", {}, `No requests in the last ${budget.days} days${staging}.`), actions);
   }
   const [tone, verdict] = BUDGET_VERDICTS[budget.state];
-  const { bad_count: bad, without_outcome: unknown } = budget;
-  const mark = budgetMark(budget);
+  const { bad_count: bad, without_outcome: unknown, remaining } = budget;
+  const lost = budget.coverage?.lost;
+  const mark = budgetMark(budget, status);
   return h(
     "div.budget",
     {},
     title,
-    budgetMeter(1 - budget.remaining, tone, verdict, mark),
+    remaining === null ? undecidedLine(budget.undecided_reason) : budgetMeter(1 - remaining, tone, verdict, mark),
     h(
       "p",
       {},
-      `${mark}${whole(bad)} of ${whole(budget.count)} requests were bad in the last ${budget.days} days.`,
+      `${mark}${whole(bad)} of ${whole(budget.count)} requests were bad in the last ${budget.days} days${staging}.`,
       boundsText(budget.bad_count_low ?? bad, budget.bad_count_high ?? bad),
-      unknown !== undefined && ` ${whole(unknown)} have no outcome, so their failures are not known.`,
-      budget.hours_rounded && " Older service hours were rounded to whole hours of UTC.",
+      unknown !== undefined && ` ${whole(unknown)} have no outcome: send a status with each event.`,
+      lost !== undefined && ` ${whole(lost)} more could not be counted.`,
     ),
     mark && h("p", {}, BUDGET_ESTIMATE_NOTE),
     actions,

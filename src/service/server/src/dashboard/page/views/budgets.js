@@ -3,7 +3,7 @@
 import { get, unless } from "../api.js";
 import { h } from "../components/dom.js";
 import { HOUR, MINUTE, compact, counted, durationText, growth, percent, spanOf, timeZone, whole } from "../components/format.js";
-import { BUDGET_ESTIMATE_NOTE, BUDGET_VERDICTS, budgetMark, serviceHoursText } from "../components/outcomes.js";
+import { BUDGET_ESTIMATE_NOTE, BUDGET_VERDICTS, budgetMark, serviceHoursText, stagingText, undecidedText } from "../components/outcomes.js";
 import { card, gapsRemark, head, message, meter, nameText, pageHeading, placeholder, table } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
 import { monthDropdown, selectedMonth } from "../months.js";
@@ -29,29 +29,34 @@ function budgetsSource(state) {
   };
 }
 
-/** Returns a row for each app of each objective, with the least remaining first. @param {BudgetList} list @returns {BudgetRow[]} */
+/** Returns a row for each app of each objective, with the worst first. @param {BudgetList} list @returns {BudgetRow[]} */
 function budgetRows({ objectives }) {
   // The objective of a prefix keeps a row even if each matching app is idle, or has an objective that overrides it.
   const idle = { count: 0, bad_count: 0, remaining: null };
+  // An undecided budget comes between the missed and the met ones.
+  const rank = (/** @type {Budget} */ { remaining, state }) => remaining ?? (state ? -Number.MIN_VALUE : Number.MAX_VALUE);
   return objectives
     .flatMap(goal => (goal.budgets.length ? goal.budgets : [idle]).map(budget => ({ goal, budget })))
-    .toSorted((one, other) => (one.budget.remaining ?? Number.MAX_VALUE) - (other.budget.remaining ?? Number.MAX_VALUE));
+    .toSorted((one, other) => rank(one.budget) - rank(other.budget));
 }
 
 /** @param {BudgetRow} row @returns {Child} */
-function budgetSubject({ goal, budget: { app_id: app } }) {
+function budgetSubject({ goal, budget }) {
+  const app = budget.app_id;
   const { prefix, route, environment } = goal;
   const href = subjectLink(app, route ?? "", { label: environment ? `environment:${environment}` : "", tab: "objectives" });
   const scope = [route ? nameText(route) : "All routes", environment && [" in ", nameText(environment)], serviceHoursText(goal)];
-  return [app ? h("a", { href }, nameText(app)) : nameText(`${prefix}*`), " ", h("small", {}, scope)];
+  const staging = stagingText(budget, goal);
+  return [app ? h("a", { href }, nameText(app)) : nameText(`${prefix}*`), " ", h("small", {}, scope, staging && `, ${staging}`)];
 }
 
 /** @param {Budget} budget @param {string} mark of an estimate @returns {Child} */
-function remainingCell({ app_id: app, count, remaining, state }, mark) {
+function remainingCell({ app_id: app, remaining, state, undecided_reason: reason }, mark) {
   if (!app) return h("span.unit", {}, "Applies to no requests");
-  if (remaining === null || !state) return h("span.unit", {}, count ? "No outcomes" : "No requests");
-  if (state === "met") return [mark, percent(remaining), meter(remaining, "good")];
+  if (!state) return h("span.unit", {}, "No requests");
   const [tone, verdict] = BUDGET_VERDICTS[state];
+  if (remaining === null) return [h(`span.chip.${tone}`, {}, verdict), " ", h("small.wraps", {}, undecidedText(reason))];
+  if (state === "met") return [mark, percent(remaining), meter(remaining, "good")];
   const spent = 1 - remaining;
   return [h(`span.chip.${tone}`, {}, verdict), " ", h("small", {}, `${mark}${spent >= 2 ? growth(spent) : percent(spent)} spent`)];
 }
@@ -59,16 +64,16 @@ function remainingCell({ app_id: app, count, remaining, state }, mark) {
 /** @param {BudgetRow} row */
 function budgetRow(row) {
   const { objective, below_ms: belowMs } = row.goal;
-  const { count, bad_count: bad, state } = row.budget;
-  const mark = budgetMark(row.budget);
+  const { count, bad_count: bad, bad_count_low: low = bad, bad_count_high: high = bad, remaining, state } = row.budget;
+  const mark = budgetMark(row.budget, row.goal);
   return h(
     "tr",
     {},
     h("th.wraps", { scope: "row" }, budgetSubject(row)),
     h("td.number", {}, `${objective}% `, belowMs !== null && h("small", {}, `under ${durationText(belowMs)}`)),
-    h("td.number.wide", {}, state ? mark + goodShare(count, bad, objective) : "–"),
+    h("td.number.wide", {}, remaining === null ? "–" : mark + goodShare(count, bad, objective)),
     h("td.number.wide", {}, compact(count)),
-    h("td.number.wide", {}, state || !count ? mark + compact(bad) : "–"),
+    h("td.number.wide", {}, state === "within_bounds" && low < high ? `${compact(low)} to ${compact(high)}` : mark + compact(bad)),
     h("td.number", {}, remainingCell(row.budget, mark)),
   );
 }
@@ -85,11 +90,11 @@ function goodShare(count, bad, objective) {
 /** @param {State} state @param {BudgetRow[]} rows @param {Gap[]} [gaps] */
 function budgetsCard(state, rows, gaps) {
   const missed = rows.filter(({ budget }) => budget.state === "missed").length;
-  const open = rows.filter(({ budget }) => budget.count > 0 && (budget.state ?? "within_bounds") === "within_bounds").length;
+  const open = rows.filter(({ budget }) => budget.state === "within_bounds").length;
   const verdicts = [missed && `${whole(missed)} missed`, open && `${whole(open)} undecided`].filter(Boolean).join(", ");
   const numbers = ["Achieved", "Requests", "Bad requests"].map(label => head(label, "number.wide"));
   const heads = [head("App", ""), head("Objective"), numbers, head("Budget left")];
-  const estimates = rows.some(({ budget }) => budgetMark(budget)) && ` ${BUDGET_ESTIMATE_NOTE}`;
+  const estimates = rows.some(({ budget, goal }) => budgetMark(budget, goal)) && ` ${BUDGET_ESTIMATE_NOTE}`;
   return card(
     `${counted(rows.length, "objective")}, ${verdicts || "none missed"}`,
     monthDropdown(state),
