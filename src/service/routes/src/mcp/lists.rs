@@ -146,8 +146,8 @@ pub async fn objectives(api: &Api, given: Parameters) -> Outcome {
     if rows.is_empty() {
         page.none("No objective applies to any requests in this range.");
     }
-    let header = "A request is bad if it fails, or does not finish within below_ms. An undecided objective may be missed. The app's \
-                  requests in_staging are left out, but the count of a route may include some.\n\
+    let header = "A request is bad if it fails, or does not finish within below_ms. The app's requests in_staging are left out, \
+                  but the count of a route may include some.\n\
                   app,route,environment,objective_%,below_ms,verdict,count,without_outcome,lost,in_staging,bad,bad_lower_bound,\
                   bad_upper_bound,budget_left_%,service_hours";
     page.list(header, &rows, Omitted::NONE, "Name an app.");
