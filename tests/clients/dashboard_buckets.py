@@ -157,7 +157,8 @@ def many_services_and_odd_names_get_their_next_step(page, url):
     histograms = {app: {"switched": False, "advice": None} for app in ready}
     histograms |= {app: {"switched": app == "metered", "advice": advice} for app in ("a", "b", "c", "d", "metered")}
     histograms["soon"] = {"switched": True, "advice": None}
-    listed = {"apps": [*ready, *"abcd", "constructor"], "apps_with_spans": ["soon"], "histograms": histograms}
+    histograms["counted"] = {"switched": True, "advice": advice}
+    listed = {"apps": [*ready, *"abcd", "metered", "constructor"], "apps_with_spans": ["soon"], "histograms": histograms}
     page.route("**/v1/otlp/metrics-only", lambda route: route.fulfill(json=listed))
     open_page(page, f"{url}/#{RANGE}")
     notices = page.locator("#heading .notice")
@@ -171,6 +172,26 @@ def many_services_and_odd_names_get_their_next_step(page, url):
     expect(notices).to_have_text([f"“metered”: {advice}"])
 
 
+def lost_requests_are_shown_also_for_an_app_without_events(page, url):
+    def with_losses(route):
+        top = route.fetch().json()
+        coverage = {"lost": 1200, "lost_by_reason": {"histogram": 1200}}
+        for row in top["apps"]:
+            row["coverage"] = coverage
+        route.fulfill(json=top | {"coverage": coverage | {"lost_by_app": {"<b>gone</b>": 1000}}})
+
+    page.route(re.compile("/v1/top"), with_losses)
+    open_page(page, f"{url}/#{RANGE}")
+    notice = page.locator(".notice.lacks")
+    expect(notice).to_contain_text("could not count 1,200 requests because of rejected telemetry")
+    expect(notice).to_contain_text("“<b>gone</b>” (1,000), other apps (200)")
+    expect(page.locator("th.name .chip", has_text="lost").first).to_be_visible()
+    page.goto(f"{url}/#app=gone&{RANGE}")
+    expect(page.get_by_text("App not found")).to_be_visible()
+    expect(notice).to_contain_text("could not count 1,200 requests")
+    page.unroute_all(behavior="ignoreErrors")
+
+
 TESTS = [
     response_times_from_buckets_are_marked_and_exact_numbers_are_not,
     other_apps_have_no_marks,
@@ -178,6 +199,7 @@ TESTS = [
     a_budget_with_a_limit_above_the_reported_maximum_is_exact,
     an_average_and_a_total_time_without_a_sum_are_marked,
     an_incident_says_that_it_is_from_buckets,
+    lost_requests_are_shown_also_for_an_app_without_events,
     the_advice_of_the_node_is_shown_and_its_command_switches_the_app,
     many_services_and_odd_names_get_their_next_step,
 ]

@@ -208,7 +208,10 @@ fn a_result_shows_what_its_error_rate_leaves_out() {
         eventually(tool, || call(node, "", tool, arguments.clone()).ok().filter(|text| text.contains(expected)))
     };
     let statistics = found("statistics", "Statuses: 200=200 404=100");
-    assert!(statistics.contains("no status or outcome") && statistics.contains(" to now."), "{statistics}");
+    assert!(
+        statistics.contains("The outcome of 1 request is unknown") && statistics.contains(" to now."),
+        "{statistics}"
+    );
     let deploy = found("deploys", "against");
     assert!(
         ["Of the new one: 404=100", "\"/new\",0>101", "\"/old\","].iter().all(|part| deploy.contains(part)),

@@ -124,8 +124,9 @@ fn a_few_successes_keep_the_true_error_rate_and_more_get_a_note() {
         assert_eq!(reported, Some(rate), "{app}");
         let [query, top] =
             ["query", "top --prefix"].map(|words| stderr_of(node, 0, &format!("{words} {app} --date 2026-01-01")));
-        for text in [stderr, query, top] {
-            assert_eq!(text.contains("error rate covers only 200 of 1000 requests"), app == "more", "{text}");
+        assert_eq!(stderr.contains("error rate covers only 200 of 1000 requests"), app == "more", "{stderr}");
+        for text in [query, top] {
+            assert_eq!(text.contains("The outcome of 800 requests is unknown"), app == "more", "{text}");
         }
     }
 }

@@ -311,6 +311,9 @@ fn undo_corrections(response: &mut Value, expected: &Value) {
             all.iter_mut().enumerate().for_each(|(index, one)| undo_corrections(one, &expected[index]))
         }
         Value::Object(fields) => {
+            // Earlier releases have stored no losses, so a coverage can only repeat what `outcome_count` says.
+            let is_derived = |value: &Value| *value == json!({"without_outcome": value["without_outcome"]});
+            fields.retain(|name, value| !(name.ends_with("coverage") && is_derived(value)));
             if expected["from_buckets"] == true {
                 let marks = ["min_unknown", "max_unknown", "sum_estimated"];
                 fields.retain(|name, _| !marks.contains(&name.as_str()) || expected.get(name).is_some());

@@ -1,5 +1,6 @@
 //! What a result says about itself, and the notes that tell it to people. Every reader prints the notes of this file.
 
+use crate::coverage::Coverage;
 use crate::gap::Gap;
 use crate::times::{Cut, Incomplete, SelectedTime, Times};
 use serde::ser::SerializeMap;
@@ -27,6 +28,12 @@ pub struct Caveats {
     /// Present if the time range was rounded to whole windows.
     #[schema(nullable = false)]
     pub cut: Option<Cut>,
+    /// Present if the result lacks requests, or their outcomes.
+    #[schema(nullable = false)]
+    pub coverage: Option<Coverage>,
+    /// The same for the earlier range of a comparison.
+    #[schema(nullable = false)]
+    pub compared_coverage: Option<Coverage>,
 }
 
 /// Words the notes that depend on their reader, such as those with times in its time zone.
@@ -39,6 +46,11 @@ pub trait Wording {
 
     /// Says that the earlier range of a comparison begins before the data.
     fn incomplete(&self, incomplete: &Incomplete) -> String;
+
+    /// Quotes the name of an app, which any sender can choose.
+    fn name(&self, app: &str) -> String {
+        format!("{app:?}")
+    }
 }
 
 /// The notes of a result. A reader takes those that it shows in a special place, and then shows the rest.
@@ -72,7 +84,7 @@ impl Caveats {
 
     /// Returns all that a reader must be told.
     pub fn notes(&self, wording: &dyn Wording) -> Notes {
-        let Caveats { gaps, compared: _, compared_incomplete, selected, cut } = self;
+        let Caveats { gaps, compared: _, compared_incomplete, selected, cut, coverage, compared_coverage } = self;
         let own = [
             (Topic::Range, cut.as_ref().and_then(|cut| wording.cut(cut))),
             (Topic::Hours, selected.as_ref().and_then(|selected| wording.selected(selected))),
@@ -80,17 +92,26 @@ impl Caveats {
             (Topic::Comparison, compared_incomplete.as_ref().map(|incomplete| wording.incomplete(incomplete))),
         ];
         let own = own.into_iter().filter_map(|(topic, text)| Some(Note { topic, text: text? }));
-        Notes(own.chain(gaps.iter().map(|gap| Note { topic: Topic::Gap, text: gap.detail.clone() })).collect())
+        let earlier = compared_coverage.iter().flat_map(|coverage| coverage.sentences_in(" in the earlier range"));
+        let earlier = earlier.map(|text| Note { topic: Topic::Comparison, text });
+        let mut lacking = Vec::from_iter(gaps.iter().map(|gap| gap.detail.clone()));
+        if let Some(coverage) = coverage {
+            lacking.extend(coverage.sentences());
+            lacking.extend(coverage.sentence_of_apps(|app| wording.name(app)));
+        }
+        Notes(own.chain(earlier).chain(lacking.into_iter().map(|text| Note { topic: Topic::Gap, text })).collect())
     }
 
     /// Adds the fields that are set to a JSON object. The order is released, so a new field comes last.
     pub fn write<M: SerializeMap>(&self, object: &mut M) -> Result<(), M::Error> {
-        let Caveats { gaps, compared, compared_incomplete, selected, cut } = self;
+        let Caveats { gaps, compared, compared_incomplete, selected, cut, coverage, compared_coverage } = self;
         write_some(object, "gaps", (!gaps.is_empty()).then_some(gaps))?;
         write_some(object, "compared", compared.as_ref())?;
         write_some(object, "compared_incomplete", compared_incomplete.as_ref())?;
         write_some(object, "selected", selected.as_ref())?;
-        write_some(object, "cut", cut.as_ref())
+        write_some(object, "cut", cut.as_ref())?;
+        write_some(object, "coverage", coverage.as_ref())?;
+        write_some(object, "compared_coverage", compared_coverage.as_ref())
     }
 
     /// Serializes them for the results that were released with `cut` before the other fields.
@@ -140,7 +161,8 @@ mod tests {
     const ALL: &str = concat!(
         r#"{"gaps":[{"reason":"scope","detail":"Some apps."}],"compared":{"from":"a","to":"b"},"#,
         r#""compared_incomplete":{"reason":"retention","data_from":"c"},"selected":{"seconds":1,"rounding":"rounded"},"#,
-        r#""cut":{"asked":{"from":"d","to":"e"},"answered":{"from":"f","to":"g"},"window":"1h"}}"#
+        r#""cut":{"asked":{"from":"d","to":"e"},"answered":{"from":"f","to":"g"},"window":"1h"},"#,
+        r#""coverage":{"without_outcome":2},"compared_coverage":{"lost":1,"lost_by_reason":{"later":1}}}"#
     );
 
     struct Names;
@@ -171,6 +193,24 @@ mod tests {
         let mut notes = serde_json::from_str::<Caveats>(ALL).unwrap().notes(&Names);
         assert_eq!(Vec::from_iter(notes.take(Topic::Hours).map(|note| note.text)), ["selected", "rounded"]);
         let rest = Vec::from_iter(notes.rest().map(|note| note.to_string()));
-        assert_eq!(rest, ["note: cut", "note: incomplete", "note: Some apps."]);
+        let expected = [
+            "note: cut",
+            "note: incomplete",
+            "note: Hourmark could not count 1 request in the earlier range (later).",
+            "note: Some apps.",
+            "note: The outcome of 2 requests is unknown, so errors may be missing.",
+        ];
+        assert_eq!(rest, expected);
+    }
+
+    #[test]
+    fn the_notes_name_the_apps_that_have_lost_requests() {
+        let json = r#"{"coverage":{"lost":9,"lost_by_reason":{"skipped":9},"lost_by_app":{"shop":7}}}"#;
+        let mut notes = serde_json::from_str::<Caveats>(json).unwrap().notes(&Names);
+        let expected = [
+            "Hourmark could not count 9 requests that a source has skipped. See `hourmark source list`.",
+            r#"The uncounted requests belong to "shop" (7), other apps (2)."#,
+        ];
+        assert_eq!(Vec::from_iter(notes.take(Topic::Gap).map(|note| note.text)), expected);
     }
 }

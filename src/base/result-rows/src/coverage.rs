@@ -112,8 +112,9 @@ impl Coverage {
             let why = match reason.as_str() {
                 "invalid" => "because of invalid events. The responses to the sender name the errors.",
                 "time" => "because of times that are too old or too far ahead. Check the sender's clock.",
-                "histogram" => "because of rejected telemetry. `hourmark status` names the instance and the cause.",
+                "histogram" => "because of rejected telemetry. If it is recent, `hourmark status` names the cause.",
                 "skipped" => "that a source has skipped. See `hourmark source list`.",
+                "sampled" => "or more, because no root span has their sampling rate. See `hourmark otlp sampling`.",
                 other => &format!("({other})."),
             };
             sentences.push(format!("Hourmark could not count {} {why}", requests(*count)));

@@ -86,7 +86,7 @@ fn points(run: &Run, measures: &Measures, select: impl Fn(&[Rollup]) -> Rollup) 
         let rollup = select(rollups);
         if rollup.count() > 0 {
             let times = Times { from: start.to_string(), to: EventTime(start.0 + run.steps.step_ms).to_string() };
-            points.push(Point { times, measured: measures.of(&rollup) });
+            points.push(Point { times, measured: measures.of(&rollup), coverage: None });
         }
     }
     points

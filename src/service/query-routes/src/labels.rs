@@ -12,6 +12,7 @@ use hourmark_auth::Permission;
 use hourmark_model::domain::{LabelName, LabelValue};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
+use hourmark_query::lacks::Within;
 use hourmark_query::request::Consistency;
 use hourmark_query::request::grid::Grid;
 use hourmark_query::request::time_range::TimeRange;
@@ -20,7 +21,7 @@ use hourmark_query::response::labels::{LabelCount, LabelValuesResponse, LabelsRe
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{SCAN_TIME_MAX, Scan};
 use hourmark_result_rows::{Caveats, Times};
-use hourmark_scan::{AppFilter, LabelFilter, SeriesRollups, Spans};
+use hourmark_scan::{AppFilter, LabelFilter, SeriesRollups, Spans, TimeFilter};
 use hourmark_server::access::Caller;
 use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Given, Incoming, Parameter, Tag, Verb, boxed};
 use hourmark_server::http::Problem;
@@ -201,7 +202,7 @@ impl Listing {
     async fn read(&self, query: &Query, grid: Grid) -> Result<List, Error> {
         let period = self.range.period(grid);
         let times = Times::from(&period);
-        let scan = Scan::new(self.apps.clone(), Spans(vec![period]), Reduction::Groups);
+        let scan = Scan::new(self.apps.clone(), Spans(vec![period.clone()]), Reduction::Groups);
         let mut pages = query.pages(Scan { labels: self.groups.clone(), ..scan }, &self.consistency).await?;
         let mut counts = BTreeMap::new();
         let mut oldest = BTreeMap::new();
@@ -218,7 +219,9 @@ impl Listing {
             counts.pop_last();
         }
         let as_of = matches!(self.consistency, Consistency::Local(_)).then(|| oldest.into_values().collect());
-        let caveats = Caveats { cut: self.range.cut(grid), ..Caveats::default() };
+        let lacks = query.lacks_in(&self.apps, period, &TimeFilter::default(), &self.consistency).await?;
+        let coverage = lacks.coverage(Within::default(), []);
+        let caveats = Caveats { cut: self.range.cut(grid), coverage, ..Caveats::default() };
         Ok(List { times, counts, truncated, caveats, as_of })
     }
 }

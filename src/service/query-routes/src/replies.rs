@@ -20,7 +20,8 @@ const CACHE_HEADERS: &[ReplyHeader] = &[
 /// CSV is no media type of the description, because generated clients would then return `Response | str`.
 const CSV_NOTE: &str = "With `Accept: text/csv` or `format=csv`, the response is CSV, and `next`, `as_of` and \
                         `overflowed` are in the headers `Hourmark-Next`, `Hourmark-As-Of` and `Hourmark-Overflowed`. \
-                        The header `Hourmark-From-Buckets` stands for `from_buckets`";
+                        The headers `Hourmark-Coverage`, `Hourmark-Compared-Coverage` and `Hourmark-From-Buckets` stand \
+                        for the fields of these names";
 
 /// The response to a client that has the result already.
 pub const NOT_MODIFIED: Reply =

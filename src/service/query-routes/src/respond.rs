@@ -4,21 +4,25 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use hourmark_admin_api::{LACKS_QUARANTINED, LACKS_QUARANTINED_HEADER};
-use hourmark_model::domain::{AppId, OutcomeKind, Resolution, Route};
+use hourmark_model::domain::{AppId, EventTime, Minute, OutcomeKind, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::{HourKey, SerializedResponse};
 use hourmark_query::error::Error;
 use hourmark_query::gaps::LeftOut;
+use hourmark_query::lacks::{Lacks, Within};
 use hourmark_query::promql::PromqlError;
 use hourmark_query::request::{Consistency, parse_quantiles};
 use hourmark_query::response::body::{Body, Csv, Encoding};
 use hourmark_query::response::{AsOf, HourResponse};
 use hourmark_query::scan::EventFilter;
-use hourmark_result_rows::{Cut, SelectedTime, Times};
+use hourmark_result_rows::{Coverage, Cut, SelectedTime, Times, UnknownOutcomes};
+use hourmark_scan::{AppFilter, TimeFilter};
 use hourmark_server::http::parameters::pairs;
 use hourmark_server::http::{Problem, weight};
 use serde::Serialize;
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -27,6 +31,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Says that a result includes events that were generated from histograms.
 pub const FROM_BUCKETS_HEADER: &str = "hourmark-from-buckets";
+
+/// Has the field `coverage` of a result that is no JSON object.
+pub const COVERAGE_HEADER: &str = "hourmark-coverage";
 
 /// Turns the parameter `format=csv` into the header `Accept`, because spreadsheets and `pandas.read_csv` are only given a URL.
 pub fn accept_format(request: &mut Request) {
@@ -77,7 +84,7 @@ impl<'a> Exchange<'a> {
     /// Returns `200` with the body, or `304` if the client has it already. The tag does not cover `as_of`.
     pub fn respond(&self, body: Body, as_of: Option<&impl Serialize>) -> Result<Response, Problem> {
         match body {
-            Body::Csv(csv) => self.respond_csv(csv, as_of),
+            Body::Csv(csv) => self.respond_csv(*csv, as_of),
             Body::Json(json) => {
                 let json = if self.query.lacks_quarantined() { json.lacking_quarantined() } else { json };
                 self.tagged(json, as_of.is_some(), "application/json", |json| match as_of {
@@ -89,7 +96,14 @@ impl<'a> Exchange<'a> {
     }
 
     fn respond_csv(&self, csv: Csv, as_of: Option<&impl Serialize>) -> Result<Response, Problem> {
-        let Csv { table, next, overflowed } = csv;
+        let Csv { mut table, next, overflowed, coverage, compared_coverage } = csv;
+        let coverages = [(COVERAGE_HEADER, coverage), ("hourmark-compared-coverage", compared_coverage)]
+            .map(|(name, coverage)| (name, coverage.as_ref().map(Coverage::to_header)));
+        for (name, value) in &coverages {
+            if let Some(value) = value {
+                table = table.with_tag_of(name, value);
+            }
+        }
         let mut response = self.tagged(table, false, "text/csv; charset=utf-8", |table| table.body())?;
         let as_of = as_of.map(|as_of| serde_json::to_string(as_of).expect("numbers always serialize"));
         let headers = [
@@ -98,7 +112,7 @@ impl<'a> Exchange<'a> {
             ("hourmark-as-of", as_of),
             ("hourmark-overflowed", overflowed.map(|overflowed| overflowed.to_string())),
         ];
-        for (name, value) in headers {
+        for (name, value) in headers.into_iter().chain(coverages) {
             if let Some(value) = value {
                 response.headers_mut().insert(name, value.try_into().expect("cursors and numbers are ASCII"));
             }
@@ -161,14 +175,25 @@ pub async fn respond_with_hour(
 ) -> Response {
     let exchange = Exchange::begin(query, headers);
     let response = async {
+        let period = Minute::all_of(key.hour);
         let (row, as_of) = match query.hour(&key.app, key.hour, consistency).await {
             Ok(found) => found,
-            Err(error) => return Ok(app_error_response(query, error, &key.app, Searched::default())),
+            Err(error) => {
+                let searched = Searched { period, ..Searched::default() };
+                return Ok(app_error_response(query, error, &key.app, searched, consistency).await);
+            }
         };
-        // The bounds of buckets change with the settings, which the cache does not follow.
+        let mut lacks = Lacks::default();
+        if query.may_lack(&key.app) {
+            let (apps, times) = ([AppFilter::named(&key.app)], TimeFilter::default());
+            let found = Box::pin(query.lacks_in(&apps, period.clone(), &times, consistency)).await;
+            lacks = found.map_err(|error| to_problem(&error))?;
+        }
         let has_buckets = row.stored.rollup.buckets().is_some();
+        // The cache follows only the version of the hour. Losses do not change that, nor do the settings with the bounds of buckets.
+        let is_cacheable = !has_buckets && lacks.apps().next().is_none();
         if exchange.encoding == Encoding::Json
-            && !has_buckets
+            && is_cacheable
             && let Some(json) = query.response_cache().get(&key, row.version)
         {
             return exchange.respond(Body::Json(json), as_of.as_ref());
@@ -177,13 +202,17 @@ pub async fn respond_with_hour(
         let rollup = only.as_ref().unwrap_or(&row.stored.rollup);
         if rollup.count() == 0 {
             let filter = EventFilter { outcome: key.outcome, ..EventFilter::default() };
-            let searched = Searched { filter, ..Searched::default() };
-            return Ok(app_error_response(query, Error::NoEvents { is_known: true, as_of }, &key.app, searched));
+            let unknown_outcomes = UnknownOutcomes::of_rollup(&row.stored.rollup);
+            let searched = Searched { period, filter, unknown_outcomes, ..Searched::default() };
+            let error = Error::NoEvents { is_known: true, as_of };
+            return Ok(app_error_response(query, error, &key.app, searched, consistency).await);
         }
         let quantiles = parse_quantiles(key.quantiles.as_deref())?;
-        let hour = HourResponse::new(&key.app, key.hour, row.version, rollup, &quantiles, &query.settings().sketch);
+        let coverage = lacks.coverage(Within::default(), [rollup]);
+        let sketch = &query.settings().sketch;
+        let hour = HourResponse::new(&key.app, key.hour, row.version, rollup, coverage, &quantiles, sketch);
         let body = exchange.encoding.write(&hour);
-        if let (Body::Json(json), false) = (&body, has_buckets) {
+        if let (Body::Json(json), true) = (&body, is_cacheable) {
             query.response_cache().put(key, row.version, json);
         }
         let mut response = exchange.respond(body, as_of.as_ref())?;
@@ -218,8 +247,14 @@ pub fn json_response(query: &Query, body: &impl Serialize) -> Response {
 /// What a query about one app has read, to explain why it found no events.
 #[derive(Default)]
 pub struct Searched {
+    /// Its time range.
+    pub period: Range<Minute>,
+    /// The minutes that it selected in that range.
+    pub times: TimeFilter,
     /// The events that it selected.
     pub filter: EventFilter,
+    /// The events that its `outcome` has left out only because they have none.
+    pub unknown_outcomes: UnknownOutcomes,
     /// Set if the time range was rounded.
     pub cut: Option<Cut>,
     /// Set if it selected hours or days.
@@ -231,8 +266,38 @@ pub struct Searched {
 }
 
 /// Returns the error response to a query about one app.
-pub fn app_error_response(query: &Query, error: Error, app: &AppId, searched: Searched) -> Response {
-    let Error::NoEvents { is_known, as_of } = error else { return to_problem(&error).into_response() };
+pub fn app_error_response<'a>(
+    query: &'a Query,
+    error: Error,
+    app: &'a AppId,
+    searched: Searched,
+    consistency: &'a Consistency,
+) -> BoxFuture<'a, Response> {
+    Box::pin(async move {
+        let Error::NoEvents { is_known, as_of } = error else { return to_problem(&error).into_response() };
+        // To call an app unknown is a statement about all time.
+        let (period, times) = match is_known {
+            true => (searched.period.clone(), searched.times.clone()),
+            false => (Minute(0)..Minute::at(EventTime::end()), TimeFilter::default()),
+        };
+        let coverage = match query.lacks_in(&[AppFilter::named(app)], period, &times, consistency).await {
+            Ok(lacks) => lacks.added_to(searched.unknown_outcomes, Within::default()),
+            Err(error) => return to_problem(&error).into_response(),
+        };
+        let mut detail = explain_no_events(app, searched, is_known, as_of.as_ref());
+        let lacks_quarantined = query.lacks_quarantined();
+        if lacks_quarantined {
+            detail += &format!("; {LACKS_QUARANTINED}");
+        }
+        if let Some(coverage) = &coverage {
+            detail += &format!(". {}", coverage.sentences().join(" ").trim_end_matches('.'));
+        }
+        let problem = Problem::new(StatusCode::NOT_FOUND, if is_known { "no_events" } else { "unknown_app" }, detail);
+        Problem::with_more(StatusCode::NOT_FOUND, &NotFound { problem, as_of, lacks_quarantined, coverage })
+    })
+}
+
+fn explain_no_events(app: &AppId, searched: Searched, is_known: bool, as_of: Option<&AsOf>) -> String {
     let mut events = format!("events for app {:?}", app.as_str());
     if is_known {
         events.insert_str(
@@ -255,7 +320,7 @@ pub fn app_error_response(query: &Query, error: Error, app: &AppId, searched: Se
         (true, None) => " in this time range",
         (true, Some(_)) => " in the selected hours of this time range",
     };
-    let mut detail = match (&searched.left_out, &as_of) {
+    let mut detail = match (&searched.left_out, as_of) {
         (Some(left_out), _) => left_out.explain(&events),
         (None, None) => format!("no {events}{within}"),
         (None, Some(_)) => format!(
@@ -279,12 +344,7 @@ pub fn app_error_response(query: &Query, error: Error, app: &AppId, searched: Se
     if is_known && searched.selected.is_some_and(|selected| selected.rounding.is_some()) {
         detail += "; the selected hours were rounded to whole hours of UTC";
     }
-    let lacks_quarantined = query.lacks_quarantined();
-    if lacks_quarantined {
-        detail += &format!("; {LACKS_QUARANTINED}");
-    }
-    let problem = Problem::new(StatusCode::NOT_FOUND, if is_known { "no_events" } else { "unknown_app" }, detail);
-    Problem::with_more(StatusCode::NOT_FOUND, &NotFound { problem, as_of, lacks_quarantined })
+    detail
 }
 
 /// Rejects a request for a streamed response if the client could not tell whether that is complete.
@@ -327,4 +387,8 @@ pub struct NotFound {
     /// Present and true if the app may have such events in the quarantine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_quarantined: bool,
+    /// Present if such requests may be missing: in the time range, or with `unknown_app` at any time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub coverage: Option<Coverage>,
 }

@@ -13,22 +13,24 @@ use hourmark_auth::Permission;
 use hourmark_model::domain::{Label, LabelName, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
-use hourmark_query::error::InvalidParameter;
+use hourmark_query::error::{Error, InvalidParameter};
+use hourmark_query::lacks::{Lacks, Within};
 use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
 use hourmark_query::request::{self, Consistency};
 use hourmark_query::response::body::{Body, Csv, Encoding, FIXED_COLUMNS, WithLocalTime};
-use hourmark_query::response::overview::{Point, SeriesResponse};
+use hourmark_query::response::overview::{MissingPoint, Point, SeriesResponse};
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::rows::{Row, TotalRows};
 use hourmark_query::scan::{Scan, filters};
-use hourmark_result_rows::{Caveats, Times};
+use hourmark_result_rows::{Caveats, Coverage, Times, UnknownOutcomes};
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_server::access::Caller;
 use hourmark_server::api::{Access, BAD_PARAMETER, Endpoint, Incoming, Parameter, Tag, Verb, boxed};
 use hourmark_server::http::Problem;
 use serde_json::value::to_raw_value;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Enough for a day in minutes. A histogram takes about 2 kB, and at most 15 kB.
@@ -143,31 +145,30 @@ async fn series(query: Query, Incoming { caller, parameters, headers, .. }: Inco
         let read_steps = async |covered: TimeRange, grid: Grid| {
             let (periods, cut) = covered.steps(step, grid)?;
             let scan = Scan::new(apps.clone(), periods.clone(), Reduction::Totals).filtered(&filter);
-            Ok((
-                query.total_rows(covered.restrict(scan, grid), &measures, &consistency).await?,
-                periods,
-                Times::from(&covered.period(grid)),
-                cut,
-                covered.selected(grid),
-            ))
+            let scan = covered.restrict(scan, grid);
+            let found = query.total_rows(scan.clone(), &measures, &consistency).await?;
+            let lacks = query.lacks(&apps, &periods, &scan.times, &consistency).await?;
+            let caveats = Caveats { selected: covered.selected(grid), cut, ..Caveats::default() };
+            Ok((found, Steps { periods, lacks: Arc::new(lacks) }, Times::from(&covered.period(grid)), caveats))
         };
-        let (TotalRows { rows, has_overflow, as_of }, periods, times, cut, selected) =
+        let (TotalRows { rows, has_overflow, as_of }, steps, times, caveats) =
             query.in_steps(&range, step, read_steps).await.map_err(|error| to_problem(&error))?;
         let overflowed = filter.has_series().then_some(has_overflow);
         let body = match exchange.encoding {
             Encoding::Json => {
+                let missing_points = steps.missing_points(&rows);
                 let to_json = |point| to_raw_value(&point).expect("strings and numbers always serialize");
-                let points = measure_points(&query, rows, &periods, &measures, to_json).await?;
-                let caveats = Caveats { selected, cut, ..Caveats::default() };
-                let series = SeriesResponse { times, points, overflowed, caveats, as_of: None };
+                let (points, coverage) = steps.measure_points(&query, rows, &measures, to_json).await?;
+                let caveats = Caveats { coverage, ..caveats };
+                let series = SeriesResponse { times, points, missing_points, overflowed, caveats, as_of: None };
                 Body::Json(query.compute(move || SerializedResponse::of(&series)).await)
             }
             Encoding::Csv => {
                 let zone = given.has(&TZ).then(|| range.zone().clone());
                 let to_row = move |point| WithLocalTime::new(point, |point: &Point| &point.times.from, zone.as_ref());
-                let points = measure_points(&query, rows, &periods, &measures, to_row).await?;
+                let (points, coverage) = steps.measure_points(&query, rows, &measures, to_row).await?;
                 let rows = query.compute(move || Csv::of(&points, &["from", "to", FIXED_COLUMNS])).await;
-                Body::Csv(Csv { overflowed, ..rows })
+                Body::Csv(Box::new(Csv { overflowed, coverage, ..rows }))
             }
         };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
@@ -176,30 +177,54 @@ async fn series(query: Query, Incoming { caller, parameters, headers, .. }: Inco
     exchange.finish(response.await)
 }
 
-/// Computes and converts each point. For one app, this takes as long as the scan, so it is divided among the cores too.
-async fn measure_points<T: Send + 'static>(
-    query: &Query,
-    rows: Vec<Row>,
-    periods: &Spans,
-    measures: &Measures,
-    convert: impl Fn(Point) -> T + Clone + Send + 'static,
-) -> Result<Vec<T>, Problem> {
-    let share_points = rows.len().div_ceil(query.cores()).max(SHARE_POINTS_MIN);
-    let share_count = rows.len().div_ceil(share_points);
-    let mut steps = rows.into_iter().filter_map(|row| Some((periods.0.get(row.place)?.clone(), row)));
-    let mut shares = Vec::new();
-    for _ in 0..share_count {
-        let share: Vec<_> = steps.by_ref().take(share_points).collect();
-        let measures = measures.clone();
-        let convert = convert.clone();
-        shares.push(query.compute(move || {
-            let points = share.iter().map(|(period, row)| {
-                row.measure(&measures).map(|measured| convert(Point { times: Times::from(period), measured }))
-            });
-            points.collect::<Result<Vec<_>, _>>()
-        }));
+/// The steps of a series, and what they lack.
+struct Steps {
+    periods: Spans,
+    lacks: Arc<Lacks>,
+}
+
+impl Steps {
+    /// Computes and converts each point, and also returns the coverage of the series. For one app, this takes as long as the scan, so it is
+    /// divided among the cores too.
+    async fn measure_points<T: Send + 'static>(
+        &self,
+        query: &Query,
+        rows: Vec<Row>,
+        measures: &Measures,
+        convert: impl Fn(Point) -> T + Clone + Send + 'static,
+    ) -> Result<(Vec<T>, Option<Coverage>), Problem> {
+        let share_points = rows.len().div_ceil(query.cores()).max(SHARE_POINTS_MIN);
+        let share_count = rows.len().div_ceil(share_points);
+        let mut steps = rows.into_iter().filter_map(|row| Some((self.periods.0.get(row.place)?.clone(), row)));
+        let mut shares = Vec::new();
+        for _ in 0..share_count {
+            let share: Vec<_> = steps.by_ref().take(share_points).collect();
+            let measures = measures.clone();
+            let lacks = self.lacks.clone();
+            let convert = convert.clone();
+            shares.push(query.compute(move || {
+                let points = share.iter().map(|(period, row)| {
+                    let (measured, coverage) = row.measure(&measures, &lacks, None)?;
+                    let unknown = UnknownOutcomes::of_numbers(&measured.numbers);
+                    Ok((convert(Point { times: Times::from(period), measured, coverage }), unknown))
+                });
+                points.collect::<Result<Vec<_>, Error>>()
+            }));
+        }
+        let shares = try_join_all(shares).await.map_err(|error| to_problem(&error))?;
+        let (points, unknown): (Vec<_>, Vec<_>) = shares.into_iter().flatten().unzip();
+        let unknown = unknown.into_iter().fold(UnknownOutcomes::default(), UnknownOutcomes::and);
+        Ok((points, self.lacks.added_to(unknown, Within::default())))
     }
-    Ok(try_join_all(shares).await.map_err(|error| to_problem(&error))?.into_iter().flatten().collect())
+
+    fn missing_points(&self, rows: &[Row]) -> Vec<MissingPoint> {
+        let is_empty = |place: &usize| rows.binary_search_by_key(place, |row| row.place).is_err();
+        let missing = |place: usize| {
+            let coverage = self.lacks.coverage(Within { app: None, place: Some(place) }, [])?;
+            Some(MissingPoint { times: Times::from(&self.periods.0[place]), coverage })
+        };
+        (0..self.periods.0.len()).filter(is_empty).filter_map(missing).collect()
+    }
 }
 
 /// Reads `step`, which the cluster's settings must support.

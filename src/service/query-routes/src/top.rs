@@ -11,11 +11,12 @@ use super::series::{self, apps};
 use axum::response::Response;
 use futures::TryStreamExt as _;
 use hourmark_auth::Permission;
-use hourmark_model::domain::{AppId, Resolution, Route, Statistic};
+use hourmark_model::domain::{AppId, Resolution, Rollup, Route, Statistic};
 use hourmark_query::Query;
 use hourmark_query::changes::Changes;
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::gaps::OutOfScope;
+use hourmark_query::lacks::{Lacks, Within};
 use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
@@ -230,9 +231,11 @@ impl Top {
         let scan = self.scan(self.apps.clone(), periods, Reduction::TopK(self.ranking.clone()), grid);
         let (found, as_of) = query.run_scan(scan.clone(), &self.consistency).await?;
         let found = Arc::new(found);
+        let lacks = query.lacks(&self.apps, &scan.periods, &scan.times, &self.consistency).await?;
         let changes = async {
             let Some(before) = &self.before else { return Ok(Changes::default()) };
-            query.changes(scan, &found, &self.measures, self.range.span_ratio(before, grid), &self.consistency).await
+            let span_ratio = self.range.span_ratio(before, grid);
+            query.changes(scan, &found, &lacks, &self.measures, span_ratio, &self.consistency).await
         };
         let incomplete = async {
             let Some(before) = &self.before else { return Ok(None) };
@@ -249,15 +252,18 @@ impl Top {
             let left_out = query.left_out(&self.apps, &self.filter, &self.range, grid, &self.consistency).await?;
             gaps.extend(left_out.map(|left_out| left_out.gap()));
         }
+        let coverage = |place| lacks.coverage(Within { app: None, place: Some(place) }, found.total(place));
         let caveats = Caveats {
             gaps,
             compared: self.before.as_ref().map(|before| Times::from(&before.period(grid))),
             compared_incomplete: incomplete,
             selected: self.range.selected_with(self.before.as_ref(), grid),
             cut: self.range.cut_with(self.before.as_ref(), grid),
+            coverage: coverage(self.ranking.period),
+            compared_coverage: self.before.as_ref().and_then(|_| coverage(0)),
         };
         let top = self.clone();
-        let serialize = move || encoding.write(&top.response(&found, changes, curves, caveats, grid));
+        let serialize = move || encoding.write(&top.response(&found, &lacks, changes, curves, caveats, grid));
         Ok((query.compute(serialize).await, as_of))
     }
 
@@ -268,12 +274,16 @@ impl Top {
     fn response(
         &self,
         found: &Accumulator,
+        lacks: &Lacks,
         changes: Changes,
         mut curves: Curves,
         caveats: Caveats,
         grid: Grid,
     ) -> TopResponse {
-        let (now, measures) = (self.ranking.period, &self.measures);
+        let now = self.ranking.period;
+        let measure = |rollup: &Rollup, within: Within<'_>| {
+            self.measures.with_missing(rollup, lacks.missing(within, rollup.count()))
+        };
         let mut series_changes = changes.series.into_iter();
         let mut apps = Vec::new();
         let mut routes = Vec::new();
@@ -283,7 +293,8 @@ impl Top {
         for series in &found.series {
             let change = series_changes.next().flatten();
             let Some(rollup) = series.of(now) else { continue };
-            let measured = measures.of(rollup);
+            let within = Within { app: Some(&series.app), place: Some(now) };
+            let measured = measure(rollup, within);
             let curve = curves.values.remove(&curve_key(series));
             let app_id = self.groups_of.is_none().then(|| series.app.to_string());
             match &series.route {
@@ -291,13 +302,16 @@ impl Top {
                     groups.push(TopGroup { app_id, value: value.to_string(), measured, change, curve })
                 }
                 Some(route) => routes.push(TopRoute { app_id, route: route.to_string(), measured, change, curve }),
-                None => apps.push(TopApp { app_id: series.app.to_string(), measured, change, curve }),
+                None => {
+                    let coverage = lacks.coverage(within, [rollup]);
+                    apps.push(TopApp { app_id: series.app.to_string(), measured, change, curve, coverage });
+                }
             }
         }
         let has_groups = is_by_route || is_by_label;
         // The groups on later pages of the scan may have events that arrived after the total was read.
         let count_ungrouped = found.total(now).map_or(0, |total| total.count().saturating_sub(found.group_events));
-        let total = found.total(now).map(|total| measures.of(total));
+        let total = found.total(now).map(|total| measure(total, Within { app: None, place: Some(now) }));
         TopResponse {
             notices: total.as_ref().and_then(|total| self.notices(total, &routes)),
             times: Times::from(&self.range.period(grid)),

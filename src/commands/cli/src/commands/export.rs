@@ -2,7 +2,6 @@
 
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Filter, Measures, Parameters, Range, Selection, as_flags};
-use crate::queries::uncounted::Uncounted;
 use crate::queries::{hints, notes};
 use hourmark_client::Download;
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -92,14 +91,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let caveats = Caveats {
         cut: download.header("hourmark-cut"),
         selected: download.header("hourmark-selected"),
+        coverage: download.header("hourmark-coverage"),
         ..Caveats::default()
     };
     caveats.notes(&clock).rest().for_each(tell);
     let group_by = arguments.group_by.as_deref();
     notes::overflow(download.header("hourmark-overflowed"), filter, group_by).into_iter().for_each(tell);
     if download.header("hourmark-from-buckets") == Some(true) {
-        let is_selected = |name: &str| selection.has(name) && app.as_ref().is_none_or(|app| app == name);
-        Uncounted::fetch(client.plain(), is_selected).await.tell_with_buckets();
+        tell(format_args!("note: {}", notes::FROM_BUCKETS));
     }
     let covered_range = vec![("from", Some(times.from.clone())), ("to", Some(times.to.clone()))];
     let lines = match path {

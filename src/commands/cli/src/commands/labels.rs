@@ -12,6 +12,7 @@ use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::LabelName;
 use hourmark_query::response::labels::{LabelValuesResponse, LabelsResponse};
+use hourmark_result_rows::Topic;
 use serde_json::value::RawValue;
 
 /// List an app's labels, or the values of one label
@@ -68,6 +69,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     };
     let times = clock.range(&times);
     if entries.is_empty() {
+        caveats.notes(&clock).take(Topic::Gap).for_each(tell);
         let mut hint = hints::for_app(&client, app, &clock).await;
         if let Some(name) = name {
             hint += &hints::for_label(&client, app, name, &range.parameters(None)).await;

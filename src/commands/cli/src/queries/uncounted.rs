@@ -1,7 +1,6 @@
-//! Warns of requests that services have reported in metrics, and that a result lacks.
+//! Advises on the services that send telemetry, but have no events at all. What the other apps lack is in the coverage of each result.
 
 use super::client::QueryClient;
-use super::notes;
 use hourmark_admin_api::MetricsOnlyResponse;
 use hourmark_client::Client;
 use hourmark_console::process::tell;
@@ -13,7 +12,7 @@ const TIME_MAX: Duration = Duration::from_secs(5);
 /// The apps that get a line of each kind.
 const NAMED_APPS_MAX: usize = 5;
 
-/// What the cluster has not counted of some apps in the last 10 minutes.
+/// The selected services without events.
 pub struct Uncounted(Option<MetricsOnlyResponse>);
 
 impl Uncounted {
@@ -22,8 +21,8 @@ impl Uncounted {
         let mut response = client.ask::<MetricsOnlyResponse>("/v1/otlp/metrics-only", TIME_MAX).await.ok();
         if let Some(response) = &mut response {
             response.apps.retain(|app| is_selected(app));
-            response.histograms.retain(|app, _| is_selected(app));
-            response.rejected.retain(|app, _| is_selected(app));
+            let has_no_events = |app: &String| response.apps.contains(app) || response.apps_with_spans.contains(app);
+            response.histograms.retain(|app, _| is_selected(app) && has_no_events(app));
         }
         Uncounted(response)
     }
@@ -31,17 +30,6 @@ impl Uncounted {
     /// Asks the cluster about one app.
     pub async fn of_app(client: &QueryClient<'_>, app: &str) -> Uncounted {
         Uncounted::fetch(client.plain(), |other| other == app).await
-    }
-
-    /// Returns whether requests are known to have been discarded.
-    pub fn has_rejections(&self) -> bool {
-        self.0.as_ref().is_some_and(|response| !response.rejected.is_empty())
-    }
-
-    /// Prints the note of a result that comes from histograms, and the warnings.
-    pub fn tell_with_buckets(&self) {
-        tell(format_args!("note: {}", notes::FROM_BUCKETS));
-        self.tell();
     }
 
     /// Prints the warnings about request histograms.
@@ -53,14 +41,12 @@ impl Uncounted {
     /// break.
     pub fn hint(&self) -> String {
         let mut lines = Vec::from_iter(self.warnings().into_iter().map(warning_line));
-        if let Some(MetricsOnlyResponse { apps, histograms, rejected, .. }) = &self.0 {
-            let waiting = histograms
-                .iter()
-                .filter(|(app, sender)| sender.switched && sender.advice.is_none() && !rejected.contains_key(*app));
+        if let Some(MetricsOnlyResponse { apps, histograms, .. }) = &self.0 {
+            let waiting = histograms.iter().filter(|(_, sender)| sender.switched && sender.advice.is_none());
             lines.extend(waiting.take(NAMED_APPS_MAX).map(|(app, _)| {
                 format!("note: the request histograms of {app:?} count from the minute that `hourmark otlp list` shows")
             }));
-            let others = apps.iter().filter(|app| !histograms.contains_key(*app) && !rejected.contains_key(*app));
+            let others = apps.iter().filter(|app| !histograms.contains_key(*app));
             let warnings = others.map(|app| format!("{app:?} sends metrics, but no spans or request histograms"));
             lines.extend(first_few(warnings).into_iter().map(warning_line));
         }
@@ -69,9 +55,11 @@ impl Uncounted {
 
     /// Returns the warnings about request histograms, without a prefix.
     pub fn warnings(&self) -> Vec<String> {
-        let Some(MetricsOnlyResponse { histograms, rejected, .. }) = &self.0 else { return Vec::new() };
-        let rejected = first_few(rejected.iter().map(|(app, points)| points.warning(app)));
-        [rejected, first_few(histograms.iter().filter_map(|(app, sender)| sender.warning(app)))].concat()
+        let Some(MetricsOnlyResponse { histograms, .. }) = &self.0 else { return Vec::new() };
+        first_few(histograms.iter().filter_map(|(app, sender)| {
+            let unusable = |advice| format!("the request histograms of {app:?} cannot be counted. {advice}");
+            sender.warning(app).or_else(|| sender.advice.as_ref().map(unusable))
+        }))
     }
 }
 

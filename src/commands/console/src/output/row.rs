@@ -1,6 +1,6 @@
 //! A row of any result, as tables and CSV show it.
 
-use hourmark_result_rows::{Cell, Comparison, Measured};
+use hourmark_result_rows::{Cell, Comparison, Coverage, Measured};
 
 /// An hour, a step, a summary, or an app or route of a ranking.
 pub struct Row {
@@ -29,6 +29,8 @@ pub struct Context {
     pub change: Option<Box<Comparison>>,
     /// The ranked statistic over time.
     pub curve: Option<Vec<Option<f64>>>,
+    /// What it lacks.
+    pub coverage: Option<Coverage>,
 }
 
 impl Row {

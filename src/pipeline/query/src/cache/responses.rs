@@ -46,6 +46,13 @@ impl SerializedResponse {
         SerializedResponse::new(body, hash)
     }
 
+    /// Returns the response with a tag that also covers the value of a header.
+    #[must_use]
+    pub fn with_tag_of(self, header: &str, value: &str) -> SerializedResponse {
+        let hash = xxh3_128(&[&self.tag[..], header.as_bytes(), value.as_bytes()].concat());
+        SerializedResponse { body: self.body, ..SerializedResponse::new(Vec::new(), hash) }
+    }
+
     /// The response's bytes.
     pub fn body(&self) -> Bytes {
         self.body.clone()

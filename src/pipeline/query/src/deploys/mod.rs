@@ -12,6 +12,7 @@ pub use response::{Deploy, DeploysResponse};
 
 use crate::error::Error;
 use crate::execute::Query;
+use crate::lacks::Within;
 use crate::request::Consistency;
 use crate::request::grid::Grid;
 use crate::request::time_range::TimeRange;
@@ -23,7 +24,7 @@ use futures::future::BoxFuture;
 use hourmark_analysis::deploys::{self, Found, Traffic};
 use hourmark_model::domain::{AppId, Hour, LabelName, LabelValue, MINUTES, Minute, Resolution};
 use hourmark_result_rows::{Caveats, Times};
-use hourmark_scan::{AppFilter, LabelFilter, Spans};
+use hourmark_scan::{AppFilter, LabelFilter, Spans, TimeFilter};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -91,12 +92,16 @@ impl Search<'_> {
             self.read_history().await?;
             self.read_minutes(period.start).await?;
         }
+        let apps = [AppFilter::named(self.app)];
+        // A version whose requests were all lost is in no list.
+        let lacks = self.query.lacks_in(&apps, period.clone(), &TimeFilter::default(), self.consistency).await?;
         let deploys = self.inspect(move |windows| list(windows, &period)).await;
         let mut gaps = Vec::new();
         if deploys.is_empty() {
-            gaps.extend(self.query.data_gap(&[AppFilter::named(self.app)], requested.start, self.consistency).await?);
+            gaps.extend(self.query.data_gap(&apps, requested.start, self.consistency).await?);
         }
-        Ok(DeploysResponse { times, deploys, truncated, caveats: Caveats::of_gaps(gaps), as_of: self.as_of })
+        let caveats = Caveats { gaps, coverage: lacks.coverage(Within::default(), []), ..Caveats::default() };
+        Ok(DeploysResponse { times, deploys, truncated, caveats, as_of: self.as_of })
     }
 
     async fn read_range(&mut self, start: Hour) -> Result<(), Error> {

@@ -50,6 +50,7 @@ pub struct Deploy {
 impl Tabular for DeploysResponse {
     fn to_csv(&self) -> Csv {
         Csv::of(&self.deploys, &["version", "first_seen", "took_over", "previous", "resolution"])
+            .with_coverage(&self.caveats)
     }
 }
 

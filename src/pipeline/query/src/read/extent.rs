@@ -83,7 +83,8 @@ impl Extent {
 impl PartitionReader {
     /// Runs a read, and also returns what its result may lack.
     ///
-    /// `is_known` is false for a result that says that the app has no events at all, which a quarantined event or a loss in any hour contradicts.
+    /// `is_known` is false for a result that says that the app has no events at all, which a quarantined event or a loss in any hour
+    /// contradicts.
     pub(crate) async fn marked<T>(
         &self,
         partition: PartitionId,

@@ -3,7 +3,7 @@
 use crate::cache::responses::SerializedResponse;
 use hourmark_model::zone::Zone;
 use hourmark_result_rows::csv::Dialect;
-use hourmark_result_rows::{Cell, Comparison, Measured, Row, Times, Value, to_csv};
+use hourmark_result_rows::{Caveats, Cell, Comparison, Coverage, Measured, Row, Times, Value, to_csv};
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -22,7 +22,7 @@ pub enum Body {
     /// A JSON object.
     Json(SerializedResponse),
     /// A table.
-    Csv(Csv),
+    Csv(Box<Csv>),
 }
 
 /// The rows of a response, and the fields that are sent as headers because a table has no place for them.
@@ -34,6 +34,10 @@ pub struct Csv {
     pub next: Option<String>,
     /// The field `overflowed` of the response.
     pub overflowed: Option<bool>,
+    /// The field `coverage` of the response.
+    pub coverage: Option<Coverage>,
+    /// The field `compared_coverage` of the response.
+    pub compared_coverage: Option<Coverage>,
 }
 
 /// A row whose CSV ends with its start in a time zone, because the other times are in UTC. Its JSON is that of the row.
@@ -104,7 +108,7 @@ impl Encoding {
     pub fn write(self, response: &impl Tabular) -> Body {
         match self {
             Encoding::Json => Body::Json(SerializedResponse::of(response)),
-            Encoding::Csv => Body::Csv(response.to_csv()),
+            Encoding::Csv => Body::Csv(Box::new(response.to_csv())),
         }
     }
 }
@@ -133,8 +137,18 @@ impl Csv {
         Csv::from_text(columns.join(",") + "\r\n")
     }
 
+    /// Returns the table with the coverage of a response.
+    #[must_use]
+    pub fn with_coverage(self, caveats: &Caveats) -> Csv {
+        Csv { coverage: caveats.coverage.clone(), compared_coverage: caveats.compared_coverage.clone(), ..self }
+    }
+
+    pub(super) fn new(table: SerializedResponse) -> Csv {
+        Csv { table, next: None, overflowed: None, coverage: None, compared_coverage: None }
+    }
+
     fn from_text(text: String) -> Csv {
         let hash = xxh3_128(text.as_bytes());
-        Csv { table: SerializedResponse::new(text.into_bytes(), hash), next: None, overflowed: None }
+        Csv::new(SerializedResponse::new(text.into_bytes(), hash))
     }
 }

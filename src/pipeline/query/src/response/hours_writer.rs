@@ -3,11 +3,12 @@
 use super::HourResponse;
 use super::body::{Body, Csv, Encoding, FIXED_COLUMNS, WithLocalTime};
 use crate::cache::responses::SerializedResponse;
+use crate::lacks::{Lacks, Within};
 use crate::request::hour_cursor;
 use crate::state::HourRow;
 use hourmark_model::domain::{AppId, Hour, OutcomeKind, Quantile, SketchConfig};
 use hourmark_model::zone::Zone;
-use hourmark_result_rows::{Caveats, Format, Table, write_json};
+use hourmark_result_rows::{Caveats, Format, Table, UnknownOutcomes, write_json};
 use xxhash_rust::xxh3::Xxh3Default;
 
 const INFALLIBLE: &str = "JSON and CSV have no limits";
@@ -19,6 +20,8 @@ pub struct HoursWriter {
     outcome: Option<OutcomeKind>,
     zone: Option<Zone>,
     caveats: Caveats,
+    /// Those of the hours so far.
+    unknown_outcomes: UnknownOutcomes,
     sketch: SketchConfig,
     encoding: Encoding,
     /// `None` until the first hour gives it its columns.
@@ -51,6 +54,7 @@ impl HoursWriter {
             outcome: None,
             zone: None,
             caveats,
+            unknown_outcomes: UnknownOutcomes::default(),
             sketch,
             encoding,
             table: None,
@@ -75,13 +79,16 @@ impl HoursWriter {
         self.outcome
     }
 
-    /// Appends hours, which must be later than those before and have events with the page's outcome.
-    pub fn add(&mut self, rows: &[HourRow]) {
+    /// Appends hours, which must be later than those before and have events with the page's outcome. `lacks` has a period for each.
+    pub fn add(&mut self, rows: &[HourRow], lacks: &Lacks) {
         let format = if self.encoding == Encoding::Json { Format::Json } else { Format::Csv };
-        for row in rows {
+        for (place, row) in rows.iter().enumerate() {
             let only = self.outcome.map(|kind| row.stored.rollup.only(kind).unwrap_or_default());
             let rollup = only.as_ref().unwrap_or(&row.stored.rollup);
-            let hour = HourResponse::new(&self.app, row.hour, row.version, rollup, &self.quantiles, &self.sketch);
+            self.unknown_outcomes = self.unknown_outcomes.and(UnknownOutcomes::of_rollup(rollup));
+            let coverage = lacks.coverage(Within { app: None, place: Some(place) }, [rollup]);
+            let hour =
+                HourResponse::new(&self.app, row.hour, row.version, rollup, coverage, &self.quantiles, &self.sketch);
             let hour = WithLocalTime::new(hour, |hour| &hour.hour, self.zone.as_ref());
             let table = self.table.get_or_insert_with(|| Table::new(format, &hour).expect(INFALLIBLE));
             table.add(&hour).expect(INFALLIBLE);
@@ -97,15 +104,16 @@ impl HoursWriter {
         self.body.len()
     }
 
-    /// Completes the response. `next`: the hour that the next page begins with, if there is one.
-    pub fn finish(mut self, next: Option<Hour>) -> Body {
+    /// Completes the response. `next`: the hour that the next page begins with, if there is one. `lacks` is of all hours before that.
+    pub fn finish(mut self, next: Option<Hour>, lacks: &Lacks) -> Body {
+        self.caveats.coverage = lacks.added_to(self.unknown_outcomes, Within::default());
         let next = next.map(hour_cursor);
         if self.encoding == Encoding::Csv {
             let table = match self.table {
                 Some(_) => SerializedResponse::new(self.body, self.hasher.digest128()),
                 None => Csv::empty(&["hour", "state", FIXED_COLUMNS]).table,
             };
-            return Body::Csv(Csv { table, next, overflowed: None });
+            return Body::Csv(Box::new(Csv { next, ..Csv::new(table) }.with_coverage(&self.caveats)));
         }
         self.body.extend_from_slice(br#"],"next":"#);
         write_json(&mut self.body, &next);
@@ -148,13 +156,14 @@ mod tests {
             let mut page = HoursWriter::new(Encoding::Json, &app, quantiles.clone(), caveats.clone(), &sketch);
             for hour in &hours {
                 let stored = Arc::new(StoredRollup { revision: 1, rollup: rollup.clone() });
-                page.add(&[HourRow { hour: *hour, version, stored }]);
+                page.add(&[HourRow { hour: *hour, version, stored }], &Lacks::default());
             }
-            let hours = hours.iter().map(|hour| HourResponse::new(&app, *hour, version, &rollup, &quantiles, &sketch));
+            let hours =
+                hours.iter().map(|hour| HourResponse::new(&app, *hour, version, &rollup, None, &quantiles, &sketch));
             let hours = hours.map(|hour| serde_json::value::to_raw_value(&hour).unwrap());
             let (app_id, hours, next_text) = (app.to_string(), hours.collect(), next.map(hour_cursor));
             let whole = HoursResponse { app_id, hours, next: next_text, caveats, as_of: None };
-            assert_eq!(page.finish(next), Body::Json(SerializedResponse::of(&whole)));
+            assert_eq!(page.finish(next, &Lacks::default()), Body::Json(SerializedResponse::of(&whole)));
         }
     }
 }

@@ -75,7 +75,7 @@ pub struct ValueCount {
 
 impl Tabular for LabelsResponse {
     fn to_csv(&self) -> Csv {
-        Csv::of(&self.labels, &["name", "count"])
+        Csv::of(&self.labels, &["name", "count"]).with_coverage(&self.caveats)
     }
 }
 
@@ -87,7 +87,7 @@ impl Row for LabelCount {
 
 impl Tabular for LabelValuesResponse {
     fn to_csv(&self) -> Csv {
-        Csv::of(&self.values, &["value", "count"])
+        Csv::of(&self.values, &["value", "count"]).with_coverage(&self.caveats)
     }
 }
 

@@ -16,7 +16,7 @@ pub use as_of::AsOf;
 use super::state::{HourState, Version};
 use body::{Csv, Tabular};
 use hourmark_model::domain::{AppId, Hour, Quantile, Rollup, SketchConfig};
-use hourmark_result_rows::{Caveats, Cell, Comparison, Measured, Numbers, Row, Value, unflatten};
+use hourmark_result_rows::{Caveats, Cell, Comparison, Coverage, Measured, Numbers, Row, Value, unflatten};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -39,6 +39,10 @@ pub struct HourResponse {
     /// The statistics of the hour.
     #[serde(flatten)]
     pub numbers: Numbers,
+    /// Present if the hour lacks requests, or their outcomes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub coverage: Option<Coverage>,
     /// How current this node's replica is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -152,6 +156,7 @@ impl HourResponse {
         hour: Hour,
         version: Version,
         rollup: &Rollup,
+        coverage: Option<Coverage>,
         quantiles: &[Quantile],
         sketch: &SketchConfig,
     ) -> HourResponse {
@@ -161,6 +166,7 @@ impl HourResponse {
             state: version.state,
             revision: version.revision,
             numbers: Numbers::new(rollup, quantiles, sketch),
+            coverage,
             as_of: None,
         }
     }
@@ -174,10 +180,11 @@ impl<'de> Deserialize<'de> for HourResponse {
             hour: String,
             state: HourState,
             revision: u64,
+            coverage: Option<Coverage>,
             as_of: Option<AsOf>,
         }
-        let (numbers, Rest { app_id, hour, state, revision, as_of }) = unflatten(deserializer)?;
-        Ok(HourResponse { app_id, hour, state, revision, numbers, as_of })
+        let (numbers, Rest { app_id, hour, state, revision, coverage, as_of }) = unflatten(deserializer)?;
+        Ok(HourResponse { app_id, hour, state, revision, numbers, coverage, as_of })
     }
 }
 
@@ -210,7 +217,7 @@ impl Row for HourResponse {
 
 impl Tabular for HourResponse {
     fn to_csv(&self) -> Csv {
-        Csv::of(std::slice::from_ref(self), &[])
+        Csv { coverage: self.coverage.clone(), ..Csv::of(std::slice::from_ref(self), &[]) }
     }
 }
 
@@ -232,10 +239,8 @@ impl body::ComparedRow for SummaryResponse {
 
 impl Tabular for SummaryResponse {
     fn to_csv(&self) -> Csv {
-        Csv {
-            overflowed: self.overflowed,
-            ..Csv::compared(std::slice::from_ref(self), self.caveats.compared.as_ref(), &[])
-        }
+        let row = Csv::compared(std::slice::from_ref(self), self.caveats.compared.as_ref(), &[]);
+        Csv { overflowed: self.overflowed, ..row }.with_coverage(&self.caveats)
     }
 }
 
@@ -271,7 +276,7 @@ mod tests {
         let app = AppId::new("checkout").unwrap();
         let quantiles = [Quantile::new(1.0).unwrap()];
         let response =
-            HourResponse::new(&app, Hour::parse("2026-11-22T20").unwrap(), version, &rollup, &quantiles, &sketch);
+            HourResponse::new(&app, Hour::parse("2026-11-22T20").unwrap(), version, &rollup, None, &quantiles, &sketch);
         assert_eq!(
             serde_json::to_string(&response).unwrap(),
             r#"{"app_id":"checkout","hour":"2026-11-22T20:00:00Z","state":"amended","revision":7,"count":4,"late":1,"#

@@ -2,7 +2,7 @@
 
 use super::AsOf;
 use super::body::{ComparedRow, Csv, FIXED_COLUMNS, Tabular};
-use hourmark_result_rows::{Caveats, Cell, Comparison, Measured, Row, Times, Value, unflatten, write_some};
+use hourmark_result_rows::{Caveats, Cell, Comparison, Coverage, Measured, Row, Times, Value, unflatten, write_some};
 use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
@@ -86,6 +86,10 @@ pub struct TopApp {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub curve: Option<Vec<Option<f64>>>,
+    /// Present if the app lacks requests in the time range, or their outcomes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub coverage: Option<Coverage>,
 }
 
 /// The statistics of one route in a time range.
@@ -144,6 +148,9 @@ pub struct SeriesResponse {
     /// One point for each step that has events, oldest first.
     #[schema(value_type = Vec<Point>)]
     pub points: Vec<Box<RawValue>>,
+    /// The steps without a point that have lost requests, or that a source has not read yet. Present only if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_points: Vec<MissingPoint>,
     /// Whether an app had too many routes or label values, so that some events count in `(other)` instead of their own.
     /// Present if the query has `route` or `label`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -168,6 +175,20 @@ pub struct Point {
     /// The statistics of the step.
     #[serde(flatten)]
     pub measured: Measured,
+    /// Present if the step lacks requests, or their outcomes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub coverage: Option<Coverage>,
+}
+
+/// A step without counted events, which may still have had requests.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MissingPoint {
+    /// The start and end of the step, in UTC.
+    #[serde(flatten)]
+    pub times: Times,
+    /// What the step lacks.
+    pub coverage: Coverage,
 }
 
 impl SeriesResponse {
@@ -240,9 +261,10 @@ impl<'de> Deserialize<'de> for TopApp {
             app_id: String,
             change: Option<Comparison>,
             curve: Option<Vec<Option<f64>>>,
+            coverage: Option<Coverage>,
         }
-        let (measured, Rest { app_id, change, curve }) = unflatten(deserializer)?;
-        Ok(TopApp { app_id, measured, change, curve })
+        let (measured, Rest { app_id, change, curve, coverage }) = unflatten(deserializer)?;
+        Ok(TopApp { app_id, measured, change, curve, coverage })
     }
 }
 
@@ -276,7 +298,14 @@ impl<'de> Deserialize<'de> for TopGroup {
 
 impl<'de> Deserialize<'de> for Point {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Point, D::Error> {
-        unflatten(deserializer).map(|(times, measured)| Point { times, measured })
+        #[derive(Deserialize)]
+        struct Rest {
+            #[serde(flatten)]
+            times: Times,
+            coverage: Option<Coverage>,
+        }
+        let (measured, Rest { times, coverage }) = unflatten(deserializer)?;
+        Ok(Point { times, measured, coverage })
     }
 }
 
@@ -294,7 +323,7 @@ impl Tabular for TopResponse {
             (None, Some(groups)) => Csv::compared(groups, earlier, &["value", FIXED_COLUMNS]),
             (None, None) => Csv::compared(&self.apps, earlier, &["app_id", FIXED_COLUMNS]),
         };
-        Csv { overflowed: self.overflowed, ..rows }
+        Csv { overflowed: self.overflowed, ..rows }.with_coverage(&self.caveats)
     }
 }
 

@@ -9,6 +9,7 @@ use super::accumulator::{Accumulator, Reduction};
 use super::pages::{Part, Rounds, rounds};
 use crate::error::Error;
 use crate::execute::Query;
+use crate::lacks::{Lacks, Within};
 use crate::leader::mismatch;
 use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::read::numbers_message;
@@ -20,7 +21,7 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, Quantile, Rollup, Route};
-use hourmark_result_rows::Measured;
+use hourmark_result_rows::{Coverage, Measured, UnknownOutcomes};
 use tokio::time::Instant;
 
 /// Pages of numbers that are read at a time. They stay encoded until they are written, which takes less memory than rollups.
@@ -63,17 +64,26 @@ pub struct TotalRows {
 }
 
 impl Row {
-    /// Returns its statistics. `measures` must be those that it was read for.
-    pub fn measure(&self, measures: &Measures) -> Result<Measured, Error> {
-        match &self.content {
-            Content::Rollup(rollup) => Ok(measures.of(rollup)),
+    /// Returns its statistics and its coverage. `measures` must be those that it was read for, and `lacks` those of its scan.
+    /// `app` is `None` for a row of all apps.
+    pub fn measure(
+        &self,
+        measures: &Measures,
+        lacks: &Lacks,
+        app: Option<&AppId>,
+    ) -> Result<(Measured, Option<Coverage>), Error> {
+        let within = Within { app, place: Some(self.place) };
+        let measured = match &self.content {
+            Content::Rollup(rollup) => measures.with_missing(rollup, lacks.missing(within, rollup.count())),
             Content::Numbers(bytes) => {
                 let numbers = numbers_message::decode(bytes, &measures.quantiles, measures.sketch());
                 let numbers =
                     numbers.ok_or_else(|| Error::Failed("cannot decode the leader's statistics".to_owned()))?;
-                Ok(Measured { numbers, below: None, apdex: None, slo: None, histogram: None })
+                Measured { numbers, below: None, apdex: None, slo: None, histogram: None }
             }
-        }
+        };
+        let coverage = lacks.added_to(UnknownOutcomes::of_numbers(&measured.numbers), within);
+        Ok((measured, coverage))
     }
 
     fn of_rollups(rollups: Vec<(usize, Rollup)>) -> Vec<Row> {

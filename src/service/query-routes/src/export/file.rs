@@ -2,10 +2,11 @@
 
 use hourmark_model::domain::{LabelName, Minute, ResponseTime, Rollup, Route, SketchConfig};
 use hourmark_query::error::Error;
+use hourmark_query::lacks::Lacks;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::rows::SeriesRows;
-use hourmark_result_rows::{Cell, Format, Measured, Row, Table, Times, Value};
+use hourmark_result_rows::{Cell, Coverage, Format, Measured, Row, Table, Times, Value};
 use hourmark_scan::{LabelFilter, RouteFilter, Spans};
 use hourmark_server::http::Problem;
 use serde::{Serialize, Serializer};
@@ -46,6 +47,7 @@ pub struct File {
     /// The label, if the rows are those of its values.
     label: Option<LabelName>,
     measures: Measures,
+    lacks: Lacks,
     table: Table,
 }
 
@@ -66,6 +68,9 @@ struct ExportRow<'a> {
     measured: Measured,
     #[serde(skip_serializing_if = "Option::is_none")]
     day: Option<&'a str>,
+    /// Only NDJSON has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    coverage: Option<Coverage>,
 }
 
 impl File {
@@ -75,6 +80,7 @@ impl File {
         scan: &Scan,
         days: Option<Vec<String>>,
         measures: Measures,
+        lacks: Lacks,
         sketch: &SketchConfig,
     ) -> Result<File, Error> {
         // All rows have the same columns, and a file has them even if it gets no row.
@@ -90,9 +96,10 @@ impl File {
             period: Minute(0)..Minute(1),
             measured: measures.of(&any),
             day: days.as_ref().map(|_| ""),
+            coverage: None,
         };
         let table = Table::new(file_type.format, &any).map_err(failed)?;
-        Ok(File { periods: scan.periods.clone(), days, has_routes, label: label.cloned(), measures, table })
+        Ok(File { periods: scan.periods.clone(), days, has_routes, label: label.cloned(), measures, lacks, table })
     }
 
     /// Adds the rows of some series, and returns the next bytes of the file, which may be none.
@@ -108,14 +115,16 @@ impl File {
                     .0
                     .get(row.place)
                     .ok_or_else(|| failed("the result contains a period that was not requested"))?;
+                let (measured, coverage) = row.measure(&self.measures, &self.lacks, Some(&series.app))?;
                 let row = ExportRow {
                     app_id: series.app.as_str(),
                     route: group.filter(|_| self.has_routes),
                     label,
                     value: label.and(group),
                     period: period.clone(),
-                    measured: row.measure(&self.measures)?,
+                    measured,
                     day: self.days.as_ref().map(|days| days[row.place].as_str()),
+                    coverage,
                 };
                 self.table.add(&row).map_err(failed)?;
             }

@@ -11,7 +11,7 @@ use super::parameters::{
     AFTER, APDEX, BELOW, CONSISTENCY, CONTAINS, DATE, DAYS, FROM, HOUR, HOURS, LABEL, LAST, OUTCOME, PREFIX, QUANTILES,
     ROUTE, SLO, TO, TZ, consistency, event_filter, measures, read_breakdown, schedule, time_range,
 };
-use super::respond::{Exchange, FROM_BUCKETS_HEADER, check_can_stream, to_problem};
+use super::respond::{COVERAGE_HEADER, Exchange, FROM_BUCKETS_HEADER, check_can_stream, to_problem};
 use super::series::{self, apps};
 use axum::body::Body;
 use axum::response::Response;
@@ -25,6 +25,7 @@ use hourmark_metrics::Resource;
 use hourmark_model::domain::{Hour, Label, LabelValue, Minute, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
+use hourmark_query::lacks::Within;
 use hourmark_query::request::grid::Grid;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
@@ -138,6 +139,7 @@ pub(super) const ROUTES: &[Endpoint<(Query, Arc<SharedLimit>)>] = &[Endpoint {
              `Hourmark-Selected` contains the `SelectedTime` of `hours` and `days`, and `Hourmark-As-Of` \
              contains the `as_of` of a local query. With `app_id`, and `route`, `label` or `group_by`, \
              `Hourmark-Overflowed` says whether the app had too many routes or label values. \
+             `Hourmark-Coverage` contains the `Coverage`, apart from `without_outcome`, if requests are missing. \
              `Hourmark-From-Buckets` is present if rows may come from histograms, and \
              `Hourmark-Lacks-Quarantined` if they may lack quarantined events",
             &[
@@ -213,10 +215,12 @@ impl Export {
         let overflowed = self.has_overflow(query, periods.hours()).await?;
         // The headers are sent before the rows are read.
         query.check_quarantine(self.apps.clone(), periods.hours(), &self.consistency).await?;
+        let lacks = query.lacks(&self.apps, periods, &scan.times, &self.consistency).await?;
+        let coverage = lacks.coverage(Within::default(), []);
         let days = periods.0.iter().map(|period| self.range.day_of(period.start).to_string());
         let days = self.has_zone.then(|| days.collect());
         let has_buckets = query.may_have_buckets(&scan);
-        let file = File::new(self.format, &scan, days, self.measures.clone(), &query.settings().sketch)?;
+        let file = File::new(self.format, &scan, days, self.measures.clone(), lacks, &query.settings().sketch)?;
         let rounds = query.rounds_of_rows(scan, &self.measures, &self.consistency).await?.fuse();
         let query = query.clone();
         let parts =
@@ -249,6 +253,7 @@ impl Export {
             ("hourmark-selected", selected.as_ref().map(json)),
             ("hourmark-as-of", is_local.then(|| json(&as_of))),
             ("hourmark-overflowed", overflowed.as_ref().map(json)),
+            (COVERAGE_HEADER, coverage.map(|coverage| coverage.to_header())),
             (FROM_BUCKETS_HEADER, has_buckets.then(|| json(&true))),
         ];
         let mut response = Response::new(Body::from_stream(parts));

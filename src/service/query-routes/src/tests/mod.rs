@@ -2,6 +2,7 @@
 
 mod attention;
 mod breakdowns;
+mod coverage;
 mod description;
 mod limits;
 mod overviews;

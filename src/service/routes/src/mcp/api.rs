@@ -1,16 +1,16 @@
 //! Reads the HTTP API within the node. The handlers get the caller's key, so they apply its scope and its limits as they always do.
 
 use super::page::{Page, quoted};
-use super::responses::{Context, Response};
+use super::responses::Response;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Extensions, Request, StatusCode};
-use hourmark_admin_api::{LACKS_QUARANTINED_HEADER, MetricsOnlyResponse};
+use hourmark_admin_api::LACKS_QUARANTINED_HEADER;
 use hourmark_auth::Account;
 use hourmark_model::domain::EventTime;
 use hourmark_query::request::calendar::compared_length;
 use hourmark_query::response::AppsResponse;
-use hourmark_scan::AppFilter;
+use hourmark_query::response::overview::TopResponse;
 use hourmark_server::http::{Problem, Routes};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::collections::BTreeMap;
@@ -21,9 +21,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const COMPARED_APPS: &str = "1000";
 const SUGGESTED_APPS_MAX: usize = 3;
 const SIMILARITY_MIN: f64 = 0.75;
-
-/// The apps whose rejected points get a line. More would crowd out the result.
-const REJECTIONS_MAX: usize = 3;
 
 /// The arguments of a tool, by the names of the API's parameters.
 #[derive(Debug, Clone, Default)]
@@ -71,14 +68,6 @@ impl Parameters {
 
     pub fn take(&mut self, name: &str) -> Option<String> {
         self.0.remove(name)
-    }
-
-    /// Returns the apps that `app_id` or `contains` selects.
-    fn apps(&self) -> AppFilter {
-        match self.get("app_id") {
-            Some(app) => AppFilter::new(app.to_owned(), false),
-            None => AppFilter { part: self.get("contains").unwrap_or_default().to_owned(), ..AppFilter::all() },
-        }
     }
 
     pub fn has_range(&self) -> bool {
@@ -135,39 +124,19 @@ impl Api {
         })
     }
 
-    /// Begins a result that counts the requests of the apps that `given` selects, and says whose histogram points were rejected.
-    ///
-    /// A result without numbers from histograms needs that too, because all points of an app or a version may have been rejected.
-    pub async fn page_of_counts(&self, given: &Parameters, context: Context<'_>) -> Result<Page, String> {
-        let mut page = Page::of(self.now, &context);
-        for line in self.rejections(given).await? {
-            page.add_gap(&line);
-        }
-        Ok(page)
-    }
-
-    /// Returns lines about the recently rejected histogram points of the selected apps.
-    async fn rejections(&self, given: &Parameters) -> Result<Vec<String>, String> {
-        let response: MetricsOnlyResponse = self.get(&Parameters::default()).await?;
-        let apps = given.apps();
-        let mut selected = response.rejected.iter().filter(|(app, _)| apps.has(app));
-        let named = selected.by_ref().take(REJECTIONS_MAX);
-        let mut lines =
-            Vec::from_iter(named.map(|(app, points)| format!("INCOMPLETE: {}", quoted(&points.warning(app)))));
-        if selected.next().is_some() {
-            lines.push("INCOMPLETE: Requests of further apps were discarded too. Name an app.".to_owned());
-        }
-        Ok(lines)
-    }
-
     /// Fails if an app has no events at all. Most queries would return an empty list, which sounds like good news.
     pub async fn check_app(&self, app: &str) -> Result<(), String> {
         let given = Parameters::default().with("app_id", app).with("last", "1h");
         match self.request::<IgnoredAny>("summary", &given).await {
             Err(problem) if problem.code == "unknown_app" => {
-                let mut lines = vec![format!("No app has the name {}.{}", quoted(app), self.similar_apps(app).await)];
-                lines.extend(self.rejections(&given).await?);
-                Err(lines.join("\n"))
+                let ever = Parameters::default().with("app_id", app).with("from", "1970-01-01");
+                let ranking: TopResponse = self.get(&ever).await?;
+                if ranking.caveats.coverage.is_none() {
+                    return Err(format!("No app has the name {}.{}", quoted(app), self.similar_apps(app).await));
+                }
+                let mut page = Page::of(self.now, &ranking.context());
+                page.line(format!("No request of the app {} has been counted.", quoted(app)));
+                Err(page.finish())
             }
             _ => Ok(()),
         }

@@ -53,6 +53,7 @@ const MODULES: &[&str] = &[
     include_str!("page/sources.js"),
     include_str!("page/label-sources.js"),
     include_str!("page/notices.js"),
+    include_str!("page/lacks.js"),
     include_str!("page/health.js"),
     include_str!("page/actions.js"),
     include_str!("page/download.js"),

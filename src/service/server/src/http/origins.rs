@@ -16,7 +16,8 @@ use std::net::IpAddr;
 const REQUEST_HEADERS: &str = "authorization, content-type, content-encoding, if-none-match, idempotency-key, hourmark-producer, \
                                hourmark-sequence, hourmark-periodic, hourmark-app, mcp-protocol-version, mcp-method, mcp-name";
 const ANSWER_HEADERS: &str = "etag, retry-after, hourmark-next, hourmark-as-of, hourmark-range, hourmark-cut, hourmark-overflowed, \
-                              hourmark-from-buckets, hourmark-lacks-quarantined, hourmark-more";
+                              hourmark-from-buckets, hourmark-lacks-quarantined, hourmark-more, hourmark-coverage, \
+                              hourmark-compared-coverage";
 
 /// How long a browser may remember the answer to a preflight request, in seconds.
 const PREFLIGHT_SECONDS: &str = "600";

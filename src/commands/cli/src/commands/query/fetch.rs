@@ -15,7 +15,7 @@ use hourmark_console::process::tell;
 use hourmark_model::domain::Hour;
 use hourmark_query::response::overview::{SeriesResponse, TopResponse};
 use hourmark_query::response::{HourResponse, HoursResponse, SummaryResponse};
-use hourmark_result_rows::{Caveats, Cut, Gap, GapReason, Topic};
+use hourmark_result_rows::{Caveats, Coverage, Cut, Gap, GapReason, Topic};
 use jiff::civil::Date;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -54,6 +54,15 @@ impl Found {
     fn of_hours(rollups: Vec<Box<RawValue>>, caveats: Caveats) -> Found {
         Found { kind: Kind::Hours, rollups, caveats, overflowed: None }
     }
+}
+
+/// Adds the coverage of another time range of the same app.
+fn add_coverage(caveats: &mut Caveats, other: Option<Coverage>) {
+    let Some(other) = other else { return };
+    let all = caveats.coverage.get_or_insert_default();
+    other.lost_by_reason.iter().for_each(|(reason, requests)| all.add_lost(reason, *requests));
+    all.without_outcome = all.without_outcome.saturating_add(other.without_outcome);
+    all.read_until = all.read_until.take().or(other.read_until);
 }
 
 fn parse<T: DeserializeOwned>(json: &RawValue) -> Result<T, Failure> {
@@ -99,10 +108,12 @@ pub async fn rollups(client: &QueryClient<'_>, arguments: &Arguments, step: Step
         }
         _ => query.series(step).await?,
     };
-    found.caveats.notes(&range.clock()).take(Topic::Hours).for_each(tell);
+    let mut notes = found.caveats.notes(&range.clock());
+    notes.take(Topic::Hours).for_each(tell);
     if !found.rollups.is_empty() {
         return Ok(found);
     }
+    notes.take(Topic::Gap).for_each(tell);
     let given = [("from", from.as_deref()), ("until", to.as_deref()), ("in the last", last)].into_iter();
     let range: String = given.filter_map(|(word, time)| Some(format!(" {word} {}", time?))).collect();
     let app = format!("app {:?}{}", arguments.app, arguments.filter.description());
@@ -173,9 +184,8 @@ impl RangeQuery<'_> {
                 vec![("q", quantiles.clone()), ("cursor", cursor), ("outcome", self.arguments.filter.outcome.clone())];
             let page: HoursResponse = self.get("hours", [self.arguments.range.parameters(None), page]).await?;
             all.rollups.extend(page.hours);
-            if all.caveats == Caveats::default() {
-                all.caveats = page.caveats;
-            }
+            all.caveats.cut = all.caveats.cut.or(page.caveats.cut);
+            add_coverage(&mut all.caveats, page.caveats.coverage);
             cursor = page.next;
             if cursor.is_none() {
                 return Ok(all);
@@ -238,15 +248,23 @@ impl RangeQuery<'_> {
         let Some(hour) = first.hours.first() else { return Ok(Found::of_hours(first.hours, first.caveats)) };
         // Without a range a series is of one day, and this command of all: from the app's first step to its last. Minutes
         // would be too many.
-        if range.from().is_none() && range.last().is_none() && !matches!(step, Step::Minute | Step::FiveMinutes) {
+        let is_open =
+            range.from().is_none() && range.last().is_none() && !matches!(step, Step::Minute | Step::FiveMinutes);
+        if is_open {
             given.push(("from", Some(clock.around(&parse::<HourResponse>(hour)?.hour, step).0)));
             if range.to().is_none() {
                 given.push(("to", self.client.app(app).await?.map(|app| clock.around(&app.last_hour, step).1)));
             }
         }
         given.push(("step", Some(step.name().to_owned())));
-        let SeriesResponse { points, overflowed, caveats, .. } =
+        let SeriesResponse { times, points, overflowed, mut caveats, .. } =
             self.get("series", [given, filter.parameters(), measures.parameters()]).await?;
+        // All requests before the first step may have been lost, and all after the last.
+        let open_ends = [("to", times.from, is_open), ("from", times.to, is_open && range.to().is_none())];
+        for (name, time, _) in open_ends.into_iter().filter(|(_, _, is_open)| *is_open) {
+            let beyond: HoursResponse = self.get("hours", [vec![(name, Some(time))]]).await?;
+            add_coverage(&mut caveats, beyond.caveats.coverage);
+        }
         Ok(Found { kind: Kind::Points, rollups: points, caveats, overflowed })
     }
 

@@ -2,7 +2,7 @@
 
 import { problemChip } from "./attention.js";
 import { h } from "./dom.js";
-import { countText, duration, elapsed, percent, throughput, visibleName } from "./format.js";
+import { compact, countText, duration, elapsed, percent, throughput, visibleName } from "./format.js";
 import { PERCENTILES, changeTone, errorRateText, latencyAmount, latencyBadge, rateBadge, sumMark } from "./statistics.js";
 import { rejectionRate, rejectsMore } from "./statuses.js";
 import { amount, head, meter, nameText, table } from "./widgets.js";
@@ -111,12 +111,13 @@ export function rankingTable(rows, { subject, title = `${subject}s`, selected, r
     const name = rowName(row);
     const finding = findings.get(name);
     const nameLink = h("a", { href: rowHref(name, row), title: visibleName(name) }, nameText(name));
+    const lost = row.coverage?.lost ? h("span.chip.warn", {}, `${compact(row.coverage.lost)} lost`) : undefined;
     const app = row.app_id ?? "";
     const appLine = appHref && h("a.owner", { href: appHref(app), title: visibleName(app) }, nameText(app));
     return h(
       "tr",
       { "aria-current": name === selected && "true" },
-      h("th.name", { scope: "row" }, h("div", {}, nameLink, finding && problemChip(finding)), appLine),
+      h("th.name", { scope: "row" }, h("div", {}, nameLink, finding && problemChip(finding), lost), appLine),
       columns.map(([, , classes, cell]) => h(`td.number.${classes}`, {}, cell(row))),
       h("td.curve.wide", {}, sparkline(row.curve ?? [], finding?.problem === "slower" ? "warn" : "plain")),
     );

@@ -36,25 +36,24 @@ export function withoutRequestsNotices(list) {
 }
 
 /**
- * Says what the apps that send request histograms must do to have them counted.
+ * Says what the apps without events must do to have their request histograms counted.
  * @param {MetricsOnly | undefined} list @param {(app: string) => boolean} isShown @returns {Child}
  */
 export function histogramNotices(list, isShown) {
+  const withoutEvents = new Set([...(list?.apps ?? []), ...(list?.apps_with_spans ?? [])]);
   // A switched app comes first, because it is losing requests.
   const entries = Object.entries(list?.histograms ?? {})
-    .filter(([app]) => isShown(app))
+    .filter(([app]) => isShown(app) && withoutEvents.has(app))
     .toSorted(([, one], [, other]) => Number(other.switched) - Number(one.switched));
   const advices = entries.flatMap(([app, { advice }]) => (advice ? [h("span", {}, `“${visibleName(app)}”: `, withCode(advice))] : []));
-  const withoutStatus = entries.flatMap(([app, entry]) => (entry.outcome_advice ? [app] : []));
   const hidden = advices.length - ADVICE_NOTICES_MAX;
-  const switched = entries.flatMap(([app, entry]) => (entry.switched && !entry.advice && !entry.outcome_advice ? [app] : []));
+  const switched = entries.flatMap(([app, entry]) => (entry.switched && !entry.advice ? [app] : []));
   const ready = entries.flatMap(([app, entry]) => (entry.switched || entry.advice ? [] : [app]));
   const commands = ready.slice(0, METRICS_ONLY_NAMES).map(app => h("code.command", {}, switchCommand(app)));
   return [
     advices.slice(0, ADVICE_NOTICES_MAX).map(advice => h("p.notice.warn", {}, icon("alert"), advice)),
     hidden > 0 && h("p.notice.warn", {}, icon("alert"), `The request histograms of ${counted(hidden, "more app")} cannot be counted.`),
     sentNotice("warn", ready, ["request histograms, which are not counted yet. To count them, run: ", commands]),
-    sentNotice("warn", withoutStatus, withCode("request histograms without a status, so errors are unknown. Add a label `status`.")),
     sentNotice("plain", switched, "request histograms, and the first requests from them will appear here within a few minutes."),
   ];
 }

@@ -14,6 +14,7 @@ import { outlookOf } from "../health.js";
 import { incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { environmentsSource } from "../label-sources.js";
 import { environmentBar } from "../labels.js";
+import { lacksNotices } from "../lacks.js";
 import { routeMatchesCard, routeMatchesSource } from "../route-search.js";
 import { attentionSource, rankingSource, seriesSource, usualSource } from "../sources.js";
 import { link, subjectLink } from "../state.js";
@@ -45,6 +46,7 @@ export const overviewView = {
     ),
     environmentBar(state, environments),
     muteNotices(mutes),
+    lacksNotices(ranking?.top),
     !state.wall && withoutRequestsNotices(metricsOnly),
   ],
 

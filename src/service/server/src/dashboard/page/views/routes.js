@@ -8,6 +8,7 @@ import { coverage, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
 import { environmentsSource } from "../label-sources.js";
 import { environmentBar } from "../labels.js";
+import { lacksNotices } from "../lacks.js";
 import { allRoutesSource, rowsOf } from "../sources.js";
 import { link, sortingOf, subjectLink } from "../state.js";
 import { TOP_ROWS_MAX, sortedTable, tableFooter, tableOptions } from "../table.js";
@@ -64,6 +65,7 @@ export const routesView = {
       csvButton("Download CSV", "routes", ranking?.top.total && (() => fetchCsv("v1/top", { ...ranking.params, limit: TOP_ROWS_MAX }))),
     ),
     environmentBar(state, environments),
+    lacksNotices(ranking?.top),
   ],
 
   content(state, { ranking }) {
