@@ -100,6 +100,21 @@ fn a_scope_covers_record_keys_and_a_removed_key_stops_an_open_connection() {
 }
 
 #[test]
+fn a_sampled_root_vouches_for_the_spans_of_later_batches() {
+    let address = reserve_address();
+    let cluster = single(&["--kafka-addr", &address, TOPICS]);
+    let mut connection = Connection::open(&address);
+    for parent in ["", "0000000000000003"] {
+        let time = (NOON_MS * 1_000_000).to_string();
+        let span = serde_json::json!({"spanId": "0000000000000002", "parentSpanId": parent, "traceState": "ot=th:c", "kind": 2,
+            "startTimeUnixNano": time, "endTimeUnixNano": time});
+        let export = serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}).to_string();
+        assert_eq!(connection.produce(&[("", &export)]), ErrorCode::NONE);
+    }
+    assert_eq!(cluster.nodes[0].query("/v1/apps/unknown_service/hours/2026-01-01T12")["count"], 8);
+}
+
+#[test]
 fn the_field_mapping_applies_and_only_an_admin_of_all_apps_sees_bad_records() {
     let address = reserve_address();
     let cluster = single(&["--kafka-addr", &address, TOPICS, "--kafka-value", "took", "--kafka-unit", "s"]);

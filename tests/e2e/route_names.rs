@@ -121,10 +121,12 @@ fn spans_that_a_caller_has_sampled_have_weights_only_on_request() {
     for (flags, by_default) in [(&[][..], 5), (&["--otlp-weights"], 50)] {
         let cluster = start(flags);
         let node = &cluster.nodes[0];
-        assert_eq!(export(node, "default", path, &[]).contains("without weights"), flags.is_empty());
+        export(node, "default", path, &[]);
         for choice in ["true", "false"] {
-            assert!(!export(node, choice, path, &[("hourmark-weights", choice)]).contains("without weights"));
+            export(node, choice, path, &[("hourmark-weights", choice)]);
         }
+        let lost = |app: &str| node.query(&format!("/v1/summary?app_id={app}&{RANGE}"))["coverage"]["lost"].as_u64();
+        assert_eq!(["default", "true", "false"].map(lost), [flags.is_empty().then_some(3), None, None]);
         assert_eq!(["default", "true", "false"].map(|app| total(stored(node, app))), [by_default, 50, 5]);
         assert_eq!(total(routes_of(node, "file", path, &[])), 5);
         assert_eq!(total(routes_of(node, "weighted", path, &["--weight-field", "tracestate"])), 50);
@@ -146,7 +148,7 @@ fn a_recorded_rate_counts_by_default_and_each_interface_marks_the_estimate() {
     let spans = json!({"resourceSpans": [{"scopeSpans": [{"spans": Vec::from_iter((1..=100).map(span))}]}]});
     std::fs::write(&path, spans.to_string()).unwrap();
     let path = path.to_str().unwrap();
-    assert!(!export(node, "shop", path, &[]).contains("without weights"));
+    assert_eq!(export(node, "shop", path, &[]), "{}");
     export(node, "old", path, &[("hourmark-weights", "false")]);
     export(node, "old", path, &[]);
     assert_eq!(stored(node, "old").values().sum::<u64>(), 100);

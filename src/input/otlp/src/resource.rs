@@ -2,7 +2,9 @@
 
 use crate::namespaces::Service;
 use crate::rules::{AppBuilder, Rules};
-use hourmark_model::domain::{AppId, EventTime, HistogramPeriod, LabelName, Minute, SamplingRate, app_in_environment};
+use hourmark_model::domain::{
+    AppId, EventTime, HistogramPeriod, LabelName, Minute, SamplingRate, WeightLimit, app_in_environment,
+};
 use hourmark_model::format::{LabelSet, LabelSets};
 use hourmark_readers::LabelField;
 use hourmark_readers::spans::{StandardLabels, UNKNOWN_SERVICE, bounded_label};
@@ -23,6 +25,7 @@ pub struct Resource<'a> {
     /// The set of the spans that have no labels of their own.
     set: OnceCell<LabelSet>,
     sampling_rate: OnceCell<Option<SamplingRate>>,
+    weight_limit: OnceCell<Option<WeightLimit>>,
     /// When its app is counted from histograms.
     histogram_minutes: OnceCell<Vec<Range<Minute>>>,
     namespace: Option<Cow<'a, str>>,
@@ -97,6 +100,11 @@ impl Resource<'_> {
             return None;
         }
         *self.sampling_rate.get_or_init(|| rules.cluster.sampling_rate(&self.stored_app(rules)))
+    }
+
+    /// Returns up to which weight the rules trust its spans. All calls must pass the same `rules`.
+    pub fn weight_limit(&self, rules: &Rules) -> Option<WeightLimit> {
+        *self.weight_limit.get_or_init(|| rules.trusted_weights.limit(&self.stored_app(rules)))
     }
 
     /// Returns whether its app is counted from histograms at a time. All calls must pass the same `rules`.

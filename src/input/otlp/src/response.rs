@@ -8,9 +8,6 @@ use serde_json::json;
 
 const RETRY_INFO_TYPE: &str = "type.googleapis.com/google.rpc.RetryInfo";
 
-/// The start of the warning about spans whose weights are ignored.
-pub(crate) const UNWEIGHTED: &str = "sampled spans were counted without weights";
-
 /// The content of a successful response. The default is a full success, which is the same for all signals.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PartialSuccess {
@@ -21,11 +18,11 @@ pub struct PartialSuccess {
 }
 
 impl PartialSuccess {
-    /// SDKs log the message, so it explains only the first rejection, or that weights or calls were lost.
+    /// SDKs log the message, so it explains only the first rejection, or that calls were lost.
     pub(crate) fn of(rejections: &Rejections) -> PartialSuccess {
         let message = match rejections.listed.first() {
             Some((span, reason)) => format!("span {span} of the request was rejected: {}", explain(*reason)),
-            None => dropped_weights(rejections).or_else(|| dropped_calls(rejections)).cloned().unwrap_or_default(),
+            None => dropped_calls(rejections).cloned().unwrap_or_default(),
         };
         PartialSuccess { rejected: rejections.count, is_of_points: false, message }
     }
@@ -62,11 +59,6 @@ impl PartialSuccess {
             }
         }
     }
-}
-
-/// Returns the warning that recorded sampling rates were not trusted, if there is one.
-pub(crate) fn dropped_weights(rejections: &Rejections) -> Option<&String> {
-    rejections.warnings.iter().rfind(|warning| warning.starts_with(UNWEIGHTED))
 }
 
 /// Returns the warning that calls were not stored, if there is one.

@@ -1,6 +1,6 @@
 //! What users can configure: the name of a span's app, its labels, the routes to leave out, further failures, and whether spans have weights.
 
-use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, OtlpSettings, RouteKind, RouteTemplates};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, OtlpSettings, RouteKind, RouteTemplates, TrustedWeights};
 use hourmark_readers::spans::{
     Attributes, Request, SWITCHING_PROTOCOLS, UNKNOWN_SERVICE, is_excluded_as, is_excluded_by,
 };
@@ -25,8 +25,10 @@ pub struct Rules {
     pub app: AppTemplate,
     /// The routes whose spans are ignored.
     pub exclude: Vec<RoutePattern>,
-    /// Whether the sampling threshold in `tracestate` becomes a weight. If nobody has decided, it does unless a caller may have chosen it.
+    /// Whether the sampling threshold in `tracestate` becomes a weight. If nobody has decided, it does if a root vouches for it.
     pub weights: Option<bool>,
+    /// What the roots of earlier exports vouch for.
+    pub trusted_weights: TrustedWeights,
     /// Further HTTP statuses that are failures.
     pub error_statuses: ErrorStatuses,
     /// The attributes of spans or resources that become labels. They take precedence over the standard ones.

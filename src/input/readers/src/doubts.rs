@@ -94,7 +94,7 @@ impl Doubts {
             warnings.warn("sampled spans are counted without weights", || {
                 let option = OptionStyle::Both.option("weight-field", "tracestate");
                 format!(
-                    "a caller may have chosen the rate in their tracestate. If your own sampler sets it, pass {option}."
+                    "no root span in this input has their rate, so a caller may have chosen it. If your own sampler has, pass {option}."
                 )
             });
         }

@@ -1,26 +1,33 @@
 //! Reads the sampling threshold in a span's `tracestate`.
 //!
-//! Ordinary samplers pass the caller's `tracestate` on unchanged, so any caller of a service can choose the threshold of a span that has a
-//! parent. A span without a parent has no caller, so its threshold is that of the sender's own sampler.
+//! Any caller of a service can choose it. [`TrustedWeights`](hourmark_model::domain::TrustedWeights) says when it counts.
 //!
 //! Source: "TraceState: Probability Sampling", OpenTelemetry specification.
 
-use hourmark_model::domain::{EventTime, ResponseTime, Weight};
+use hourmark_model::domain::{EventTime, ResponseTime, Weight, WeightLimit};
 
 /// A threshold has 56 bits. Trailing zeros may be left out.
 const DIGITS_MAX: usize = 14;
 const RANGE: u64 = 1 << 56;
 
-/// Returns the weight of a span, or `None` if its `tracestate` does not say that it stands for more than one request.
+/// What a span says about the requests that it stands for.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sampled {
+    pub weight: Weight,
+    /// The limit that a root must vouch for.
+    pub limit: WeightLimit,
+}
+
+/// Returns `None` if the `tracestate` of a span does not say that it stands for more than one request.
 ///
 /// A fraction is rounded by the span's ID instead of its position, so that the weight does not depend on how spans are batched.
 #[inline]
-pub fn weight(trace_state: &str, span_id: u64, time: EventTime, response_time: ResponseTime) -> Option<Weight> {
+pub(crate) fn read(trace_state: &str, span_id: u64, time: EventTime, response_time: ResponseTime) -> Option<Sampled> {
     if trace_state.is_empty() {
         return None;
     }
     let count = adjusted_count(trace_state).filter(|count| *count > 1.0)?;
-    Some(Weight::rounded(count, span_id, time, response_time))
+    Some(Sampled { weight: Weight::rounded(count, span_id, time, response_time), limit: WeightLimit::of(count) })
 }
 
 /// Returns how many requests the span stands for, or `None` if it has no valid threshold. For example, `ot=th:c` means 4.

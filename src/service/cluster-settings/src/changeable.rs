@@ -1,7 +1,8 @@
 //! The settings that can change while a cluster runs.
 
 use hourmark_model::domain::{
-    Environments, EventSettings, LabelSettings, MinuteRetention, OtlpSettings, Retention, RouteTemplates, Window,
+    Environments, EventSettings, LabelSettings, MinuteRetention, OtlpSettings, Retention, RouteTemplates,
+    TrustedWeights, Window,
 };
 use std::sync::Arc;
 
@@ -28,4 +29,6 @@ pub struct Settings {
     pub severity_by_harm: Option<bool>,
     /// Which environments can page.
     pub environments: Environments,
+    /// What the sampled roots of the last weeks vouch for. Nodes change it by themselves.
+    pub trusted_weights: TrustedWeights,
 }

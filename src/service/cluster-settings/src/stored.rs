@@ -10,7 +10,10 @@ use hourmark_model::format::{self, codec};
 use std::sync::Arc;
 
 const LAYOUT: &str = "settings";
-const VERSION: u8 = 13;
+const VERSION: u8 = 14;
+
+/// The version of settings without trusted weights, which the previous release can read.
+const PREVIOUS_VERSION: u8 = 13;
 
 /// Feature levels of earlier releases.
 const FIRST_WITH_MINUTES: u16 = 5;
@@ -30,13 +33,18 @@ pub fn encode(settings: &Settings) -> Bytes {
         is_handed_over,
         severity_by_harm,
         environments,
+        trusted_weights,
     } = settings;
     let first = (retention, window, minutes, templates, labels, &**otlp, events, is_handed_over);
     let later = (events.retention, &otlp.excluded_targets, severity_by_harm, environments, &otlp.histograms);
     let bounds = otlp.histograms.iter().map(|period| &period.bounds);
     let details = Vec::from_iter(bounds.map(|bounds| (bounds.edges_ns(), bounds.lacks_min(), bounds.lacks_sum())));
     let sources = Vec::from_iter(otlp.histograms.iter().map(|period| &period.source));
-    codec::seal_value(VERSION, &(first, later, details, sources))
+    let previous = (first, later, details, sources);
+    match trusted_weights.is_empty() {
+        true => codec::seal_value(PREVIOUS_VERSION, &previous),
+        false => codec::seal_value(VERSION, &(previous, trusted_weights)),
+    }
 }
 
 /// Reads the settings of any version.
@@ -67,7 +75,7 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
                     period.bounds = BucketBounds::NARROWEST;
                 }
             }
-            _ => {
+            13 => {
                 let details: Vec<(Option<Vec<u64>>, bool, bool)> = reader.value()?;
                 let sources: Vec<Option<PeriodSource>> = reader.value()?;
                 let periods = Arc::make_mut(&mut read.otlp).histograms.iter_mut();
@@ -77,6 +85,7 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
                     period.source = source;
                 }
             }
+            _ => read.trusted_weights = reader.value()?,
         }
     }
     reader.end()?;
@@ -124,8 +133,8 @@ impl Origin {
 mod tests {
     use super::*;
     use hourmark_model::domain::{
-        Environments, EventSettings, HistogramPeriod, LabelSettings, Minute, MinuteRetention, OtlpSettings,
-        RouteTemplates, SamplingRate, Tier, Window,
+        Environments, EventSettings, HistogramPeriod, Hour, LabelSettings, Minute, MinuteRetention, OtlpSettings,
+        RouteTemplates, SamplingRate, Tier, TrustedWeights, WeightLimit, Window,
     };
     use hourmark_model::format::golden;
 
@@ -167,7 +176,11 @@ mod tests {
         let with_edges = vec![HistogramPeriod { bounds, source, ..period.clone() }];
         let with_edges = Arc::new(OtlpSettings { histograms: with_edges, ..OtlpSettings::default() });
         let with_histograms = Arc::new(OtlpSettings { histograms: vec![period], ..(*with_targets).clone() });
+        let mut trusted_weights = TrustedWeights::default();
+        trusted_weights.vouch(WeightLimit::of(10.0), None, Hour(500_000));
+        trusted_weights.vouch(WeightLimit::of(1000.0), Some(vec!["shop-*".to_owned()]), Hour(500_001));
         for (name, settings) in [
+            ("changeable-settings-v14", Settings { otlp: with_edges.clone(), trusted_weights, ..hours.clone() }),
             ("changeable-settings-v13", Settings { otlp: with_edges, ..hours.clone() }),
             ("changeable-settings-v12", Settings { otlp: with_histograms, ..hours.clone() }),
             ("changeable-settings-v11", Settings { environments, ..hours.clone() }),
@@ -200,7 +213,7 @@ mod tests {
                 },
             ),
         ] {
-            if name.ends_with(&format!("-v{VERSION}")) {
+            if [PREVIOUS_VERSION, VERSION].iter().any(|version| name.ends_with(&format!("-v{version}"))) {
                 golden::check(name, &encode(&settings));
             }
             assert_eq!(decode(&encode(&settings)).as_ref(), Ok(&settings));

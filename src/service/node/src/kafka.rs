@@ -3,6 +3,7 @@
 use super::brokers::Brokers;
 use super::certificates::{Files, ReadFile};
 use super::host::ProductHost;
+use super::otlp::Otlp;
 use cluster::Cluster;
 use cluster::environment::{Environment, Listener, lock};
 use cluster::tls::Tls;
@@ -11,7 +12,7 @@ use hourmark_ingest::Intake;
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_kafka::broker::{Context, Warnings};
 use hourmark_kafka::consumer::Writer;
-use hourmark_kafka::values::{Mapper, SpanRules};
+use hourmark_kafka::values::Mapper;
 use hourmark_metrics::Metrics;
 use hourmark_model::format::RecordCounts;
 use hourmark_node_config::Config;
@@ -82,14 +83,7 @@ impl Kafka {
     }
 
     /// Serves producers from now on, and tells the other nodes so.
-    pub fn serve(
-        &mut self,
-        cluster: &Cluster,
-        host: &ProductHost,
-        intake: &Intake,
-        gate: &KeyGate,
-        span_rules: SpanRules,
-    ) {
+    pub fn serve(&mut self, cluster: &Cluster, host: &ProductHost, intake: &Intake, gate: &KeyGate, otlp: &Arc<Otlp>) {
         let Some(bound) = self.bound.take() else { return };
         tracing::info!(address = %bound.advertised_address, "accepting Kafka producers");
         host.advertise_kafka(bound.advertised_address.clone());
@@ -98,7 +92,8 @@ impl Kafka {
             intake: intake.clone(),
             gate: Arc::new(gate.clone()),
             directory: Brokers::start(&self.environment, cluster, &bound.advertised_address),
-            mapper: Arc::new(bound.mapper.with_spans(span_rules)),
+            mapper: Arc::new(bound.mapper.with_spans(otlp.span_rules())),
+            note_roots: otlp.roots.of_records(),
             topics: bound.topics,
             partitions: bound.partitions,
             bad_records: self.bad_records.clone(),
@@ -112,12 +107,13 @@ impl Kafka {
     }
 
     /// Returns what the readers of topics share.
-    pub fn writer(&self, ranges: Arc<RangeWriter>, span_rules: SpanRules) -> Writer {
+    pub fn writer(&self, ranges: Arc<RangeWriter>, otlp: &Arc<Otlp>) -> Writer {
         Writer {
             ranges,
             bad_records: self.bad_records.clone(),
             record_metrics: self.metrics.kafka_records.clone(),
-            span_rules,
+            span_rules: otlp.span_rules(),
+            note_roots: otlp.roots.of_records(),
             registry: Arc::new(HttpRegistry(self.environment.clone())),
         }
     }

@@ -3,7 +3,7 @@
 use super::unsupported::Warnings;
 use crate::bad_records::BadRecords;
 use crate::codec::Broker;
-use crate::values::Mapper;
+use crate::values::{Mapper, NoteRoots};
 use cluster_base::SecretHash;
 use cluster_base::environment::Environment;
 use hourmark_auth::Account;
@@ -25,6 +25,8 @@ pub struct Context {
     pub directory: Arc<dyn Directory>,
     /// The field mapping for all topics.
     pub mapper: Arc<Mapper>,
+    /// Learns of sampled roots.
+    pub note_roots: NoteRoots,
     /// The topics that producers may send to; `*` stands for all.
     pub topics: Vec<String>,
     /// The number of partitions that each topic appears to have.

@@ -163,8 +163,32 @@ async fn spans_in_json_bring_their_calls() {
     let export = json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string();
     let (world, _) = World::with_source(&[&export, r#"{"resourceSpans":"#, &export], None, "fixed_app=shop").await;
     assert_eq!(world.requests().await.len(), 2);
-    assert_eq!(lock(&world.log.0).batches.iter().map(|batch| Batch::calls_of_own(batch)).sum::<u32>(), 2);
+    assert_eq!(
+        lock(&world.log.0)
+            .batches
+            .iter()
+            .map(|batch| Batch::rows_of_own(batch, hourmark_model::domain::AppKind::Calls))
+            .sum::<u32>(),
+        2
+    );
     assert_eq!(Vec::from_iter(world.bad_records.list().iter().map(|record| record.offset)), [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sampled_root_vouches_for_the_spans_of_other_records() {
+    let export = |parent: &str| {
+        let span = json!({"traceId": "1".repeat(32), "spanId": "2".repeat(16), "parentSpanId": parent, "traceState": "ot=th:c",
+            "kind": 2, "startTimeUnixNano": "1795348700000000000", "endTimeUnixNano": "1795348700005000000"});
+        json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}).to_string()
+    };
+    let (world, _) = World::with_source(&[&export(&"9".repeat(16)), &export("")], None, "fixed_app=shop").await;
+    assert_eq!(world.requests().await.len(), 2);
+    for batch in &lock(&world.log.0).batches {
+        Batch::decode(batch).unwrap().for_each_app_with_details(|_, _, details| {
+            assert!(details.iter().all(|detail| detail.weight.get() == 4), "{details:?}");
+        });
+    }
+    assert!(!(world.writer.span_rules)().trusted_weights.is_empty());
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,7 +17,7 @@ use crate::options::{FieldFilter, Options};
 use crate::outcome::Statuses;
 use crate::stages::{HELD_BYTES_MAX, Stage, invalid};
 use crate::{LeftOut, json};
-use queue::{LEFT_OUT_FIELDS, Queue};
+use queue::{LEFT_OUT_FIELDS, Line, Queue};
 use span::Names;
 use std::io;
 
@@ -170,7 +170,7 @@ impl Document {
         choice.optional.extend(defaults.into_iter().filter(|(field, _)| !is_given(*field)));
         choice.unseen.clear();
         choice.unseen.push((OptionalField::Sampled, span::WEIGHT_FIELD.to_owned()));
-        choice.unseen.push((OptionalField::Weight, span::OWN_WEIGHT_FIELD.to_owned()));
+        choice.unseen.push((OptionalField::Weight, queue::OWN_WEIGHT_FIELD.to_owned()));
         if options[NamedField::Route].is_none() {
             choice.unseen.push((OptionalField::Template, span::TEMPLATE_FIELD.to_owned()));
         }
@@ -208,7 +208,7 @@ impl Requests {
         });
         if !is_read {
             // The record is passed on unchanged, so that it is rejected like any other invalid line.
-            queue.push(record.to_vec(), None, out);
+            queue.push(Line { text: record.to_vec(), nesting: None, sampled: None }, out);
         }
     }
 }

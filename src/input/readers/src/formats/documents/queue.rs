@@ -1,9 +1,11 @@
-//! Holds the lines of spans back, in their order, until it is known whether they are nested.
+//! Holds the lines of spans back, in their order, until it is known whether they are nested and whether a root vouches for them.
 //!
 //! A span is exported when it ends, so a parent usually comes after its child, and sometimes in a later batch.
 
 use crate::left_out::LeftOut;
+use crate::sampling::Sampled;
 use crate::spans::{MarkId, Marks, Nesting};
+use hourmark_model::domain::{Weight, WeightLimit};
 use std::collections::{BTreeSet, VecDeque};
 
 /// The fields that mark the lines of spans that are left out. Release 0.3.0 had only the first two.
@@ -23,14 +25,27 @@ pub const LEFT_OUT_FIELDS: [(&str, LeftOut); 10] = [
 /// The field that says whether a span has failed.
 pub const ERROR_FIELD: &str = "span.error";
 
+/// The field with the weight of a sampled span, if a root vouches for it. It is read by default.
+pub const OWN_WEIGHT_FIELD: &str = "span.stands_for";
+
 /// How far a parent may be from its child, in requests. SDKs export batches of 512 spans, and the collector's have 8,192.
 const DISTANCE_MAX: usize = 10_000;
 const BYTES_MAX: usize = 16 << 20;
 
+/// A line without its line end. If it has `nesting` or `sampled`, it is an object that ends with a tab and a brace.
+#[derive(Debug)]
+pub struct Line {
+    pub text: Vec<u8>,
+    pub nesting: Option<Nesting>,
+    pub sampled: Option<Sampled>,
+}
+
 #[derive(Debug, Default)]
 pub struct Queue {
-    lines: VecDeque<(Vec<u8>, Option<Nesting>)>,
+    lines: VecDeque<Line>,
     bytes: usize,
+    /// The highest limit of the roots so far.
+    root_limit: Option<WeightLimit>,
     /// The latest marks, and their order.
     marks: Marks,
     order: VecDeque<MarkId>,
@@ -54,15 +69,19 @@ impl Queue {
         false
     }
 
-    /// Adds a line without its line end, and writes the lines that need not wait any longer. If `nesting` is given, the line must be an
-    /// object.
-    pub fn push(&mut self, line: Vec<u8>, nesting: Option<Nesting>, out: &mut Vec<u8>) {
-        if let Some(nesting) = nesting {
+    /// Notes a sampled root. It vouches for the lines that are not written yet.
+    pub fn note_root(&mut self, limit: WeightLimit) {
+        self.root_limit = self.root_limit.max(Some(limit));
+    }
+
+    /// Adds a line, and writes the lines that need not wait any longer.
+    pub fn push(&mut self, line: Line, out: &mut Vec<u8>) {
+        if let Some(nesting) = line.nesting {
             self.marks.add(nesting, |mark| self.order.push_back(mark));
         }
-        self.bytes += line.len();
-        self.lines.push_back((line, nesting));
-        while let Some((_, nesting)) = self.lines.front() {
+        self.bytes += line.text.len();
+        self.lines.push_back(line);
+        while let Some(Line { nesting, .. }) = self.lines.front() {
             let is_decided =
                 nesting.is_none_or(|nesting| nesting.is_independent() || self.marks.left_out(nesting).is_some());
             if !is_decided && self.lines.len() <= DISTANCE_MAX && self.bytes <= BYTES_MAX {
@@ -89,12 +108,18 @@ impl Queue {
     }
 
     fn write_first(&mut self, out: &mut Vec<u8>) {
-        let Some((mut line, nesting)) = self.lines.pop_front() else { return };
+        let Some(Line { text: mut line, nesting, sampled }) = self.lines.pop_front() else { return };
         self.bytes -= line.len();
         if nesting.is_some_and(|nesting| self.marks.replaces_failure(nesting)) {
             set_failed(&mut line);
         }
         out.extend_from_slice(&line);
+        let is_trusted = |span: &Sampled| span.weight == Weight::ONE || Some(span.limit) <= self.root_limit;
+        if let Some(Sampled { weight, .. }) = sampled.filter(is_trusted) {
+            // Between two tabs, the field does not count towards the line's length.
+            out.pop();
+            out.extend_from_slice(format!(",\"{OWN_WEIGHT_FIELD}\":\"{}\"\t}}", weight.get()).as_bytes());
+        }
         if let Some(reason) = nesting.and_then(|nesting| self.marks.left_out(nesting)) {
             leave_out(out, reason);
         }

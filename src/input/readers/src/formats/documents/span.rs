@@ -1,15 +1,16 @@
 //! A span of any format, and the line that is written for it.
 
-use super::queue::{ERROR_FIELD, LEFT_OUT_FIELDS, Queue, field_of};
+use super::queue::{ERROR_FIELD, LEFT_OUT_FIELDS, Line, OWN_WEIGHT_FIELD, Queue, field_of};
 use crate::json::scalar;
 use crate::left_out::LeftOut;
 use crate::optional::OptionalField;
+use crate::sampling::Sampled;
 use crate::spans::{
     Attributes, Key, Kind, Nesting, StandardLabels, UNKNOWN_SERVICE, bounded_message, copy_key, is_queue_poll,
     is_setup, not_work, set_exception,
 };
 use crate::stages::{HELD_BYTES_MAX, put_json_string};
-use hourmark_model::domain::{APP_ID_BYTES_MAX, RouteKind, Weight};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, RouteKind};
 use std::borrow::Cow;
 
 /// The names of the optional fields in a line. The prefix distinguishes them from attributes.
@@ -28,9 +29,6 @@ const TRACE_ID_BYTES_MAX: usize = 256;
 
 /// The field with the weight of a sampled span. Users pass it as `--weight-field`.
 pub const WEIGHT_FIELD: &str = "tracestate";
-
-/// The field with the same weight, if no caller can have chosen it. It is read by default.
-pub const OWN_WEIGHT_FIELD: &str = "span.stands_for";
 
 /// The field that marks the line of a span whose route is a template.
 pub const TEMPLATE_FIELD: &str = "span.is_template";
@@ -93,8 +91,8 @@ pub struct Span<'a> {
     pub failure: String,
     /// The `failure` of the span's nearest descendant, if that is known.
     pub failure_of_descendant: &'a str,
-    /// The weight that its `tracestate` implies, if it is sampled.
-    pub weight: Option<Weight>,
+    /// What its `tracestate` implies, if it is sampled.
+    pub sampled: Option<Sampled>,
     pub attributes: Pairs<'a>,
 }
 
@@ -162,7 +160,7 @@ impl Span<'_> {
             (status, &number(request.status.map(i128::from))),
             (error, if request.has_failed { "true" } else { "false" }),
         ];
-        let weight = self.weight.map(|weight| weight.get().to_string());
+        let weight = self.sampled.map(|sampled| sampled.weight.get().to_string());
         let weight = weight.as_deref().map(|weight| (WEIGHT_FIELD, weight));
         let is_poll = is_queue_poll(self.kind, &self.name, &attributes);
         let poll = is_poll.then(|| (field_of(LeftOut::QueuePoll), "true"));
@@ -197,8 +195,7 @@ impl Span<'_> {
             .or_else(|| self.left_out_as_root(&attributes))
             .or(is_repeated.then_some(LeftOut::RepeatedSpan));
         let mark = left_out.filter(|_| !is_poll).map(|reason| (field_of(reason), "true"));
-        let own_weight = weight.filter(|_| self.ids[2].is_empty()).map(|(_, weight)| (OWN_WEIGHT_FIELD, weight));
-        let uncounted = [(trace_id, id), (message, &*error_message)].into_iter().chain(mark).chain(own_weight);
+        let uncounted = [(trace_id, id), (message, &*error_message)].into_iter().chain(mark);
         for (name, value) in uncounted.chain(corrected.iter().copied()).chain(routes.filter(|_| !is_route_counted)) {
             line.extend_from_slice(b"\t,");
             put_json_string(&mut line, name);
@@ -207,7 +204,10 @@ impl Span<'_> {
         }
         line.extend_from_slice(b"\t}");
         let nesting = Nesting::new(self.kind, &self.service.name, ids, &self.name, &attributes, times);
-        queue.push(line, nesting.filter(|_| !is_repeated), out);
+        if let Some(root) = self.sampled.filter(|_| self.ids[2].is_empty()) {
+            queue.note_root(root.limit);
+        }
+        queue.push(Line { text: line, nesting: nesting.filter(|_| !is_repeated), sampled: self.sampled }, out);
     }
 }
 

@@ -85,9 +85,9 @@ fn otlp_span(found: &OtlpSpan<'_>, service: &Service, causes: &Causes, queue: &m
     }
     let [start, end] = found.times.map(time);
     let duration = start.zip(end).map(|(start, end)| end - start);
-    let weight = start.zip(duration).and_then(|(start, duration)| {
+    let sampled = start.zip(duration).and_then(|(start, duration)| {
         let start = EventTime(start as u64 / NS_PER_MS);
-        sampling::weight(&found.trace_state, found.number(), start, ResponseTime(duration as u64))
+        sampling::read(&found.trace_state, found.number(), start, ResponseTime(duration as u64))
     });
     let has_error_status = found.has_error_status() || causes.has_failed_operation(service.name(), found.id_bytes());
     let attributes = otlp_attributes(found.attributes);
@@ -99,7 +99,7 @@ fn otlp_span(found: &OtlpSpan<'_>, service: &Service, causes: &Causes, queue: &m
         ids,
         start,
         duration,
-        weight,
+        sampled,
         has_error_status,
         has_exception: !failure.is_empty(),
         failure,
@@ -170,7 +170,7 @@ fn zipkin_span(span: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
         has_error_status: false,
         failure: String::new(),
         failure_of_descendant: "",
-        weight: None,
+        sampled: None,
         attributes,
     };
     span.write(ZIPKIN, queue, out);
@@ -249,7 +249,7 @@ fn jaeger_span(span: &str, services: &BTreeMap<String, Service>, queue: &mut Que
         has_error_status: false,
         failure: String::new(),
         failure_of_descendant: "",
-        weight: None,
+        sampled: None,
         attributes,
     };
     span.write(JAEGER, queue, out);
@@ -274,9 +274,36 @@ fn integer(json: &str) -> Option<i128> {
 
 #[cfg(test)]
 mod tests {
-    use crate::Options;
-    use hourmark_model::format::Batch;
+    use crate::{Options, Sink};
+    use hourmark_model::domain::{EventTime, Loss, LossReason, Minute};
+    use hourmark_model::format::{Batch, BatchBuilder};
     use std::io::Read;
+
+    #[test]
+    fn a_root_vouches_for_the_spans_around_it_and_a_higher_weight_is_a_loss() {
+        let export = |app: &str, parent: &str, threshold: &str| {
+            format!(
+                r#"{{"resourceSpans":[{{"resource":{{"attributes":[{{"key":"service.name","value":{{"stringValue":"{app}"}}}}]}},
+                "scopeSpans":[{{"spans":[{{"traceId":"01","spanId":"02","parentSpanId":"{parent}","traceState":"ot=th:{threshold}",
+                "kind":2,"startTimeUnixNano":"1797970503000000000","endTimeUnixNano":"1797970503005000000"}}]}}]}}]}}"#
+            )
+        };
+        let input = [("cart", "03", "c"), ("web", "", "c"), ("stock", "03", "c"), ("bank", "03", "ffff")];
+        let input = input.map(|(app, parent, threshold)| export(app, parent, threshold).replace('\n', "")).join("\n");
+        let plan = Options::default().recognise(input.as_bytes(), true).unwrap();
+        let mut lines = Vec::new();
+        plan.lines(input.as_bytes()).read_to_end(&mut lines).unwrap();
+        // So many lines are read with the cache.
+        let lines = lines.repeat(1000);
+        let mut builder = BatchBuilder::default();
+        let mut sink = Sink::unlimited(&mut builder);
+        sink.keep_losses(EventTime(0), &|_| false);
+        plan.layout.read(&lines, &mut sink);
+        let weights = (3996..4000).map(|place| sink.events().event(place).unwrap().2.get());
+        assert_eq!(Vec::from_iter(weights), [4, 4, 4, 1]);
+        let loss = Loss::new("bank", Minute::at(EventTime(1_797_970_503_000)), LossReason::Sampled);
+        assert_eq!(sink.take_losses(), [(loss, 1000)].into());
+    }
 
     #[test]
     fn the_spans_of_every_format_have_the_standard_labels() {
