@@ -143,9 +143,7 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
         pending().boxed_local()
     };
     // Like the tracer, it needs its retries to be recognized by their bodies.
-    if load.traces {
-        running.push(Box::pin(loser::run(actor("loser"))));
-    }
+    running.extend(load.traces.then(|| loser::run(actor("loser")).boxed_local()));
 
     // Run all of them in one task. The operator and the servers never finish, and `biased` fixes the order of polling.
     shared.running.set(running.len() as u64);

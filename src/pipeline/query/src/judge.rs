@@ -83,9 +83,10 @@ impl<'a> Judge<'a> {
     pub fn bucket_error(&self, quantile: Quantile) -> f64 {
         let error = |rollup: &Rollup| {
             let Bounded { value, low, high } = Statistic::Quantile(quantile).of(rollup, self.noise.sketch);
-            (high / value).max(value / low) - 1.0
+            // The estimate lies anywhere between known edges, so two equal estimates can be a whole bucket apart.
+            Some((high / low).min(rollup.buckets()?.width()).max(high / value).max(value / low) - 1.0)
         };
-        self.rollups().into_iter().filter(|rollup| rollup.buckets().is_some()).map(error).fold(0.0, f64::max)
+        self.rollups().into_iter().filter_map(error).fold(0.0, f64::max)
     }
 
     /// Returns the baseline and the run.

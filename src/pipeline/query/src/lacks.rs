@@ -9,6 +9,7 @@ use crate::execute::Query;
 use crate::request::Consistency;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{Scan, named};
+use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
 use hourmark_model::domain::{AppId, EventTime, Hour, Loss, Minute, Rollup};
 use hourmark_result_rows::{Coverage, Missing};
@@ -22,6 +23,9 @@ pub(crate) const NAMED_APPS_MAX: usize = 16;
 
 /// The apps in [`Coverage::lost_by_app`]. A note names them all.
 const LISTED_APPS_MAX: usize = 5;
+
+/// Bounds the memory for a long series of many apps with losses at about 10 MB.
+const PLACED_MAX: usize = 100_000;
 
 /// A source is always behind by its scrapes and polls, as a sender is by its batches. A verdict about the present is not undecided by that.
 const USUAL_DELAY_MINUTES: u32 = 3;
@@ -120,21 +124,38 @@ impl Query {
     ) -> Result<(), Error> {
         let apps = apps.into_iter().map(AppFilter::losses).collect();
         let scan = Scan { routes: RouteFilter::Each, ..Scan::new(apps, periods.clone(), Reduction::Apps) };
-        let (found, has_places) = match self.run_scan(Scan { times: times.clone(), ..scan.clone() }, consistency).await
-        {
+        match self.add_losses(Scan { times: times.clone(), ..scan.clone() }, PLACED_MAX, consistency, lacks).await {
             // The requests can have finer windows than the losses, because an hour without requests needs none.
             Err(Error::Undivided(_)) => {
+                lacks.apps.clear();
                 let hours = periods.hours();
                 let whole = Spans(vec![Minute::of(hours.start)..Minute::of(hours.end)]);
-                (self.run_scan(Scan { periods: whole, ..scan }, consistency).await?.0, false)
+                self.add_losses(Scan { periods: whole, ..scan }, 0, consistency, lacks).await
             }
-            found => (found?.0, true),
-        };
-        for series in found.series {
-            let Some(reason) = series.route else { continue };
-            let lost = &mut lacks.apps.entry(series.app.owner()).or_default().lost;
-            for (place, rollup) in series.rollups {
-                lost.insert((has_places.then_some(place), reason.to_string()), Loss::requests_in(&rollup));
+            result => result,
+        }
+    }
+
+    /// Adds the losses that a scan finds. Only the first `placed_max` keep the place of their period.
+    async fn add_losses(
+        &self,
+        scan: Scan,
+        placed_max: usize,
+        consistency: &Consistency,
+        lacks: &mut Lacks,
+    ) -> Result<(), Error> {
+        let mut pages = self.pages(scan, consistency).await?;
+        let mut found = 0;
+        while let Some((page, _)) = pages.try_next().await? {
+            for series in page.series {
+                let Some(reason) = series.route else { continue };
+                let lost = &mut lacks.apps.entry(series.app.owner()).or_default().lost;
+                for (place, rollup) in series.rollups {
+                    found += 1;
+                    let requests =
+                        lost.entry(((found <= placed_max).then_some(place), reason.to_string())).or_default();
+                    *requests = requests.saturating_add(Loss::requests_in(&rollup));
+                }
             }
         }
         Ok(())

@@ -51,7 +51,7 @@ mod tests {
     const NAME: Parameter = Parameter::text("name", "The name").in_path();
     const LIMIT: Parameter = Parameter::int32("limit", "How many").between(1, 9).by_default(3);
 
-    const THERE: &[Endpoint<()>] = &[Endpoint {
+    const THERE: Endpoint<()> = Endpoint {
         verb: Verb::Get,
         path: "/there/{name}",
         access: Access::ADMIN,
@@ -63,14 +63,17 @@ mod tests {
         payload: None,
         replies: &[Reply::problem(503, "later")],
         handler: |(), request| boxed(there(request.into())),
-    }];
+    };
+
+    const ROUTES: &[Endpoint<()>] =
+        &[THERE, Endpoint { verb: Verb::Delete, path: "/gone/{name}", id: "gone", ..THERE }];
 
     async fn there(Incoming { path, parameters, .. }: Incoming) -> Result<String, Problem> {
         Ok(format!("{} {}", path.get(&NAME)?, parameters.read()?.count(&LIMIT)?))
     }
 
     fn router() -> Routes {
-        assemble([Endpoints::new(&[THERE], ())])
+        assemble([Endpoints::new(&[ROUTES], ())])
     }
 
     #[tokio::test]
@@ -101,7 +104,9 @@ mod tests {
         let limit =
             json!({"name": "limit", "in": "query", "description": "How many", "required": false, "schema": schema});
         assert_eq!(operation["parameters"][1], limit);
-        assert!(operation["responses"]["503"]["headers"]["Retry-After"]["schema"].is_object(), "{operation}");
-        assert!(operation["responses"]["default"]["content"][PROBLEM_MEDIA_TYPE].is_object(), "{operation}");
+        for operation in [operation, &api["paths"]["/gone/{name}"]["delete"]] {
+            assert!(operation["responses"]["503"]["headers"]["Retry-After"]["schema"].is_object(), "{operation}");
+            assert!(operation["responses"]["default"]["content"][PROBLEM_MEDIA_TYPE].is_object(), "{operation}");
+        }
     }
 }
