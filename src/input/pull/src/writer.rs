@@ -159,7 +159,8 @@ impl RangeWriter {
 
 /// Returns how many of a batch's events are requests, and not outgoing calls or losses.
 pub fn requests_in(events: u32, batch: &[u8]) -> u64 {
-    if events == 0 { 0 } else { u64::from(Batch::rows_of_own(batch, AppKind::Requests)) }
+    // A row of requests can have repetitions, so it is the other rows that are counted.
+    u64::from(events - Batch::rows_of_own(batch, AppKind::Calls) - Batch::rows_of_own(batch, AppKind::Losses))
 }
 
 fn unknown_apps<'a>(known: &KnownApps, parts: &'a Parts) -> Vec<&'a str> {
