@@ -108,6 +108,31 @@ fn staging_counts_only_for_an_objective_that_names_it() {
 }
 
 #[test]
+fn staging_cannot_meet_the_objective_of_a_query() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let requests = [(980, "production", 200), (20, "production", 500), (9000, "staging", 200)];
+    let requests =
+        requests.map(|(count, environment, status)| events(count, "shop", "10:00", Some(environment), status));
+    node.post_surely("budgets", 1, &requests.concat());
+
+    for (query, row, state) in [
+        ("summary?", "", "missed"),
+        ("series?", "/points/0", "missed"),
+        ("top?", "/apps/0", "missed"),
+        ("top?", "/total", "missed"),
+        ("summary?route=/pay&", "", "within_bounds"),
+        ("top?group_by=route&", "/routes/0", "within_bounds"),
+        ("summary?label=environment:production&", "", "missed"),
+        ("summary?label=environment:staging&", "", "met"),
+    ] {
+        let result = node.query(&format!("/v1/{query}app_id=shop&from=2026-03-10&to=2026-03-11&below=300&slo=99"));
+        assert_eq!(result.pointer(&format!("{row}/slo/state")), Some(&json!(state)), "{query}: {result}");
+    }
+}
+
+#[test]
 fn the_objective_of_a_route_is_undecided_if_staging_could_overturn_it() {
     let cluster = single(&[]);
     let node = &cluster.nodes[0];

@@ -175,7 +175,8 @@ fn status_names_the_apps_whose_errors_cannot_be_seen_and_stays_healthy() {
     };
     let minute = recently();
     let events = [event("blind", minute, None), event("seeing", minute, Some(200)), event("gone", LONG_AGO, None)];
-    node.post_surely("pods", 1, &events.concat());
+    // Earlier outcomes do not show the errors of the present.
+    node.post_surely("pods", 1, &(event("blind", minute - 20, Some(200)) + &events.concat()));
 
     prints(node, "status -o table", r#"note: the errors of "blind" cannot be seen"#);
     let status = eventually("the list", || {

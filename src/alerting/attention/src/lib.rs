@@ -123,7 +123,7 @@ fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> A
         severity: None,
         notice: None,
     };
-    AttentionResponse {
+    let mut response = AttentionResponse {
         at: to_second(at),
         // An app that has long been silent is in no period of the screening.
         app_count: report.apps.len().max(problems.len()) as u64,
@@ -133,7 +133,9 @@ fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> A
         watching: watched.take(limit).map(FindingView::from).collect(),
         unchecked: UncheckedApps::of(&report.unchecked),
         ..AttentionResponse::default()
-    }
+    };
+    response.add_unchecked(report.lacking_outcomes.iter().map(ToString::to_string).collect(), "had no outcome");
+    response
 }
 
 /// Formats a time without its fraction of a second.

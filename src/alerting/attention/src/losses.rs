@@ -1,4 +1,4 @@
-//! Keeps the list from calling an app healthy whose lost requests could be a problem.
+//! Keeps the list from calling an app healthy whose lost requests or unknown outcomes could be a problem.
 
 use crate::response::{AttentionResponse, UncheckedApps};
 use hourmark_model::domain::{AppId, EventTime, Minute};
@@ -45,20 +45,25 @@ impl AttentionResponse {
             let harmless = counts.get(app).map_or(0, |count| count / HARMLESS_ONE_IN);
             decide(|case| !case.is_worst() || case.added(missing) <= harmless).is_err()
         };
-        self.add_unchecked(Vec::from_iter(lacks.apps().filter(may_hide_problem).map(AppId::to_string)));
+        self.add_unchecked(
+            Vec::from_iter(lacks.apps().filter(may_hide_problem).map(AppId::to_string)),
+            "could not be counted",
+        );
         Ok(())
     }
 
-    fn add_unchecked(&mut self, apps: Vec<String>) {
+    /// Counts apps as unchecked. `lack` says what is wrong with their requests.
+    pub(crate) fn add_unchecked(&mut self, mut apps: Vec<String>, lack: &str) {
         if apps.is_empty() {
             return;
         }
+        apps.sort_unstable();
         let mut names = apps[..apps.len().min(NAMED_MAX)].join(", ");
         if apps.len() > NAMED_MAX {
             names += &format!(" and {} more", apps.len() - NAMED_MAX);
         }
         let detail = format!(
-            "so many requests of {names} could not be counted in the last {RECENT_MINUTES} minutes that they may hide a problem"
+            "so many requests of {names} {lack} in the last {RECENT_MINUTES} minutes that they may hide a problem"
         );
         let unchecked = self.unchecked.get_or_insert_with(UncheckedApps::default);
         unchecked.detail = if unchecked.detail.is_empty() { detail } else { format!("{}; {detail}", unchecked.detail) };

@@ -234,6 +234,21 @@ async fn an_app_without_minutes_is_named_and_the_others_are_checked() {
 }
 
 #[tokio::test]
+async fn an_app_that_has_stopped_sending_outcomes_is_unchecked() {
+    let fake = cluster();
+    send(&fake, "stopped", EVENING..EVENING + 5, Traffic::Normal);
+    send(&fake, "steady", EVENING..EVENING + 15, Traffic::Normal);
+    for minute in (EVENING + 5..EVENING + 15).flat_map(|minute| [Minute(minute); 30]) {
+        for app_id in ["stopped", "never"] {
+            fake.record_event(&Event::new(app_id, minute.start(), ResponseTime(80_000_000), Details::default()));
+        }
+    }
+    let unchecked = check(&fake, EVENING + 15).await.unchecked.unwrap();
+    assert_eq!(unchecked.apps, ["stopped"]);
+    assert!(unchecked.detail.contains("of stopped had no outcome"), "{}", unchecked.detail);
+}
+
+#[tokio::test]
 async fn a_partition_without_a_leader_is_named_and_the_others_are_checked() {
     let fake = with_incidents(EVENING..EVENING + 3);
     let partition_of = |app_id: &str| fake.of_slot(slot_of(app_id));

@@ -1,6 +1,6 @@
-//! Counts the requests that meet a limit of response times.
+//! Decides which requests count for an objective, and counts those that meet a limit of response times.
 
-use hourmark_model::domain::{Below, OutcomeKind, ResponseTime, Rollup, SketchConfig};
+use hourmark_model::domain::{Below, Environments, OutcomeKind, ResponseTime, Rollup, SketchConfig};
 
 /// Counts the requests that took less than `limit` and did not fail. A request without an outcome may have failed, so only
 /// the estimate and the upper bound include it.
@@ -13,6 +13,13 @@ pub fn count_good(rollup: &Rollup, limit: ResponseTime, sketch: &SketchConfig) -
 /// Like [`count_good`], but events from histograms count by their generated values, without the bounds of their buckets.
 pub fn count_good_as_stored(rollup: &Rollup, limit: ResponseTime, sketch: &SketchConfig) -> Below {
     count_good_by(Rollup::stored_below, rollup, limit, sketch)
+}
+
+/// Returns whether an objective without an environment leaves out this environment of an app. An app that is named after its environment,
+/// such as `staging/shop`, has no other requests.
+pub fn is_left_out(app: &str, environment: &str, environments: &Environments) -> bool {
+    let is_named_after_it = app.strip_prefix(environment).is_some_and(|rest| rest.starts_with('/'));
+    !is_named_after_it && environments.is_staging(environment)
 }
 
 fn count_good_by(

@@ -151,8 +151,8 @@ impl Condition {
         overturned_by(|case| !completed(rollup, run.missing, self.measure.basis(), case, sketch).is_some_and(is_true))
     }
 
-    /// The same for a relative condition. `runs` has the sum of the baselines first.
-    fn change_overturned_by(&self, pair: &Pair<'_>, runs: [&Run; 2]) -> Option<UndecidedReason> {
+    /// The same for a relative condition and the `counted` change. `runs` has the sum of the baselines first.
+    fn change_overturned_by(&self, pair: &Pair<'_>, counted: f64, runs: [&Run; 2]) -> Option<UndecidedReason> {
         let passes = |judge: Judge<'_>| {
             let Judge { before, now, mix, missing, .. } = judge;
             let pair = Pair { before, now, mix, missing, noise: pair.noise.clone(), span_ratio: pair.span_ratio };
@@ -162,9 +162,11 @@ impl Condition {
                 return false;
             }
             let change = (to - from) / from;
-            // A few very slow requests make an average so uncertain that chance can explain it. Less slow ones would not.
-            let is_excusable = self.measure != Measure::Time(Statistic::Average);
-            !(self.is_true)(&change, &self.limit) || (is_excusable && self.judge_change(&pair, change, "").is_ok())
+            let is_beyond = |change: f64| (self.is_true)(&change, &self.limit);
+            // Chance excuses only what the counted requests show. A few very slow requests would make it excuse any average.
+            let is_excusable =
+                is_beyond(counted) && !is_beyond(change - counted) && self.measure != Measure::Time(Statistic::Average);
+            !is_beyond(change) || (is_excusable && self.judge_change(&pair, change, "").is_ok())
         };
         overturned_by(|case| pair.judge().holds_in(self.measure.basis(), case, passes))
     }
@@ -246,7 +248,7 @@ impl Condition {
             if evaluation.reasons.len() == reasons_before
                 && let Some(reason) = self.value_overturned_by(rollup, run, sketch)
             {
-                evaluation.leave_undecided(place, reason, &[(rollup, run.missing)]);
+                evaluation.leave_undecided(place, reason, run, &[(rollup, run.missing)]);
             }
         }
     }
@@ -333,8 +335,8 @@ impl Condition {
             };
             match finding {
                 Err(reason) => evaluation.reasons.push(reason),
-                Ok(_) if let Some(reason) = self.change_overturned_by(&pair, [sum, run]) => {
-                    evaluation.leave_undecided(place, reason, &[(before, pair.missing[0]), (now, pair.missing[1])])
+                Ok(_) if let Some(reason) = self.change_overturned_by(&pair, change, [sum, run]) => {
+                    evaluation.leave_undecided(place, reason, run, &[(before, pair.missing[0]), (now, pair.missing[1])])
                 }
                 Ok(note) => evaluation.notes.extend(note),
             }
@@ -506,19 +508,19 @@ impl Evaluation {
     }
 
     /// Fails because the `sides` of a row lack requests or outcomes.
-    fn leave_undecided(&mut self, place: &str, reason: UndecidedReason, sides: &[(&Rollup, Missing)]) {
+    fn leave_undecided(&mut self, place: &str, reason: UndecidedReason, run: &Run, sides: &[(&Rollup, Missing)]) {
         let requests = |of_side: fn(&Rollup, Missing) -> u64| {
-            let count = sides.iter().fold(0u64, |sum, (rollup, missing)| sum.saturating_add(of_side(rollup, *missing)));
-            (count, if count == 1 { "request" } else { "requests" })
+            sides.iter().fold(0u64, |sum, (rollup, missing)| sum.saturating_add(of_side(rollup, *missing)))
         };
+        let noun = |count: u64| if count == 1 { "request" } else { "requests" };
         let what = match reason {
             UndecidedReason::UnknownOutcomes => {
-                let (count, noun) = requests(|rollup, _| rollup.count() - rollup.outcome_count());
-                format!("{count} {noun} without an outcome")
+                let count = requests(|rollup, _| rollup.count() - rollup.outcome_count());
+                format!("{count} {} without an outcome", noun(count))
             }
             UndecidedReason::LostRequests => {
-                let (count, noun) = requests(|_, missing| missing.lost);
-                format!("{count} lost {noun}")
+                let count = requests(|_, missing| missing.lost).min(run.lost_by_app.unwrap_or(u64::MAX));
+                format!("{count} lost {}", noun(count))
             }
             other => format!("the {}", other.words()),
         };

@@ -44,6 +44,8 @@ pub struct Run {
     pub omits_failures: bool,
     /// The requests that it has not counted. Any of them may belong to any row.
     pub missing: Missing,
+    /// For a version, all that its app has lost. The baseline may have the same losses.
+    pub lost_by_app: Option<u64>,
     /// Whether it is a version of one app. Its total is then compared for the same mix of routes.
     pub is_version: bool,
     /// What to do if most requests have no row in the baseline.
@@ -208,6 +210,7 @@ impl Run {
             missing: Missing { lost, ..Missing::default() },
             examples: Some(examples.finish()),
             is_version: false,
+            lost_by_app: None,
             mismatch_advice,
         })
     }

@@ -10,7 +10,7 @@ use hourmark_query::versions::{CompareResponse, EncodedRollup, Verdicts, Version
 use hourmark_result_rows::{Caveats, Missing, SloState, Times, Verdict};
 
 /// A hidden request takes at most this long, which is within the assumption for the average.
-const TIMEOUT_MS: u64 = 30_000;
+const TIMEOUT_MS: u64 = 25_000;
 
 const OBJECTIVES: [&str; 3] = ["90", "97", "99.9"];
 

@@ -24,7 +24,8 @@ pub fn compare_versions(mut pair: VersionPair, conditions: &[Condition], format:
         let windows_ms = rollups.windows_ms.iter().map(|window| window.end - window.start).sum();
         run_of(app_id, rollups).map(|run| if has_selected_hours { Run { active_ms: windows_ms, ..run } } else { run })
     };
-    let run = run_of(&pair.app_id, pair.current)?;
+    let lost_by_app = pair.caveats.coverage.as_ref().map(|coverage| coverage.lost);
+    let run = Run { lost_by_app, ..run_of(&pair.app_id, pair.current)? };
     let mut baseline = Baseline::new(vec![run_of(&pair.app_id, pair.baseline)?], &sketch);
     baseline.concurrent = concurrent.map(|rollups| run_of(&pair.app_id, rollups)).transpose()?;
     verdict::conclude(&verdict::print(&run, Some(&baseline), conditions, None, format, &sketch)?)
@@ -56,6 +57,7 @@ pub fn run_of(app_id: &str, rollups: VersionRollups) -> Result<Run, Failure> {
         steps: Steps::default(),
         omits_failures: false,
         missing,
+        lost_by_app: None,
         examples: None,
         is_version: true,
         mismatch_advice: "Check that both versions use the same route names, or use a longer time range.",
@@ -100,9 +102,37 @@ mod tests {
         let baseline = Baseline::new(vec![run(1)], &sketch);
         for text in ["errors>+1%", "average>+20%", "p95>+20%"] {
             let check = |lost| text.parse::<Condition>().unwrap().check(&run(lost), Some(&baseline), &sketch);
-            assert!(!check(1).failed, "{:?}", check(1));
+            // Any failure is an infinite increase from none.
+            assert_eq!(check(1).failed, text == "errors>+1%", "{:?}", check(1));
             assert_eq!(check(1000).reasons, ["cannot be checked, because 1001 lost requests could make it true"]);
         }
+    }
+
+    /// Returns why a condition fails for two equal versions, if the losses of their app count against both.
+    fn reasons(condition: &str, requests: usize, lost: u64) -> Vec<String> {
+        let sketch = SketchConfig::default();
+        let run = || {
+            let missing = Missing { lost, ..Missing::default() };
+            let run = run_of("shop", VersionRollups { missing, ..version(&[(0, requests)]) }).unwrap();
+            Run { lost_by_app: Some(lost), ..run }
+        };
+        condition
+            .parse::<Condition>()
+            .unwrap()
+            .check(&run(), Some(&Baseline::new(vec![run()], &sketch)), &sketch)
+            .reasons
+    }
+
+    #[test]
+    fn chance_does_not_excuse_what_losses_could_do_and_each_loss_is_named_once() {
+        assert_eq!(reasons("p95>+10%", 940, 60), ["cannot be checked, because 60 lost requests could make it true"]);
+        assert!(reasons("p95>+10%", 990, 10).is_empty());
+    }
+
+    #[test]
+    fn rare_losses_leave_the_average_decided() {
+        assert!(reasons("average>+10%", 20_000, 2).is_empty());
+        assert!(!reasons("average>+10%", 20_000, 10).is_empty());
     }
 
     #[test]

@@ -10,8 +10,8 @@ use hourmark_result_rows::{Case, Coverage, Judgement, Missing, UndecidedReason, 
 use std::num::NonZeroU32;
 
 /// For the average, a missing request took at most this many times the average, or as long as the slowest counted request. That covers a
-/// timeout of a minute in an app that takes 60 ms. One loss in 10,000 requests then moves the average by a tenth.
-const SLOWNESS_MAX: f64 = 1000.0;
+/// timeout of 30 seconds in an app that takes 100 ms. One loss in 3,000 requests then moves the average by a tenth.
+const SLOWNESS_MAX: f64 = 300.0;
 
 const AVERAGE: Criterion = Criterion::Latency(Statistic::Average);
 

@@ -95,7 +95,11 @@ impl Query {
                     let noise = Noise::between((sides[0], periods[0]), (sides[1], periods[1]), threshold, &sketch);
                     let missing =
                         [0, 1].map(|place| lacks.missing(Within { app, place: Some(place) }, sides[place].count()));
-                    Some(measures.compare(Judge::new(sides[0], &noise, missing), span_ratio))
+                    let mut comparison = measures.compare(Judge::new(sides[0], &noise, missing), span_ratio);
+                    if let Some(slo) = measures.slo_without_staging(sides[0], &lacks, Within { app, place: Some(0) }) {
+                        comparison.before.slo = Some(slo);
+                    }
+                    Some(comparison)
                 };
             let of_series = |series: &SeriesRollups| {
                 let key = key_of(series);

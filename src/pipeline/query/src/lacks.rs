@@ -6,9 +6,11 @@
 use crate::buckets::periods_of;
 use crate::error::Error;
 use crate::execute::Query;
+use crate::read::extent::NAMED_APPS_MAX;
 use crate::request::Consistency;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{Scan, named};
+use crate::staging::Staging;
 use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
 use hourmark_model::domain::{AppId, EventTime, Hour, Loss, Minute, Rollup};
@@ -17,9 +19,6 @@ use hourmark_scan::{AppFilter, RouteFilter, Spans, TimeFilter};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
-
-/// Up to this many apps, reading the losses of each by its name is cheaper than a scan of all selected apps.
-pub(crate) const NAMED_APPS_MAX: usize = 16;
 
 /// The apps in [`Coverage::lost_by_app`]. A note names them all.
 const LISTED_APPS_MAX: usize = 5;
@@ -39,6 +38,8 @@ pub struct Lacks {
     now: Minute,
     /// Whether the query names a single app.
     is_of_one_app: bool,
+    /// What the parameter `slo` leaves out.
+    pub(crate) staging: Staging,
 }
 
 /// Selects a part of [`Lacks`]. By default, all of it.

@@ -76,6 +76,8 @@ pub mod scan;
 mod settings;
 mod sides;
 pub mod significance;
+pub mod spending;
+mod staging;
 mod state;
 mod summary;
 #[cfg(test)]

@@ -364,6 +364,10 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
                 return Ok(Err(app_error_response(&query, error, &app, searched, &consistency).await));
             }
             let lacks = read_lacks(&query, &apps, &range, grid, &consistency).await?;
+            let scan_of = |periods: Vec<_>| {
+                range.restrict(Scan::new(apps.to_vec(), Spans(periods), Reduction::Totals).filtered(&filter), grid)
+            };
+            let lacks = measures.read_staging(&query, &scan_of(vec![range.period(grid)]), lacks, &consistency).await?;
             let mut compared_coverage = None;
             let (compared, mut change) = (before.as_ref().map(|before| before.period(grid)), None);
             let mut compared_incomplete = None;
@@ -375,11 +379,11 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
                     let periods = [period, range.period(grid)];
                     let sides = vec![&mut earlier.rollup, &mut summary.rollup];
                     Box::pin(query.mark_sides(&app, periods.clone(), sides, &consistency)).await?;
-                    let scan = Scan::new(apps.to_vec(), Spans(periods.into()), Reduction::Totals).filtered(&filter);
-                    let scan = range.restrict(scan, grid);
+                    let scan = scan_of(periods.into());
                     let totals = vec![(0, earlier.rollup.clone()), (1, summary.rollup.clone())];
                     let found = Arc::new(Accumulator { totals, ..Accumulator::default() });
                     let of_both = query.lacks(&apps, &scan.periods, &scan.times, &consistency).await?;
+                    let of_both = measures.read_staging(&query, &scan, of_both, &consistency).await?;
                     change = query.changes(scan, &found, &of_both, &measures, span_ratio, &consistency).await?.total;
                 }
                 let earlier_lacks = read_lacks(&query, &apps, before, grid, &consistency).await?;
@@ -387,13 +391,12 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
                 has_overflow |= earlier.has_overflow;
             }
             let Times { from, to } = Times::from(&range.period(grid));
-            let missing = lacks.missing(Within::default(), summary.rollup.count());
             let result = SummaryResponse {
                 app_id: app.to_string(),
                 from,
                 to,
                 hours: summary.hours,
-                measured: measures.with_missing(&summary.rollup, missing),
+                measured: measures.of_row(&summary.rollup, &lacks, Within::default()),
                 overflowed: filter.has_series().then_some(has_overflow),
                 change,
                 caveats: Caveats {

@@ -148,6 +148,7 @@ async fn series(query: Query, Incoming { caller, parameters, headers, .. }: Inco
             let scan = covered.restrict(scan, grid);
             let found = query.total_rows(scan.clone(), &measures, &consistency).await?;
             let lacks = query.lacks(&apps, &periods, &scan.times, &consistency).await?;
+            let lacks = measures.read_staging(&query, &scan, lacks, &consistency).await?;
             let caveats = Caveats { selected: covered.selected(grid), cut, ..Caveats::default() };
             Ok((found, Steps { periods, lacks: Arc::new(lacks) }, Times::from(&covered.period(grid)), caveats))
         };

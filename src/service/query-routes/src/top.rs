@@ -232,6 +232,7 @@ impl Top {
         let (found, as_of) = query.run_scan(scan.clone(), &self.consistency).await?;
         let found = Arc::new(found);
         let lacks = query.lacks(&self.apps, &scan.periods, &scan.times, &self.consistency).await?;
+        let lacks = self.measures.read_staging(query, &scan, lacks, &self.consistency).await?;
         let changes = async {
             let Some(before) = &self.before else { return Ok(Changes::default()) };
             let span_ratio = self.range.span_ratio(before, grid);
@@ -281,9 +282,7 @@ impl Top {
         grid: Grid,
     ) -> TopResponse {
         let now = self.ranking.period;
-        let measure = |rollup: &Rollup, within: Within<'_>| {
-            self.measures.with_missing(rollup, lacks.missing(within, rollup.count()))
-        };
+        let measure = |rollup: &Rollup, within: Within<'_>| self.measures.of_row(rollup, lacks, within);
         let mut series_changes = changes.series.into_iter();
         let mut apps = Vec::new();
         let mut routes = Vec::new();

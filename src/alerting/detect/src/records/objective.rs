@@ -2,7 +2,7 @@
 //!
 //! Spending exactly the whole budget meets an objective.
 
-use hourmark_analysis::good_requests::{count_good, count_good_as_stored};
+use hourmark_analysis::good_requests::{count_good, count_good_as_stored, is_left_out};
 use hourmark_model::domain::{
     Below, Environments, Label, LabelName, LabelValue, Minute, OutcomeKind, ResponseTime, Rollup, Route, SketchConfig,
 };
@@ -89,8 +89,7 @@ impl Objective {
     /// Returns whether the objective leaves out an environment of an app because it is staging. An app such as `staging/checkout` is an
     /// environment by itself, so its objective is about that environment.
     pub fn leaves_out(&self, app: &str, environment: &str, environments: &Environments) -> bool {
-        let is_named_after_it = app.strip_prefix(environment).is_some_and(|rest| rest.starts_with('/'));
-        self.target.environment.is_none() && !is_named_after_it && environments.is_staging(environment)
+        self.target.environment.is_none() && is_left_out(app, environment, environments)
     }
 
     /// Counts the good requests, with bounds. Any request without an outcome may have failed.

@@ -52,6 +52,7 @@ impl LatestRound {
         Report {
             apps: self.report.apps.iter().filter(|app| is_selected(app)).cloned().collect(),
             sending: self.report.sending.iter().filter(|app| is_selected(app)).cloned().collect(),
+            lacking_outcomes: self.report.lacking_outcomes.iter().filter(|app| is_selected(app)).cloned().collect(),
             followed: known
                 .incidents
                 .iter()

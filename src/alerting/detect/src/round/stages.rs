@@ -47,6 +47,8 @@ pub struct Report {
     pub apps: Vec<AppId>,
     /// The apps that are sending events.
     pub sending: Vec<AppId>,
+    /// The apps that have stopped sending the outcomes of some requests.
+    pub lacking_outcomes: Vec<AppId>,
     /// The incidents that were open, with their current numbers or their closure.
     pub followed: Vec<Incident>,
     /// The new findings. A finding may have the same problem as an open incident, if that incident is young or has become much worse.
@@ -166,6 +168,7 @@ pub fn run<'a>(
         Ok(Report {
             apps: totals.versions.into_keys().filter(|app| reader.is_checked(app)).collect(),
             sending: totals.sending,
+            lacking_outcomes: totals.lacking_outcomes,
             followed,
             findings,
             watched,

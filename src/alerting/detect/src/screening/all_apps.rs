@@ -4,7 +4,7 @@
 use crate::input::reader::{Reader, spans};
 use crate::input::source::Selection;
 use crate::screening::baseline::Baseline;
-use crate::screening::suspects::{Screen, Suspicion, Version, is_sending};
+use crate::screening::suspects::{Screen, Suspicion, Version, is_sending, lacks_outcomes};
 use futures::StreamExt as _;
 use hourmark_model::domain::{AppId, Hour, SketchConfig};
 use hourmark_scan::{AppFilter, SeriesRollups};
@@ -17,6 +17,8 @@ pub struct Totals {
     pub versions: BTreeMap<AppId, Version>,
     /// The apps that are sending events.
     pub sending: Vec<AppId>,
+    /// The apps that have stopped sending the outcomes of some requests.
+    pub lacking_outcomes: Vec<AppId>,
     /// The latest hour of each partition in which some app lacks minutes.
     pub undivided: BTreeMap<u16, Hour>,
     pub suspects: BTreeMap<AppId, Vec<Suspicion>>,
@@ -46,6 +48,7 @@ impl Totals {
     fn add(&mut self, series: &SeriesRollups, screen: &Screen, sketch: &SketchConfig) {
         self.versions.insert(series.app.clone(), screen.version(series));
         self.sending.extend(is_sending(series).then(|| series.app.clone()));
+        self.lacking_outcomes.extend(lacks_outcomes(series).then(|| series.app.clone()));
         let suspicions = screen.suspicions(series, &Baseline::of(series, sketch), sketch);
         if !suspicions.is_empty() {
             self.suspects.insert(series.app.clone(), suspicions);

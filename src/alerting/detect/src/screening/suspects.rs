@@ -25,6 +25,9 @@ const STARTS_AGO: [u32; RUNNING + 1 - HOURS] =
 /// The place of the period with which the last five minutes begin.
 const LAST_FIVE: usize = RUNNING - 3;
 
+/// So small a share of failures opens no incident.
+const HARMLESS_SHARE: f64 = 0.01;
+
 /// The periods of a screening, ascending: whole hours, which are cheap to read, and then ever shorter periods up to the running minute.
 #[derive(Debug, Clone)]
 pub struct Screen {
@@ -185,6 +188,15 @@ impl Screen {
 /// Returns whether a series has events in the last whole minute or the running one.
 pub fn is_sending(series: &SeriesRollups) -> bool {
     series.rollups.last().is_some_and(|(place, _)| *place + 1 >= RUNNING)
+}
+
+/// Returns whether an app has lately sent outcomes, but so many requests of the last five minutes lack one that they may hide a problem.
+pub fn lacks_outcomes(series: &SeriesRollups) -> bool {
+    let since =
+        |first: usize| series.rollups.iter().filter(move |(place, _)| *place >= first).map(|(_, rollup)| rollup);
+    let unknown: u64 = since(LAST_FIVE).map(|rollup| rollup.count() - rollup.outcome_count()).sum();
+    // The minutes cover only half an hour, so the latest reference hour counts too.
+    unknown as f64 > HARMLESS_SHARE * recent_count(series) && since(HOURS - 1).any(|rollup| rollup.outcome_count() > 0)
 }
 
 /// Returns the requests of the last five minutes and the running one; at least 1.

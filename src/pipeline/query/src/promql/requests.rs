@@ -236,6 +236,11 @@ impl Requests {
         requests.with_possible_labels()
     }
 
+    /// Returns whether it selects requests by their outcome or status, so that it cannot place those without one.
+    pub fn selects_outcomes(&self) -> bool {
+        self.outcome.is_some() || self.matchers.iter().any(|matcher| [OUTCOME, STATUS].contains(&matcher.name.as_str()))
+    }
+
     /// Returns whether it matches or groups by a label of events.
     pub fn names_labels(&self) -> bool {
         !self.breakdown.is_empty()

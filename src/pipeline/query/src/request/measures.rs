@@ -1,10 +1,16 @@
-//! The optional statistics that a query can request for each rollup: shares below a limit, Apdex, an error budget, and changes. No I/O.
+//! The optional statistics that a query can request for each rollup: shares below a limit, Apdex, an error budget, and changes.
 
 use super::parse_quantiles;
-use crate::error::InvalidParameter;
+use crate::error::{Error, InvalidParameter};
+use crate::execute::Query;
 use crate::judge::Judge;
+use crate::lacks::{Lacks, Within};
+use crate::request::Consistency;
+use crate::scan::Scan;
 use crate::scan::accumulator::Criterion;
 use crate::significance::counts_differ;
+use crate::spending::Counts;
+use crate::staging;
 use hourmark_analysis::good_requests::count_good;
 use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
 use hourmark_result_rows::{
@@ -101,6 +107,38 @@ impl Measures {
     /// Measures a rollup that is not empty.
     pub fn of(&self, rollup: &Rollup) -> Measured {
         self.with_missing(rollup, Missing::default())
+    }
+
+    /// Adds to the `lacks` of a scan what an objective leaves out. It reads nothing without the parameter `slo`.
+    pub async fn read_staging(
+        &self,
+        query: &Query,
+        scan: &Scan,
+        mut lacks: Lacks,
+        consistency: &Consistency,
+    ) -> Result<Lacks, Error> {
+        let Some(limit) = self.slo.and(self.below) else { return Ok(lacks) };
+        lacks.staging = Box::pin(query.staging(scan, limit, consistency)).await?;
+        Ok(lacks)
+    }
+
+    /// Measures a row of a scan. The status of the objective allows for what the row lacks, and leaves out staging.
+    pub fn of_row(&self, rollup: &Rollup, lacks: &Lacks, within: Within<'_>) -> Measured {
+        let measured = self.with_missing(rollup, lacks.missing(within, rollup.count()));
+        Measured { slo: self.slo_without_staging(rollup, lacks, within).or(measured.slo), ..measured }
+    }
+
+    /// Returns `None` unless there is an objective, and the row may have requests in staging.
+    pub(crate) fn slo_without_staging(
+        &self,
+        rollup: &Rollup,
+        lacks: &Lacks,
+        within: Within<'_>,
+    ) -> Option<SloResponse> {
+        let (objective, limit) = self.slo.zip(self.below)?;
+        let counts = || Counts::new(count_good(rollup, limit, &self.sketch), rollup);
+        let spending = lacks.staging.spending(counts, within.app, within.place.unwrap_or(0))?;
+        Some(staging::status(&spending, objective, lacks.missing(within, rollup.count())))
     }
 
     /// Like [`Measures::of`]. The status of the objective allows for the `missing` requests.

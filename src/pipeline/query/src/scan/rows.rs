@@ -74,7 +74,7 @@ impl Row {
     ) -> Result<(Measured, Option<Coverage>), Error> {
         let within = Within { app, place: Some(self.place) };
         let measured = match &self.content {
-            Content::Rollup(rollup) => measures.with_missing(rollup, lacks.missing(within, rollup.count())),
+            Content::Rollup(rollup) => measures.of_row(rollup, lacks, within),
             Content::Numbers(bytes) => {
                 let numbers = numbers_message::decode(bytes, &measures.quantiles, measures.sketch());
                 let numbers =

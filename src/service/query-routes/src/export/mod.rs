@@ -216,6 +216,7 @@ impl Export {
         // The headers are sent before the rows are read.
         query.check_quarantine(self.apps.clone(), periods.hours(), &self.consistency).await?;
         let lacks = query.lacks(&self.apps, periods, &scan.times, &self.consistency).await?;
+        let lacks = self.measures.read_staging(query, &scan, lacks, &self.consistency).await?;
         let coverage = lacks.coverage(Within::default(), []);
         let days = periods.0.iter().map(|period| self.range.day_of(period.start).to_string());
         let days = self.has_zone.then(|| days.collect());

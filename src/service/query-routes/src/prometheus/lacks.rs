@@ -1,12 +1,15 @@
 //! Warns in the results of PromQL of the selected apps that lack requests. An empty result gets the warnings too.
 
 use super::ApiRequest;
+use futures::TryStreamExt as _;
 use hourmark_model::domain::{AppId, EventTime};
 use hourmark_query::error::Error;
 use hourmark_query::lacks::{Lacks, Within};
 use hourmark_query::promql::{Apps, DataEnd};
 use hourmark_query::scan::Scan;
-use hourmark_result_rows::Coverage;
+use hourmark_query::scan::accumulator::Reduction;
+use hourmark_result_rows::{Coverage, UnknownOutcomes};
+use hourmark_scan::Spans;
 
 /// The apps of a selector that get warnings of their own. A shared setting can be wrong for a whole fleet.
 const NAMED_APPS_MAX: usize = 5;
@@ -23,6 +26,24 @@ impl ApiRequest {
         let check_alive = self.check_alive();
         let is_selected = move |app: &AppId| check_alive().is_ok() && apps.has(app.as_str());
         Ok(self.query.compute(move || warnings(&lacks, is_selected, now)).await)
+    }
+
+    /// Returns the warnings for the requests without an outcome in the periods of a selector's `scan`. They cover its apps as a whole.
+    pub(super) async fn outcome_warnings(&self, apps: &Apps, scan: &Scan) -> Result<Vec<String>, Error> {
+        let Some((first, last)) = scan.periods.0.first().zip(scan.periods.0.last()) else { return Ok(Vec::new()) };
+        let whole = Scan::new(scan.apps.clone(), Spans(vec![first.start..last.end]), Reduction::Apps);
+        let mut pages = self.query.pages(whole, &self.consistency).await?;
+        let mut unknown = UnknownOutcomes::default();
+        while let Some((page, _)) = pages.try_next().await? {
+            let apps = apps.clone();
+            let check_alive = self.check_alive();
+            let add_page = move || {
+                let selected = page.series.iter().filter(|one| check_alive().is_ok() && apps.has(one.app.as_str()));
+                selected.filter_map(|one| one.of(0)).map(UnknownOutcomes::of_rollup).fold(unknown, UnknownOutcomes::and)
+            };
+            unknown = self.query.compute(add_page).await;
+        }
+        Ok(Coverage::from(unknown).sentences())
     }
 }
 

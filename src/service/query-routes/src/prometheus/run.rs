@@ -147,6 +147,11 @@ impl ApiRequest {
             }
             if let Some(extent) = reading.extent() {
                 selector_warnings.extend(self.lack_warnings(&selector.apps, extent).await?);
+                if let Some(scan) = &scan
+                    && selector.requests.as_ref().is_some_and(|requests| requests.selects_outcomes())
+                {
+                    selector_warnings.extend(self.outcome_warnings(&selector.apps, scan).await?);
+                }
             }
             let (series, taken) = self.query.compute(move || reading.finish()).await?;
             let check = selector.requests.as_ref().and_then(|requests| requests.method_check(!series.is_empty()));

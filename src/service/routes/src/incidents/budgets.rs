@@ -1,6 +1,6 @@
 //! Reads the error budgets: one for each objective and each app that it applies to. The scans of an objective cover all of its apps.
 
-use super::spending::{AppCounts, Counts, InService, Spending};
+use super::spending::InService;
 use futures::TryStreamExt as _;
 use hourmark_admin_api::{AppBudget, ErrorBudget};
 use hourmark_auth::Scope;
@@ -14,6 +14,7 @@ use hourmark_query::request::grid::Grid;
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{EventFilter, SCAN_TIME_MAX, Scan, filters};
+use hourmark_query::spending::{AppCounts, Counts, Spending};
 use hourmark_result_rows::Coverage;
 use hourmark_scan::{AppFilter, LabelFilter, SeriesRollups, Spans, TimeFilter};
 use std::collections::{BTreeMap, BTreeSet};
@@ -203,7 +204,7 @@ impl<'a> Reading<'a> {
             let judge_page = move || {
                 let judge = |series: SeriesRollups| {
                     let rollup = series.of(0).filter(|_| objective.applies_to(series.app.as_str(), &all))?;
-                    let counts = Counts::of(&objective, rollup, &sketch);
+                    let counts = Counts::new(objective.count_good(rollup, &sketch), rollup);
                     Some((series.app, series.route, counts))
                 };
                 page.series.into_iter().filter_map(judge).collect::<Vec<_>>()

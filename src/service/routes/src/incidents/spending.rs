@@ -1,47 +1,8 @@
-//! Finds out which requests spend a budget, and judges them. Pure.
-//!
-//! The stored data does not always say whether a request counts for an objective. A route is not stored by environment, the environment
-//! `(other)` may be staging, and service hours can cut a stored hour. So the verdict rests on the requests that surely count, and allows
-//! for any part of the others.
+//! Turns the spending of an app into its error budget. Service hours can cut a stored hour, so the verdict allows for any part of it. Pure.
 
 use hourmark_admin_api::ErrorBudget;
-use hourmark_detect::Objective;
-use hourmark_model::domain::{Below, Rollup, SketchConfig};
-use hourmark_result_rows::{Missing, SloResponse, SloState};
-
-/// Some requests of an app.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Counts {
-    count: u64,
-    /// The good requests: at least, probably, and at most.
-    good: [u64; 3],
-    without_outcome: u64,
-    from_buckets: bool,
-}
-
-/// All requests of an app, and those that have an environment.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct AppCounts {
-    pub total: Counts,
-    pub production: Counts,
-    pub staging: Counts,
-    /// The environment `(other)`.
-    pub other: Counts,
-}
-
-/// The requests of an app that count for an objective.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Spending {
-    /// Those that surely count.
-    sure: Counts,
-    /// The best estimate.
-    likely: Tally,
-    /// No more good requests count, and no more bad ones.
-    most: Tally,
-    without_outcome: u64,
-    from_buckets: bool,
-    staging_count: u64,
-}
+use hourmark_query::spending::{Spending, Tally};
+use hourmark_result_rows::{Missing, SloState};
 
 /// The [`Spending`] in service hours. All three are equal unless the service hours cut stored hours.
 #[derive(Debug, Clone, Copy, Default)]
@@ -54,136 +15,24 @@ pub struct InService {
     pub outer: Spending,
 }
 
-#[derive(Debug, Clone, Copy, Default)]
-struct Tally {
-    good: u64,
-    bad: u64,
-}
-
-impl Counts {
-    /// Judges the requests of a rollup.
-    pub fn of(objective: &Objective, rollup: &Rollup, sketch: &SketchConfig) -> Counts {
-        let good = objective.count_good(rollup, sketch);
-        Counts {
-            count: rollup.count(),
-            good: [good.low, good.count, good.high],
-            without_outcome: rollup.count() - rollup.outcome_count(),
-            from_buckets: rollup.buckets().is_some(),
-        }
-    }
-
-    /// Returns the sum with other requests.
-    pub fn plus(self, other: Counts) -> Counts {
-        Counts {
-            count: self.count + other.count,
-            good: std::array::from_fn(|place| self.good[place] + other.good[place]),
-            without_outcome: self.without_outcome + other.without_outcome,
-            from_buckets: self.from_buckets || other.from_buckets,
-        }
-    }
-
-    /// The bounds of a whole can be wider than those of its parts together, so the bounds of the rest are limited by its count.
-    fn minus(self, part: Counts) -> Counts {
-        let count = self.count.saturating_sub(part.count);
-        let mut good: [u64; 3] =
-            std::array::from_fn(|place| self.good[place].saturating_sub(part.good[place]).min(count));
-        good.sort_unstable();
-        let without_outcome = self.without_outcome.saturating_sub(part.without_outcome).min(count);
-        Counts { count, good, without_outcome, from_buckets: self.from_buckets && count > 0 }
-    }
-
-    fn least(self) -> Tally {
-        Tally { good: self.good[0], bad: self.count - self.good[2] }
-    }
-
-    fn likely(self) -> Tally {
-        Tally { good: self.good[1], bad: self.count - self.good[1] }
-    }
-
-    fn most(self) -> Tally {
-        Tally { good: self.good[2], bad: self.count - self.good[0] }
-    }
-}
-
-impl Spending {
-    /// Returns the spending of requests that all count.
-    pub fn of(counts: Counts) -> Spending {
-        Spending {
-            sure: counts,
-            likely: counts.likely(),
-            most: counts.most(),
-            without_outcome: counts.without_outcome,
-            from_buckets: counts.from_buckets,
-            staging_count: 0,
-        }
-    }
-
-    /// Returns the spending of a whole app without staging. Events without an environment are production, and `(other)` probably is.
-    pub fn of_app(app: AppCounts) -> Spending {
-        let doubtful = app.staging.plus(app.other);
-        if doubtful.count == 0 {
-            return Spending::of(app.total);
-        }
-        let sure = app.total.minus(app.production.plus(doubtful)).plus(app.production);
-        Spending { sure, staging_count: app.staging.count, ..Spending::of(sure.plus(app.other)) }
-    }
-
-    /// Returns the spending of a route without staging. Any of the app's requests in staging may be on this route, but the route has no
-    /// more good or bad requests in production than its app.
-    pub fn of_route(route: Counts, app: AppCounts) -> Spending {
-        let doubtful = app.staging.plus(app.other);
-        if doubtful.count == 0 {
-            return Spending::of(route);
-        }
-        let least = route.least().minus(doubtful.most());
-        let unclear = (route.good[2] - route.good[0]).saturating_sub(doubtful.count);
-        let sure = Counts {
-            count: least.good + unclear + least.bad,
-            good: [least.good, least.good + unclear, least.good + unclear],
-            without_outcome: route.without_outcome.min(unclear),
-            ..route
-        };
-        let production = Spending::of_app(app);
-        Spending {
-            sure,
-            likely: route.likely().at_most(production.likely),
-            most: route.most().at_most(production.most),
-            without_outcome: route.without_outcome.min(production.without_outcome),
-            from_buckets: route.from_buckets,
-            staging_count: production.staging_count,
-        }
-    }
-
-    /// Returns the best estimate of its requests.
-    pub fn count(&self) -> u64 {
-        self.likely.good + self.likely.bad
-    }
-}
-
 impl InService {
     /// Returns the budget of an objective with this `percent`, without its period and its coverage. `uncounted` has the lost and the
     /// unread requests.
     pub fn budget(&self, percent: f64, uncounted: Missing) -> ErrorBudget {
         let InService { inner, rounded, outer } = self;
-        let mixed = inner.most.minus(inner.sure.most());
         let cut = outer.most.minus(inner.most);
-        let missing =
-            Missing { mixed_good: mixed.good, mixed_bad: mixed.bad, cut_good: cut.good, cut_bad: cut.bad, ..uncounted };
-        let Counts { count, good: [low, likely, high], without_outcome, .. } = inner.sure;
         let objective = percent / 100.0;
-        let verdict =
-            SloResponse::of_counts(objective, Below { count: likely, low, high }, count, without_outcome, missing);
+        let verdict = inner.verdict(objective, Missing { cut_good: cut.good, cut_bad: cut.bad, ..uncounted });
 
         let Tally { good, bad } = rounded.likely;
-        let exactly = Below { count: good, low: good, high: good };
-        let estimate = SloResponse::of_counts(objective, exactly, good + bad, 0, Missing::default());
+        let estimate = rounded.estimate(objective);
         let has_requests = good + bad > 0;
         let is_decided = verdict.state != SloState::WithinBounds;
         let bad_high = outer.most.bad.saturating_add(uncounted.lost).saturating_add(uncounted.unread);
         ErrorBudget {
             count: good + bad,
             bad_count: bad,
-            bad_count_low: Some(inner.sure.least().bad).filter(|low| *low < bad),
+            bad_count_low: Some(inner.bad_low()).filter(|low| *low < bad),
             bad_count_high: Some(bad_high).filter(|high| *high > bad),
             remaining: (has_requests && is_decided).then_some(1.0 - estimate.spent),
             state: (has_requests || !is_decided).then_some(verdict.state),
@@ -196,21 +45,12 @@ impl InService {
     }
 }
 
-impl Tally {
-    fn minus(self, other: Tally) -> Tally {
-        Tally { good: self.good.saturating_sub(other.good), bad: self.bad.saturating_sub(other.bad) }
-    }
-
-    fn at_most(self, other: Tally) -> Tally {
-        Tally { good: self.good.min(other.good), bad: self.bad.min(other.bad) }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hourmark_detect::ObjectiveTarget;
-    use hourmark_model::domain::{Outcome, ResponseTime};
+    use hourmark_detect::{Objective, ObjectiveTarget};
+    use hourmark_model::domain::{Outcome, ResponseTime, Rollup, SketchConfig};
+    use hourmark_query::spending::{AppCounts, Counts};
     use hourmark_result_rows::UndecidedReason;
     use proptest::prelude::*;
 
@@ -223,7 +63,7 @@ mod tests {
         }
         let target = ObjectiveTarget { app: "shop".to_owned(), is_prefix: false, route: None, environment: None };
         let objective = Objective { target, percent: 99.0, below: below_ms.map(time), service_hours: None };
-        Counts::of(&objective, &rollup, &sketch)
+        Counts::new(objective.count_good(&rollup, &sketch), &rollup)
     }
 
     fn exact(good: usize, bad: usize) -> Counts {

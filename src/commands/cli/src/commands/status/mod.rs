@@ -19,7 +19,7 @@ use judge::Status;
 ///
 /// Lists each node with its disk usage, and each partition with its leader, replicas and lag. If the cluster
 /// reads Kafka topics, also lists each source with the number of records that it has not read yet. A note names the apps
-/// whose errors cannot be seen, because none of their requests in the last hour has an outcome.
+/// whose errors cannot be seen, because none of their requests in the last 5 minutes has an outcome.
 ///
 /// The `lag` column (`lag_events` in JSON and CSV) counts events that are in the log but not yet in stored rollups.
 /// Queries already include these events. The `behind` column counts log entries that the slowest live replica has not

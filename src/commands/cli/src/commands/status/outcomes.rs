@@ -7,7 +7,7 @@ use serde::Deserialize;
 use std::time::Duration;
 
 /// Unlike a ranking, an export has all apps.
-const PATH: &str = "/v1/export?format=ndjson&last=1h&q=0.5";
+const PATH: &str = "/v1/export?format=ndjson&last=5m&q=0.5";
 
 /// A fleet may send no outcomes at all.
 const NAMED_APPS_MAX: usize = 10;
@@ -40,8 +40,8 @@ pub fn note(apps: &[String]) -> Option<String> {
     };
     (!apps.is_empty()).then(|| {
         format!(
-            "\nnote: the errors of {named}{more} cannot be seen and open no incident, because no request of the last hour has an \
-             outcome; send `status` or `error` with each event, or add a label `status` to the request histogram"
+            "\nnote: the errors of {named}{more} cannot be seen and open no incident, because no request of the last 5 minutes has \
+             an outcome; send `status` or `error` with each event, or add a label `status` to the request histogram"
         )
     })
 }

@@ -7,7 +7,7 @@ use axum::http::Request;
 use hourmark_auth::key::Key;
 use hourmark_auth::quota::Quota;
 use hourmark_auth::{Account, Scope};
-use hourmark_model::domain::{Details, Event, EventTime, Hour, Loss, LossReason, Minute, ResponseTime};
+use hourmark_model::domain::{Details, Event, EventTime, Hour, Loss, LossReason, Minute, Outcome, ResponseTime};
 use hourmark_query_testing::{Fake, app};
 use hourmark_server_testing::{Seen, send};
 use std::sync::Arc;
@@ -149,5 +149,22 @@ async fn a_key_learns_nothing_about_the_sources_and_losses_of_other_apps() {
         let request = request.extension(Arc::new(Account::new("reader", key)));
         let seen = send(&fake.router(), request.body(Body::empty()).unwrap()).await;
         assert_eq!((short(&seen).as_str(), lacking(&seen)), ("=121", vec![]));
+    }
+}
+
+#[tokio::test]
+async fn a_query_for_errors_warns_of_requests_without_an_outcome() {
+    let fake = fake(630);
+    let details = Details { outcome: Outcome::new(Some(200), None), ..Details::default() };
+    fake.record_event(&Event::new("web", Minute(628).start(), ResponseTime(1), details));
+    for (query, is_warned) in [
+        ("sum(increase(hourmark_requests_total{app_id='web',outcome='error'}[5m]))", true),
+        ("sum(increase(hourmark_requests_total{app_id=~'w.b',status=~'5..'}[5m]))", true),
+        ("histogram_count(rate(hourmark_request_duration_seconds{app_id='web',outcome='error'}[5m]))", true),
+        ("sum(increase(hourmark_requests_total{app_id='web'}[5m]))", false),
+        ("sum(increase(hourmark_requests_total{app_id='shop',outcome='error'}[5m]))", false),
+    ] {
+        let warnings = post(&fake, "query", query).await.json()["warnings"].to_string();
+        assert_eq!(warnings.contains("errors may be missing"), is_warned, "{query}: {warnings}");
     }
 }
