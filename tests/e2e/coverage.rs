@@ -92,7 +92,8 @@ fn assert_lost(node: &Node, app: &str, reason: &str, requests: u64) {
         let found = node.query(&format!("/v1/{route}app_id={app}&last=3h"));
         assert_eq!(found["coverage"], json!({"lost": requests, "lost_by_reason": {reason: requests}}), "{route}");
     }
-    assert_eq!(node.query("/v1/top?last=3h&consistency=local")["coverage"]["lost"], requests);
+    let local = || node.query("/v1/top?last=3h&consistency=local")["coverage"]["lost"].as_u64();
+    assert_eq!(eventually("the replica has the losses", local), requests);
     let promql = node.query("/api/v1/query?query=increase(hourmark_requests_total%5B1h%5D)");
     let assistant = mcp::call(node, "", "statistics", json!({"app": app, "last": "3h"})).unwrap();
     let commands =
@@ -106,7 +107,7 @@ fn assert_lost(node: &Node, app: &str, reason: &str, requests: u64) {
 
 #[test]
 fn rejected_lines_make_an_objective_and_a_gate_undecided() {
-    let gate = "compare cart --version 2 --baseline 1 --fail-if error_rate>5%";
+    let gate = "compare cart --version 2 --baseline 1 --fail-if errors>5%";
     always(
         |node| {
             let time_ms = recently_ms();
@@ -200,7 +201,9 @@ fn losses_create_no_app_and_stay_within_a_scope() {
     assert_eq!(node.query("/v1/top?last=3h").get("coverage"), None);
 
     let garbage: String = (0..2000).map(|number| lines(&format!("junk-{number}"), "1", time_ms, -1, 1)).collect();
-    assert_eq!(node.post(&[], garbage).unwrap().refusal(), (400, "all_lines_rejected"));
+    for _ in 0..2 {
+        assert_eq!(node.post(&[], &garbage).unwrap().refusal(), (400, "all_lines_rejected"));
+    }
     assert_eq!(node.query("/v1/apps")["apps"].as_array().unwrap().len(), 1);
     assert_eq!(node.query("/v1/top?last=3h")["coverage"]["lost"], 500);
     let scoped = request(&node.http, "GET", "/v1/top?last=3h", &[("authorization", &bearer)], b"").unwrap();

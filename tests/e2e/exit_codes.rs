@@ -167,7 +167,8 @@ fn a_batch_is_answered_for_as_its_lines_are() {
     };
     let (code, told) = send("ndjson", "2996,0,4,");
     let (rejected, advice) = told.split_at(told.find("To undo this import").unwrap());
-    assert!(advice.ends_with(" --lines 8,1501,2001-2002\n"), "{advice}");
+    let (fix, clear) = advice.split_once("Results count the rejected lines as lost requests").unwrap();
+    assert!(fix.ends_with(" --lines 8,1501,2001-2002\n") && clear.contains("erase --losses=a --losses=b "), "{advice}");
     let numbers: Vec<_> = rejected.lines().map(|line| line.split(": ").next().unwrap()).collect();
     assert_eq!((code, numbers), (Some(1), vec!["line 8", "line 1501", "line 2001", "line 2002"]));
     cluster.nodes[0].run(0, "erase --all --yes");

@@ -118,7 +118,9 @@ fn rejected_lines_are_written_as_they_were_mended_and_sent_alone() {
     );
 
     std::fs::write(&rejected, [header, &bad.replace(";x;", ";2;").replace("2261", "2026")].concat()).unwrap();
-    let advised: Vec<&str> = told.lines().last().unwrap().split_whitespace().skip(1).collect();
+    let advised =
+        told.lines().find_map(|line| line.strip_prefix("  hourmark ").filter(|rest| rest.starts_with("send ")));
+    let advised: Vec<&str> = advised.unwrap().split_whitespace().collect();
     assert!(hourmark(&advised).status.success(), "{told}");
     assert_eq!(hours(node), ["a 2026-03-01T10 1 1500", "b 2026-03-01T10 1 2000", "c 2026-03-01T10 1 250"]);
 }
@@ -177,7 +179,9 @@ fn rejected_lines_are_read_with_what_the_whole_file_has_shown() {
     std::fs::write(&file, "app\ttime\tduration_ms\na\t13/02/2026 10:00\t12,5\n\t01/03/2026 10:00\t2.500\n").unwrap();
     let (_, told) = run(node, &["send", &file, "--rejected-lines", &rejected, "--timezone", "UTC"]);
     std::fs::write(&rejected, std::fs::read_to_string(&rejected).unwrap().replace("\n\t", "\nb\t")).unwrap();
-    let advised: Vec<&str> = told.lines().last().unwrap().split_whitespace().skip(1).collect();
+    let advised =
+        told.lines().find_map(|line| line.strip_prefix("  hourmark ").filter(|rest| rest.starts_with("send ")));
+    let advised: Vec<&str> = advised.unwrap().split_whitespace().collect();
     assert!(hourmark(&advised).status.success(), "{told}");
     assert_eq!(hours(node), ["a 2026-02-13T10 1 12.5", "b 2026-03-01T10 1 2500"]);
 }

@@ -77,8 +77,8 @@ impl Details {
         let [route, outcome, low, high, labels, ..] = xxh3_64_with_seed(&value_ns.to_le_bytes(), time_ms).to_le_bytes();
         let route = ROUTES.get(usize::from(route) % (ROUTES.len() + WITHOUT_ROUTE)).copied();
         let outcome = OUTCOMES[usize::from(outcome) % OUTCOMES.len()];
-        // Whether a failure of 0 ms counts in the minimum and the quantiles would depend on the range of a query.
-        let outcome = if value_ns == 0 { OUTCOMES[0] } else { outcome };
+        // A failure of 1 ns counts as 0 ms.
+        let outcome = if value_ns == 1 { OUTCOMES[0] } else { outcome };
         let labels = LABELS.get(usize::from(labels) % (2 * LABELS.len())).copied();
         let labels = labels.filter(|_| has_labels(app)).unwrap_or_default();
         let details = Details { route, outcome, labels, id: u16::from_le_bytes([low, high]) };

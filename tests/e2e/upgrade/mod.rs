@@ -304,11 +304,20 @@ fn remove_new_mutes(response: &mut Value, expected: &Value) {
     }
 }
 
-/// Undoes what 0.8.0 has corrected: what a histogram may lack is marked, and calls are divided only by the requests of their time.
+/// Undoes what later releases have corrected: what a histogram may lack is marked, its bounds are tighter, and calls are divided only by
+/// the requests of their time.
 fn undo_corrections(response: &mut Value, expected: &Value) {
     match response {
         Value::Array(all) => {
             all.iter_mut().enumerate().for_each(|(index, one)| undo_corrections(one, &expected[index]))
+        }
+        // The line of an export.
+        Value::String(line) => {
+            if let Some((row, count)) = line.split_once(r#","coverage":{"without_outcome":"#)
+                && count.strip_suffix("}}").is_some_and(|count| count.parse::<u64>().is_ok())
+            {
+                *line = format!("{row}}}");
+            }
         }
         Value::Object(fields) => {
             // Earlier releases have stored no losses, so a coverage can only repeat what `outcome_count` says.
@@ -317,6 +326,18 @@ fn undo_corrections(response: &mut Value, expected: &Value) {
             if expected["from_buckets"] == true {
                 let marks = ["min_unknown", "max_unknown", "sum_estimated"];
                 fields.retain(|name, _| !marks.contains(&name.as_str()) || expected.get(name).is_some());
+                let quantiles = fields.get_mut("quantiles").and_then(Value::as_array_mut).into_iter().flatten();
+                for (found, before) in quantiles.zip(expected["quantiles"].as_array().into_iter().flatten()) {
+                    let ascending = [
+                        &before["low_ms"],
+                        &found["low_ms"],
+                        &found["value_ms"],
+                        &found["high_ms"],
+                        &before["high_ms"],
+                    ];
+                    assert!(ascending.is_sorted_by_key(|ms| ms.as_f64()), "{found} was {before}");
+                    ["low_ms", "high_ms"].into_iter().for_each(|bound| found[bound] = before[bound].clone());
+                }
             }
             for (name, value) in fields {
                 if name.ends_with("_per_request") && expected[name].is_number() {

@@ -8,21 +8,20 @@ use utoipa::ToSchema;
 
 /// What the numbers of a result lack. It has only the fields that apply.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(default)]
 pub struct Coverage {
     /// The requests of the selected apps and times that have arrived, but could not be counted. Their routes and labels are unknown, so
     /// filters do not reduce this number.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     pub lost: u64,
     /// The same by reason: `invalid`, `time`, `histogram`, `skipped` or `sampled`. Later releases may add reasons.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lost_by_reason: BTreeMap<String, u64>,
     /// The same for the five apps that have lost the most, if the query selects several apps. Headers omit it.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lost_by_app: BTreeMap<String, u64>,
     /// The counted requests that may or may not have failed. It is left out if no event has an outcome, because the result then has no
     /// errors at all.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     pub without_outcome: u64,
     /// A source has not read the requests from this time on yet.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -163,9 +163,14 @@ impl Condition {
             }
             let change = (to - from) / from;
             let is_beyond = |change: f64| (self.is_true)(&change, &self.limit);
-            // Chance excuses only what the counted requests show. A few very slow requests would make it excuse any average.
-            let is_excusable =
-                is_beyond(counted) && !is_beyond(change - counted) && self.measure != Measure::Time(Statistic::Average);
+            let is_excusable = match self.measure {
+                // A few very slow requests would make chance excuse any average.
+                Measure::Time(Statistic::Average) => false,
+                // A percentile at the edge of the missing requests is as uncertain, so only what the counted ones show is excused.
+                Measure::Time(_) => is_beyond(counted) && !is_beyond(change - counted),
+                // One failure is an infinite increase from none, whether it is counted or missing.
+                _ => true,
+            };
             !is_beyond(change) || (is_excusable && self.judge_change(&pair, change, "").is_ok())
         };
         overturned_by(|case| pair.judge().holds_in(self.measure.basis(), case, passes))

@@ -102,8 +102,7 @@ mod tests {
         let baseline = Baseline::new(vec![run(1)], &sketch);
         for text in ["errors>+1%", "average>+20%", "p95>+20%"] {
             let check = |lost| text.parse::<Condition>().unwrap().check(&run(lost), Some(&baseline), &sketch);
-            // Any failure is an infinite increase from none.
-            assert_eq!(check(1).failed, text == "errors>+1%", "{:?}", check(1));
+            assert!(!check(1).failed, "{:?}", check(1));
             assert_eq!(check(1000).reasons, ["cannot be checked, because 1001 lost requests could make it true"]);
         }
     }

@@ -7,7 +7,7 @@
 use crate::reason::Reason;
 use hourmark_model::domain::{
     AppId, CAUSE_LABEL, Details, EventTime, LOSSES_SUFFIX, LabelName, Loss, LossReason, Minute, Outcome, Weight,
-    owner_of,
+    is_companion, owner_of,
 };
 use hourmark_model::format::BatchBuilder;
 use std::collections::BTreeMap;
@@ -97,6 +97,29 @@ impl Losses {
     }
 }
 
+/// Returns the first word of an unreadable line that is the app of an accepted event.
+pub(crate) fn app_among_words<'a>(line: &'a [u8], accepted: &mut BatchBuilder) -> Option<&'a str> {
+    let words = line.split(|byte| byte.is_ascii_whitespace() || b",;|\"=".contains(byte));
+    words.filter_map(|word| str::from_utf8(word).ok()).find(|word| !is_companion(word) && accepted.has_app(word))
+}
+
+/// Charges each loss whose environment is unknown to all environments in which its app has accepted events.
+pub(crate) fn in_each_environment(losses: BTreeMap<Loss, u64>, accepted: &BatchBuilder) -> BTreeMap<Loss, u64> {
+    let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (name, _) in accepted.apps() {
+        let without_environment = name.split_once('/').map(|(_, app)| app);
+        without_environment.into_iter().chain([name]).for_each(|app| names.entry(app).or_default().push(name));
+    }
+    let mut charged = BTreeMap::new();
+    for (loss, requests) in losses {
+        for app in names.get(loss.app.as_str()).map_or(&[loss.app.as_str()][..], Vec::as_slice) {
+            let sum: &mut u64 = charged.entry(Loss { app: (*app).to_owned(), ..loss.clone() }).or_default();
+            *sum = sum.saturating_add(requests);
+        }
+    }
+    charged
+}
+
 /// Adds the event that stands for a loss. It must follow all requests, because their apps are not checked once the builder knows them.
 pub(crate) fn write(loss: &Loss, requests: u64, builder: &mut BatchBuilder) {
     builder.add(&format!("{}{LOSSES_SUFFIX}", loss.app), loss.minute.start(), Loss::value_of(requests));
@@ -107,5 +130,48 @@ pub(crate) fn write(loss: &Loss, requests: u64, builder: &mut BatchBuilder) {
         let labels = [(CAUSE_LABEL, loss.cause), (LabelName::INSTANCE, loss.instance.as_deref())];
         let labels = builder.label_sets().number(labels.into_iter().filter_map(|(name, value)| Some((name, value?))));
         builder.label_last(labels);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{OptionStyle, Options, Sink};
+    use hourmark_model::domain::EventTime;
+    use hourmark_model::format::BatchBuilder;
+
+    /// Returns the app, the minute and the number of each loss in a body.
+    fn losses(body: &str, prepare: fn(&mut Sink<'_>)) -> Vec<String> {
+        let plan = Options::new(OptionStyle::Parameters).recognise(body.as_bytes(), true).unwrap();
+        let mut builder = BatchBuilder::default();
+        let mut sink = Sink::unlimited(&mut builder);
+        sink.keep_losses(EventTime(0), &|_| true);
+        prepare(&mut sink);
+        plan.layout.read(body.as_bytes(), &mut sink);
+        sink.take_losses().iter().map(|(loss, requests)| format!("{} {} {requests}", loss.app, loss.minute)).collect()
+    }
+
+    #[test]
+    fn a_row_with_other_columns_is_the_loss_of_its_own_app_and_time() {
+        let valid = "2026-03-01T10:00:00Z,200,pay,30\n2026-03-01T10:00:00Z,200,web,30\n".repeat(5);
+        for (row, lost) in [
+            ("2026-03-01T11:05:00Z,500,pay", "pay 2026-03-01T11:05:00Z 1"),
+            ("2026-03-01T11:05:00Z,pay,30", "pay 2026-03-01T11:05:00Z 1"),
+            ("2026-03-01T11:05:00Z,500,new,1,000", "new 2026-03-01T11:05:00Z 1"),
+            ("2026-03-01T11:05:00Z,200,pay,slow", "pay 2026-03-01T11:05:00Z 1"),
+            ("500,pay,30", "pay 2026-03-01T10:00:00Z 1"),
+        ] {
+            assert_eq!(losses(&format!("timestamp,status,app,duration_ms\n{valid}{row}\n"), |_| {}), [lost], "{row}");
+        }
+    }
+
+    #[test]
+    fn a_line_without_its_environment_is_lost_in_each_one() {
+        let start = r#"{"app_id":"pay","timestamp":"2026-03-01T10:00:00Z","response_time_ms""#;
+        let line =
+            |ms: i32, environment: &str| format!("{start}:{ms},\"labels\":{{\"environment\":\"{environment}\"}}}}\n");
+        let valid = line(1, "production") + &line(1, "staging");
+        let of = |rest: &str| losses(&format!("{valid}{rest}"), |sink| sink.split_environments());
+        assert_eq!(of(&line(-1, "production")), ["production/pay 2026-03-01T10:00:00Z 1"]);
+        assert_eq!(of(start), ["production/pay 2026-03-01T10:00:00Z 1", "staging/pay 2026-03-01T10:00:00Z 1"]);
     }
 }

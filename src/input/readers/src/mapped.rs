@@ -24,7 +24,7 @@ use crate::rules::{Detail, RowError, Rules, app_fault};
 use crate::sink::Sink;
 use crate::syntax::BYTE_ORDER_MARK;
 use crate::{Field, REJECTIONS_LISTED_MAX, Reason, Rejections};
-use hourmark_model::domain::{AppId, Details, Event, NS_PER_MS, Outcome, ResponseTime, Weight};
+use hourmark_model::domain::{AppId, Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime, Weight};
 use hourmark_model::zone::Zone;
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -115,7 +115,9 @@ pub enum Unread {
     Message,
     Invalid {
         error: RowError,
+        /// Empty if it is unknown.
         app: String,
+        time: Option<EventTime>,
         resembles_request: bool,
     },
 }
@@ -353,7 +355,12 @@ impl Mapped {
                     error.reason,
                     Reason::InvalidRow | Reason::InvalidJson | Reason::InvalidUtf8 | Reason::NotAnObject
                 );
-                return self.invalid(line, b"", error.clone(), !has_other_syntax);
+                let cells = self.table().map(|table| table.misplaced_cells(line)).unwrap_or_default();
+                let time = self.rules.time(&cells, last_day, Detail::ReasonOnly).ok();
+                // If the time is not in its place, the app need not be either.
+                let app =
+                    if time.is_some() { self.app_of(&cells, &Optional::default(), name).to_vec() } else { Vec::new() };
+                return self.invalid(line, &app, time, error.clone(), !has_other_syntax);
             }
         };
 
@@ -426,7 +433,10 @@ impl Mapped {
             }
             Ok(())
         });
-        added.or_else(|error| self.invalid(line, app, error, self.resembles_request(cells, &optional)))
+        added.or_else(|error| {
+            let time = self.rules.time(cells, last_day, Detail::ReasonOnly).ok();
+            self.invalid(line, app, time, error, self.resembles_request(cells, &optional))
+        })
     }
 
     /// Returns whether a line without a response time is surely that of a request which no server has answered.
@@ -514,9 +524,16 @@ impl Mapped {
     }
 
     #[cold]
-    fn invalid(&self, line: &[u8], app: &[u8], error: RowError, resembles_request: bool) -> Result<(), Unread> {
+    fn invalid(
+        &self,
+        line: &[u8],
+        app: &[u8],
+        time: Option<EventTime>,
+        error: RowError,
+        resembles_request: bool,
+    ) -> Result<(), Unread> {
         if self.is_record(line) {
-            Err(Unread::Invalid { error, app: text(app).into_owned(), resembles_request })
+            Err(Unread::Invalid { error, app: text(app).into_owned(), time, resembles_request })
         } else {
             Ok(())
         }

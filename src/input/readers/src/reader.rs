@@ -4,6 +4,7 @@ use crate::formats::request_rows::is_placeholder;
 use crate::formats::wrappers::{OuterFields, Wrapper};
 use crate::kinds::{Forms, Kinds, Verdict};
 use crate::left_out::LeftOut;
+use crate::losses::Rejected;
 use crate::mapped::{Attempt, Line, Mapped, TextState, Unread, trimmed};
 use crate::reason::{Field, Reason};
 use crate::record::Each;
@@ -36,7 +37,9 @@ impl State<'_> {
 impl Reader {
     /// Calls `each` with the record of a line without its line feed, and tells `sink` if it is rejected or left out.
     pub fn read_line(&self, number: u64, line: &[u8], state: &mut State<'_>, sink: &mut Sink<'_>, each: &mut Each<'_>) {
-        let reject = |sink: &mut Sink<'_>, why: String| sink.reject_explained(number, Reason::InvalidRow, "", why);
+        let reject = |sink: &mut Sink<'_>, why: String| {
+            sink.reject_line(number, Reason::InvalidRow, line, Rejected::default(), why)
+        };
         let Some(mut text) = trimmed(line) else { return };
         if self.main.has_request_rows && is_placeholder(text) {
             return sink.leave_out(LeftOut::SameRequest);
@@ -86,9 +89,9 @@ impl Reader {
         };
         match result {
             Ok(()) => {}
-            Err(Unread::Invalid { error, app, .. }) => {
+            Err(Unread::Invalid { error, app, time, .. }) => {
                 sink.needed_option = sink.needed_option.or(Some(number).zip(error.needs));
-                sink.reject_explained(number, error.reason, &app, error.message)
+                sink.reject_line(number, error.reason, text, Rejected { app: &app, time, weight: None }, error.message)
             }
             Err(Unread::Message) => sink.leave_out_line(LeftOut::Message, text),
             Err(Unread::Incomplete) => unreachable!("only a first attempt declines an incomplete line"),

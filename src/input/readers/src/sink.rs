@@ -321,11 +321,22 @@ impl<'s> Sink<'s> {
         self.lose_record(reason, known, LabelSet::EMPTY);
     }
 
-    /// Like [`Sink::reject`] with a message of its own.
+    /// Like [`Sink::reject_known`] for a line with a message of its own.
     #[cold]
-    pub(crate) fn reject_explained(&mut self, record: u64, reason: Reason, app: &str, message: String) {
-        self.rejections.add_explained(record, reason, app, message);
-        self.lose_record(reason, Rejected { app, ..Rejected::default() }, LabelSet::EMPTY);
+    pub(crate) fn reject_line(
+        &mut self,
+        record: u64,
+        reason: Reason,
+        line: &[u8],
+        known: Rejected<'_>,
+        message: String,
+    ) {
+        // The app of a line without a layout is a guess, which is good enough for a loss, but not for the metrics.
+        let has_layout = reason.field().is_some();
+        self.rejections.add_explained(record, reason, if has_layout { known.app } else { "" }, message);
+        let is_named = has_layout || self.losses.is_none() || self.builder.has_app(known.app);
+        let app = if is_named { None } else { losses::app_among_words(line, self.builder) };
+        self.lose_record(reason, Rejected { app: app.unwrap_or(known.app), ..known }, LabelSet::EMPTY);
     }
 
     /// Counts rejected records as lost requests. `admits` accepts the apps that may have losses without an accepted event.
@@ -357,6 +368,9 @@ impl<'s> Sink<'s> {
     /// Removes the losses that would be stored, and returns them with their numbers of requests.
     pub fn take_losses(&mut self) -> BTreeMap<Loss, u64> {
         let mut losses = self.losses.as_mut().map(|losses| losses.take(self.builder)).unwrap_or_default();
+        if self.splits_environments && !losses.is_empty() {
+            losses = losses::in_each_environment(losses, self.builder);
+        }
         losses.retain(|loss, _| {
             !self.expired.contains(loss.app.as_bytes(), loss.minute.start())
                 && (self.builder.has_app(&loss.app) || (self.admits_loser)(&loss.app))
@@ -368,14 +382,8 @@ impl<'s> Sink<'s> {
     pub(crate) fn lose_record(&mut self, reason: Reason, known: Rejected<'_>, labels: LabelSet) {
         let Some(losses) = &mut self.losses else { return };
         let mut name = String::new();
-        let mut app = known.app;
-        if self.splits_environments {
-            let renamed = app_in_environment(app, self.builder.label_sets().environment(labels), &mut name);
-            // Most formats do not say which labels a rejected line has, so the line before it decides.
-            let before = self.builder.event(self.builder.len().wrapping_sub(1)).map(|(name, ..)| name);
-            let is_same = |name: &&str| name.strip_suffix(app).is_some_and(|rest| rest.ends_with('/'));
-            app = renamed.or(before.filter(is_same)).unwrap_or(app);
-        }
+        let environment = self.builder.label_sets().environment(labels).filter(|_| self.splits_environments);
+        let app = app_in_environment(known.app, environment, &mut name).unwrap_or(known.app);
         let time = known.time.filter(|time| *time <= self.limits.latest);
         losses.add_rejected(reason, Rejected { app, time, ..known }, self.builder);
     }

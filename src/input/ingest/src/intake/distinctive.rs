@@ -27,7 +27,9 @@ pub(super) fn is_distinctive(request: &Request, body: &[u8]) -> bool {
     let batches = Vec::from_iter(request.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()));
     let text = &body[..body.len().min(TEXT_BYTES_MAX)];
     let times = || batches.iter().flat_map(Batch::sent_rows).map(|(_, time, _)| time).take(DIFFERENT_MIN);
-    has_distinctive_events(&batches)
+    // Rejected lines have no values to compare, and a wrong "yes" for a request without events drops only a loss like the one before.
+    (request.rejections.count >= DIFFERENT_MIN as u64 && times().next().is_none())
+        || has_distinctive_events(&batches)
         || count_ids(text) >= times().count().max(1)
         || times().any(|time| has_finer_time(text, time))
 }

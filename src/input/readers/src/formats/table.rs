@@ -197,6 +197,19 @@ impl Table {
         }
     }
 
+    /// Returns the cells of a row that has too few or too many columns, as far as their places tell.
+    #[cold]
+    pub fn misplaced_cells<'a>(&self, line: &'a [u8]) -> Cells<'a> {
+        let mut cells = Cells::default();
+        // The cells before an unclosed quote are as good as any.
+        _ = split(line, self.separator, |column, cell| {
+            for place in self.roles.get(column).into_iter().flat_map(|role| positions(role.cells.into())) {
+                cells[place] = cell.clone();
+            }
+        });
+        cells
+    }
+
     #[inline(never)]
     fn add_labels(&self, column: usize, cell: &[u8], optional: &mut Optional<'_>) {
         for (name, _) in self.labels.iter().filter(|(_, at)| *at == column) {

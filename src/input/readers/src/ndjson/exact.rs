@@ -5,10 +5,10 @@
 
 use super::line::{Line, check_time};
 use super::lookalikes::Meanings;
-use super::rejected::Remains;
 use crate::cells::{decimal, timestamp};
 use crate::json::{DEPTH_MAX, has_escapes};
 use crate::json_members::{entries, members};
+use crate::labels::RawLabels;
 use crate::optional::{Optional, OptionalField};
 use crate::outcome::{Statuses, is_missing};
 use crate::rules::app_fault;
@@ -50,6 +50,14 @@ pub(super) fn untimed_failure<'a>(
         let time = check_time(limits, time_ms(timestamp)?)?;
         Ok(Line { app_id, time, response_time: ResponseTime(0), is_untimed: true, optional })
     })
+}
+
+/// What can be read of a rejected line. Each text is empty if the line lacks it.
+pub(super) struct Remains<'a> {
+    pub app: Cow<'a, str>,
+    pub time_text: Cow<'a, str>,
+    pub time: Option<EventTime>,
+    pub labels: RawLabels<'a>,
 }
 
 /// Reads a rejected line up to its first error.

@@ -1,22 +1,11 @@
 //! Explains why a line of the native format was rejected, and finds out whose loss it is.
 
-use super::exact::{explain_app, remains};
-use crate::labels::RawLabels;
+use super::exact::{Remains, explain_app, remains};
 use crate::losses::Rejected;
 use crate::reason::{Field, Reason};
 use crate::rejections::EXPLAINED_MAX;
 use crate::rules::explain_time;
 use crate::sink::Sink;
-use hourmark_model::domain::EventTime;
-use std::borrow::Cow;
-
-/// What can be read of a rejected line. Each text is empty if the line lacks it.
-pub(super) struct Remains<'a> {
-    pub app: Cow<'a, str>,
-    pub time_text: Cow<'a, str>,
-    pub time: Option<EventTime>,
-    pub labels: RawLabels<'a>,
-}
 
 impl Sink<'_> {
     /// Rejects a line of the native format, and reads its `text` for the app and the cause. `what` names the text in the message.

@@ -3,11 +3,13 @@
 use super::message::LeaderRequest;
 use super::reader::PartitionReader;
 use super::replica::ReadError;
-use crate::lacks::NAMED_APPS_MAX;
 use cluster_base::PartitionId;
 use hourmark_model::domain::{AppId, AppKind, Hour};
 use hourmark_scan::{AppFilter, AppSelection, ExemplarSelection, SeriesSelection};
 use std::ops::Range;
+
+/// Up to this many apps, reading the losses of each by its name is cheaper than a scan of all selected apps.
+pub(crate) const NAMED_APPS_MAX: usize = 16;
 
 const ALL_HOURS: Range<Hour> = Hour(0)..Hour(u32::MAX);
 

@@ -50,7 +50,7 @@ pub struct Event {
     timestamp: String,
     /// The response time in milliseconds. It is rounded to whole nanoseconds. For a failure without a duration, omit it or send null.
     #[schema(minimum = 0, maximum = 100_000_000_000_u64, example = 12.75)]
-    response_time_ms: f64,
+    response_time_ms: Option<f64>,
     /// The route template, path or URL of the request. IDs in a path become `{id}`.
     #[schema(nullable = false, example = "/cart/{id}")]
     route: Option<String>,
