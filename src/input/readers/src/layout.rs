@@ -371,7 +371,6 @@ impl Layout {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
         sink.drop_details();
-        sink.is_legacy = true;
         self.encode_into(text, sink, &mut |_| {})
     }
 

@@ -125,6 +125,8 @@ impl<'s> Sink<'s> {
     /// and must not get an encoded batch, which has [`Batch::without_details`] for this.
     pub fn drop_details(&mut self) {
         self.keeps_details = false;
+        // Without its outcome, a stored time could not say that a failure has no duration.
+        self.is_legacy = true;
         self.annotations = AnnotationPolicy::Nothing;
     }
 

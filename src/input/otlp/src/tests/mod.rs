@@ -434,8 +434,13 @@ fn nested_client_spans_are_one_call_with_the_link_of_the_request_that_it_causes(
     );
     assert_eq!((decoded.ignored, decoded.rejections.count), (8, 0));
     let bytes = &decoded.batches[0].2;
-    hourmark_model::format::golden::check("batch-v3-with-calls", bytes);
+    hourmark_model::format::golden::check("batch-v3-with-instant-call", bytes);
     let batch = Batch::decode(bytes).unwrap();
+    // 0.8.0 has stored the failed call of 0 ms as one without a duration.
+    let released = hourmark_model::format::golden::read("batch-v3-with-calls");
+    let released = Batch::decode(&released).unwrap();
+    assert!(released.times().eq(batch.times()) && released.routes() == batch.routes());
+    assert!((0..batch.rows()).all(|row| released.link(row) == batch.link(row)));
     assert_eq!(batch.link(0).unwrap(), batch.link(1).unwrap());
 
     let mut builder = BatchBuilder::default();

@@ -244,7 +244,7 @@ async fn a_repeat_is_read_with_the_time_limits_of_the_first() {
         let first = Site::ahead(&log, first).send_as(&body, Some(("p", 1))).await.unwrap();
         assert_eq!((first.accepted, first.duplicate, first.rejections.count), (accepted, 0, 101 - accepted));
         let again = Site::ahead(&log, second).send_as(&body, Some(("p", 1))).await.unwrap();
-        assert_eq!(again, Receipt { accepted: 0, duplicate: accepted, losses: BTreeSet::new(), ..first });
+        assert_eq!(again, Receipt { accepted: 0, duplicate: accepted, losses: Default::default(), ..first });
         assert_eq!(log.events().len() as u64, accepted);
     }
 }
@@ -270,7 +270,8 @@ async fn a_request_that_came_too_early_as_a_whole_stays_refused() {
     let body = line("a", NOON_MS + 1_800_000);
     let first = Site::ahead(&log, 10).send_as(&body, Some(("p", 1))).await.unwrap();
     assert_eq!((first.accepted, first.rejections.count), (0, 1));
-    assert_eq!(Site::ahead(&log, 60).send_as(&body, Some(("p", 1))).await.unwrap(), first);
+    let retry = Site::ahead(&log, 60).send_as(&body, Some(("p", 1))).await.unwrap();
+    assert_eq!(retry, Receipt { losses: BTreeSet::new(), ..first });
     assert_eq!(Site::ahead(&log, 60).send_as(&body, Some(("p", 2))).await.unwrap().accepted, 1);
     assert_eq!(log.events().len(), 1);
 }
@@ -504,7 +505,8 @@ async fn typed_events_are_checked_and_a_retry_has_the_time_limits_of_the_first_a
         assert_eq!((receipt.accepted, receipt.duplicate), counts);
         assert_eq!(receipt.rejections.listed, rejected);
     }
-    assert_eq!(log.details(), [("/cart/{id}".to_owned(), None, 1)]);
+    assert_eq!(log.details(), ["/cart/{id}", "invalid", "time"].map(|route| (route.to_owned(), None, 1)));
+    assert_eq!(log.losses(), [("a".to_owned(), 3)]);
 }
 
 #[tokio::test(start_paused = true)]

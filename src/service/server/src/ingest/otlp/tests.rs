@@ -11,7 +11,7 @@ use hourmark_auth::Account;
 use hourmark_ingest::Settings;
 use hourmark_ingest_testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::{EventTime, LOSSES_SUFFIX, Minute, OtlpSettings, SamplingRate};
+use hourmark_model::domain::{EventTime, Minute, OtlpSettings, SamplingRate};
 use hourmark_readers::RoutePattern;
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
@@ -197,7 +197,7 @@ async fn discarded_spans_are_lost_once_however_many_nodes_have_had_their_export(
     for export in [b"first", b"first", b"other"] {
         Unreported::new(export, losses.clone()).store(&Node::new(&log, &[]).intake).await.unwrap();
     }
-    assert_eq!(log.events(), [((format!("shop{LOSSES_SUFFIX}"), NOON_MS, 7), 2)].into());
+    assert_eq!(log.losses(), [("shop".to_owned(), 14)]);
 }
 
 #[tokio::test]
