@@ -3,7 +3,7 @@
 import { ifAvailable, query } from "./api.js";
 import { h } from "./components/dom.js";
 import { MINUTE, countText, duration, percent, whole } from "./components/format.js";
-import { PERCENTILES, QUANTILES, errorRateText } from "./components/statistics.js";
+import { PERCENTILES, QUANTILES, errorRateText, hasTimes, latencyAmount } from "./components/statistics.js";
 import { amount, card, gapsRemark, head, nameText, table } from "./components/widgets.js";
 import { rangeParams, readRange } from "./sources.js";
 import { callsLink, subjectLink } from "./state.js";
@@ -85,15 +85,16 @@ export function callsPerRequest(calls) {
 
 /** @param {CallStatistics} calls @returns {Child} */
 export function timePerRequest(calls) {
-  return calls.ms_per_request === null ? "–" : [isPartlyUnattributed(calls) && "≈", amount(duration(calls.ms_per_request))];
+  if (calls.ms_per_request === null || !hasTimes(calls)) return "–";
+  return [isPartlyUnattributed(calls) && "≈", amount(duration(calls.ms_per_request))];
 }
 
 /** @type {CallColumn[]} */
 export const CALL_COLUMNS = [
   ["Calls", "", calls => countText(calls)],
   ["Errors", "", errorRateText],
-  ["Median", "wide", calls => amount(duration(calls.median_ms))],
-  ["p95", "", calls => amount(duration(PERCENTILES.p95.of(calls)))],
+  ["Median", "wide", calls => latencyAmount(calls, calls.median_ms)],
+  ["p95", "", calls => latencyAmount(calls, PERCENTILES.p95.of(calls))],
   ["Calls per request", "wide", callsPerRequest],
   ["Time per request", "wide", timePerRequest],
 ];
@@ -104,8 +105,8 @@ const ROUTE_CALL_COLUMNS = [
   ["Time per request", "versus", timePerRequest],
   ["Calls", "wide", calls => countText(calls)],
   ["Errors", "", errorRateText],
-  ["Median", "wide", calls => amount(duration(calls.median_ms))],
-  ["p95", "wide", calls => amount(duration(PERCENTILES.p95.of(calls)))],
+  ["Median", "wide", calls => latencyAmount(calls, calls.median_ms)],
+  ["p95", "wide", calls => latencyAmount(calls, PERCENTILES.p95.of(calls))],
 ];
 
 /** @param {string} title @param {string} subject the heading of the first column @param {CallColumn[]} columns @param {Child} rows */

@@ -4,11 +4,11 @@ import { CALLS_KEEP_MS, CALL_COLUMNS, appLinks, callParams, callsCard, callsPerR
 import { callsTable, operationLink, readCalls, timePerRequest } from "../calls.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
-import { compact, countText, duration, durationText, spanOf, throughput } from "../components/format.js";
+import { compact, countText, durationText, spanOf, throughput } from "../components/format.js";
 import { edgesOf } from "../components/graph.js";
-import { PERCENTILES, errorRateText } from "../components/statistics.js";
+import { PERCENTILES, errorRateText, hasTimes, latencyAmount } from "../components/statistics.js";
 import { averageRate, loadsOf } from "../components/timeline.js";
-import { amount, card, message, nameText, pageHeading, placeholder, tile } from "../components/widgets.js";
+import { card, message, nameText, pageHeading, placeholder, tile } from "../components/widgets.js";
 import { chartOptions, coverage, crumb, scaleToggle, scopeHeading, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
 import { MAP_CALLS_MAX } from "../present.js";
@@ -35,15 +35,16 @@ function noCallsInRange() {
 
 /** @param {CallStatistics} calls @param {SeriesResult | undefined} series */
 function callTiles(calls, series) {
+  const isTimed = hasTimes(calls);
   return h(
     "dl.tiles.six",
     {},
     tile("Calls", countText(calls), series && throughput(averageRate(series)).join(" ")),
     tile("Error rate", errorRateText(calls), calls.error_count === null ? "not reported" : `${compact(calls.error_count)} failed`),
-    tile("Median", amount(duration(calls.median_ms)), `average ${durationText(calls.average_ms)}`),
-    tile("p95", amount(duration(PERCENTILES.p95.of(calls))), `max ${durationText(calls.max_ms)}`),
+    tile("Median", latencyAmount(calls, calls.median_ms), isTimed && `average ${durationText(calls.average_ms)}`),
+    tile("p95", latencyAmount(calls, PERCENTILES.p95.of(calls)), isTimed && `max ${durationText(calls.max_ms)}`),
     tile("Calls per request", callsPerRequest(calls), "over all routes"),
-    tile("Time per request", timePerRequest(calls), `${durationText(calls.sum_ms)} in total`),
+    tile("Time per request", timePerRequest(calls), isTimed && `${durationText(calls.sum_ms)} in total`),
   );
 }
 

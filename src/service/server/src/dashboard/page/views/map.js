@@ -106,7 +106,8 @@ function mapBox({ id, name, kind }, edges, health, center) {
   const cause = health.origins.get(id);
   const finding = own ?? cause;
   const tone = finding ? phaseOf(finding).tone : !isApp && isFailing(parts) ? "bad" : "plain";
-  const average = parts.length > 0 && `avg ${durationText(parts.reduce((sum, part) => sum + part.sum_ms, 0) / totalCount(parts))}`;
+  const timedCount = totalCount(parts) - parts.reduce((sum, part) => sum + (part.untimed_count ?? 0), 0);
+  const average = timedCount > 0 && `avg ${durationText(parts.reduce((sum, part) => sum + part.sum_ms, 0) / timedCount)}`;
   const label = own && (own.target ? `Calls ${phaseOf(own).label.toLowerCase()}` : phaseOf(own).label);
   const status = [label, errorsText(parts)].filter(Boolean).join(" · ");
   const content = [
