@@ -3,10 +3,11 @@
 use crate::events::Skipped;
 use crate::point::{HISTORY, LIVE, time_of};
 use hourmark_admin_api::{PrometheusStatus, SkippedRequests};
-use hourmark_model::domain::EventTime;
+use hourmark_model::domain::{EventTime, Minute};
 use hourmark_model::format::{PrometheusSource, TopicOffsets};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// The pairs of an app and a reason that a reader remembers. Further ones count only in the total.
 const SKIPPED_MAX: usize = 100;
@@ -43,6 +44,11 @@ impl Progress {
         let [first_ms, end_ms] = [source.since, source.live_from].map(|minute| minute.start().0);
         let done_ms = time_of(*self.offsets.get(&HISTORY)?).0.clamp(first_ms, end_ms) - first_ms;
         Some((100 * done_ms).checked_div(end_ms - first_ms).unwrap_or(100) as u8)
+    }
+
+    /// Returns the part of its history that a source has not imported yet, which may be empty; `None` if that is unknown.
+    pub fn unread_history(&self, source: &PrometheusSource) -> Option<Range<Minute>> {
+        Some(Minute::at(time_of(*self.offsets.get(&HISTORY)?)).max(source.since)..source.live_from)
     }
 
     /// Returns what the API shows of it.

@@ -2,7 +2,8 @@
 //!
 //! The node that has received a query marks each rollup as it arrives, by its app and its time. Merging keeps the mark.
 
-use crate::execute::{Query, ReadUntil};
+use crate::execute::Query;
+use crate::read::partitions::Sources;
 use crate::read::reader::HoursPage;
 use crate::scan::Scan;
 use crate::scan::accumulator::Accumulator;
@@ -14,25 +15,25 @@ use std::sync::Arc;
 impl Query {
     /// Returns a handle that does not take a lagging source for silent apps.
     #[must_use]
-    pub fn with_sources(mut self, read_until: ReadUntil) -> Query {
-        self.read_until = Some(read_until);
+    pub fn with_sources(mut self, sources: Arc<dyn Sources>) -> Query {
+        self.sources = Some(sources);
         self
     }
 
     /// Returns the time before which all requests of an app have arrived, if a source reads them.
     pub fn app_read_until(&self, app: &AppId) -> Option<EventTime> {
         let source = self.histogram_settings()?.source_of(app.as_str(), Minute::at(self.conditions().now()))?;
-        self.read_until.as_ref()?(source)
+        self.sources.as_ref()?.read_until(source)
     }
 
     /// Returns [`Query::app_read_until`] of each app whose source has reported how far it is.
     pub fn apps_read_until(&self) -> Vec<(String, EventTime)> {
-        let (Some(settings), Some(read_until)) = (self.histogram_settings(), &self.read_until) else {
+        let (Some(settings), Some(sources)) = (self.histogram_settings(), &self.sources) else {
             return Vec::new();
         };
         let now = Minute::at(self.conditions().now());
         let of_period = |period: &HistogramPeriod| {
-            let until = read_until(period.source.as_ref()?.id).filter(|until| until.0 > 0)?;
+            let until = sources.read_until(period.source.as_ref()?.id).filter(|until| until.0 > 0)?;
             Some((period.apps.clone(), until.max(period.from.start())))
         };
         settings.histograms.iter().filter(|period| period.minutes().contains(&now)).filter_map(of_period).collect()

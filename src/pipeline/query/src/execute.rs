@@ -9,7 +9,7 @@ use crate::cache::responses::ResponseCache;
 use crate::cache::rollups::RollupCache;
 use crate::cache::single_flight::SharedReads;
 use crate::read::extent::{Extent, Marks};
-use crate::read::partitions::{Conditions, Partitions};
+use crate::read::partitions::{Conditions, Partitions, Sources};
 use crate::read::reader::PartitionReader;
 use crate::read::replica::{ReadError, StoredReads};
 use crate::response::{AppResponse, AsOf};
@@ -37,7 +37,7 @@ pub struct Query {
     ticket: Option<Arc<Ticket>>,
     /// What the results of this handle and of its clones may lack.
     marks: Arc<Mutex<Marks>>,
-    pub(crate) read_until: Option<ReadUntil>,
+    pub(crate) sources: Option<Arc<dyn Sources>>,
 }
 
 pub(crate) struct Inner {
@@ -55,10 +55,6 @@ pub(crate) struct Inner {
     metrics: QueryMetrics,
     overload: Overload,
 }
-
-/// Returns the time before which a source is known to have committed all its requests; `None` if the source does not exist.
-pub type ReadUntil =
-    Arc<dyn Fn(hourmark_model::format::SourceId) -> Option<hourmark_model::domain::EventTime> + Send + Sync>;
 
 /// What a read of one hour has found.
 #[derive(Clone)]
@@ -97,7 +93,7 @@ impl Query {
             metrics: metrics.query.clone(),
             overload: metrics.overload.clone(),
         };
-        Query { inner: Arc::new(inner), ticket: None, marks: Arc::default(), read_until: None }
+        Query { inner: Arc::new(inner), ticket: None, marks: Arc::default(), sources: None }
     }
 
     /// Returns a handle for one request with this API key. What the request reserves is released when all clones are dropped.

@@ -77,7 +77,7 @@ impl Query {
             if !lossy.is_empty() && !periods.0.is_empty() {
                 self.read_losses(lossy, periods, times, consistency, &mut lacks).await?;
             }
-            self.find_unread(apps, periods, times, &mut lacks);
+            self.find_unread(apps, periods, times, &mut lacks).await;
             Ok(lacks)
         })
     }
@@ -162,11 +162,18 @@ impl Query {
         Ok(())
     }
 
-    fn find_unread(&self, apps: &[AppFilter], periods: &Spans, times: &TimeFilter, lacks: &mut Lacks) {
-        let (Some(settings), Some(read_until)) = (self.histogram_settings(), &self.read_until) else { return };
+    async fn find_unread(&self, apps: &[AppFilter], periods: &Spans, times: &TimeFilter, lacks: &mut Lacks) {
+        let (Some(settings), Some(sources)) = (self.histogram_settings(), &self.sources) else { return };
         let current = apps.iter().flat_map(|apps| periods_of(&settings, apps)).filter(|period| period.to.is_none());
-        for period in current {
-            let until = period.source.as_ref().and_then(|source| read_until(source.id));
+        let read = Vec::from_iter(current.filter_map(|period| Some((period, period.source.as_ref()?.id))));
+        if read.is_empty() {
+            return;
+        }
+        let mut histories = sources.unread_histories().await;
+        histories.retain(|_, unread| periods.0.iter().any(|one| one.start < unread.end && unread.start < one.end));
+        for (period, source) in read {
+            let until =
+                histories.get(&source).map(|unread| unread.start.start()).or_else(|| sources.read_until(source));
             if let (Ok(app), Some(until)) = (AppId::new(&period.apps), until) {
                 lacks.apps.entry(app).or_default().read_until = Some(until.max(period.from.start()));
             }

@@ -40,8 +40,8 @@
 //! | [`cache`] | shares concurrent reads, and caches rollups and responses without ever returning stale data |
 //! | [`limits`] | bounds the number, memory and CPU time of large queries, for the node and for each API key |
 //!
-//! The node implements the four traits through which this crate reaches the rest of the system: [`Partitions`] (the cluster),
-//! [`StoredReads`] (stored rows), [`LeaderReads`] (open windows) and [`Conditions`] (the clock and the settings).
+//! The node implements the five traits through which this crate reaches the rest of the system: [`Partitions`] (the cluster),
+//! [`StoredReads`] (stored rows), [`LeaderReads`] (open windows), [`Conditions`] (the clock and the settings) and [`Sources`].
 
 // `testing` is also compiled as a crate of its own, so it calls this crate by its name.
 #[cfg(test)]
@@ -86,7 +86,7 @@ pub mod versions;
 
 pub use execute::Query;
 pub use read::message::{LeaderResponse, ResponseRow, VERSION as MESSAGE_VERSION, encode_response};
-pub use read::partitions::{CallError, Conditions, Partitions};
+pub use read::partitions::{CallError, Conditions, Partitions, Sources};
 pub use read::reader::{HoursPage, PartitionReader, merge_apps};
 pub use read::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
 pub use read::serve::answer_while_starting;

@@ -115,7 +115,7 @@ impl Node {
         let notices = Arc::new(notice::Notices::read(&config.data_dir, &read_file));
         let query = start_reads(config, environment, &host, open, settings, &current, &metrics);
         let lags = Lags::start(environment, &cluster);
-        let query = query.with_sources(lags.reader());
+        let query = query.with_sources(Arc::new(crate::reads::SourceLags(lags.clone())));
         let (incidents, attention) =
             incidents::start(config, environment, &cluster, &http_address, query.clone(), notices.pause(), &metrics);
         host.serve_attention(attention.clone(), incidents.clone());

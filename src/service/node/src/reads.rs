@@ -7,7 +7,8 @@ use cluster::environment::Tasks;
 use cluster::{Cluster, Offset, PartitionId, Target};
 use hourmark_aggregate::{Aggregation, PROMPT_INTERVAL};
 use hourmark_auth::Workers;
-use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::domain::{AppId, EventTime, Hour, Minute};
+use hourmark_model::format::SourceId;
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
     AppFilter, AppSelection, EventGap, EventRun, EventSelection, EventStart, ExemplarList, ExemplarSelection,
@@ -15,7 +16,9 @@ use hourmark_scan::{
     Preview, QuarantinedHours, SeriesSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries,
     StoredSummary,
 };
+use hourmark_sources::Lags;
 use hourmark_store::{PartitionState, Reader, Store};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
@@ -40,6 +43,20 @@ impl Partitions for ClusterPartitions {
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
         let response = self.0.call(partition, Target::Leader, request, deadline).await;
         response.map_err(|error| CallError(error.to_string()))
+    }
+}
+
+/// Tells queries how far the sources are.
+pub struct SourceLags(pub Lags);
+
+#[async_trait]
+impl hourmark_query::Sources for SourceLags {
+    fn read_until(&self, source: SourceId) -> Option<EventTime> {
+        self.0.read_until(source)
+    }
+
+    async fn unread_histories(&self) -> BTreeMap<SourceId, Range<Minute>> {
+        self.0.unread_histories().await
     }
 }
 

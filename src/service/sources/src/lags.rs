@@ -6,9 +6,10 @@ use crate::messages;
 use cluster::Cluster;
 use cluster::environment::{Environment, lock};
 use futures::future::join_all;
-use hourmark_model::domain::{EventTime, MS_PER_MINUTE};
+use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute};
 use hourmark_model::format::{PrometheusSource, SourceId, SourceMode};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -30,7 +31,8 @@ pub struct Lags {
 struct Lag {
     name: String,
     is_active: bool,
-    is_importing: bool,
+    /// The history that it has not imported yet.
+    unread_history: Range<Minute>,
     first_seen_ms: u64,
     read_until: Option<EventTime>,
     /// When it was last seen lagging.
@@ -54,15 +56,27 @@ impl Lags {
         lags
     }
 
-    /// Returns a function for the time before which all requests of a source have arrived. That is `None` if there is no such source.
-    pub fn reader(&self) -> Arc<dyn Fn(SourceId) -> Option<EventTime> + Send + Sync> {
-        let known = self.known.clone();
-        Arc::new(move |source| lock(&known).get(&source).map(Lag::requests_until))
+    /// Returns the time before which all live requests of a source have arrived; `None` if there is no such source.
+    pub fn read_until(&self, source: SourceId) -> Option<EventTime> {
+        lock(&self.known).get(&source).map(Lag::requests_until)
+    }
+
+    /// Returns the history that each importing source has not read yet.
+    pub async fn unread_histories(&self) -> BTreeMap<SourceId, Range<Minute>> {
+        let known = || {
+            let all = lock(&self.known);
+            let importing = all.iter().filter(|(_, lag)| !lag.unread_history.is_empty());
+            BTreeMap::from_iter(importing.map(|(id, lag)| (*id, lag.unread_history.clone())))
+        };
+        // `source add` returns as soon as its import has ended, and the next query must know that.
+        if !known().is_empty() {
+            self.refresh().await;
+        }
+        known()
     }
 
     /// Says why the results for the apps of each source may lack requests, if they may.
     pub async fn delays(&self) -> BTreeMap<SourceId, String> {
-        // `source add` returns as soon as its import has ended, and the next query must know that.
         if !self.known_delays().is_empty() {
             self.refresh().await;
         }
@@ -81,8 +95,9 @@ impl Lags {
 
     fn known_delays(&self) -> BTreeMap<SourceId, String> {
         let now_ms = self.definitions.environment.clock.now_ms();
-        let importing =
-            |lag: &Lag| lag.is_importing.then(|| format!("source {} is still importing its history", lag.name));
+        let importing = |lag: &Lag| {
+            (!lag.unread_history.is_empty()).then(|| format!("source {} is still importing its history", lag.name))
+        };
         lock(&self.known)
             .iter()
             .filter_map(|(id, lag)| Some((*id, lag.lagging(now_ms).or_else(|| importing(lag))?)))
@@ -103,7 +118,7 @@ impl Lags {
             let lag = known.entry(source.id).or_insert_with(|| Lag { name, first_seen_ms: now_ms, ..Lag::default() });
             let progress = report.map(|(_, progress)| progress).unwrap_or_default();
             lag.is_active = source.mode == SourceMode::Active;
-            lag.is_importing = progress.history_percent(&source).map_or(lag.is_importing, |percent| percent < 100);
+            lag.unread_history = progress.unread_history(&source).unwrap_or(lag.unread_history.clone());
             lag.observe(progress.read_until(), now_ms);
         }
     }

@@ -268,7 +268,7 @@ fn a_failed_span_needs_no_end_and_may_take_no_time() {
         |id, end_ns: u64| span(id, &json!({}), &json!({"endTimeUnixNano": end_ns.to_string(), "status": {"code": 2}}));
     let decoded = read(&[shop(&[failed(1, 0), failed(2, START_NS)])], &Rules::default());
     let batch = Batch::decode(&decoded.batches[0].2).unwrap();
-    assert_eq!(Vec::from_iter(batch.response_times().map(|stored| stored.0)), [0, 1]);
+    assert_eq!(Vec::from_iter(batch.sent_rows().map(|(.., stored)| stored.0)), [0, 1]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ fn times_in(batch: &[u8]) -> Vec<u64> {
     if batch.is_empty() {
         Vec::new()
     } else {
-        Batch::decode(batch).unwrap().response_times().map(|time| time.0).collect()
+        Batch::decode(batch).unwrap().sent_rows().map(|(.., time)| time.0).collect()
     }
 }
 

@@ -3,7 +3,10 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{Environments, EventSettings, EventTime, Expiry, Hour, OtlpSettings, Window};
+use hourmark_model::domain::{Environments, EventSettings, EventTime, Expiry, Hour, Minute, OtlpSettings, Window};
+use hourmark_model::format::SourceId;
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -68,6 +71,16 @@ pub trait Conditions: Send + Sync + 'static {
 
     /// The first hour that the retention of minutes covers now; `None` if the cluster keeps no minutes. Later hours may lack them too.
     fn minutes_from(&self) -> Option<Hour>;
+}
+
+/// How far the sources have read Prometheus. `hourmark-node` implements it.
+#[async_trait]
+pub trait Sources: Send + Sync + 'static {
+    /// The time before which a source is known to have committed all its live requests; `None` if the source does not exist.
+    fn read_until(&self, source: SourceId) -> Option<EventTime>;
+
+    /// The history that each importing source has not read yet.
+    async fn unread_histories(&self) -> BTreeMap<SourceId, Range<Minute>>;
 }
 
 /// No leader has responded. A retry is always safe.

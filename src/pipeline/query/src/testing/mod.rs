@@ -83,6 +83,8 @@ pub struct Fake {
     pub links: BTreeSet<(Hour, AppId)>,
     /// The apps that a source reads, each with the time before which it has read their requests.
     pub sources: Vec<(AppId, EventTime)>,
+    /// The history that each of these sources has not imported yet.
+    pub unread_history: std::ops::Range<Minute>,
     /// What every partition has in its quarantine.
     pub quarantined: Option<Arc<QuarantinedHours>>,
     /// Runs long computations. Replace it to observe or delay them.
@@ -127,6 +129,7 @@ impl Fake {
             retention: Retention::default(),
             links: BTreeSet::new(),
             sources: Vec::new(),
+            unread_history: std::ops::Range::default(),
             quarantined: None,
             tasks: Tasks::new(Arc::new(ThreadPool::default())),
             metrics: Metrics::new(),
@@ -138,9 +141,8 @@ impl Fake {
     pub fn query(&self) -> Query {
         let settings = self.settings.clone();
         let (tasks, metrics) = (self.tasks.clone(), &self.metrics);
-        let sources = self.sources.clone();
         Query::new(Arc::new(self.clone()), Arc::new(self.clone()), Arc::new(self.clone()), &tasks, settings, metrics)
-            .with_sources(Arc::new(move |source: SourceId| Some(sources.get(source.0 as usize)?.1)))
+            .with_sources(Arc::new(self.clone()))
     }
 
     /// Returns the leaders' side of reads, for tests that bypass the messages between nodes.
@@ -329,6 +331,18 @@ impl State {
             row.rollup.merge(&delta, sketch);
             row.revision += 1;
         }
+    }
+}
+
+#[async_trait]
+impl hourmark_query::Sources for Fake {
+    fn read_until(&self, source: SourceId) -> Option<EventTime> {
+        Some(self.sources.get(source.0 as usize)?.1)
+    }
+
+    async fn unread_histories(&self) -> BTreeMap<SourceId, std::ops::Range<Minute>> {
+        let importing = (0..).zip(&self.sources).filter(|_| !self.unread_history.is_empty());
+        importing.map(|(id, _)| (SourceId(id), self.unread_history.clone())).collect()
     }
 }
 

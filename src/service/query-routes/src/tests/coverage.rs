@@ -235,6 +235,18 @@ async fn the_time_that_a_source_has_not_read_is_marked() {
 }
 
 #[tokio::test]
+async fn history_that_is_not_imported_yet_is_marked() {
+    let mut fake = fake();
+    fake.sources = vec![(app("shop"), minute(600).start())];
+    fake.unread_history = minute(90)..minute(120);
+    let coverage = async |range: &str| get(&fake, &format!("top?{range}")).await.json()["coverage"].clone();
+    assert_eq!(coverage(HOUR_19).await, json!({"read_until": "2026-11-22T19:30:00.000Z"}));
+    for complete in ["from=2026-11-22T18&to=2026-11-22T19", "from=2026-11-22T20&to=2026-11-22T21"] {
+        assert_eq!(coverage(complete).await, Value::Null, "{complete}");
+    }
+}
+
+#[tokio::test]
 async fn a_key_does_not_learn_what_other_apps_lack() {
     let mut fake = fake();
     fake.sources = vec![(app("shop"), minute(90).start())];

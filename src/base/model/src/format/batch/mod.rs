@@ -303,11 +303,6 @@ impl<'a> Batch<'a> {
         rows.map(|((place, (time, value)), _)| (place, *time, *value))
     }
 
-    /// The response times of all events, app by app.
-    pub fn response_times(&self) -> impl Iterator<Item = ResponseTime> + '_ {
-        self.events.iter().map(|(_, response_time)| *response_time)
-    }
-
     /// Calls `fold` with each app and its events.
     pub fn for_each_app(&self, mut fold: impl FnMut(&'a str, &[(EventTime, ResponseTime)])) {
         self.for_each_app_with_details(|app_id, events, _| fold(app_id, events));
