@@ -24,7 +24,7 @@ const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Create, list and remove API keys
 ///
-/// Creating the first admin key enables authentication. Until then, anyone who can reach the cluster has full access.
+/// Creating the first admin key enables authentication. Until then, clients on a node's own machine have full access.
 /// To secure a running cluster without downtime, give the clients their read and write keys first.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
