@@ -157,12 +157,13 @@ test("a cluster whose warnings cannot be loaded is not healthy", async () => {
   }
 });
 
+const timeOf = minute => new Date(minute * 60_000).toISOString();
+
 test("a rate ends where a source has read, unless the source lags beside other apps", () => {
   const { run } = openPage(MORNING, {});
-  const time = minute => new Date(minute * 60_000).toISOString();
-  const points = [6000, 6000, 6000, 2259].map((count, minute) => ({ from: time(minute), to: time(minute + 1), count }));
+  const points = [6000, 6000, 6000, 2259].map((count, minute) => ({ from: timeOf(minute), to: timeOf(minute + 1), count }));
   const ratesAt = (minute, app) => {
-    const series = JSON.stringify({ from: time(0), to: time(5), points, coverage: { read_until: time(3.1) } });
+    const series = JSON.stringify({ from: timeOf(0), to: timeOf(5), points, coverage: { read_until: timeOf(3.1) } });
     const now = minute * 60_000;
     const timeline = `timelineOf(${series}, 60000, ${now}, ratesEnd(${series}, ${now}, "${app}"))`;
     const average = run(`averageRate({ timeline: ${timeline}, activeMs: activeTime(loadsOf(${timeline}), ${now}) })`);

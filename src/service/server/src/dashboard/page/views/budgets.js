@@ -33,11 +33,14 @@ function budgetsSource(state) {
 function budgetRows({ objectives }) {
   // The objective of a prefix keeps a row even if each matching app is idle, or has an objective that overrides it.
   const idle = { count: 0, bad_count: 0, remaining: null };
-  // An undecided budget comes between the missed and the met ones.
-  const rank = (/** @type {Budget} */ { remaining, state }) => remaining ?? (state ? -Number.MIN_VALUE : Number.MAX_VALUE);
   return objectives
     .flatMap(goal => (goal.budgets.length ? goal.budgets : [idle]).map(budget => ({ goal, budget })))
-    .toSorted((one, other) => rank(one.budget) - rank(other.budget));
+    .toSorted((one, other) => budgetRank(one.budget) - budgetRank(other.budget));
+}
+
+/** An undecided budget comes between the missed and the met ones. @param {Budget} budget @returns {number} */
+function budgetRank({ remaining, state }) {
+  return remaining ?? (state ? -Number.MIN_VALUE : Number.MAX_VALUE);
 }
 
 /** @param {BudgetRow} row @returns {Child} */
