@@ -121,7 +121,7 @@ fn the_description_has_the_types_that_generators_need_and_no_absolute_link() {
         (&api["components"]["schemas"], &api["paths"]["/v1/events"]["post"]["requestBody"]["content"]);
     assert_eq!(schemas["Consistency"]["enum"], json!(["linearizable", "local"]));
     assert_eq!(bodies["application/json"]["schema"]["items"]["$ref"], "#/components/schemas/Event");
-    assert_eq!(schemas["Event"]["required"], json!(["app_id", "timestamp", "response_time_ms"]));
+    assert_eq!(schemas["Event"]["required"], json!(["app_id", "timestamp"]));
     assert_eq!(schemas["Binary"]["format"], "binary");
     assert!(!schemas.to_string().contains("\"default\":0"));
     assert_eq!(api["servers"][0]["url"], ".");

@@ -14,29 +14,29 @@ func main() {
 	ctx := context.Background()
 	client := must(hourmark.NewClientWithResponses(os.Args[1]))
 
-	event := hourmark.Event{AppId: "go/a", ResponseTimeMs: 12.75}
+	event := hourmark.Event{AppId: "go/a", ResponseTimeMs: new(12.75)}
 	expect(event.Timestamp.FromEventTimestamp0(time.Date(2026, 11, 22, 20, 15, 0, 0, time.UTC)), nil)
-	identity := &hourmark.PostEventsParams{HourmarkProducer: pointer("go"), HourmarkSequence: pointer[uint64](1)}
+	identity := &hourmark.PostEventsParams{HourmarkProducer: new("go"), HourmarkSequence: new(uint64(1))}
 	receipt := must(client.PostEventsWithResponse(ctx, identity, []hourmark.Event{event}))
 	expect(receipt.StatusCode(), 200)
 	expect(receipt.JSON200.Accepted, 1)
 	repeat := must(client.PostEventsWithResponse(ctx, identity, []hourmark.Event{event}))
 	expect(repeat.JSON200.Duplicate, 1)
 
-	afterWrite := &hourmark.HourParams{Consistency: pointer(hourmark.Local), After: &receipt.JSON200.Token}
+	afterWrite := &hourmark.HourParams{Consistency: new(hourmark.Local), After: &receipt.JSON200.Token}
 	hour := must(client.HourWithResponse(ctx, "go/a", "2026-11-22T20", afterWrite))
 	expect(hour.StatusCode(), 200)
 	expect(hour.JSON200.Count, 1)
 	expect(hour.JSON200.MedianMs, 12.75)
 	expect(hour.JSON200.Hour.Hour(), 20)
 
-	mute := must(client.SetMuteWithResponse(ctx, hourmark.NewMute{AppId: pointer("go/a"), Duration: pointer("1h")}))
+	mute := must(client.SetMuteWithResponse(ctx, hourmark.NewMute{AppId: new("go/a"), Duration: new("1h")}))
 	expect(mute.StatusCode(), 200)
 
 	// An error status is a result. Only a failed request or an unreadable response is a Go error.
 	missing := must(client.HourWithResponse(ctx, "go/a", "2026-11-22T21", nil))
 	expect(missing.ApplicationproblemJSON404.Code, "no_events")
-	event.ResponseTimeMs = -1
+	event.ResponseTimeMs = new(-1.0)
 	rejected := must(client.PostEventsWithResponse(ctx, nil, []hourmark.Event{event}))
 	expect((*rejected.ApplicationproblemJSON400.Errors)[0].Code, "negative")
 }
@@ -50,8 +50,4 @@ func expect[T comparable](found, expected T) {
 	if found != expected {
 		log.Panicf("%v instead of %v", found, expected)
 	}
-}
-
-func pointer[T any](value T) *T {
-	return &value
 }
