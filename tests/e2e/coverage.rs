@@ -95,7 +95,7 @@ fn assert_lost(node: &Node, app: &str, reason: &str, requests: u64) {
     let local = || node.query("/v1/top?last=3h&consistency=local")["coverage"]["lost"].as_u64();
     assert_eq!(eventually("the replica has the losses", local), requests);
     let promql = node.query("/api/v1/query?query=increase(hourmark_requests_total%5B1h%5D)");
-    let assistant = mcp::call(node, "", "statistics", json!({"app": app, "last": "3h"})).unwrap();
+    let assistant = mcp::call(node, "", "statistics", json!({"app": app, "from": "-3h"})).unwrap();
     let commands =
         [format!("query {app} --last 3h"), "top --last 3h".to_owned(), "report --cluster --last 3h".to_owned()];
     for text in

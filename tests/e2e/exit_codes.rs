@@ -181,7 +181,7 @@ fn a_batch_is_answered_for_as_its_lines_are() {
     );
     assert_eq!(
         send("binary", "0,2996,4,"),
-        (code, [rejected, &sent_before, &advice[advice.find("Do not send").unwrap()..]].concat()),
-        "sent again, counted once"
+        (code, [rejected, &sent_before, &fix[fix.find("Do not send").unwrap()..]].concat()),
+        "sent again, counted once, and no further loss"
     );
 }

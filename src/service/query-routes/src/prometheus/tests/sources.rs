@@ -157,12 +157,15 @@ async fn a_query_for_errors_warns_of_requests_without_an_outcome() {
     let fake = fake(630);
     let details = Details { outcome: Outcome::new(Some(200), None), ..Details::default() };
     fake.record_event(&Event::new("web", Minute(628).start(), ResponseTime(1), details));
+    record(&fake, "mail", 628, 1);
     for (query, is_warned) in [
         ("sum(increase(hourmark_requests_total{app_id='web',outcome='error'}[5m]))", true),
         ("sum(increase(hourmark_requests_total{app_id=~'w.b',status=~'5..'}[5m]))", true),
         ("histogram_count(rate(hourmark_request_duration_seconds{app_id='web',outcome='error'}[5m]))", true),
         ("sum(increase(hourmark_requests_total{app_id='web'}[5m]))", false),
-        ("sum(increase(hourmark_requests_total{app_id='shop',outcome='error'}[5m]))", false),
+        // A histogram should have outcomes. A sender of events may choose to have none.
+        ("sum(increase(hourmark_requests_total{app_id='shop',outcome='error'}[5m]))", true),
+        ("sum(increase(hourmark_requests_total{app_id='mail',outcome='error'}[5m]))", false),
     ] {
         let warnings = post(&fake, "query", query).await.json()["warnings"].to_string();
         assert_eq!(warnings.contains("errors may be missing"), is_warned, "{query}: {warnings}");
