@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Adds a source for a real Prometheus that has generated samples, and checks the preview, the history and the next poll.
+"""Adds a source for a real Prometheus that has generated samples, and checks the preview, the history, the next poll and rates.
 
     tests/clients/prometheus_source.py [--victoria-metrics]
 
@@ -19,6 +19,7 @@ import tempfile
 import threading
 import time
 import urllib.error
+import urllib.parse
 import urllib.request
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -28,7 +29,7 @@ from support.harness import say
 from support.prometheus_server import METRIC, Process, Prometheus
 from support.waiting import wait_until
 
-NODE_PORT, PROMETHEUS_PORT, PROXY_PORT = 24300, 24305, 24306
+NODE_PORT, RESTORED_PORT, PROMETHEUS_PORT, PROXY_PORT = 24300, 24302, 24305, 24306
 PREFIX, TOKEN, TENANT = "/prometheus", "token-for-this-test-only", "team-a"
 SCRAPE_SECONDS = 5
 NOW = int(time.time())
@@ -38,6 +39,7 @@ BEGIN, MIDDLE, END, LAST_SCRAPE = NOW - 3 * 3600, NOW - 3600, NOW + 5, NOW + 600
 SAMPLES_MAX = 10_000
 # What the old process has served before its first scrape.
 UNKNOWN_REQUESTS = 5000
+STEADY_RATE = 100
 
 
 class Samples:
@@ -62,6 +64,12 @@ class Samples:
         requests = {labels: added[:half] for labels, added in second.requests.items()}
         self.processes.append(Process(second.target | {"replica": "1"}, second.started, [at - 1 for at in second.scrapes[:half]], requests))
         second.target |= {"replica": "2"}
+
+        # Its requests never end, so it has a source of its own.
+        scrapes = range(NOW - 1200, LAST_SCRAPE, SCRAPE_SECONDS)
+        requests = {'method="GET",route="/",code="200"': [[1] * STEADY_RATE * SCRAPE_SECONDS] * len(scrapes)}
+        target = {"job": "pods", "app": "steady", "instance": "h", "cluster": "asia"}
+        self.processes.append(Process(target, scrapes[0] - SCRAPE_SECONDS, scrapes, requests))
 
     def add(self, app: str, instance: str, started: int, stopped: int, early_requests: int = 0) -> Process:
         """Each scrape has three new successes. Every hundredth has an error, whose series does not exist before."""
@@ -164,6 +172,38 @@ def test(cluster: harness.Cluster, samples: Samples) -> None:
     say("ok: source list shows the skipped first scrape of an old process")
 
 
+def check_steady_rate(cluster: harness.Cluster) -> None:
+    """A node that has just started does not know yet how far the source has read. It may warn until then, but not be wrong silently."""
+    for length in "1m", "2m", "5m":
+        query = urllib.parse.urlencode({"query": f'sum(rate(hourmark_requests_total{{app_id="steady"}}[{length}]))'})
+        found = wait_until(
+            "a rate without a warning",
+            lambda query=query: cluster.result(f"/api/v1/query?{query}"),
+            lambda found: not any('app "steady"' in text for text in found.get("warnings", [])),
+        )
+        rates = [round(float(series["value"][1]), 6) for series in found["data"]["result"]]
+        assert rates == [STEADY_RATE], (length, found)
+
+
+def test_steady_rate(cluster: harness.Cluster) -> None:
+    run(cluster, "source", "add", "asia", "--prometheus", f"http://127.0.0.1:{PROMETHEUS_PORT}", "--select", 'cluster="asia"')
+    check_steady_rate(cluster)
+
+    backup = pathlib.Path(cluster.directory, "backup")
+    run(cluster, "backup", backup)
+    cluster.nodes[0].kill(signal.SIGTERM)
+    cluster.nodes[0].start()
+    cluster.wait_whole()
+    check_steady_rate(cluster)
+
+    with harness.Cluster(1, RESTORED_PORT, tempfile.mkdtemp(dir=cluster.directory)) as restored:
+        restored.wait_highest_level()
+        run(restored, "restore", backup)
+        run(restored, "source", "resume", "asia")
+        check_steady_rate(restored)
+    say("ok: a steady source has a steady rate, also after a restart and a restore")
+
+
 def test_remote_write(cluster: harness.Cluster) -> None:
     try:
         urllib.request.urlopen(cluster.urls[0] + "/api/v1/write", b"samples").close()
@@ -195,6 +235,7 @@ def main() -> None:
         cluster = stack.enter_context(harness.Cluster(1, NODE_PORT, str(directory)))
         cluster.wait_highest_level()
         test(cluster, samples)
+        test_steady_rate(cluster)
         test_remote_write(cluster)
 
 

@@ -304,6 +304,13 @@ fn remove_new_mutes(response: &mut Value, expected: &Value) {
     }
 }
 
+/// Checks that the bounds of a value still contain it and lie within the earlier ones, and puts those back.
+fn undo_narrowing(found: &mut Value, before: &Value, [low, value, high]: [&str; 3]) {
+    let ascending = [&before[low], &found[low], &found[value], &found[high], &before[high]];
+    assert!(ascending.is_sorted_by_key(|number| number.as_f64()), "{found} was {before}");
+    [low, high].into_iter().for_each(|bound| found[bound] = before[bound].clone());
+}
+
 /// Undoes what later releases have corrected: what a histogram may lack is marked, its bounds are tighter, and calls are divided only by
 /// the requests of their time.
 fn undo_corrections(response: &mut Value, expected: &Value) {
@@ -320,23 +327,21 @@ fn undo_corrections(response: &mut Value, expected: &Value) {
             }
         }
         Value::Object(fields) => {
-            // Earlier releases have stored no losses, so a coverage can only repeat what `outcome_count` says.
-            let is_derived = |value: &Value| *value == json!({"without_outcome": value["without_outcome"]});
+            // Earlier releases have stored no losses, so a coverage can only repeat what `outcome_count` or a source's position says.
+            let is_derived = |value: &Value| {
+                ["without_outcome", "read_until"].iter().any(|name| *value == json!({*name: value[name]}))
+            };
             fields.retain(|name, value| !(name.ends_with("coverage") && is_derived(value)));
             if expected["from_buckets"] == true {
                 let marks = ["min_unknown", "max_unknown", "sum_estimated"];
                 fields.retain(|name, _| !marks.contains(&name.as_str()) || expected.get(name).is_some());
                 let quantiles = fields.get_mut("quantiles").and_then(Value::as_array_mut).into_iter().flatten();
                 for (found, before) in quantiles.zip(expected["quantiles"].as_array().into_iter().flatten()) {
-                    let ascending = [
-                        &before["low_ms"],
-                        &found["low_ms"],
-                        &found["value_ms"],
-                        &found["high_ms"],
-                        &before["high_ms"],
-                    ];
-                    assert!(ascending.is_sorted_by_key(|ms| ms.as_f64()), "{found} was {before}");
-                    ["low_ms", "high_ms"].into_iter().for_each(|bound| found[bound] = before[bound].clone());
+                    undo_narrowing(found, before, ["low_ms", "value_ms", "high_ms"]);
+                }
+                if let Some(found) = fields.get_mut("below") {
+                    undo_narrowing(found, &expected["below"], ["count_low", "count", "count_high"]);
+                    undo_narrowing(found, &expected["below"], ["share_low", "share", "share_high"]);
                 }
             }
             for (name, value) in fields {

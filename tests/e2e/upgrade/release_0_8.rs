@@ -4,7 +4,8 @@
 use super::check_backups;
 use super::release_0_6::{check_directory, read};
 use super::release_0_7::check_histograms_and_mute;
-use crate::support::Node;
+use crate::support::{Node, eventually};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -34,7 +35,14 @@ fn check_source(node: &Node, directory: &Path) {
     check_histograms_and_mute(node, directory);
     let source = &node.query("/v1/sources")["sources"][0];
     assert_eq!(json!([source["name"], source["state"]]), json!(["shop", "paused"]));
-    assert!(source["prometheus"].is_object(), "{source}");
+
+    // The requests end a scrape before the position, also if no reader has run on this node.
+    let time = |text: &Value| text.as_str().map(|text| text.parse::<Timestamp>().unwrap());
+    let expected = time(&source["prometheus"]["read_until"]).unwrap() - SignedDuration::from_mins(1);
+    eventually("the results end where the paused source has read", || {
+        let summary = node.query("/v1/summary?app_id=scraped");
+        (time(&summary["coverage"]["read_until"]) == Some(expected)).then_some(())
+    });
 }
 
 /// Returns the fixture's incident as the node has it, and as 0.8.0 had it.

@@ -27,10 +27,11 @@ impl Query {
     }
 
     /// Returns [`Query::app_read_until`] of each app whose source has reported how far it is.
-    pub fn apps_read_until(&self) -> Vec<(String, EventTime)> {
+    pub async fn apps_read_until(&self) -> Vec<(String, EventTime)> {
         let (Some(settings), Some(sources)) = (self.histogram_settings(), &self.sources) else {
             return Vec::new();
         };
+        sources.learn().await;
         let now = Minute::at(self.conditions().now());
         let of_period = |period: &HistogramPeriod| {
             let until = sources.read_until(period.source.as_ref()?.id).filter(|until| until.0 > 0)?;

@@ -169,6 +169,7 @@ impl Query {
         if read.is_empty() {
             return;
         }
+        sources.learn().await;
         let mut histories = sources.unread_histories().await;
         histories.retain(|_, unread| periods.0.iter().any(|one| one.start < unread.end && unread.start < one.end));
         for (period, source) in read {

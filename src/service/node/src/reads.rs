@@ -51,6 +51,10 @@ pub struct SourceLags(pub Lags);
 
 #[async_trait]
 impl hourmark_query::Sources for SourceLags {
+    async fn learn(&self) {
+        self.0.learn().await;
+    }
+
     fn read_until(&self, source: SourceId) -> Option<EventTime> {
         self.0.read_until(source)
     }

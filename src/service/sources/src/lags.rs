@@ -56,6 +56,14 @@ impl Lags {
         lags
     }
 
+    /// Polls at once if a source is new to this node, so that its apps do not look complete until the next poll.
+    pub async fn learn(&self) {
+        let sources = self.definitions.get().1.prometheus;
+        if sources.values().any(|source| !lock(&self.known).contains_key(&source.id)) {
+            self.refresh().await;
+        }
+    }
+
     /// Returns the time before which all live requests of a source have arrived; `None` if there is no such source.
     pub fn read_until(&self, source: SourceId) -> Option<EventTime> {
         lock(&self.known).get(&source).map(Lag::requests_until)
@@ -107,16 +115,16 @@ impl Lags {
     async fn refresh(&self) {
         let definitions = &self.definitions;
         let sources = definitions.get().1.prometheus;
-        let ask = |source: &PrometheusSource| {
-            messages::prometheus_progress(&definitions.cluster, definitions.home(source.id), source.id)
-        };
-        let reports = join_all(Vec::from_iter(sources.values().map(ask))).await;
+        let mut requests = Vec::new();
+        for source in sources.values() {
+            requests.push(messages::prometheus_progress(&definitions.cluster, definitions.home(source.id), source));
+        }
+        let reports = join_all(requests).await;
         let now_ms = definitions.environment.clock.now_ms();
         let mut known = lock(&self.known);
         known.retain(|id, _| sources.values().any(|source| source.id == *id));
-        for ((name, source), report) in sources.into_iter().zip(reports) {
+        for ((name, source), (_, progress)) in sources.into_iter().zip(reports) {
             let lag = known.entry(source.id).or_insert_with(|| Lag { name, first_seen_ms: now_ms, ..Lag::default() });
-            let progress = report.map(|(_, progress)| progress).unwrap_or_default();
             lag.is_active = source.mode == SourceMode::Active;
             lag.unread_history = progress.unread_history(&source).unwrap_or(lag.unread_history.clone());
             lag.observe(progress.read_until(), now_ms);

@@ -8,7 +8,9 @@ use cluster::{Cluster, NodeId, PartitionId, Target};
 use futures::future::try_join_all;
 use hourmark_kafka::consumer::Progress;
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_model::format::{NodeRequest, RecordCounts, SourceId, TopicOffsets};
+use hourmark_model::format::{
+    NodeRequest, PrometheusSource, RecordCounts, SourceId, SourceMode, TopicOffsets, next_offsets,
+};
 use hourmark_pull::StoredOffsets;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -50,13 +52,19 @@ pub async fn progress(cluster: &Cluster, home: PartitionId, source: SourceId) ->
     call_reader(cluster, home, Request::Progress(source)).await
 }
 
-/// Like [`progress`] for a source that reads Prometheus.
+/// Returns where the reader of a source for Prometheus runs, and how far the source is. Without a reader, its stored offsets say that.
+/// What is not reported soon is missing.
 pub async fn prometheus_progress(
     cluster: &Cluster,
     home: PartitionId,
-    source: SourceId,
-) -> Option<(NodeId, hourmark_prometheus::Progress)> {
-    call_reader(cluster, home, Request::PrometheusProgress(source)).await
+    source: &PrometheusSource,
+) -> (Option<NodeId>, hourmark_prometheus::Progress) {
+    if source.mode == SourceMode::Active {
+        let (node, progress) = call_reader(cluster, home, Request::PrometheusProgress(source.id)).await.unzip();
+        return (node, progress.unwrap_or_default());
+    }
+    let offsets = stored_offsets(cluster, source.id).await.map(|stored| next_offsets(&source.start, &stored));
+    (None, hourmark_prometheus::Progress { offsets: offsets.unwrap_or_default(), ..Default::default() })
 }
 
 /// Like [`progress`] for the reader's counts.

@@ -76,6 +76,9 @@ pub trait Conditions: Send + Sync + 'static {
 /// How far the sources have read Prometheus. `hourmark-node` implements it.
 #[async_trait]
 pub trait Sources: Send + Sync + 'static {
+    /// Asks the sources that this node has not asked yet. Until then, the other methods do not know them.
+    async fn learn(&self);
+
     /// The time before which a source is known to have committed all its live requests; `None` if the source does not exist.
     fn read_until(&self, source: SourceId) -> Option<EventTime>;
 

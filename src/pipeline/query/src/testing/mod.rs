@@ -336,6 +336,8 @@ impl State {
 
 #[async_trait]
 impl hourmark_query::Sources for Fake {
+    async fn learn(&self) {}
+
     fn read_until(&self, source: SourceId) -> Option<EventTime> {
         Some(self.sources.get(source.0 as usize)?.1)
     }

@@ -4,8 +4,7 @@ use super::ApiRequest;
 use futures::TryStreamExt as _;
 use hourmark_admin_api::LACKS_QUARANTINED;
 use hourmark_auth::Scope;
-use hourmark_model::domain::{Hour, Resolution};
-use hourmark_query::Query;
+use hourmark_model::domain::{EventTime, Hour, Resolution};
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::promql::{Budget, Columns, DataEnd, Minutes, Plan, Reading, Shape, Steps, check_regexes, render};
 use hourmark_query::scan::accumulator::{Accumulator, Reduction};
@@ -79,11 +78,12 @@ impl ApiRequest {
         let query = self.query.clone();
         let scope = self.scope.clone();
         let check_alive = self.check_alive();
+        let read_apps = query.apps_read_until().await;
         let compile = move || {
             let regex_bytes = check_regexes([text.as_str()])?;
             query.reserve(regex_bytes)?;
             let mut plan = Plan::parse(&text)?;
-            end_with_sources(&mut plan, &query, scope.as_ref(), check_alive)?;
+            end_with_sources(&mut plan, read_apps, query.conditions().now(), scope.as_ref(), check_alive)?;
             Ok::<_, Error>(Compiled { plan, regex_bytes })
         };
         let compiled = Arc::new(self.query.compute(compile).await?);
@@ -242,12 +242,11 @@ impl ApiRequest {
 /// Tells each selector where the data of its apps ends. The sources of apps outside the key's scope have no effect.
 fn end_with_sources(
     plan: &mut Plan,
-    query: &Query,
+    mut read_apps: Vec<(String, EventTime)>,
+    now: EventTime,
     scope: Option<&Scope>,
     check_alive: impl Fn() -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let now = query.conditions().now();
-    let mut read_apps = query.apps_read_until();
     read_apps.retain(|(app, _)| scope.is_none_or(|scope| scope.has(app)));
     for read in &mut plan.reads {
         let selected = read_apps.iter().filter(|(app, _)| check_alive().is_ok() && read.apps.has(app));

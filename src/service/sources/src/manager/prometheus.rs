@@ -8,9 +8,9 @@ use hourmark_model::domain::{EventTime, Minute};
 use hourmark_model::format::source_fields::SPLIT_ENVIRONMENTS;
 use hourmark_model::format::{
     ClientCertificate, Header, PrometheusSelection, PrometheusServer, PrometheusSource, SourceDefinitions, SourceId,
-    SourceMode, TopicOffsets, next_offsets,
+    SourceMode, TopicOffsets,
 };
-use hourmark_prometheus::{HISTORY, LIVE, Preview, Progress, offset_at};
+use hourmark_prometheus::{HISTORY, LIVE, Preview, offset_at};
 use hourmark_pull::Offsets;
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_routes::admin::{SourceAction, SourceError};
@@ -83,16 +83,9 @@ impl Manager {
     }
 
     pub(super) async fn describe_prometheus(&self, name: String, source: PrometheusSource) -> SourceResponse {
-        let cluster = &self.definitions.cluster;
-        let mut reader = None;
-        let mut offsets = TopicOffsets::new();
-        if source.mode == SourceMode::Active {
-            reader = messages::prometheus_progress(cluster, self.definitions.home(source.id), source.id).await;
-        } else if let Some(stored) = messages::stored_offsets(cluster, source.id).await {
-            offsets = next_offsets(&source.start, &stored);
-        }
-        let node = reader.as_ref().map(|(node, _)| node.0);
-        let progress = reader.map_or(Progress { offsets, ..Progress::default() }, |(_, progress)| progress);
+        let home = self.definitions.home(source.id);
+        let (node, progress) = messages::prometheus_progress(&self.definitions.cluster, home, &source).await;
+        let node = node.map(|node| node.0);
         let prometheus = Some(progress.status(&source, EventTime(self.definitions.environment.clock.now_ms())));
         let (state, error) = state_of(source.mode, progress.is_running, progress.error);
         let PrometheusSelection { metric, app_label, matchers, ignored_jobs, splits_environments } = source.selection;
