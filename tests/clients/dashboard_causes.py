@@ -181,7 +181,8 @@ def an_app_has_its_objectives_and_links(page, url):
     hourmark(url, "link", "set", "Logs", f"{url}/logs?q={{app}}+{{label}}:{{value}}&from={{from_ms}}&keep={{other}}")
     page.goto(f"{url}/#app=orders&slo=90&{urlencode({'label': f'instance:{ODD_POD}'})}&{RANGE}")
     page.reload()
-    expect(page.locator(".budget", has_text="/pay")).to_contain_text("50% of the error budget remains")
+    # All its failures are in staging.
+    expect(page.locator(".budget", has_text="/pay")).to_contain_text("≈100% of the error budget remains")
     filled = f"{url}/logs?q=orders+instance:{quote(ODD_POD, safe='')}&from={START}&keep={{other}}"
     expect(page.get_by_role("link", name="Logs")).to_have_attribute("href", filled)
     click(page.get_by_role("navigation"), "Apps")

@@ -376,7 +376,10 @@ def check_request_panels(url: str, view: View, all_events: list[Event], resoluti
                 low, high = bounds("count" if statistic == "rate" else statistic, expected[point])
                 assert low <= value * {"rate": seconds, "count": 1 / scale}.get(str(statistic), 1) <= high, f"{where}: {point} is {value}"
     is_rounded = grafana.times(ALL_PANELS["timeseries", "Duration"]).step < resolution
-    assert bool(grafana.warnings) == is_rounded and all("whole hours" in warning for warning in grafana.warnings), grafana.warnings
+    # A quarter of the events have no status.
+    others = [warning for warning in grafana.warnings if "errors may be missing" not in warning]
+    assert others != grafana.warnings, "no panel says that errors may be missing"
+    assert bool(others) == is_rounded and all("whole hours" in warning for warning in others), grafana.warnings
 
 
 def requests(start: int) -> list[Event]:

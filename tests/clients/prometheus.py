@@ -85,7 +85,10 @@ class Server:
 
     def result(self, route: str, **form: object) -> Any:
         status, body = self.ask(route, **form)
-        assert status == 200 and "warnings" not in body, (form, body)
+        # Most events of this test have no status, which a query that names outcomes must say.
+        names_outcomes = re.search(r"\b(outcome|status)[=!]", str(form.get("query")))
+        warnings = [text for text in body.get("warnings", []) if not (names_outcomes and "errors may be missing" in text)]
+        assert status == 200 and not warnings, (form, body)
         return body["data"]["result"]
 
     def with_key(self, *what: str) -> "Server":

@@ -23,8 +23,8 @@ export async function run(baseUrl: string): Promise<void> {
   expect(data?.count, 1);
   expect(median, 12.75);
 
-  // @ts-expect-error: an event has a response time
-  const refused = await client.POST("/v1/events", { body: [{ app_id: "a", timestamp: 0 }] });
+  // @ts-expect-error: an event has a timestamp
+  const refused = await client.POST("/v1/events", { body: [{ app_id: "a", response_time_ms: 1 }] });
   expect(refused.error?.code, "all_lines_rejected");
   // @ts-expect-error: there are two consistencies
   expect((await client.GET("/v1/apps", { params: { query: { consistency: "eventual" } } })).error?.code, "bad_parameter");
