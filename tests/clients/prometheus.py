@@ -87,8 +87,8 @@ class Server:
         status, body = self.ask(route, **form)
         # Most events of this test have no status, which a query that names outcomes must say.
         names_outcomes = re.search(r"\b(outcome|status)[=!]", str(form.get("query")))
-        warnings = [text for text in body.get("warnings", []) if not (names_outcomes and "errors may be missing" in text)]
-        assert status == 200 and not warnings, (form, body)
+        warnings = {"errors may be missing" in text for text in body.get("warnings", [])}
+        assert status == 200 and warnings == ({True} if names_outcomes else set()), (form, body)
         return body["data"]["result"]
 
     def with_key(self, *what: str) -> "Server":
