@@ -5,6 +5,7 @@
 
 use crate::error::Error;
 use crate::execute::Query;
+use crate::read::extent::NAMED_APPS_MAX;
 use crate::request::Consistency;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{Scan, named};
@@ -18,9 +19,6 @@ use std::collections::BTreeMap;
 
 /// Bounds the memory for a long export of many apps at about 20 MB. Beyond it, all staging of an app counts against each of its periods.
 const ROWS_MAX: usize = 100_000;
-
-/// Up to this many apps with staging are read by their names.
-const NAMED_APPS_MAX: usize = 16;
 
 /// The requests of staging and of `(other)` by app and by the place of their period. `None` stands for all apps together.
 type Rows = BTreeMap<(Option<AppId>, usize), AppCounts>;

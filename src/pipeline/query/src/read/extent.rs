@@ -8,7 +8,7 @@ use hourmark_model::domain::{AppId, AppKind, Hour};
 use hourmark_scan::{AppFilter, AppSelection, ExemplarSelection, SeriesSelection};
 use std::ops::Range;
 
-/// Up to this many apps, reading the losses of each by its name is cheaper than a scan of all selected apps.
+/// Up to this many apps, reading each by its name is cheaper than a scan of all selected apps.
 pub(crate) const NAMED_APPS_MAX: usize = 16;
 
 const ALL_HOURS: Range<Hour> = Hour(0)..Hour(u32::MAX);
