@@ -19,8 +19,8 @@ pub struct Coverage {
     /// The same for the five apps that have lost the most, if the query selects several apps. Headers omit it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lost_by_app: BTreeMap<String, u64>,
-    /// The counted requests that may or may not have failed. It is left out if no event has an outcome, because the result then has no
-    /// errors at all.
+    /// The counted requests that may or may not have failed. It is left out if no event has an outcome and none comes from a
+    /// histogram.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub without_outcome: u64,
     /// A source has not read the requests from this time on yet.

@@ -91,7 +91,7 @@ pub struct SloResponse {
     pub spent: f64,
     /// The lower bound of `spent`, if all requests that are missing or have no outcome were good.
     pub spent_low: f64,
-    /// The upper bound of `spent`, if they were all bad.
+    /// The upper bound of `spent`, if all requests that are missing or have no outcome were bad.
     pub spent_high: f64,
 }
 
