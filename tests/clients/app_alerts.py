@@ -29,7 +29,7 @@ from support.waiting import wait_until
 
 DOCS = Path(harness.ROOT) / "docs"
 GUIDE = (DOCS / "guides/alerting.md").read_text().split("\n## Prometheus rules\n")[1].split("\n## ")[0]
-WAIT_SECONDS = 60
+WAIT_SECONDS = harness.GUARD_SECONDS
 # Relative to the start of the test. The future minutes keep the result the same while the clock advances.
 MINUTES = range(-70, 6)
 
@@ -77,7 +77,7 @@ def main() -> None:
         names = write_rules(work / "app-alerts.yml")
         assert names == {alert for alert, _ in expected}, f"each rule needs an app in APPS for which it fires: {names}"
         assert names == set(re.findall(r"^\| `(\w+)`", GUIDE, re.MULTILINE)), f"the table in alerting.md must list {names}"
-        node = stack.enter_context(harness.Cluster(1, port, str(work), ["--founding-wait", "off"])).urls[0]
+        node = stack.enter_context(harness.Cluster(1, port, str(work), ["--founding-wait", "off", *harness.PATIENT])).urls[0]
         write_events(node)
         delivered = stack.enter_context(webhook(port + 2))
         stack.enter_context(alertmanager(work, port + 3, webhook_port=port + 2))
@@ -88,7 +88,7 @@ def main() -> None:
         assert not any(rule["lastError"] for rule in evaluated), [(rule["name"], rule["lastError"]) for rule in evaluated]
         active = {(rule["name"], alert["labels"]["app_id"]) for rule in evaluated for alert in rule.get("alerts") or []}
         assert active == expected, f"missing: {expected - active}, unexpected: {active - expected}"
-        wait_until("the notifications", lambda: expected <= set(delivered), seconds=WAIT_SECONDS)
+        wait_until("the missing notifications", lambda: expected - set(delivered), lambda missing: not missing, seconds=WAIT_SECONDS)
         assert set(delivered) == expected, f"unexpected: {set(delivered) - expected}"
         assert delivered["AppErrorRateHigh", "failing"] == "failing: 20% of the requests of the last 5 minutes failed", delivered
     harness.say(f"the webhook received exactly the {len(expected)} expected alerts of {len(names)} rules")
@@ -153,6 +153,9 @@ def alertmanager(work: Path, port: int, webhook_port: int) -> contextlib.Abstrac
 def vmalert(work: Path, port: int, node: str, alertmanager_port: int) -> contextlib.AbstractContextManager[None]:
     command = guide_block("sh").replace("http://localhost:3600", node).replace("localhost:9093", f"127.0.0.1:{alertmanager_port}")
     flags = [f"-httpListenAddr=127.0.0.1:{port}", f"-external.url=http://127.0.0.1:{port}", "-loggerLevel=ERROR"]
+    # An alert expires a few intervals after the start of its group's evaluation, and Alertmanager drops an alert that arrives expired.
+    # vmalert takes this delay for the interval if it is longer, so the alerts last as long as with the rules' real interval.
+    flags.append("-rule.resendDelay=1m")
     return running([*command.split(), *flags], work, f"{port}/api/v1/rules")
 
 

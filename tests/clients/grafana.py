@@ -213,7 +213,7 @@ class Grafana:
         body = urllib.parse.urlencode(form).encode() if form else None
         request = urllib.request.Request(f"{self.url}/api/v1/{route}", body, {"Accept-Encoding": encodings})
         try:
-            with urllib.request.urlopen(request, timeout=60) as response:
+            with urllib.request.urlopen(request, timeout=harness.GUARD_SECONDS) as response:
                 encoding = response.headers["Content-Encoding"]
                 content = response.read()
         except urllib.error.HTTPError as error:
@@ -481,7 +481,7 @@ def write(url: str, events: list[Event]) -> None:
         for event in events
     ]
     request = urllib.request.Request(f"{url}/v1/events?strict=true", "\n".join(lines).encode(), {"Content-Type": "application/x-ndjson"})
-    urllib.request.urlopen(request, timeout=60).close()
+    urllib.request.urlopen(request, timeout=harness.GUARD_SECONDS).close()
 
 
 def check_cluster(url: str, window: str) -> None:
@@ -508,8 +508,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--port", type=int, default=27350, help="the first of four ports")
     port = parser.parse_args().port
+    flags = ["--founding-wait", "off", *harness.PATIENT]
     for window, node_port in ("1h", port), ("15m", port + 2):
-        with tempfile.TemporaryDirectory() as directory, harness.Cluster(1, node_port, directory, ["--founding-wait", "off"]) as cluster:
+        with tempfile.TemporaryDirectory() as directory, harness.Cluster(1, node_port, directory, flags) as cluster:
             cluster.wait_highest_level()
             check_cluster(cluster.urls[0], window)
 

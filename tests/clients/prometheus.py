@@ -20,7 +20,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +28,7 @@ from support import harness
 
 DOCS = Path(harness.ROOT) / "docs"
 HOUR = 3600
-WAIT_SECONDS = 60
+WAIT_SECONDS = harness.GUARD_SECONDS
 NOW = int(time.time())
 # Eight hours that are over, and too old for what Prometheus scrapes to be among them.
 FIRST = NOW - NOW % HOUR - 10 * HOUR
@@ -68,6 +68,8 @@ Events = dict[tuple[str, int], list[float]]
 class Server:
     url: str
     key: str = ""
+    # Whether some of its events have no status, which a query that names outcomes must say.
+    lacks_outcomes: bool = False
 
     def send(self, path: str, body: bytes | None = None, media_type: str = "application/x-www-form-urlencoded") -> tuple[int, bytes]:
         headers = {"Content-Type": media_type} | ({"Authorization": f"Bearer {self.key}"} if self.key else {})
@@ -85,15 +87,14 @@ class Server:
 
     def result(self, route: str, **form: object) -> Any:
         status, body = self.ask(route, **form)
-        # Most events of this test have no status, which a query that names outcomes must say.
-        names_outcomes = re.search(r"\b(outcome|status)[=!]", str(form.get("query")))
+        must_warn = self.lacks_outcomes and re.search(r"\b(outcome|status)[=!]", str(form.get("query")))
         warnings = {"errors may be missing" in text for text in body.get("warnings", [])}
-        assert status == 200 and warnings == ({True} if names_outcomes else set()), (form, body)
+        assert status == 200 and warnings == ({True} if must_warn else set()), (form, body)
         return body["data"]["result"]
 
     def with_key(self, *what: str) -> "Server":
         own = ["--key", self.key] if self.key else []
-        return Server(self.url, run(harness.BINARY, "key", "create", *what, "--server", self.url, *own).strip())
+        return replace(self, key=run(harness.BINARY, "key", "create", *what, "--server", self.url, *own).strip())
 
 
 def run(*command: object, given: str | None = None) -> str:
@@ -311,9 +312,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--port", type=int, default=27900)
     port, events = parser.parse_args().port, history()
-    with tempfile.TemporaryDirectory() as directory, harness.Cluster(1, port, directory) as cluster:
+    with tempfile.TemporaryDirectory() as directory, harness.Cluster(1, port, directory, harness.PATIENT) as cluster:
         cluster.wait_highest_level()
-        node = Server(cluster.urls[0]).with_key("admin", "--can", "admin")
+        node = Server(cluster.urls[0], lacks_outcomes=True).with_key("admin", "--can", "admin")
         write(node, events)
         # Also five minutes ahead, in case the hour ends meanwhile.
         live: dict[str, list[float]] = {'slow "one"': [900] * 100, "rare": [900] * 3, "quick": [10] * 100}

@@ -93,7 +93,7 @@ def main() -> None:
     port = parser.parse_args().port
     served = list(requests())
     checks = [*alerts(), *flagger(), argo_rollouts(), keda(), *classic_histogram()]
-    with tempfile.TemporaryDirectory() as directory, harness.Cluster(1, port, directory) as cluster:
+    with tempfile.TemporaryDirectory() as directory, harness.Cluster(1, port, directory, harness.PATIENT) as cluster:
         cluster.wait_highest_level()
         node = Server(cluster.urls[0])
         write(node, served)

@@ -14,6 +14,9 @@ import urllib.request
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BINARY = os.environ.get("HOURMARK_BINARY", os.path.join(ROOT, "target/release/hourmark"))
 HOST = "127.0.0.1"  # Only a script with a network of its own may change this.
+GUARD_SECONDS = 300  # Only ends a wait that hangs. On an overloaded machine, a node can take minutes to start.
+# For a node that gets a whole history in one request, without retries. By default, it responds with 503 after ten seconds.
+PATIENT = ["--request-deadline", "5m"]
 LEVEL_BREAKDOWNS = 5  # The feature level of errors, routes and minutes.
 LEVEL_KAFKA = 6  # The feature level of sources and Kafka producers.
 LEVEL_BACKUPS = 7  # The feature level of backups and restores.
@@ -85,7 +88,7 @@ class Cluster:
 
     def ask(self, path, timeout=30):
         """The first answer below 500 of any node."""
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + GUARD_SECONDS
         while True:
             for url in self.urls:
                 status, body = get(url + path, timeout)
@@ -102,7 +105,7 @@ class Cluster:
             raise SystemExit(f"{path} failed with status {status}: {body}")
         return body
 
-    def wait_level(self, level: int, seconds: float = 60) -> None:
+    def wait_level(self, level: int, seconds: float = GUARD_SECONDS) -> None:
         """Waits until every node uses the features of this level."""
         deadline = time.monotonic() + seconds
         while any((get(url + "/v1/cluster")[1] or {}).get("feature_level", 0) < level for url in self.urls):
@@ -112,7 +115,7 @@ class Cluster:
 
     def wait_highest_level(self) -> int:
         """Waits until a cluster of one version uses all features of that version, and returns their level."""
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + GUARD_SECONDS
         # 0.1.0 reports no levels.
         while "feature_level" in (view := self.result("/v1/cluster")):
             if level := max(node.get("feature_level") or 0 for node in view["nodes"]):
@@ -129,7 +132,7 @@ class Cluster:
         return status == 200 and alive == count and all(
             p["leader"] is not None and len(p["replicas"]) == min(count, 3) for p in body["partitions"])
 
-    def wait_whole(self, count=None, seconds=90):
+    def wait_whole(self, count=None, seconds=GUARD_SECONDS):
         deadline = time.monotonic() + seconds
         while not self.is_whole(count or len(self.nodes)):
             if time.monotonic() > deadline:
