@@ -67,10 +67,16 @@ def api(path):
     return harness.get(f"http://127.0.0.1:{PORT}/v1/{path}")[1] or {}
 
 
-def wait_for_faults(demo):
+def is_staged():
+    """The demo sets its objective only after the first incident, and the faults are visible before that."""
+    problems = {finding["problem"] for finding in api("attention").get("apps", [])}
+    return {"failing", "slower"} <= problems and api("objectives").get("objectives")
+
+
+def wait_until_staged(demo):
     deadline = time.monotonic() + WAIT_SECONDS
-    while not {"failing", "slower"} <= {finding["problem"] for finding in api("attention").get("apps", [])}:
-        assert demo.poll() is None and time.monotonic() < deadline, "the demo has not staged its faults"
+    while not is_staged():
+        assert demo.poll() is None and time.monotonic() < deadline, "the demo has not staged its faults and its objective"
         time.sleep(0.5)
 
 
@@ -108,7 +114,7 @@ def main(tools):
             # Node.js looks for packages beside the script.
             Path(work, "node_modules").symlink_to(tools / "node_modules")
             clients = [tools / "mcp/bin/python", CLIENTS / "client.py"], ["node", shutil.copy(CLIENTS / "client.mjs", work)]
-            wait_for_faults(demo)
+            wait_until_staged(demo)
             for client in clients:
                 arguments = f"http://127.0.0.1:{balancer.server_port}/mcp", json.dumps(list(QUESTIONS.values()))
                 check(json.loads(subprocess.check_output([*client, *arguments], timeout=WAIT_SECONDS)))
